@@ -13,7 +13,7 @@ install -m 644 -t /etc/systemd/system "$(dirname "$0")"/../../packaging/quorate-
 mkdir -p "/etc/systemd/system/$unit.d"
 cat > "/etc/systemd/system/$unit.d/override.conf" << UNIT
 [Service]
-Environment=QUORATE_PROVIDER=$provider QUORATE_KUBERNETES_VERSION=$version QUORATE_SLOWNESS=3
+Environment=QUORATE_PROVIDER=$provider QUORATE_KUBERNETES_VERSION=$version QUORATE_TIMEOUT_MULTIPLIER=3
 Environment="ARGUMENTS=${*:-single}"
 UMask=0002
 Nice=19

@@ -371,7 +371,7 @@ impl Drop for Bench {
         // Remove the machines, so that they do not affect other tests. The evidence stays.
         // `down` waits for a console that is still reverting its faults.
         let _ = host::capture(&self.command(&["down"], &[]));
-        let clean = self.command(&["clean", "--kept"], &[]);
+        let clean = self.command(&["clean", "--all"], &[]);
         let cleaned = host::capture(&clean);
         let directory = self.temp.take().map(TempDir::keep).unwrap_or_default();
         eprintln!(

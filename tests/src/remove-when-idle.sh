@@ -15,7 +15,7 @@ export QUORATE_STATE=$directory/state
 if ! left=$("$quorate" down 2>&1 9<&- && "$quorate" runs --machines 2>&1 9<&-) ||
   grep --quiet --extended-regexp '^[0-9]{8}-[0-9a-z-]+  ' <<< "$left"; then
   printf 'the shared cluster in %s was not removed:\n%s\n' "$directory" "$left" >&2
-  exec "$quorate" clean --kept 9<&-
+  exec "$quorate" clean --all 9<&-
 fi
 # Keep the evidence of failed tests.
 [[ -e $directory/unfinished || -e $directory/failed ]] || rm -rf "$directory"

@@ -89,7 +89,7 @@ impl Cluster {
         if unfinished.exists() {
             std::fs::rename(&unfinished, directory.join("failed")).unwrap();
             bench.succeed(&["down"]);
-            bench.succeed(&["clean", "--kept"]);
+            bench.succeed(&["clean", "--all"]);
         }
         File::create(&unfinished).unwrap();
 

@@ -12,7 +12,7 @@ use quorate_model::record::EVENTS;
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::Summary;
 
-use crate::{Exit, which};
+use crate::{Exit, run_lookup};
 
 /// `path` is a file, or a directory that gets one for each scenario.
 pub(crate) fn save(path: &Path, runs: &[String]) -> Exit {
@@ -21,7 +21,7 @@ pub(crate) fn save(path: &Path, runs: &[String]) -> Exit {
     }
     let mut by_scenario: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for run in runs {
-        let started = log::first(&which::find(run)?.join(EVENTS))?;
+        let started = log::first(&run_lookup::find(run)?.join(EVENTS))?;
         by_scenario
             .entry(Summary::of(&[started]).run.scenario)
             .or_default()
@@ -37,11 +37,11 @@ pub(crate) fn save(path: &Path, runs: &[String]) -> Exit {
 }
 
 fn save_file(file: &Path, runs: &[String]) -> Exit {
-    if !file.exists() && which::find(&file.to_string_lossy()).is_ok() {
+    if !file.exists() && run_lookup::find(&file.to_string_lossy()).is_ok() {
         let fix = "name the file first: `quorate compare --save FILE RUN…`";
         return Err(Problem::new(format!("{} is a run, not a file", file.display()), fix).into());
     }
-    let mut baseline = which::baseline(runs.iter().map(String::as_str))?;
+    let mut baseline = run_lookup::baseline(runs.iter().map(String::as_str))?;
     if file.exists() {
         let old = Baseline::read(file)?;
         if old.scenario != baseline.scenario {

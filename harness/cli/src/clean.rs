@@ -20,7 +20,7 @@ pub(crate) struct Args {
     runs: Vec<String>,
     /// Remove the machines of all runs, including those of `quorate up` and of tests
     #[arg(long, conflicts_with = "runs")]
-    kept: bool,
+    all: bool,
 }
 
 /// Continues after errors of single runs, and reports them in the exit code.
@@ -68,7 +68,7 @@ async fn remove_machines(
     let remove = match directory.owner()? {
         Owner::Nothing => false,
         Owner::Orphaned => true,
-        Owner::Up | Owner::Left => named || args.kept,
+        Owner::Up | Owner::Left => named || args.all,
         // The removal below fails, and its error says why.
         Owner::Alive => named,
     };

@@ -122,7 +122,7 @@ impl Subject {
         let subject = if cluster.is_some() {
             self
         } else {
-            self.or_as_before()?
+            self.or_persistent_defaults()?
         };
         let load = LoadOptions {
             cluster,
@@ -153,7 +153,7 @@ impl Subject {
     }
 
     /// Without a file, these options come after those of the latest `quorate up`.
-    fn or_as_before(self) -> Result<Self, Box<dyn Error>> {
+    fn or_persistent_defaults(self) -> Result<Self, Box<dyn Error>> {
         let record = PersistentCluster::find()?.and_then(|it| it.record());
         let (None, Some(record)) = (&self.file, record) else {
             return Ok(self);

@@ -9,7 +9,7 @@ use quorate_reports::compare::evaluate;
 use quorate_reports::report::regression;
 use quorate_runner::results::REGRESSED;
 
-use crate::{Exit, which};
+use crate::{Exit, run_lookup};
 
 /// Compare runs with a baseline or with other runs, or save a baseline
 ///
@@ -40,16 +40,16 @@ pub(crate) fn run(args: &Args) -> Exit {
     if args.save {
         return crate::baseline::save(path, &args.after);
     }
-    let is_file = path.is_file() && which::find(&args.before).is_err()
+    let is_file = path.is_file() && run_lookup::find(&args.before).is_err()
         || path
             .extension()
             .is_some_and(|end| end == "yaml" || end == "yml");
     let (before, file) = if is_file {
         (Baseline::read(path)?, Some(args.before.clone()))
     } else {
-        (which::baseline(args.before.split(','))?, None)
+        (run_lookup::baseline(args.before.split(','))?, None)
     };
-    let after = which::baseline(args.after.iter().map(String::as_str))?;
+    let after = run_lookup::baseline(args.after.iter().map(String::as_str))?;
     let comparison = evaluate::compare(&before, file, &after)?;
     let printed = crate::print_text(&(regression::lines(&comparison).join("\n") + "\n"))?;
     Ok(if comparison.regressed() {

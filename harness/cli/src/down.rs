@@ -17,17 +17,17 @@ pub(crate) struct Args {}
 pub(crate) async fn run() -> Exit {
     match PersistentCluster::find()? {
         Some(persistent) => {
-            persistent.hold(say).await?.remove().await?;
-            say("the cluster is removed");
+            persistent.hold(print_message).await?.remove().await?;
+            print_message("the cluster is removed");
         }
         None => {
             PersistentCluster::check_ledgers()?;
-            say("no cluster is up");
+            print_message("no cluster is up");
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn say(line: &str) {
+fn print_message(line: &str) {
     let _ = writeln!(output::stderr(), "{line}");
 }

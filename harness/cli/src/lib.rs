@@ -51,7 +51,7 @@ mod software;
 mod ssh;
 mod up;
 mod validate;
-mod which;
+mod run_lookup;
 
 /// clap cannot group subcommands.
 const HELP: &str = include_str!("help.txt");

@@ -12,7 +12,7 @@ use quorate_reports::report::Summary;
 use quorate_reports::report::logs::{LogFocus, read, read_all, window};
 use quorate_syntax::duration::parse_duration;
 
-use crate::{Exit, which};
+use crate::{Exit, run_lookup};
 
 /// Show the logs of a machine around a step
 ///
@@ -23,7 +23,7 @@ pub(crate) struct Args {
     machine: Option<String>,
     /// Show only the units and pods that have this in their names, such as kubelet
     #[arg(long, value_name = "NAME")]
-    program: Option<String>,
+    component: Option<String>,
     /// Show only errors and warnings
     #[arg(long)]
     errors: bool,
@@ -41,7 +41,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> Exit {
-    let directory = which::find(&args.run)?;
+    let directory = run_lookup::find(&args.run)?;
     let log = log::read(&directory.join(EVENTS))?;
     let clock = StepClock::of(&log.events);
     let failure = || {
@@ -59,7 +59,7 @@ pub(crate) fn run(args: &Args) -> Exit {
             "name a step, for example with `--around 4`",
         )
     })?;
-    let usual = if args.errors || args.program.is_some() {
+    let usual = if args.errors || args.component.is_some() {
         Duration::from_secs(10)
     } else {
         Duration::from_secs(2)

@@ -10,7 +10,7 @@ use quorate_model::record::EVENTS;
 use quorate_model::{output, text};
 use quorate_reports::report::Summary;
 
-use crate::{Exit, which};
+use crate::{Exit, run_lookup};
 
 /// List past runs, or the machines and faults that runs still have
 #[derive(Debug, clap::Args)]
@@ -27,7 +27,7 @@ pub(crate) fn run(Args { limit, machines }: &Args) -> Exit {
     if *machines {
         return crate::block_on(crate::machines::list());
     }
-    let runs = which::all()?;
+    let runs = run_lookup::all()?;
     let mut out = output::stdout();
     if runs.is_empty() {
         writeln!(out, "no runs yet")?;

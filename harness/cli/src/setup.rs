@@ -94,7 +94,7 @@ async fn install(args: Args) -> Exit {
         write!(output::stderr(), "{changes}")?;
     }
     if !args.yes && (!plan.is_empty() || run_changes.is_some()) {
-        ask()?;
+        prompt()?;
     }
     if run_changes.is_some() {
         approval.grant()?;
@@ -121,7 +121,7 @@ async fn confirm(provider: SetupProvider) -> Exit {
 }
 
 /// Fails unless the user agrees.
-fn ask() -> Result<(), Box<dyn std::error::Error>> {
+fn prompt() -> Result<(), Box<dyn std::error::Error>> {
     let refusal = |why| Problem::new(why, "run `quorate setup --yes` to allow the changes");
     if !std::io::stdin().is_terminal() {
         return Err(refusal("nothing was changed: there is no terminal to ask you").into());

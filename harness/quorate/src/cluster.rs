@@ -22,7 +22,7 @@ use crate::panic;
 /// The time limit for one attempt of [`Cluster::eventually`]. A request to a dead master hangs.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between two attempts.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A healthy cluster that Quorate observes. [`Test::run`](crate::Test::run) gives it to your code.
 ///
@@ -233,7 +233,7 @@ impl Cluster {
     where
         C: Future<Output = Result<T>>,
     {
-        self.own_step(title, within, watch::channel(String::new()).1, code)
+        self.custom_step(title, within, watch::channel(String::new()).1, code)
     }
 
     /// Repeats your own code until it succeeds, as a [`step`](Self::step).
@@ -278,10 +278,10 @@ impl Cluster {
                 if *report.borrow() != error {
                     report.send_replace(error);
                 }
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_INTERVAL).await;
             }
         };
-        self.own_step(title, within, progress, attempts)
+        self.custom_step(title, within, progress, attempts)
     }
 
     /// Runs your code in the background until the test ends, for example your controller.
@@ -313,7 +313,7 @@ impl Cluster {
 
     /// Runs the test's own code while the engine follows it. `progress` says what is still missing.
     #[track_caller]
-    fn own_step<T, C>(
+    fn custom_step<T, C>(
         &self,
         title: &str,
         within: Duration,
@@ -332,7 +332,7 @@ impl Cluster {
             progress,
             ended,
         };
-        let passed = self.ask(move |reply| TestRequest::Custom { step, reply });
+        let passed = self.send_request(move |reply| TestRequest::Custom { step, reply });
         async move {
             let mut passed = std::pin::pin!(passed);
             let result = tokio::select! {
@@ -355,11 +355,11 @@ impl Cluster {
             Some(link) => step.known_failure(link),
             None => step,
         };
-        self.ask(move |reply| TestRequest::Take { step, reply })
+        self.send_request(move |reply| TestRequest::Take { step, reply })
     }
 
     /// Sends a request when the future is first polled, and waits until its step has passed.
-    fn ask<R>(&self, request: R) -> impl Future<Output = Result<PassedStep>> + Send + use<R>
+    fn send_request<R>(&self, request: R) -> impl Future<Output = Result<PassedStep>> + Send + use<R>
     where
         R: FnOnce(oneshot::Sender<PassedStep>) -> TestRequest + Send,
     {
@@ -428,7 +428,7 @@ impl Injected {
         let of = self.step;
         passed(
             self.cluster
-                .ask(move |reply| TestRequest::Revert { of, at, reply }),
+                .send_request(move |reply| TestRequest::Revert { of, at, reply }),
         )
     }
 }

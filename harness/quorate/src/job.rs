@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::environment::Environment;
 use crate::error::{Error, Result};
-use crate::turn::Turn;
+use crate::queue::Turn;
 use crate::{drivers, interrupt};
 
 tokio::task_local! {
@@ -32,7 +32,7 @@ tokio::task_local! {
 }
 
 /// Awaits the code of a test. If that starts another test, it fails instead of waiting forever.
-pub(crate) async fn as_code_of_test(code: impl Future<Output = Result>) -> Result {
+pub(crate) async fn as_test_code(code: impl Future<Output = Result>) -> Result {
     IN_TEST.scope((), code).await
 }
 
@@ -66,7 +66,7 @@ impl Job {
         let loaded = loaded.and_then(|loaded| drivers::check(loaded, environment.options.drivers));
         let LoadedScenario { scenario, warnings } = loaded.map_err(invalid)?;
         if !warnings.is_empty() {
-            say(&warnings.render(Rendering::Plain));
+            print_message(&warnings.render(Rendering::Plain));
         }
         scenario.check_disruption_allowed().map_err(Error::run_error)?;
         Ok(Self {
@@ -101,7 +101,7 @@ impl Job {
     }
 
     async fn run(mut self, cancel: &CancellationToken) -> Result {
-        let on_wait = || say("waiting until another test has finished with its cluster");
+        let on_wait = || print_message("waiting until another test has finished with its cluster");
         let jobs = match self.baseline {
             // Other clusters would distort the comparison.
             Some(_) => 1,
@@ -120,7 +120,7 @@ impl Job {
         if let Err(error) =
             clean_up(Owner::Orphaned, "cleaning up after a test that was killed").await
         {
-            say(&format!("warning: {}", error.reason()));
+            print_message(&format!("warning: {}", error.reason()));
         }
         if self.ending() == Ending::Remove {
             clean_up(
@@ -143,7 +143,7 @@ impl Job {
         };
         let own = Vec::from_iter(runs.into_iter().map(|run| run.directory));
         if let Err(error) = self.environment.retention.apply(&own) {
-            say(&format!("warning: cannot delete old runs: {error}"));
+            print_message(&format!("warning: cannot delete old runs: {error}"));
         }
         ended.and(removed)
     }
@@ -168,7 +168,7 @@ impl Job {
                 return Err(Error::new(Verdict::Interrupted, "before the run began"));
             }
             if count > 1 {
-                say(&format!("\nrun {number} of {count}"));
+                print_message(&format!("\nrun {number} of {count}"));
             }
             let mut cluster = None;
             let terminal = if is_parallel {
@@ -213,7 +213,7 @@ impl Job {
     fn conclude(&self, runs: &mut [Finished], baselines: &Baselines) -> Result {
         let comparisons = baselines.compare(runs.iter_mut()).map_err(Error::run_error)?;
         for comparison in &comparisons {
-            say(&format!("\n{}", regression::lines(comparison).join("\n")));
+            print_message(&format!("\n{}", regression::lines(comparison).join("\n")));
         }
         match Conclusion::of(runs.iter(), &comparisons) {
             Conclusion::Passed => Ok(()),
@@ -237,7 +237,7 @@ async fn clean_up(owner: Owner, message: &str) -> Result {
         .map_err(Error::run_error)
 }
 
-fn say(line: &str) {
+fn print_message(line: &str) {
     let _ = writeln!(output::stderr(), "{line}");
 }
 

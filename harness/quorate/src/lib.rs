@@ -79,7 +79,7 @@ mod job;
 mod panic;
 mod scenarios;
 mod test;
-mod turn;
+mod queue;
 
 pub use cluster::{Cluster, Injected};
 pub use error::{Error, Result};

@@ -18,7 +18,7 @@ thread_local! {
 
 /// Awaits `code`. If it panics, the panic is printed as usual, and returned as an error.
 pub(crate) async fn catch<T>(code: impl Future<Output = Result<T>>) -> Result<T> {
-    note_locations();
+    record_panic_locations();
     let payload = match AssertUnwindSafe(code).catch_unwind().await {
         Ok(ended) => return ended,
         Err(payload) => payload,
@@ -36,7 +36,7 @@ pub(crate) async fn catch<T>(code: impl Future<Output = Result<T>>) -> Result<T>
     })
 }
 
-fn note_locations() {
+fn record_panic_locations() {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let usual = panic::take_hook();

@@ -217,7 +217,7 @@ async fn drive(
     let ended = tokio::select! {
         biased;
         () = requests.closed() => return Ok(()),
-        ended = panic::catch(job::as_code_of_test(async { code(cluster).await })) => ended,
+        ended = panic::catch(job::as_test_code(async { code(cluster).await })) => ended,
     };
     // If the run has just ended, its verdict stands.
     let _ = requests.send(match ended {

@@ -164,7 +164,7 @@ impl Access {
     }
 
     /// Writes a new kubeconfig for others, and returns its path. Quorate never connects with it.
-    pub fn hand_out(&self, to: Recipient) -> Result<PathBuf, AccessError> {
+    pub fn export_kubeconfig(&self, to: Recipient) -> Result<PathBuf, AccessError> {
         self.write(to.file(), &std::fs::read_to_string(self.identity())?)
     }
 

@@ -42,7 +42,7 @@ impl Clock {
     }
 
     /// Sets the clock of a machine to the host's time if it is more than a second behind.
-    pub(crate) async fn catch_up(
+    pub(crate) async fn synchronize(
         ssh: &Ssh,
         cancel: &CancellationToken,
     ) -> Result<(), MachineError> {

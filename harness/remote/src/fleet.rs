@@ -267,7 +267,7 @@ impl Fleet {
             ssh.wait(self.timeout(LOGIN_TIMEOUT), cancel)
                 .await
                 .map_err(cannot(format!("log in to {name}")))?;
-            Clock::catch_up(&ssh, cancel)
+            Clock::synchronize(&ssh, cancel)
                 .await
                 .map_err(cannot(format!("set the clock of {name}")))?;
         }

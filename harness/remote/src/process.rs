@@ -233,7 +233,7 @@ impl Command {
     }
 
     fn start(&self) -> Result<Running, ProcessError> {
-        if !self.is_there() {
+        if !self.program_exists() {
             return Err(self.start_error(std::io::ErrorKind::NotFound.into()));
         }
         let mut stdout = Pipe::default();
@@ -315,7 +315,7 @@ impl Command {
         self.deadline.saturating_add(MINUTE * (slowness() - 1))
     }
 
-    fn is_there(&self) -> bool {
+    fn program_exists(&self) -> bool {
         let path = Path::new(&self.program);
         if path.components().count() > 1 {
             path.is_file()

@@ -14,7 +14,7 @@ use quorate_model::record::{EVENTS, Recorder};
 use quorate_model::slowness::slowness;
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::{self, Context, HeldCluster, Outcome};
+use crate::cluster::{self, Context, ReusableCluster, Outcome};
 use crate::state::{RunDirectory, StoreError};
 use crate::{Link, Options};
 
@@ -69,7 +69,7 @@ impl Session {
     /// `left` is the cluster of an earlier run. It is reused if it is healthy and identical to the
     /// one that this run would build, and removed otherwise. Returns the cluster that is left
     /// for the next run.
-    pub async fn run(mut self, left: Option<HeldCluster>) -> Option<HeldCluster> {
+    pub async fn run(mut self, left: Option<ReusableCluster>) -> Option<ReusableCluster> {
         self.announce();
         let outcome = AssertUnwindSafe(cluster::run(&mut self.context, left)).catch_unwind();
         let outcome = outcome
@@ -114,7 +114,7 @@ impl Session {
         });
         if let times @ 2.. = slowness() {
             let notice = format!(
-                "this host is slow (QUORATE_SLOWNESS), so all deadlines are {times} times longer"
+                "this host is slow (QUORATE_TIMEOUT_MULTIPLIER), so all deadlines are {times} times longer"
             );
             self.recorder.notice(notice);
         }

@@ -17,12 +17,12 @@ use crate::attach::{Needs, lacks};
 
 const SSH: u16 = 22;
 /// The need in `attach/lacks.sh` that containers lack.
-const OWN_KERNEL: &str = "own-kernel";
+const DEDICATED_KERNEL: &str = "own-kernel";
 
 type Result<T> = std::result::Result<T, Error>;
 
 /// A step with a fault, and what it needs.
-struct FaultStepNeeds<'a> {
+struct FaultStepRequirements<'a> {
     step: &'a Step,
     verb: &'a FaultAction,
     /// The machines that it may act on.
@@ -61,7 +61,7 @@ pub async fn unsupported(
             .acts_on
             .filter(|it| it.is_balancer() || *it == Service::Containerd);
         needed.extend(optional.map(Service::as_str));
-        needed.extend(spec.milder_in_containers.map(|_| OWN_KERNEL));
+        needed.extend(spec.milder_in_containers.map(|_| DEDICATED_KERNEL));
         let (who, lacks) = match (&attached, provider, spec.requires) {
             (_, _, None) | (None, None, _) => ("", None),
             (None, Some(provider), Some(capability)) => {
@@ -110,7 +110,7 @@ pub async fn unsupported(
                 .error(&step.place, problem)
                 .fix("block other ports");
         }
-        uses.push(FaultStepNeeds {
+        uses.push(FaultStepRequirements {
             step,
             verb,
             machines,
@@ -123,7 +123,7 @@ pub async fn unsupported(
     if attached.is_some() {
         return missing(scenario, &uses, cancel).await;
     }
-    for FaultStepNeeds { step, verb, .. } in uses {
+    for FaultStepRequirements { step, verb, .. } in uses {
         if let Some(provider) = provider
             && let Some((capability, difference)) = fault::spec(verb).milder_without
             && let Some(Problem { what, fix }) = provider.lacks(capability).await
@@ -138,7 +138,7 @@ pub async fn unsupported(
 /// Looks for what steps need in a cluster that somebody else built: programs, disks and workloads.
 async fn missing(
     scenario: &Scenario,
-    uses: &[FaultStepNeeds<'_>],
+    uses: &[FaultStepRequirements<'_>],
     cancel: &CancellationToken,
 ) -> Result<Problems> {
     // A Rust test may create its workloads itself. So may the workload of the scenario. The run
@@ -152,7 +152,7 @@ async fn missing(
     needs
         .workloads
         .extend(workloads.iter().map(|(_, workload)| workload.clone()));
-    for FaultStepNeeds {
+    for FaultStepRequirements {
         machines, needed, ..
     } in uses.iter().filter(|it| !it.needed.is_empty())
     {
@@ -166,7 +166,7 @@ async fn missing(
     }
     let lacks = lacks(&scenario.cluster, needs, cancel).await?;
     let mut problems = Problems::default();
-    for FaultStepNeeds {
+    for FaultStepRequirements {
         step,
         verb,
         machines,
@@ -178,7 +178,7 @@ async fn missing(
             .machines
             .iter()
             .filter(|((on, need), _)| machines.contains(on) && needed.contains(&need.as_str()))
-            .partition(|((_, need), _)| need == OWN_KERNEL);
+            .partition(|((_, need), _)| need == DEDICATED_KERNEL);
         if let Some(((on, _), reason)) = others.first() {
             let problem = format!("this cluster cannot `{name}`: on {on}, {reason}");
             problems

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_engine::scenario::Scenario;
 use quorate_reports::report::terminal::{Mode, Terminal};
-use quorate_runner::cluster::HeldCluster;
+use quorate_runner::cluster::ReusableCluster;
 use quorate_runner::results::Finished;
 use quorate_runner::state::StoreError;
 use quorate_runner::state::retention::Retention;
@@ -105,7 +105,7 @@ impl Pool {
         result
     }
 
-    async fn execute_runs(&self, cluster: &mut Option<HeldCluster>) -> Result<(), Box<dyn Error>> {
+    async fn execute_runs(&self, cluster: &mut Option<ReusableCluster>) -> Result<(), Box<dyn Error>> {
         let mut previous: Option<Scenario> = None;
         while !self.stop.is_cancelled() {
             let reusable = previous.as_ref().filter(|_| cluster.is_some());

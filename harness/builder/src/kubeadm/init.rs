@@ -54,7 +54,7 @@ pub(crate) async fn init(provisioner: &Provisioner, driver: &str) -> Result<Stri
         .await?;
     let path = provisioner
         .access
-        .hand_out(Recipient::Person)?
+        .export_kubeconfig(Recipient::Person)?
         .display()
         .to_string();
     provisioner.recorder.record(EventKind::Kubeconfig { path });

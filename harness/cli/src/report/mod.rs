@@ -11,7 +11,7 @@ use quorate_model::output;
 use quorate_model::record::EVENTS;
 use quorate_reports::report::{Summary, html, json, junit, markdown, text};
 
-use crate::{Exit, which};
+use crate::{Exit, run_lookup};
 
 /// Show the report of a run, or the page of a batch of runs
 #[derive(Debug, clap::Args)]
@@ -64,7 +64,7 @@ pub(crate) fn run(args: &Args) -> Exit {
     if !args.batch.is_empty() {
         return batch::show(&args.batch, args.format, args.out.as_deref());
     }
-    let directory = which::find(&args.run)?;
+    let directory = run_lookup::find(&args.run)?;
     let log = log::read(&directory.join(EVENTS))?;
     let mut out = output::stdout();
     match args.format {

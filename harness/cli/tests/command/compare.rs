@@ -175,12 +175,12 @@ fn run_rejects_an_invalid_retention_limit_before_the_first_run() {
     let state = State::new();
     let output = common::command_with_path("/nowhere", ["run", "single"])
         .env("QUORATE_STATE", state.0.path())
-        .env("QUORATE_KEEP_AGE", "soon")
+        .env("QUORATE_RETENTION_AGE", "soon")
         .run()
         .unwrap();
     let printed = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2), "{printed}");
-    assert!(printed.contains("QUORATE_KEEP_AGE is `soon`"), "{printed}");
+    assert!(printed.contains("QUORATE_RETENTION_AGE is `soon`"), "{printed}");
     assert!(state.output(&["runs"], 0).contains("no runs yet"));
 }
 
@@ -275,8 +275,8 @@ fn the_logs_of_all_machines_are_searched_by_program_and_level() {
     }
     for (options, lines) in [
         (&[][..], 6),
-        (&["--program=kubelet"], 4),
-        (&["--program=kubelet", "--errors"], 2),
+        (&["--component=kubelet"], 4),
+        (&["--component=kubelet", "--errors"], 2),
     ] {
         let text = state.output(&[&["logs", "--around=5s"], options].concat(), 0);
         assert_eq!(

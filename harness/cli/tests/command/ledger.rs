@@ -63,7 +63,7 @@ fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
         assert!(output.contains(part), "{part} is missing in\n{output}");
     }
 
-    let (code, output) = quorate(state.path(), &["clean", "--kept"]);
+    let (code, output) = quorate(state.path(), &["clean", "--all"]);
     assert_eq!(code, Some(2), "{output}");
     assert!(
         output.contains("0-damaged/ledger.jsonl is damaged"),

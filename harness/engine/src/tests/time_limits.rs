@@ -93,7 +93,7 @@ fn a_slow_host_gets_more_time_for_everything() {
             std::env::current_exe().unwrap(),
             "a_slow_host_gets_more_time"
         )
-        .env("QUORATE_SLOWNESS", "3")
+        .env("QUORATE_TIMEOUT_MULTIPLIER", "3")
         .unchecked()
         .read()
         .unwrap();

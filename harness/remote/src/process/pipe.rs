@@ -39,7 +39,7 @@ impl Pipe {
         while let Some(reader) = &mut self.reader
             && reader.read_until(b'\n', &mut self.text).await? > 0
         {
-            self.pass_on_line()?;
+            self.forward_line()?;
         }
         Ok(())
     }
@@ -47,12 +47,12 @@ impl Pipe {
     /// Passes on the last line even if it is incomplete, and returns the text.
     pub(super) fn into_text(mut self) -> io::Result<String> {
         if self.passed_on < self.text.len() {
-            self.pass_on_line()?;
+            self.forward_line()?;
         }
         Ok(String::from_utf8_lossy(&self.text).into_owned())
     }
 
-    fn pass_on_line(&mut self) -> io::Result<()> {
+    fn forward_line(&mut self) -> io::Result<()> {
         let line = String::from_utf8_lossy(&self.text[self.passed_on..]);
         self.passed_on = self.text.len();
         if let Some(log) = &mut self.log {

@@ -30,7 +30,7 @@ const CONNECT: Duration = Duration::from_secs(15);
 /// may have months of logs.
 const BEFORE: Duration = Duration::from_secs(3600);
 /// Only this many bytes of a log are kept.
-const LONGEST_LOG: u64 = 256 << 20;
+const MAX_LOG_SIZE: u64 = 256 << 20;
 const STATIC_PODS: [&str; 4] = [
     "etcd",
     "kube-apiserver",
@@ -167,7 +167,7 @@ fn pod_files(testbed: &Testbed, namespaces: &BTreeSet<&str>) -> Vec<String> {
 
 fn masked(log: impl Read) -> io::Result<String> {
     let mut bytes = Vec::new();
-    log.take(LONGEST_LOG).read_to_end(&mut bytes)?;
+    log.take(MAX_LOG_SIZE).read_to_end(&mut bytes)?;
     Ok(secret::mask(&String::from_utf8_lossy(&bytes)))
 }
 

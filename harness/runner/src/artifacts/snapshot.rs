@@ -14,11 +14,11 @@ use crate::testbed::Testbed;
 
 /// The time limit for reading the state. Reading usually takes a few seconds, but a failing cluster
 /// can starve its host.
-const LIMIT: Duration = Duration::from_secs(40);
+const TIMEOUT: Duration = Duration::from_secs(40);
 
 /// When Quorate stops reading, if it begins now.
 pub(crate) fn deadline(testbed: &Testbed) -> Instant {
-    Instant::now() + testbed.fleet.timeout(LIMIT)
+    Instant::now() + testbed.fleet.timeout(TIMEOUT)
 }
 
 /// Records the objects, and the settings and units of all machines, before the first fault.

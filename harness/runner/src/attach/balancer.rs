@@ -8,10 +8,10 @@ use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 
 /// How long a server has to accept a connection before the next one is tried.
-const CONNECT: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The pause after a connection that could not be accepted.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Forwards connections to the first server that accepts them, until the process ends. Returns the
 /// address for clients.
@@ -26,7 +26,7 @@ pub(crate) async fn start(servers: Vec<SocketAddr>) -> std::io::Result<SocketAdd
                 // For example, too many files are open at the moment.
                 Err(error) => {
                     tracing::warn!(%error, "the built-in balancer cannot accept a connection");
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(RETRY_INTERVAL).await;
                 }
             }
             order.rotate_left(1);
@@ -37,7 +37,7 @@ pub(crate) async fn start(servers: Vec<SocketAddr>) -> std::io::Result<SocketAdd
 
 async fn forward(mut client: TcpStream, servers: Vec<SocketAddr>) {
     for server in servers {
-        if let Ok(Ok(mut server)) = tokio::time::timeout(CONNECT, TcpStream::connect(server)).await
+        if let Ok(Ok(mut server)) = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(server)).await
         {
             // Both sides notice if the other one ends the connection.
             let _ = copy_bidirectional(&mut client, &mut server).await;

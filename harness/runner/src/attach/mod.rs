@@ -5,7 +5,7 @@ mod access;
 pub(crate) mod balancer;
 mod facts;
 mod file;
-pub(crate) mod lacks;
+pub(crate) mod requirements;
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use ipnet::Ipv4Net;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
-pub(crate) use lacks::{Needs, lacks};
+pub(crate) use requirements::{Needs, lacks};
 use quorate_model::problem::{Error, Problem};
 use quorate_model::record::Recorder;
 use quorate_model::{

@@ -18,7 +18,7 @@ pub(super) async fn exhausted(provider: &dyn Provider) -> String {
         return std::future::pending().await;
     };
     loop {
-        if let Some(problem) = lack_of_space(&directory, RESERVE) {
+        if let Some(problem) = low_space_error(&directory, RESERVE) {
             return problem.into();
         }
         tokio::time::sleep(SPACE_INTERVAL).await;
@@ -26,7 +26,7 @@ pub(super) async fn exhausted(provider: &dyn Provider) -> String {
 }
 
 /// Says so if the disk of a directory has fewer than `reserve` bytes left.
-fn lack_of_space(directory: &Path, reserve: u64) -> Option<Problem> {
+fn low_space_error(directory: &Path, reserve: u64) -> Option<Problem> {
     let disk = rustix::fs::statvfs(directory).ok()?;
     let free = disk.f_bavail.saturating_mul(disk.f_frsize);
     (free < reserve).then(|| {
@@ -48,7 +48,7 @@ mod tests {
     #[test]
     fn the_host_lacks_space_if_less_than_the_reserve_is_free() {
         let directory = std::env::temp_dir();
-        assert_eq!(lack_of_space(&directory, 1), None);
-        assert!(lack_of_space(&directory, u64::MAX).is_some());
+        assert_eq!(low_space_error(&directory, 1), None);
+        assert!(low_space_error(&directory, u64::MAX).is_some());
     }
 }

@@ -109,7 +109,7 @@ impl<'a> DisposableCluster<'a> {
             .and(finished)
             .and(balancer::use_first_master(testbed));
         let is_intact =
-            cleaned_up.is_ok() && self.is_kept(&ended) && workload::remove_own(testbed).await;
+            cleaned_up.is_ok() && self.is_kept(&ended) && workload::remove_scenario_workload(testbed).await;
         testbed.fleet.close().await;
         Outcome {
             result: ended.and(cleaned_up),
@@ -157,7 +157,7 @@ impl<'a> DisposableCluster<'a> {
                 )
                 .await
                 .map_err(run_error)?;
-                forget_restarts(testbed).await
+                clear_restarts(testbed).await
             };
             let objects = async {
                 let client = testbed.access.through_balancer().await.map_err(run_error)?;
@@ -175,7 +175,7 @@ impl<'a> DisposableCluster<'a> {
 }
 
 /// Makes kubelet start a container that ends as quickly as in a new cluster.
-async fn forget_restarts(Testbed { fleet, .. }: &Testbed) -> Result<()> {
+async fn clear_restarts(Testbed { fleet, .. }: &Testbed) -> Result<()> {
     let each = fleet.machines().map(async |machine| {
         let ssh = fleet.ssh(&machine.name).map_err(run_error)?;
         ssh.script(include_str!("forget-restarts.sh"), &[])

@@ -8,15 +8,15 @@
 //! - [`existing`] connects to a cluster that somebody else built.
 //!
 //! The first three share [`prepare`] and [`disposable`], and their machines are removed in the end.
-//! An existing cluster is locked and restored instead. [`ending`] carries out either.
+//! An existing cluster is locked and restored instead. [`teardown`] carries out either.
 
 mod balancer;
 mod build;
 mod disk_space;
 mod disposable;
-mod ending;
+mod teardown;
 mod existing;
-mod held;
+mod reusable;
 mod images;
 pub mod persistent;
 mod prepare;
@@ -30,10 +30,10 @@ mod volumes;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::sync::Arc;
 
-pub(crate) use ending::release;
+pub(crate) use teardown::release;
 pub use existing::changes;
 use futures::FutureExt;
-pub use held::{HeldCluster, can_share_cluster};
+pub use reusable::{ReusableCluster, can_share_cluster};
 use persistent::{BorrowedCluster, PersistentCluster};
 use quorate_builder::recipe::Recipe;
 use quorate_engine::Monitor;
@@ -55,7 +55,7 @@ use crate::testbed::{PersistentClusterState, Testbed};
 use crate::{Ending, Options};
 
 /// Gets a cluster and runs the scenario on it. `left` is the cluster of the previous run.
-pub(crate) async fn run(context: &mut Context, left: Option<HeldCluster>) -> Result<Outcome> {
+pub(crate) async fn run(context: &mut Context, left: Option<ReusableCluster>) -> Result<Outcome> {
     context.left = left;
     // Without `dyn`, the futures of callers are nested more deeply than the compiler allows.
     if let Some(attachment) = context.scenario.cluster.attachment().cloned() {
@@ -103,9 +103,9 @@ pub(crate) struct Context {
     /// The workloads to install, once they are rendered.
     workloads: Workloads,
     /// The cluster that this run builds, unless it gets another. It also holds the run's lock.
-    own: HeldCluster,
+    own: ReusableCluster,
     /// The cluster that an earlier run left, until it is removed.
-    left: Option<HeldCluster>,
+    left: Option<ReusableCluster>,
     /// The persistent cluster, if the run has taken it.
     borrowed: Option<BorrowedCluster>,
 }
@@ -144,7 +144,7 @@ impl Context {
             input: StepInput::default(),
             images: Images::new(&recorder),
             workloads: Workloads::default(),
-            own: HeldCluster {
+            own: ReusableCluster {
                 directory,
                 fingerprint: String::new(),
                 network: scenario.cluster.network,
@@ -165,7 +165,7 @@ impl Context {
     }
 
     /// Unlocks the run, and returns the cluster for the next one. `ending` comes from [`release`].
-    pub(crate) fn into_next_cluster(self, ending: Ending) -> Option<HeldCluster> {
+    pub(crate) fn into_next_cluster(self, ending: Ending) -> Option<ReusableCluster> {
         match ending {
             Ending::Leave => Some(self.left.unwrap_or(self.own)),
             Ending::Persist => self.left,

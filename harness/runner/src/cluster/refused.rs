@@ -46,7 +46,7 @@ pub(super) async fn report(testbed: &Testbed, in_containers: bool) {
     let note = |message| testbed.recorder.record(EventKind::Caveat { message });
     let each = fleet
         .machines()
-        .map(async |it| Some((&it.name, ask(testbed, &it.name).await?)));
+        .map(async |it| Some((&it.name, query_firewall(testbed, &it.name).await?)));
     let mut refused = Vec::new();
     let mut lookups = Vec::new();
     for (machine, report) in join_all(each).await.into_iter().flatten() {
@@ -105,7 +105,7 @@ fn by_sender(
 }
 
 /// `None` if the machine does not answer, or has not got its fence yet.
-async fn ask(testbed: &Testbed, machine: &MachineName) -> Option<FirewallReport> {
+async fn query_firewall(testbed: &Testbed, machine: &MachineName) -> Option<FirewallReport> {
     let age = testbed.recorder.now().since_start().ceil().to_string();
     let ssh = testbed.fleet.ssh(machine).ok()?;
     let script = ssh.script(include_str!("refused.sh"), &[&age]);

@@ -26,15 +26,15 @@ pub async fn clean_up_runs(
                 .recorded_owner(&lock)
                 .is_ok_and(|found| found == owner)
         {
-            say(&format!("{message} (run {})", directory.run()));
+            report_progress(&format!("{message} (run {})", directory.run()));
             let notes = directory.remove().await;
-            result = result.and(notes.map(|notes| notes.iter().for_each(|note| say(note))));
+            result = result.and(notes.map(|notes| notes.iter().for_each(|note| report_progress(note))));
         }
     }
     result
 }
 
-fn say(line: &str) {
+fn report_progress(line: &str) {
     let _ = writeln!(output::stderr(), "{line}");
 }
 

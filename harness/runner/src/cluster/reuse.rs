@@ -12,8 +12,8 @@ use quorate_providers::machine::provider::Provider;
 use quorate_providers::machine::site::VmBox;
 
 use super::disposable::DisposableCluster;
-use super::held::{HeldCluster, fingerprint};
-use super::{Context, Outcome, ending, images};
+use super::reusable::{ReusableCluster, fingerprint};
+use super::{Context, Outcome, teardown, images};
 use crate::state::RunDirectory;
 use crate::{Ending, workload};
 
@@ -39,7 +39,7 @@ pub(super) async fn run(
     if context.left.is_none() && options.test.is_some() && options.ending == Ending::Leave {
         let mut directories = RunDirectory::all().map_err(run_error)?;
         directories.retain(RunDirectory::is_test);
-        let found = HeldCluster::find(directories, &context.own.fingerprint, required_network).await;
+        let found = ReusableCluster::find(directories, &context.own.fingerprint, required_network).await;
         context.left = found.map_err(run_error)?;
     }
     let Some(left) = &context.left else {
@@ -55,12 +55,12 @@ pub(super) async fn run(
         }
         context.scenario.cluster = as_written;
     }
-    ending::remove(context, &owner, Phase::Prepare, "remove the machines").await?;
+    teardown::remove(context, &owner, Phase::Prepare, "remove the machines").await?;
     context.left = None;
     Ok(None)
 }
 
-async fn is_suitable(context: &Context, left: &HeldCluster, network: Option<Ipv4Net>) -> bool {
+async fn is_suitable(context: &Context, left: &ReusableCluster, network: Option<Ipv4Net>) -> bool {
     left.fingerprint == context.own.fingerprint
         && network.is_none_or(|network| network == left.network)
         && images::are_current(

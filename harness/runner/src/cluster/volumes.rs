@@ -104,7 +104,7 @@ impl Volumes {
 
     async fn create_missing(&self, client: &Client) -> Result<(), Error> {
         let claims: Api<PersistentVolumeClaim> = Api::all(client.clone());
-        let claims = ask(claims.list(&ListParams::default())).await?;
+        let claims = call_api(claims.list(&ListParams::default())).await?;
         let waiting: Vec<String> = claims
             .iter()
             .filter(|it| waiting_on(it).is_some())
@@ -129,7 +129,7 @@ impl Volumes {
         match self.add_disk(claim, node).await {
             Ok(Some(volume)) => {
                 self.problems.borrow_mut().remove(&title);
-                ask(Api::all(client.clone()).create(&PostParams::default(), &volume)).await?;
+                call_api(Api::all(client.clone()).create(&PostParams::default(), &volume)).await?;
             }
             Ok(None) => {}
             Err(error) => {
@@ -158,12 +158,12 @@ impl Volumes {
     async fn delete_released(&self, client: &Client) -> Result<(), Error> {
         let volumes: Api<PersistentVolume> = Api::all(client.clone());
         let ours = ListParams::default().labels("app.kubernetes.io/managed-by=quorate");
-        for volume in ask(volumes.list(&ours)).await? {
+        for volume in call_api(volumes.list(&ours)).await? {
             let name = volume.name_any();
             if let Some(node) = released_on(&volume)
                 && try_on_machine(Disk::of_volume(&name).remove(&self.ssh(node))).await?
             {
-                ask(volumes.delete(&name, &DeleteParams::default())).await?;
+                call_api(volumes.delete(&name, &DeleteParams::default())).await?;
             }
         }
         Ok(())
@@ -183,7 +183,7 @@ fn title(claim: &PersistentVolumeClaim) -> String {
     )
 }
 
-async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Error> {
+async fn call_api<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Error> {
     Ok(timeout(API_TIMEOUT * slowness(), request).await??)
 }
 

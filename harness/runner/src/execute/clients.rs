@@ -26,7 +26,7 @@ use crate::testbed::{Testbed, procedure};
 /// How long the clients may take for their first read and write.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// The pause before the API is asked again.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The applications that have clients.
 pub(super) struct Applications {
@@ -212,7 +212,7 @@ async fn nameserver(api: &Client) -> Option<String> {
         {
             Ok(found) => return found.into_iter().find_map(cluster_ip),
             Err(kube::Error::Api(status)) if status.code == 403 => return None,
-            Err(_) => tokio::time::sleep(PAUSE).await,
+            Err(_) => tokio::time::sleep(RETRY_INTERVAL).await,
         }
     }
 }
@@ -319,6 +319,6 @@ where
             Err(kube::Error::Api(status)) => span.progress(status.message),
             Err(error) => span.progress(error.to_string()),
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }

@@ -125,7 +125,7 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
     if ready != wanted {
         if testbed.scenario.cluster.disposable
             && !testbed.was_healthy()
-            && let Err(error) = hurry_dns(api).await
+            && let Err(error) = speed_up_dns(api).await
         {
             tracing::debug!(%error, "the DNS will take longer to become ready");
         }
@@ -140,7 +140,7 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
 
 /// Makes kubelet probe the pods of CoreDNS now, which it does whenever a pod changes. Its first
 /// probe usually comes too early, and the next one ten seconds later.
-async fn hurry_dns(api: &Client) -> kube::Result<()> {
+async fn speed_up_dns(api: &Client) -> kube::Result<()> {
     let pods: Api<Pod> = Api::namespaced(api.clone(), "kube-system");
     let running = ListParams::default()
         .labels("k8s-app=kube-dns")

@@ -93,7 +93,7 @@ impl<'a> Execution<'a> {
         let work = Box::pin(async {
             engine.check_health().await?;
             Box::pin(set_up(&backend)).await?;
-            Box::pin(take_steps(&backend, &engine, input)).await
+            Box::pin(run_steps(&backend, &engine, input)).await
         });
         let ended = watchdog::guard(testbed, host_failure, work).await;
         for application in &self.applications.all() {
@@ -126,7 +126,7 @@ impl<'a> Execution<'a> {
         let testbed = self.testbed;
         clients::clean_up(testbed, self.applications).await;
         let finished = finally::run(testbed).boxed_local().await;
-        if let Err(error) = secrets::mask_again(&testbed.directory.path().join("logs")) {
+        if let Err(error) = secrets::remask(&testbed.directory.path().join("logs")) {
             tracing::warn!(%error, "the output of commands may have Secrets that they have created");
         }
         finished.and(test_namespace::clean_up(testbed).await)
@@ -151,7 +151,7 @@ async fn set_up(backend: &RealBackend<'_>) -> Result<()> {
     testbed.monitor.follow(start).await
 }
 
-async fn take_steps(backend: &RealBackend<'_>, engine: &Engine<'_>, input: &StepInput) -> Result<()> {
+async fn run_steps(backend: &RealBackend<'_>, engine: &Engine<'_>, input: &StepInput) -> Result<()> {
     let testbed = backend.testbed;
     let api = backend.observers.balancer();
     let steps = async {

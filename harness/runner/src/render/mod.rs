@@ -20,7 +20,7 @@ use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
 /// The time limit for rendering a part, which may have to be downloaded.
-const LIMIT: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// A part of a workload with its objects.
 #[derive(Debug, Clone)]
@@ -86,8 +86,8 @@ impl Workloads {
     /// Fails if the pods cannot run on machines that share the kernel of the host. Returns a warning if
     /// they can change it.
     pub(crate) fn check_for_containers(&self) -> Result<Option<String>, Problem> {
-        preflight::refuse_missing_capabilities(self.parts())?;
-        Ok(preflight::danger_to_host(self.parts()))
+        preflight::reject_missing_capabilities(self.parts())?;
+        Ok(preflight::host_risk(self.parts()))
     }
 
     /// What the workloads add to the settings of a run.
@@ -213,7 +213,7 @@ impl Renderer<'_> {
     }
 
     async fn print(&self, command: Command) -> Result<String, Error> {
-        let output = command.deadline(LIMIT).run_async(self.cancel).await;
+        let output = command.deadline(TIMEOUT).run_async(self.cancel).await;
         Ok(output.map_err(explain)?.stdout)
     }
 }

@@ -7,7 +7,7 @@ use quorate_model::source::Placed;
 use super::RenderedPart;
 
 /// A warning about the first container that can change the kernel.
-pub(super) fn danger_to_host<'a>(
+pub(super) fn host_risk<'a>(
     parts: impl IntoIterator<Item = &'a RenderedPart>,
 ) -> Option<String> {
     parts.into_iter().find_map(|RenderedPart { part, manifest, .. }| {
@@ -21,7 +21,7 @@ pub(super) fn danger_to_host<'a>(
 }
 
 /// Fails if a pod asks for a capability that containers.rb.tmpl does not give to containers.
-pub(super) fn refuse_missing_capabilities<'a>(
+pub(super) fn reject_missing_capabilities<'a>(
     parts: impl IntoIterator<Item = &'a RenderedPart>,
 ) -> Result<(), Problem> {
     const MISSING: [&str; 11] = [
@@ -129,9 +129,9 @@ mod tests {
                 "{{ apiVersion: v1, kind: Pod, metadata: {{ name: a }}, \
                     spec: {{ initContainers: [{{ name: b, securityContext: {{ {context} }} }}] }} }}"
             ));
-            assert_eq!(danger_to_host([&pod]).is_some(), is_dangerous, "{context}");
+            assert_eq!(host_risk([&pod]).is_some(), is_dangerous, "{context}");
             assert_eq!(
-                refuse_missing_capabilities([&pod]).is_err(),
+                reject_missing_capabilities([&pod]).is_err(),
                 context.contains("BPF"),
                 "{context}"
             );

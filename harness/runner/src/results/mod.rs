@@ -17,7 +17,7 @@ use quorate_reports::report::terminal::Terminal;
 use quorate_reports::report::{Summary, html, json, markdown};
 
 use crate::Session;
-use crate::cluster::HeldCluster;
+use crate::cluster::ReusableCluster;
 
 /// A run that has ended.
 #[derive(Debug)]
@@ -38,7 +38,7 @@ impl Finished {
     /// If the reports cannot be written. A run that does not pass is not an error.
     pub async fn run(
         session: Session,
-        cluster: &mut Option<HeldCluster>,
+        cluster: &mut Option<ReusableCluster>,
         terminal: Terminal,
     ) -> Result<Self, String> {
         let directory = session.path().to_owned();

@@ -283,7 +283,7 @@ impl RunDirectory {
             // An incomplete last line, for example after a full disk, must not corrupt this one.
             let mut bytes = Vec::new();
             file.read_to_end(&mut bytes)?;
-            file.set_len(whole_lines(&bytes) as u64)?;
+            file.set_len(complete_lines(&bytes) as u64)?;
             let mut line = serde_json::to_vec(entry)?;
             line.push(b'\n');
             file.write_all(&line)?;
@@ -313,7 +313,7 @@ impl RunDirectory {
             read => read.map_err(StoreError::file(&path))?,
         };
         let mut entries = Vec::new();
-        for line in serde_json::Deserializer::from_slice(&bytes[..whole_lines(&bytes)]).into_iter()
+        for line in serde_json::Deserializer::from_slice(&bytes[..complete_lines(&bytes)]).into_iter()
         {
             let entry: Entry = line.map_err(|error| {
                 let path = path.display();
@@ -450,7 +450,7 @@ impl RunDirectory {
 }
 
 /// The length of all complete lines.
-fn whole_lines(bytes: &[u8]) -> usize {
+fn complete_lines(bytes: &[u8]) -> usize {
     bytes
         .iter()
         .rposition(|byte| *byte == b'\n')

@@ -26,20 +26,20 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// Reads the limits from `QUORATE_KEEP_AGE` and `QUORATE_KEEP_SIZE`.
+    /// Reads the limits from `QUORATE_RETENTION_AGE` and `QUORATE_RETENTION_SIZE`.
     ///
     /// # Errors
     /// If a variable has an invalid value.
     pub fn from_environment() -> Result<Self, String> {
         Ok(Self {
-            age: limit("QUORATE_KEEP_AGE", AGE, age)?,
-            size: limit("QUORATE_KEEP_SIZE", SIZE, size)?,
+            age: limit("QUORATE_RETENTION_AGE", AGE, age)?,
+            size: limit("QUORATE_RETENTION_SIZE", SIZE, size)?,
         })
     }
 
     /// Deletes the other runs, unless their directories are `needed`. Returns a sentence for each.
     pub fn apply(self, needed: &[PathBuf]) -> Result<Vec<String>, StoreError> {
-        tidy_in(&runs(), self.age, self.size, needed, Timestamp::now())
+        prune_in(&runs(), self.age, self.size, needed, Timestamp::now())
     }
 }
 
@@ -76,7 +76,7 @@ fn size(text: &str) -> Result<u64, String> {
     }
 }
 
-fn tidy_in(
+fn prune_in(
     runs: &Path,
     age: Duration,
     size: u64,

@@ -19,7 +19,7 @@ pub(crate) fn check<'a>(paths: impl IntoIterator<Item = &'a Path>) -> Result<(),
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
             found => found.map_err(|error| format!("{}: {}", path.display(), explain(&error)))?,
         };
-        if let Some(problem) = distrust(path, found.uid(), found.mode(), me, private) {
+        if let Some(problem) = untrusted_reason(path, found.uid(), found.mode(), me, private) {
             return Err(problem.into());
         }
         private |= found.mode() & 0o077 == 0;
@@ -29,7 +29,7 @@ pub(crate) fn check<'a>(paths: impl IntoIterator<Item = &'a Path>) -> Result<(),
 
 /// Why a path with this owner and mode is not trusted. Nobody else can write inside a `private`
 /// directory.
-fn distrust(path: &Path, owner: u32, mode: u32, me: u32, private: bool) -> Option<Problem> {
+fn untrusted_reason(path: &Path, owner: u32, mode: u32, me: u32, private: bool) -> Option<Problem> {
     const DANGER: &str = "who could make Quorate run or delete anything";
     let path = path.display();
     if owner != me && owner != 0 {
@@ -70,7 +70,7 @@ mod tests {
             (1000, 0o757, false, false),
             (1000, 0o664, true, true),
         ] {
-            let distrusted = distrust(Path::new("runs"), owner, mode, 1000, private);
+            let distrusted = untrusted_reason(Path::new("runs"), owner, mode, 1000, private);
             assert_eq!(
                 distrusted.is_none(),
                 trusted,
@@ -78,7 +78,7 @@ mod tests {
             );
         }
         assert!(
-            distrust(Path::new("runs"), 1000, 0o700, 0, false).is_some(),
+            untrusted_reason(Path::new("runs"), 1000, 0o700, 0, false).is_some(),
             "root does not trust users"
         );
     }

@@ -240,7 +240,7 @@ fn variables(testbed: &Testbed) -> Result<Vec<(String, String)>> {
     .map_err(run_error)?;
     let kubeconfig = testbed
         .access
-        .hand_out(Recipient::Command)
+        .export_kubeconfig(Recipient::Command)
         .map_err(run_error)?;
     let mut variables = vec![
         ("KUBECONFIG".to_owned(), kubeconfig.display().to_string()),

@@ -24,7 +24,7 @@ const PUBLIC_KEYS: [&str; 5] = ["host", "port", "dbname", "user", "username"];
 /// A watch does not notice that its server has died, so it connects again after this time.
 const WATCH_SECONDS: u32 = 10;
 /// The pause after an error.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Remembers the values of all Secrets, even if the balancer is down. Returns whether it could read them.
 pub(crate) async fn learn(testbed: &Testbed) -> bool {
@@ -43,7 +43,7 @@ pub(crate) async fn watch_during<T>(testbed: &Testbed, work: impl Future<Output 
         return work.await;
     }
     let masters = testbed.scenario.cluster.masters();
-    let watches = masters.map(|it| Box::pin(keep_watching(&testbed.access, it.ip)));
+    let watches = masters.map(|it| Box::pin(watch_continuously(&testbed.access, it.ip)));
     tokio::select! {
         biased;
         (never, ..) = select_all(watches) => match never {},
@@ -52,12 +52,12 @@ pub(crate) async fn watch_during<T>(testbed: &Testbed, work: impl Future<Output 
 }
 
 /// Watches the API server at an address. The cluster and its credentials need not exist yet.
-async fn keep_watching(access: &Access, address: Ipv4Addr) -> Infallible {
+async fn watch_continuously(access: &Access, address: Ipv4Addr) -> Infallible {
     loop {
         if let Ok(client) = access.directly(address).await {
             watch(Api::all(client)).await;
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }
 
@@ -72,13 +72,13 @@ async fn watch(api: Api<Secret>) {
         match next {
             Ok(object) => remember(&object),
             Err(watcher::Error::InitialListFailed(_)) => return,
-            Err(_) => sleep(PAUSE).await,
+            Err(_) => sleep(RETRY_INTERVAL).await,
         }
     }
 }
 
 /// Masks the output of commands again. It may have Secrets that Quorate has read only since.
-pub(crate) fn mask_again(directory: &Path) -> io::Result<()> {
+pub(crate) fn remask(directory: &Path) -> io::Result<()> {
     for entry in directory.read_dir()? {
         let path = entry?.path();
         if path.extension().is_some_and(|it| it == "log") {

@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use super::test_namespace;
 
 /// The pause before a failed request is repeated.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How many objects are deleted at a time.
 const PARALLEL: usize = 16;
 
@@ -53,13 +53,13 @@ pub(crate) async fn clear_until_done(
         report(format!(
             "cannot delete what the previous run wrote: {error}"
         ));
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 
 /// Deletes the namespaces of tests, and what the observers wrote.
 async fn clear(client: &Client, what: ClearScope) -> Result<(), Error> {
-    for name in test_namespace::left_namespaces(client).await? {
+    for name in test_namespace::leftover_namespaces(client).await? {
         test_namespace::clear(client, &name).await?;
     }
     clear_writes(client.clone(), what).await

@@ -17,7 +17,7 @@ use super::PAUSE;
 use crate::state::OwnedObjects;
 
 /// How long a part of the API may fail, for example because a master has just started.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Tells what stems from a run.
 pub(super) struct Footprint<'a> {
@@ -30,7 +30,7 @@ pub(super) struct Footprint<'a> {
 impl Footprint<'_> {
     /// Why an object must not be deleted, if it may hold the work of others.
     pub(super) async fn objection(&self, client: &Client, holder: &Object) -> Option<String> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             match self.foreign_in(client, holder).await {
                 Ok(foreign) => {

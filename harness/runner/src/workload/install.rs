@@ -31,7 +31,7 @@ const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often a kind may be unknown. Its definition may be in the same manifest.
 const UNKNOWN_KIND_ATTEMPTS: u32 = 20;
 /// What `kubectl` says about mistakes that no further attempt can fix.
-const MISTAKES: [&str; 7] = [
+const USER_ERRORS: [&str; 7] = [
     "is invalid",
     "(BadRequest)",
     "error parsing",
@@ -248,7 +248,7 @@ impl<'a> Installer<'a> {
             }
             unknown_kinds += u32::from(error.mentions("no matches for kind"));
             let is_final = !matches!(error, ProcessError::Status { .. })
-                || MISTAKES.iter().any(|mistake| error.mentions(mistake))
+                || USER_ERRORS.iter().any(|mistake| error.mentions(mistake))
                 || unknown_kinds == UNKNOWN_KIND_ATTEMPTS;
             if is_final {
                 return Err(stopped(&explain(error), cancel));

@@ -69,11 +69,11 @@ pub(crate) async fn prepare_reuse(testbed: &Testbed) -> Result<()> {
 /// Installs the workload of the scenario on a healthy cluster, and returns what the health check must find
 /// after the last step.
 pub(crate) async fn complete(testbed: &Testbed, client: &Client) -> Result<Inventory> {
-    install_own(testbed).await?;
+    install_scenario_workload(testbed).await?;
     ask(testbed, async || Inventory::take(testbed, client).await).await
 }
 
-async fn install_own(testbed: &Testbed) -> Result<()> {
+async fn install_scenario_workload(testbed: &Testbed) -> Result<()> {
     if testbed.workloads.own.is_empty() {
         return Ok(());
     }
@@ -92,7 +92,7 @@ async fn install_own(testbed: &Testbed) -> Result<()> {
 
 /// Removes the workload of the scenario from a cluster that the next run will use. Returns whether
 /// it is gone. From a cluster that somebody else built, it is removed with the rest of the ledger.
-pub(crate) async fn remove_own(testbed: &Testbed) -> bool {
+pub(crate) async fn remove_scenario_workload(testbed: &Testbed) -> bool {
     let owned = testbed.owned.take();
     if owned.objects.is_empty() {
         return true;

@@ -66,7 +66,7 @@ async fn exists(installer: &Installer<'_>, object: &Object) -> Result<bool> {
 /// Records the objects that a part is about to create. Fails if one of them exists.
 pub(super) async fn claim(installer: &Installer<'_>, rendered: &RenderedPart) -> Result<()> {
     let mut new = created_by(&rendered.part, &rendered.manifest);
-    refuse_existing(installer, &rendered.part, &new).await?;
+    reject_existing(installer, &rendered.part, &new).await?;
     for name in missing_namespaces(rendered) {
         let namespace = Object::core("Namespace", DEFAULT_NAMESPACE, name);
         if !exists(installer, &namespace).await? {
@@ -90,7 +90,7 @@ pub(super) async fn claim_rest_of_chart(
         let claimed = created_by(part, manifest);
         let mut new = created_by(part, &installer.dry_run(chart, rendered).await?);
         new.retain(|it| !claimed.contains(it));
-        refuse_existing(installer, part, &new).await?;
+        reject_existing(installer, part, &new).await?;
         record(installer.testbed, new)
     };
     let title = format!("render {} for this cluster", part.name);
@@ -99,7 +99,7 @@ pub(super) async fn claim_rest_of_chart(
         .await
 }
 
-async fn refuse_existing(
+async fn reject_existing(
     installer: &Installer<'_>,
     part: &WorkloadPart,
     objects: &[Object],

@@ -14,7 +14,7 @@ use crate::render::RenderedPart;
 use crate::testbed::Testbed;
 
 /// How many pods a message names.
-const MOST_PODS: usize = 3;
+const MAX_PODS: usize = 3;
 /// How many lines of a container's log it shows.
 const LAST_LINES: i64 = 5;
 
@@ -101,7 +101,7 @@ pub(super) async fn lack(
             None => Some("does not exist".to_owned()),
         };
         let Some(lacking) = lacking else { continue };
-        let troubled = troubled_pods(client, |pod| belongs_to(pod, object)).await?;
+        let troubled = unhealthy_pods(client, |pod| belongs_to(pod, object)).await?;
         let troubles: String = troubled.iter().map(|(_, why)| format!("; {why}")).collect();
         let has_failed = found.is_none_or(|it| has_condition(&it.data["status"], "Failed"));
         return Ok(Some(NotReadyReason {
@@ -113,7 +113,7 @@ pub(super) async fn lack(
         return Ok(None);
     }
     let is_meant = |pod: &Pod| pods.include(pod, rendered) && !has_ended(pod);
-    let troubled = troubled_pods(client, is_meant).await?;
+    let troubled = unhealthy_pods(client, is_meant).await?;
     Ok(troubled
         .into_iter()
         .next()
@@ -137,13 +137,13 @@ pub(super) async fn details(
     };
     let mut details = String::new();
     let mut symptom = Symptom::default();
-    for (pod, _) in troubled_pods(client, is_meant).await.unwrap_or_default() {
+    for (pod, _) in unhealthy_pods(client, is_meant).await.unwrap_or_default() {
         symptom = symptom.with(Subject::Pod(objects::of_pod(&pod).qualified_name()));
         let name = pod.name_any();
         for warning in warnings(client, &pod).await.unwrap_or_default() {
             let _ = write!(details, "\n  event of {name}: {warning}");
         }
-        if let Some(log) = last_words(client, &pod).await {
+        if let Some(log) = last_log_lines(client, &pod).await {
             let _ = write!(details, "\n  last words of {name}:");
             details.extend(log.lines().map(|line| format!("\n    {line:.300}")));
         }
@@ -152,7 +152,7 @@ pub(super) async fn details(
 }
 
 /// The first of these pods that are not ready, each with the reason.
-async fn troubled_pods(
+async fn unhealthy_pods(
     client: &Client,
     is_meant: impl Fn(&Pod) -> bool,
 ) -> kube::Result<Vec<(Pod, String)>> {
@@ -160,7 +160,7 @@ async fn troubled_pods(
     let pods = Api::<Pod>::all(client.clone()).list(&unfinished).await?;
     let meant = pods.into_iter().filter(is_meant);
     let troubled = meant.filter_map(|pod| trouble(&pod).map(|why| (pod, why)));
-    Ok(troubled.take(MOST_PODS).collect())
+    Ok(troubled.take(MAX_PODS).collect())
 }
 
 fn belongs_to(pod: &Pod, object: &Object) -> bool {
@@ -187,7 +187,7 @@ async fn warnings(client: &Client, pod: &Pod) -> kube::Result<Vec<String>> {
     let events: Api<Event> = Api::namespaced(client.clone(), &pod.namespace().unwrap_or_default());
     let fields = format!("type=Warning,involvedObject.name={}", pod.name_any());
     let events = events.list(&ListParams::default().fields(&fields)).await?;
-    let latest = events.items.into_iter().rev().take(MOST_PODS).rev();
+    let latest = events.items.into_iter().rev().take(MAX_PODS).rev();
     Ok(latest.filter_map(|event| event.message).collect())
 }
 
@@ -209,7 +209,7 @@ fn failure_in(events: Vec<Event>) -> Option<String> {
 }
 
 /// The end of the log of the first container that is not ready.
-async fn last_words(client: &Client, pod: &Pod) -> Option<String> {
+async fn last_log_lines(client: &Client, pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
     let init = status.init_container_statuses.iter().flatten();
     let mut containers = init.chain(status.container_statuses.iter().flatten());

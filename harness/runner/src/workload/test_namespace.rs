@@ -16,9 +16,9 @@ use crate::testbed::Testbed;
 const LABEL: &str = "quorate-test";
 /// The time limit for creating a namespace, and for deleting it. It is shorter than the grace period
 /// that the documentation suggests for nextest.
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause before a request is repeated.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Creates the namespace for the test of this run, and returns its name.
 pub(crate) async fn create(testbed: &Testbed, api: &Client) -> Result<String> {
@@ -32,10 +32,10 @@ pub(crate) async fn create(testbed: &Testbed, api: &Client) -> Result<String> {
                 Ok(()) => return Ok(()),
                 Err(error) => span.progress(error.to_string()),
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     };
-    let limit = testbed.fleet.timeout(LIMIT);
+    let limit = testbed.fleet.timeout(TIMEOUT);
     end(&span, within(limit, &span, &testbed.cancel, prepare).await)?;
     Ok(namespace)
 }
@@ -73,7 +73,7 @@ pub(super) fn is_namespace_of_test(name: &str) -> bool {
 }
 
 /// The namespaces that earlier tests have left.
-pub(super) async fn left_namespaces(api: &Client) -> kube::Result<Vec<String>> {
+pub(super) async fn leftover_namespaces(api: &Client) -> kube::Result<Vec<String>> {
     let namespaces: Api<Namespace> = Api::all(api.clone());
     let labeled = ListParams::default().labels(&format!("{LABEL}=true"));
     let names = namespaces
@@ -88,7 +88,7 @@ pub(super) async fn left_namespaces(api: &Client) -> kube::Result<Vec<String>> {
 /// of one test must not do the work of the next one's.
 pub(super) async fn clear(api: &Client, namespace: &str) -> kube::Result<()> {
     while delete(api, namespace).await? && has_running_pods(api, namespace).await? {
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
     Ok(())
 }
@@ -144,7 +144,7 @@ pub(crate) async fn clean_up(testbed: &Testbed) -> Result<()> {
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
     };
-    let limit = testbed.fleet.timeout(LIMIT);
+    let limit = testbed.fleet.timeout(TIMEOUT);
     end(
         &span,
         within(limit, &span, &CancellationToken::new(), work).await,

@@ -22,7 +22,7 @@ use super::{ask, objects, ready, test_namespace};
 use crate::testbed::Testbed;
 
 /// How many changes a note names.
-const MOST_DIFFERENCES: usize = 4;
+const MAX_DIFFERENCES: usize = 4;
 /// The kinds of which all objects are compared, with their API groups.
 const KINDS: [(&str, &str); 11] = [
     ("apps", "Deployment"),
@@ -62,7 +62,7 @@ pub(crate) async fn save_or_compare(testbed: &Testbed, client: &Client) -> Resul
     let installed = Versions::load(&file(testbed))?;
     let differences = current.differences(&installed);
     if !differences.is_empty() {
-        let (shown, rest) = differences.split_at(differences.len().min(MOST_DIFFERENCES));
+        let (shown, rest) = differences.split_at(differences.len().min(MAX_DIFFERENCES));
         let more = if rest.is_empty() {
             String::new()
         } else {
@@ -166,7 +166,7 @@ impl Versions {
     }
 
     fn add_object(&mut self, kind: &str, mut object: DynamicObject) {
-        if belongs_to_run(&object) || changes_by_itself(kind, &object) {
+        if belongs_to_run(&object) || is_volatile(kind, &object) {
             return;
         }
         if let Some(fields) = object.data.as_object_mut() {
@@ -279,7 +279,7 @@ fn belongs_to_run(object: &impl ResourceExt) -> bool {
     namespace == probe::NAMESPACE || test_namespace::is_namespace_of_test(&namespace)
 }
 
-fn changes_by_itself(kind: &str, object: &DynamicObject) -> bool {
+fn is_volatile(kind: &str, object: &DynamicObject) -> bool {
     match kind {
         "Job" | "Lease" => true,
         // Calico keeps the addresses of pods in these.

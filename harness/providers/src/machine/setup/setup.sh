@@ -80,7 +80,7 @@ start_docker() {
 stop_docker() {
   local pid
   if answers && [[ -n $(docker container ls --quiet) ]]; then
-    die 'containers are still running: `quorate runs --machines` lists those of Quorate, `quorate clean --kept` removes them'
+    die 'containers are still running: `quorate runs --machines` lists those of Quorate, `quorate clean --all` removes them'
   fi
   if [[ -d /run/systemd/system ]]; then
     systemctl stop docker.socket docker.service

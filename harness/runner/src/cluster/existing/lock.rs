@@ -14,9 +14,9 @@ use tokio_util::sync::CancellationToken;
 
 const SCRIPT: &str = include_str!("lock.sh");
 /// The pause between two renewals.
-const RENEWAL: Duration = Duration::from_secs(20);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);
 /// The time limit for logging in to a machine that may be left out, and for `lock.sh`.
-const LIMIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A run's view of the lock of a cluster.
 pub(super) struct Lock {
@@ -38,7 +38,7 @@ impl Lock {
                 .await
                 .ok()
                 .filter(|observed| observed.state == State::Running)?;
-            fleet.connect_to(&machine.name, LIMIT, cancel).await.ok()
+            fleet.connect_to(&machine.name, TIMEOUT, cancel).await.ok()
         };
         let machines = join_all(machines.into_iter().map(connect))
             .await
@@ -54,14 +54,14 @@ impl Lock {
 
     /// Fails if another run holds the lock. Changes nothing.
     pub(super) async fn look(&self) -> Result<(), Problem> {
-        self.tell_all("look").await
+        self.run_on_all("look").await
     }
 
     /// Takes the lock on one machine after another, so that one of two runs that start together
     /// gets it.
     pub(super) async fn take(&self) -> Result<(), Error> {
         for machine in &self.machines {
-            if let Some(held) = self.tell(machine, "take").await? {
+            if let Some(held) = self.run_on(machine, "take").await? {
                 return Err(held.into());
             }
         }
@@ -70,18 +70,18 @@ impl Lock {
 
     /// Takes the lock to clean up after a run, at once if that run still holds it. A machine that
     /// is shutting down need not answer.
-    pub(super) async fn take_back(&self) -> Result<(), Problem> {
+    pub(super) async fn reacquire(&self) -> Result<(), Problem> {
         self.look().await?;
-        self.tell_all("take").await
+        self.run_on_all("take").await
     }
 
     /// Renews the lock until `work` is done. Drops `work` if another run has taken the lock, for
     /// example while this host slept.
-    pub(super) async fn keep_during<T>(&self, work: impl Future<Output = T>) -> Result<T, Problem> {
+    pub(super) async fn renew_during<T>(&self, work: impl Future<Output = T>) -> Result<T, Problem> {
         let lost = async {
             loop {
-                tokio::time::sleep(RENEWAL).await;
-                if let Err(held) = self.tell_all("renew").await {
+                tokio::time::sleep(RENEWAL_INTERVAL).await;
+                if let Err(held) = self.run_on_all("renew").await {
                     return held;
                 }
             }
@@ -94,15 +94,15 @@ impl Lock {
 
     /// Removes the lock, unless another run holds it. It expires on machines that do not answer.
     pub(super) async fn release(&self) {
-        if let Err(held) = self.tell_all("release").await {
+        if let Err(held) = self.run_on_all("release").await {
             tracing::debug!(%held, "the lock was not released");
         }
     }
 
     /// Fails if a machine says that another run holds the lock. Ignores machines that do not
     /// answer.
-    async fn tell_all(&self, verb: &str) -> Result<(), Problem> {
-        for answer in join_all(self.machines.iter().map(|machine| self.tell(machine, verb))).await {
+    async fn run_on_all(&self, verb: &str) -> Result<(), Problem> {
+        for answer in join_all(self.machines.iter().map(|machine| self.run_on(machine, verb))).await {
             match answer {
                 Ok(Some(held)) => return Err(held),
                 Ok(None) => {}
@@ -113,12 +113,12 @@ impl Lock {
     }
 
     /// Runs `lock.sh`. Returns a problem if another run holds the lock.
-    async fn tell(&self, machine: &Ssh, verb: &str) -> Result<Option<Problem>, Error> {
+    async fn run_on(&self, machine: &Ssh, verb: &str) -> Result<Option<Problem>, Error> {
         let script = machine.script(SCRIPT, &[verb, &self.holder, &LEASE.as_secs().to_string()]);
         let label = format!("{verb} the lock on {}", machine.machine());
         let printed = script
             .label(label)
-            .deadline(LIMIT * quorate_model::slowness::slowness())
+            .deadline(TIMEOUT * quorate_model::slowness::slowness())
             .output()
             .await?
             .stdout;
@@ -168,7 +168,7 @@ mod tests {
             .unwrap();
         }
 
-        fn tell(&self, verb: &str, holder: &str) -> String {
+        fn run_on(&self, verb: &str, holder: &str) -> String {
             let script = Command::new("bash").args(["-c", SCRIPT, "bash", verb, holder, "300"]);
             script
                 .env("FAKE_ROOT", self.0.path())
@@ -190,47 +190,47 @@ mod tests {
     #[test]
     fn only_the_holder_can_take_renew_or_release_the_lock() {
         let machine = FakeMachine::new();
-        assert_eq!(machine.tell("take", "run a"), "");
+        assert_eq!(machine.run_on("take", "run a"), "");
         for verb in ["look", "take", "renew", "release", "look"] {
-            assert_eq!(machine.tell(verb, "run b"), "300 run a", "{verb}");
+            assert_eq!(machine.run_on(verb, "run b"), "300 run a", "{verb}");
         }
         // As `quorate clean` does after the run was killed.
         for verb in ["look", "take", "renew", "release"] {
-            assert_eq!(machine.tell(verb, "run a"), "", "{verb}");
+            assert_eq!(machine.run_on(verb, "run a"), "", "{verb}");
         }
-        assert_eq!(machine.tell("take", "run b"), "");
+        assert_eq!(machine.run_on("take", "run b"), "");
     }
 
     #[test]
     fn the_lock_expires_unless_it_is_renewed() {
         let machine = FakeMachine::new();
-        machine.tell("take", "run a");
+        machine.run_on("take", "run a");
         machine.at("first-boot", 1200);
-        machine.tell("renew", "run a");
+        machine.run_on("renew", "run a");
         machine.at("first-boot", 1499);
-        assert_eq!(machine.tell("take", "run b"), "1 run a");
+        assert_eq!(machine.run_on("take", "run b"), "1 run a");
         machine.at("first-boot", 1500);
-        assert_eq!(machine.tell("take", "run b"), "");
-        assert_eq!(machine.tell("renew", "run a"), "300 run b");
+        assert_eq!(machine.run_on("take", "run b"), "");
+        assert_eq!(machine.run_on("renew", "run a"), "300 run b");
     }
 
     #[test]
     fn the_lock_survives_a_reboot_and_expires_after_it() {
         let machine = FakeMachine::new();
-        machine.tell("take", "run a");
+        machine.run_on("take", "run a");
         machine.at("second-boot", 20);
-        assert_eq!(machine.tell("take", "run b"), "280 run a");
+        assert_eq!(machine.run_on("take", "run b"), "280 run a");
         machine.at("second-boot", 300);
-        assert_eq!(machine.tell("take", "run b"), "");
+        assert_eq!(machine.run_on("take", "run b"), "");
     }
 
     #[test]
     fn nothing_is_left_after_a_look_or_a_release() {
         let machine = FakeMachine::new();
-        machine.tell("look", "run a");
+        machine.run_on("look", "run a");
         assert!(!machine.has_files());
         for verb in ["take", "release", "renew"] {
-            machine.tell(verb, "run a");
+            machine.run_on(verb, "run a");
         }
         assert!(!machine.has_files());
     }

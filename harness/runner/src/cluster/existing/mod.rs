@@ -32,7 +32,7 @@ use crate::workload::clear::{ClearScope, clear_until_done};
 use crate::workload::owned;
 
 /// The time limit for connecting to the cluster, and for deleting what the observers created in it.
-const LIMIT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Locks the cluster and runs the scenario. Reverts the faults and collects the logs even if the
 /// scenario fails.
@@ -56,7 +56,7 @@ pub(super) async fn run(context: &mut Context, attachment: &Attachment) -> Resul
         ended.and(reverted).and(finished)
     };
     Ok(Outcome {
-        result: lock.keep_during(work.boxed_local()).await.map_err(run_error)?,
+        result: lock.renew_during(work.boxed_local()).await.map_err(run_error)?,
         is_intact: false,
     })
 }
@@ -167,7 +167,7 @@ async fn connect(testbed: &Testbed, attachment: &Attachment) -> Result<()> {
             })
             .map_err(run_error)
     };
-    end(&span, within(LIMIT, &span, &testbed.cancel, work).await)
+    end(&span, within(TIMEOUT, &span, &testbed.cancel, work).await)
 }
 
 /// What a run would create in the cluster, and where it would write. This runs Helm and Kustomize.

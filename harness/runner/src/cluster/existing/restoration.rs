@@ -34,9 +34,9 @@ use crate::workload::clear::{ClearScope, clear_until_done};
 use crate::workload::{foreign, owned};
 
 /// The time limit for logging in to a machine that should have been running all along.
-const LOGIN: Duration = Duration::from_secs(10);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Only removes empty directories.
-const TIDY: &str = "rmdir /etc/kubernetes/quorate-stopped /run/quorate 2> /dev/null || true";
+const CLEANUP: &str = "rmdir /etc/kubernetes/quorate-stopped /run/quorate 2> /dev/null || true";
 
 /// What became of all that a run left, in sentences.
 #[derive(Debug, Default)]
@@ -121,8 +121,8 @@ impl<'a> Restoration<'a> {
     /// Reverts the faults, and removes what the run created. Fails if another run has the cluster.
     pub(in crate::cluster) async fn run(self) -> Result<RestorationNotes, Error> {
         let lock = self.lock().await;
-        let restored = match lock.take_back().await {
-            Ok(()) => lock.keep_during(self.restore().boxed_local()).await,
+        let restored = match lock.reacquire().await {
+            Ok(()) => lock.renew_during(self.restore().boxed_local()).await,
             Err(held) => Err(held),
         };
         if restored.as_ref().is_ok_and(|it| it.remains.is_empty()) {
@@ -151,7 +151,7 @@ impl<'a> Restoration<'a> {
         }
         restored.notes.extend(undeleted_writes(&self.ledger));
         let machines = self.cluster.machines.keys();
-        let tidied = join_all(machines.map(|it| self.tidy(it))).await;
+        let tidied = join_all(machines.map(|it| self.clean_up_machine(it))).await;
         restored.notes.extend(tidied.into_iter().flatten());
         restored
     }
@@ -171,7 +171,7 @@ impl<'a> Restoration<'a> {
         let machines = self.cluster.machines.keys();
         let hit = machines.filter(|machine| faults.iter().any(|(it, _)| it == *machine));
         let mut restored = RestorationNotes::default();
-        for ended in join_all(hit.map(|it| self.switch_on(&context, it))).await {
+        for ended in join_all(hit.map(|it| self.power_on(&context, it))).await {
             restored.add(ended);
         }
         restored.add(
@@ -183,7 +183,7 @@ impl<'a> Restoration<'a> {
     }
 
     /// Starts a machine and its services again, so that the other faults can be reverted.
-    async fn switch_on(&self, context: &FaultContext<'_>, machine: &MachineName) -> RevertedFaults {
+    async fn power_on(&self, context: &FaultContext<'_>, machine: &MachineName) -> RevertedFaults {
         // It may still be booting or shutting down. If it stays silent, its faults will say so.
         if self.is_running(machine).await {
             _ = self.fleet.connect_to(machine, LIMIT, &self.cancel).await;
@@ -242,10 +242,10 @@ impl<'a> Restoration<'a> {
     }
 
     /// Removes Quorate's directories from a machine, or says how to do that.
-    async fn tidy(&self, machine: &MachineName) -> Option<String> {
+    async fn clean_up_machine(&self, machine: &MachineName) -> Option<String> {
         if self.is_running(machine).await
-            && let Ok(ssh) = self.fleet.connect_to(machine, LOGIN, &self.cancel).await
-            && ssh.script(TIDY, &[]).output().await.is_ok()
+            && let Ok(ssh) = self.fleet.connect_to(machine, LOGIN_TIMEOUT, &self.cancel).await
+            && ssh.script(CLEANUP, &[]).output().await.is_ok()
         {
             return None;
         }

@@ -51,7 +51,7 @@ impl PersistentCluster {
         let directory = &self.directory;
         let before = self.ledger_size();
         // A run that holds the cluster now may have written its entry already.
-        let Some(_serving) = self.try_hold()?.and(directory.try_lock(SERVING)?) else {
+        let Some(_serving) = self.try_acquire()?.and(directory.try_lock(SERVING)?) else {
             return Ok(());
         };
         let recorder = Recorder::unwritten();
@@ -79,7 +79,7 @@ impl PersistentCluster {
         };
         tokio::select! {
             () = unchanged => {}
-            never = Box::pin(keep_trimming(&fleet, directory)) => match never {},
+            never = Box::pin(trim_periodically(&fleet, directory)) => match never {},
             never = Box::pin(volumes.provide()) => match never {},
         }
         registry.stop().await;
@@ -92,7 +92,7 @@ impl PersistentCluster {
 }
 
 /// Returns the space of deleted files to the host. Otherwise, the disks of the machines only grow.
-async fn keep_trimming(fleet: &Fleet, directory: &RunDirectory) -> Infallible {
+async fn trim_periodically(fleet: &Fleet, directory: &RunDirectory) -> Infallible {
     loop {
         sleep(TRIM_INTERVAL).await;
         for machine in fleet.machines() {

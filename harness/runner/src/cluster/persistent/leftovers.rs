@@ -47,7 +47,7 @@ async fn revert(
     let switched = try_join_all(
         fleet
             .machines()
-            .map(|it| switch_on(machines, fleet, &it.name, cancel)),
+            .map(|it| power_on(machines, fleet, &it.name, cancel)),
     )
     .await?;
     let mut notes = Vec::from_iter(switched.into_iter().flatten());
@@ -89,7 +89,7 @@ async fn revert(
 }
 
 /// Starts or resumes a machine that a run left off or paused, and returns a note if it did.
-async fn switch_on(
+async fn power_on(
     machines: &BuiltMachines,
     fleet: &Fleet,
     machine: &MachineName,

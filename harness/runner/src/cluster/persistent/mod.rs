@@ -89,7 +89,7 @@ impl PersistentCluster {
     pub async fn hold(self, say: impl Fn(&str)) -> Result<LockedCluster, StoreError> {
         let mut attempts = 0;
         loop {
-            if let Some(held) = self.try_hold()? {
+            if let Some(held) = self.try_acquire()? {
                 return Ok(held);
             }
             attempts += 1;
@@ -102,7 +102,7 @@ impl PersistentCluster {
         }
     }
 
-    fn try_hold(&self) -> Result<Option<LockedCluster>, StoreError> {
+    fn try_acquire(&self) -> Result<Option<LockedCluster>, StoreError> {
         Ok(self.directory.hold()?.map(|_alive| LockedCluster {
             directory: self.directory.clone(),
             _alive,
@@ -111,10 +111,10 @@ impl PersistentCluster {
 
     /// Reverts what a killed run has left, unless another command has the cluster. Returns what was done.
     pub async fn clean_up(&self) -> Result<Vec<String>, Error> {
-        match self.try_hold()? {
+        match self.try_acquire()? {
             Some(held) if !is_clean(&self.directory)? && held.record().is_some() => {
                 let (taken, notes) = held.take().await?;
-                taken.give_back(true).await.map(|()| notes)
+                taken.return_cluster(true).await.map(|()| notes)
             }
             _ => Ok(Vec::new()),
         }
@@ -166,7 +166,7 @@ impl BorrowedCluster {
     }
 
     /// Gives it back to its daemon. `is_clean` says whether the run cleaned up after itself.
-    pub(super) async fn give_back(self, is_clean: bool) -> Result<(), Error> {
+    pub(super) async fn return_cluster(self, is_clean: bool) -> Result<(), Error> {
         // A machine can also stop without a fault, for example if a `run` step powers it off.
         let fleet = self.record.fleet(self.directory())?;
         if !is_clean || require_running(&fleet).await.is_err() {

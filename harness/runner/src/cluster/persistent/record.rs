@@ -111,7 +111,7 @@ impl ClusterRecord {
 
     /// Writes the record into `directory`, together with a new kubeconfig for the user.
     pub(super) fn save(&mut self, testbed: &Testbed, directory: &RunDirectory) -> Result<(), Error> {
-        self.exports = exports(testbed, &testbed.access.hand_out(Recipient::Person)?);
+        self.exports = exports(testbed, &testbed.access.export_kubeconfig(Recipient::Person)?);
         let file = tempfile::NamedTempFile::new_in(directory.credentials())?;
         serde_json::to_writer(&file, &*self)?;
         file.as_file().sync_all()?;

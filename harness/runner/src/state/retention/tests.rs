@@ -41,14 +41,14 @@ fn assert_left(temp: &tempfile::TempDir, ages: &[i64]) {
 #[test]
 fn runs_that_are_too_old_are_deleted_except_the_newest() {
     let temp = runs(&[90, 31, 2]);
-    let deleted = tidy_in(temp.path(), 30 * DAY, u64::MAX, &[], now()).unwrap();
+    let deleted = prune_in(temp.path(), 30 * DAY, u64::MAX, &[], now()).unwrap();
     assert_eq!(
         deleted,
         [90, 31].map(|days| format!("deleted run {} (9 KiB): too old", run(days)))
     );
     assert_left(&temp, &[2]);
     assert_eq!(
-        tidy_in(temp.path(), DAY, u64::MAX, &[], now()).unwrap(),
+        prune_in(temp.path(), DAY, u64::MAX, &[], now()).unwrap(),
         Vec::<String>::new()
     );
     assert_left(&temp, &[2]);
@@ -57,15 +57,15 @@ fn runs_that_are_too_old_are_deleted_except_the_newest() {
 #[test]
 fn the_oldest_runs_are_deleted_when_the_total_size_exceeds_the_limit() {
     let temp = runs(&[5, 4, 3, 2]);
-    tidy_in(temp.path(), Duration::MAX, u64::MAX, &[], now()).unwrap();
+    prune_in(temp.path(), Duration::MAX, u64::MAX, &[], now()).unwrap();
     assert_left(&temp, &[5, 4, 3, 2]);
-    let deleted = tidy_in(temp.path(), Duration::MAX, 39_999, &[], now()).unwrap();
+    let deleted = prune_in(temp.path(), Duration::MAX, 39_999, &[], now()).unwrap();
     assert!(
         deleted.len() == 1 && deleted[0].ends_with("over the size limit"),
         "{deleted:?}"
     );
     assert_left(&temp, &[4, 3, 2]);
-    tidy_in(temp.path(), Duration::MAX, 0, &[], now()).unwrap();
+    prune_in(temp.path(), Duration::MAX, 0, &[], now()).unwrap();
     assert_left(&temp, &[2]);
 }
 
@@ -80,7 +80,7 @@ fn runs_that_are_in_progress_or_may_have_left_machines_are_not_touched() {
             provider: "docker".into(),
         })
         .unwrap();
-    tidy_in(temp.path(), DAY, 0, &[], now()).unwrap();
+    prune_in(temp.path(), DAY, 0, &[], now()).unwrap();
     assert_left(&temp, &[100, 99, 98, 1]);
     assert!(directories[2].path().join(LEDGER).exists());
 }
@@ -91,7 +91,7 @@ fn directories_that_are_not_runs_are_not_deleted() {
     for name in ["0", "20200101-old"] {
         std::fs::create_dir(temp.path().join(name)).unwrap();
     }
-    tidy_in(temp.path(), DAY, 0, &[], now()).unwrap();
+    prune_in(temp.path(), DAY, 0, &[], now()).unwrap();
     let left = RunDirectory::all_in(temp.path()).unwrap();
     assert_eq!(
         left.iter().map(RunDirectory::run).collect::<Vec<_>>(),
@@ -120,6 +120,6 @@ fn limits_have_a_unit_or_are_off() {
 #[test]
 fn runs_that_are_needed_stay() {
     let temp = runs(&[4, 3, 2]);
-    tidy_in(temp.path(), DAY, 0, &[temp.path().join(run(4))], now()).unwrap();
+    prune_in(temp.path(), DAY, 0, &[temp.path().join(run(4))], now()).unwrap();
     assert_left(&temp, &[4, 2]);
 }

@@ -125,7 +125,7 @@ fn a_slow_host_gets_more_time_until_an_answer_is_old() {
         );
         return assert!(
             again
-                .env("QUORATE_SLOWNESS", "3")
+                .env("QUORATE_TIMEOUT_MULTIPLIER", "3")
                 .read()
                 .unwrap()
                 .contains(" 1 passed")

@@ -25,7 +25,7 @@ pub(crate) struct Needs {
 
 /// What of that is missing, with the reasons.
 #[derive(Debug, Default)]
-pub(crate) struct UnmetNeeds {
+pub(crate) struct UnmetRequirements {
     pub machines: BTreeMap<(MachineName, String), String>,
     pub(crate) workloads: BTreeSet<(&'static str, String)>,
 }
@@ -35,8 +35,8 @@ pub(crate) async fn lacks(
     cluster: &Cluster,
     needs: Needs,
     cancel: &CancellationToken,
-) -> Result<UnmetNeeds, Error> {
-    let mut lacks = UnmetNeeds::default();
+) -> Result<UnmetRequirements, Error> {
+    let mut lacks = UnmetRequirements::default();
     let Some(attachment) = cluster.attachment() else {
         return Ok(lacks);
     };

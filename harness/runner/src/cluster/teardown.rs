@@ -12,7 +12,7 @@ use crate::state::{Entry, RunDirectory};
 /// ending that applied, and whether it succeeded.
 pub(crate) async fn release(context: &mut Context, is_intact: bool) -> (Ending, Result<()>) {
     if let Some(borrowed) = context.borrowed.take() {
-        return (Ending::Persist, give_back(context, borrowed, is_intact).await);
+        return (Ending::Persist, return_cluster(context, borrowed, is_intact).await);
     }
     let is_cancelled = context.cancel.is_cancelled();
     let is_reusable =
@@ -26,12 +26,12 @@ pub(crate) async fn release(context: &mut Context, is_intact: bool) -> (Ending, 
 }
 
 /// Gives the cluster of `quorate up` back, without anything of this run in it.
-async fn give_back(context: &Context, taken: BorrowedCluster, is_intact: bool) -> Result<()> {
+async fn return_cluster(context: &Context, taken: BorrowedCluster, is_intact: bool) -> Result<()> {
     images::add(&context.images, taken.directory()).map_err(run_error)?;
     let span = context
         .recorder
         .span(Phase::CleanUp, "give the cluster back");
-    let given = taken.give_back(is_intact).boxed_local().await;
+    let given = taken.return_cluster(is_intact).boxed_local().await;
     // The verdict is about the steps. The next command tries again.
     span.end(Verdict::Passed, given.err().map(|error| error.to_string()));
     context.own.directory.remove().await.map(drop).map_err(run_error)

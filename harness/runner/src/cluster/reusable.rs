@@ -18,7 +18,7 @@ use crate::state::{Entry, RunDirectory, RunLock, StoreError};
 
 /// A cluster that a run holds. The run that built it counts as alive until this is dropped.
 #[derive(Debug)]
-pub struct HeldCluster {
+pub struct ReusableCluster {
     /// The directory of the run that built it.
     pub(super) directory: RunDirectory,
     /// Identifies what the cluster was built from: see [`fingerprint`].
@@ -30,9 +30,9 @@ pub struct HeldCluster {
 /// How many times to try to lock a run, and the pause in between. `quorate runs --machines` and `quorate clean`
 /// lock runs briefly.
 const ATTEMPTS: u32 = 20;
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-impl HeldCluster {
+impl ReusableCluster {
     /// Takes a cluster that an earlier test left, if there is one on this network, or on any.
     /// Prefers one with this fingerprint. Any other one has to make room.
     pub(super) async fn find(
@@ -56,7 +56,7 @@ impl HeldCluster {
         for directory in directories {
             for _ in 0..ATTEMPTS {
                 let Some(alive) = directory.hold()? else {
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(RETRY_INTERVAL).await;
                     continue;
                 };
                 // Another run may have taken it before the lock.
@@ -189,7 +189,7 @@ mod tests {
     async fn a_cluster_is_taken_once_and_can_be_left_again() {
         let temp = private_directory();
         let directories = left(temp.path(), &[11, 12]);
-        let find = |third| HeldCluster::find(directories.clone(), "", Some(network(third)));
+        let find = |third| ReusableCluster::find(directories.clone(), "", Some(network(third)));
         assert!(find(13).await.unwrap().is_none());
         let taken = find(12).await.unwrap().unwrap();
         assert_eq!((taken.run(), taken.fingerprint.as_str()), ("12", "as 12"));
@@ -209,7 +209,7 @@ mod tests {
         let temp = private_directory();
         let directories = left(temp.path(), &[11, 12, 13]);
         for expected in ["12", "11", "13"] {
-            let found = HeldCluster::find(directories.clone(), "as 12", None)
+            let found = ReusableCluster::find(directories.clone(), "as 12", None)
                 .await
                 .unwrap()
                 .unwrap();
@@ -219,7 +219,7 @@ mod tests {
             );
         }
         assert!(
-            HeldCluster::find(directories, "as 12", None)
+            ReusableCluster::find(directories, "as 12", None)
                 .await
                 .unwrap()
                 .is_none()
@@ -232,13 +232,13 @@ mod tests {
         std::fs::create_dir(temp.path().join("2")).unwrap();
         std::fs::write(temp.path().join("2").join(LEDGER), "damaged\n").unwrap();
         assert!(
-            HeldCluster::find(RunDirectory::all_in(temp.path()).unwrap(), "", None)
+            ReusableCluster::find(RunDirectory::all_in(temp.path()).unwrap(), "", None)
                 .await
                 .unwrap()
                 .is_none()
         );
         left(temp.path(), &[11]);
-        let found = HeldCluster::find(RunDirectory::all_in(temp.path()).unwrap(), "", None)
+        let found = ReusableCluster::find(RunDirectory::all_in(temp.path()).unwrap(), "", None)
             .await
             .unwrap();
         assert_eq!(found.unwrap().run(), "11");
@@ -249,7 +249,7 @@ mod tests {
         let temp = private_directory();
         let directories = left(temp.path(), &[11]);
         let lock = directories[0].hold().unwrap();
-        let find = tokio::spawn(HeldCluster::find(directories, "", None));
+        let find = tokio::spawn(ReusableCluster::find(directories, "", None));
         tokio::task::yield_now().await;
         drop(lock);
         assert!(find.await.unwrap().unwrap().is_some());
