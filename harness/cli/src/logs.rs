@@ -72,7 +72,7 @@ pub(crate) fn run(args: &Args) -> Exit {
     lines.retain(|it| {
         (!args.errors || it.is_error())
             && args
-                .program
+                .component
                 .as_ref()
                 .is_none_or(|name| it.source.contains(name))
     });
