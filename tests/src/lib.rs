@@ -414,7 +414,12 @@ impl Running<'_> {
 
     /// The label of the containers and networks that the run uses.
     pub fn label(&mut self) -> String {
-        label(&self.bench.persistent_cluster().unwrap_or_else(|| self.directory()))
+        label(
+            &self
+                .bench
+                .persistent_cluster()
+                .unwrap_or_else(|| self.directory()),
+        )
     }
 
     /// Waits for an event.

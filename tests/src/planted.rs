@@ -25,7 +25,11 @@ pub fn assert_not_in(what: &str, text: &str) {
 
 /// The same for all files below a directory, including what is in archives.
 pub fn assert_not_below(directory: &Path) {
-    for file in cmd!("find", directory, "-type", "f").read().unwrap().lines() {
+    for file in cmd!("find", directory, "-type", "f")
+        .read()
+        .unwrap()
+        .lines()
+    {
         let content = cmd!("zcat", "--force", file)
             .stdout_capture()
             .run()

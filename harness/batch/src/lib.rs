@@ -14,8 +14,8 @@
 mod batch;
 mod explore;
 mod merge;
-mod report;
 mod plan;
+mod report;
 mod results;
 pub mod store;
 mod suite;
@@ -30,8 +30,8 @@ use std::io::Write;
 
 pub use batch::{Batch, List, OpenSession, Output, RunSpec};
 pub use merge::merge;
-pub use report::Report;
 pub use plan::Partition;
+pub use report::Report;
 pub use results::Results;
 pub use suite::Suite;
 

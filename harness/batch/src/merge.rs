@@ -9,7 +9,7 @@ use quorate_model::problem::Problem;
 use quorate_model::record::EVENTS;
 use quorate_runner::results::Finished;
 
-use crate::plan::{CompletedTask, BatchKind, Partition, Plan, Task};
+use crate::plan::{BatchKind, CompletedTask, Partition, Plan, Task};
 use crate::results::Results;
 use crate::store::{LEDGER, Ledger, id};
 

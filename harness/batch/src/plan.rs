@@ -68,7 +68,9 @@ impl Plan {
     pub(crate) fn runs(&self) -> Option<usize> {
         match &self.kind {
             BatchKind::List(names) => Some(names.len()),
-            BatchKind::Variants(variants) => Some(variants.count?.saturating_mul(variants.names.len())),
+            BatchKind::Variants(variants) => {
+                Some(variants.count?.saturating_mul(variants.names.len()))
+            }
             BatchKind::Explore(_) => None,
         }
     }

@@ -8,7 +8,7 @@ use quorate_model::event::Verdict;
 use quorate_reports::report::{junit, regression};
 use quorate_runner::results::Finished;
 
-use crate::plan::{CompletedTask, BatchKind, Plan, Task};
+use crate::plan::{BatchKind, CompletedTask, Plan, Task};
 
 /// The plan of a batch and the runs that have finished.
 #[derive(Debug)]
@@ -73,7 +73,10 @@ impl Results {
 
     /// Writes a JUnit report with one test suite for each run. Fails if writing fails.
     pub fn junit(&self, to: impl Write) -> Result<(), Box<dyn Error>> {
-        let runs = Vec::from_iter(self.runs().map(|run| (&run.summary, run.directory.as_path())));
+        let runs = Vec::from_iter(
+            self.runs()
+                .map(|run| (&run.summary, run.directory.as_path())),
+        );
         let missing = self.missing().len();
         Ok(junit::write_batch(&runs, &self.plan.skipped, missing, to)?)
     }

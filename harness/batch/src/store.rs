@@ -130,7 +130,11 @@ fn root() -> PathBuf {
 
 /// The ID of the batch or run in a directory. It begins with the start time.
 pub fn id(directory: &Path) -> String {
-    directory.file_name().unwrap_or_default().display().to_string()
+    directory
+        .file_name()
+        .unwrap_or_default()
+        .display()
+        .to_string()
 }
 
 /// The directories of all batches on this host, oldest first.
@@ -145,8 +149,11 @@ pub fn all() -> Vec<PathBuf> {
 /// Deletes the batches whose runs have all been deleted.
 pub fn remove_empty() -> std::io::Result<()> {
     for directory in all() {
-        let is_empty = Ledger::read(&directory)
-            .is_ok_and(|ledger| !ledger.run_directories().any(|run| run.join(EVENTS).exists()));
+        let is_empty = Ledger::read(&directory).is_ok_and(|ledger| {
+            !ledger
+                .run_directories()
+                .any(|run| run.join(EVENTS).exists())
+        });
         if is_empty && let Ok(_lock) = lock(&directory) {
             std::fs::remove_dir_all(&directory)?;
         }

@@ -13,7 +13,7 @@ use quorate_reports::report::Summary;
 use quorate_runner::results::{Conclusion, Finished};
 
 use super::*;
-use crate::plan::{CompletedTask, BatchKind, Plan, Task};
+use crate::plan::{BatchKind, CompletedTask, Plan, Task};
 use crate::store::{LEDGER, Ledger};
 use crate::testing::{jsonl, recorded};
 use crate::variants::Variants;
@@ -307,6 +307,10 @@ fn a_damaged_ledger_is_refused() {
         ),
     ] {
         std::fs::write(directory.path().join("batch.json"), good.replace(from, to)).unwrap();
-        assert_eq!(Ledger::read(directory.path()).is_ok(), to.is_empty(), "{to}");
+        assert_eq!(
+            Ledger::read(directory.path()).is_ok(),
+            to.is_empty(),
+            "{to}"
+        );
     }
 }

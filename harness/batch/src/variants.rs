@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use quorate_reports::compare::baseline::Baseline;
-use quorate_reports::compare::{metric, evaluate, permutation};
+use quorate_reports::compare::{evaluate, metric, permutation};
 use quorate_reports::report::Summary;
 use quorate_reports::report::metrics::MetricName;
 use quorate_reports::report::regression::value;
@@ -117,7 +117,10 @@ impl Variants {
         let is_hopeless = is_look && all.all(|it| it.verdict != Verdict::Passed);
         let is_done = match self.count {
             Some(count) => rounds >= count,
-            None => rounds >= INTERIM_ANALYSES[INTERIM_ANALYSES.len() - 1] || is_look && self.is_clear(runs),
+            None => {
+                rounds >= INTERIM_ANALYSES[INTERIM_ANALYSES.len() - 1]
+                    || is_look && self.is_clear(runs)
+            }
         };
         if is_done || is_hopeless || keeps_breaking {
             return None;
@@ -183,7 +186,11 @@ impl Variants {
             let samples: Vec<Sample> = each
                 .map(|((variant, runs), changes)| {
                     let change = changes.get(&name).copied();
-                    let own = values.by_ref().take(evaluated(runs).len()).flatten().collect();
+                    let own = values
+                        .by_ref()
+                        .take(evaluated(runs).len())
+                        .flatten()
+                        .collect();
                     Sample::of(variant, own, change, Scale::of(&name), entry.unit)
                 })
                 .collect();

@@ -90,8 +90,7 @@ impl Weakness {
     /// Findings of one kind share an entry if it would otherwise repeat their title or their remedy.
     fn covers(&self, finding: &Finding) -> bool {
         self.kind == finding.kind
-            && (self.title == finding.cause
-                || self.fix.is_some() && self.fix == finding.fix)
+            && (self.title == finding.cause || self.fix.is_some() && self.fix == finding.fix)
     }
 
     fn add(&mut self, finding: &Finding, run: &Summary) {
@@ -130,7 +129,10 @@ fn findings(run: &Summary) -> Vec<(Severity, Finding)> {
                 FindingKind::Unexplained,
                 "a run has failed, and Quorate has found no cause",
             );
-            all.push((Severity::Failed, unexplained.evidence([run.failure_reason()])));
+            all.push((
+                Severity::Failed,
+                unexplained.evidence([run.failure_reason()]),
+            ));
         }
     }
     all.extend(

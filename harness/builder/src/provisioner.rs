@@ -284,8 +284,8 @@ mod tests {
         let machine = provisioner.cluster.masters().next().unwrap();
         let config = config::init(&provisioner, machine, "systemd").unwrap();
         provisioner.keep(machine, "kubeadm.yaml", &config).unwrap();
-        let kept =
-            std::fs::read_to_string(directory.path().join("rendered/master1/kubeadm.yaml")).unwrap();
+        let kept = std::fs::read_to_string(directory.path().join("rendered/master1/kubeadm.yaml"))
+            .unwrap();
         assert!(
             kept.contains("token: (secret)\n") && kept.contains("certificateKey: (secret)\n"),
             "{kept}"

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use quorate_engine::scenario::load_topology;
 use quorate_model::record::Recorder;
 use quorate_model::{API_PORT, Cluster};
-use quorate_providers::artifact::{Kubernetes, NodeImage, Binaries, Software};
+use quorate_providers::artifact::{Binaries, Kubernetes, NodeImage, Software};
 use quorate_providers::machine::built::BuiltMachines;
 use quorate_providers::machine::providers;
 use quorate_providers::machine::site::{MachineSite, VmBox};

@@ -13,7 +13,7 @@ use quorate_model::event::{Phase, Verdict};
 use quorate_model::problem::Problem;
 use quorate_providers::artifact;
 use quorate_providers::artifact::{
-    ArtifactError, Calico, ImageFormat, NodeImage, Binaries, SoftwareRequest,
+    ArtifactError, Binaries, Calico, ImageFormat, NodeImage, SoftwareRequest,
 };
 use quorate_providers::machine::site::VmBox;
 use quorate_providers::machine::{providers, vagrant};

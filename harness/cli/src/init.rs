@@ -179,7 +179,10 @@ fn library(checkout: &Path, repository: &Path) -> Result<PathBuf, Problem> {
     let directory = checkout.join("harness/quorate");
     let library = directory.canonicalize().map_err(|error| {
         Problem::new(
-            format!("cannot find the library in {}: {error}", directory.display()),
+            format!(
+                "cannot find the library in {}: {error}",
+                directory.display()
+            ),
             "clone Quorate, and name that directory with `--rust`",
         )
     })?;

@@ -24,8 +24,11 @@ pub(crate) async fn list() -> Exit {
         let state = owner
             .as_ref()
             .map_or_else(|_| "unknown".to_owned(), Owner::to_string);
-        let age = Timestamp::now().duration_since(directory.started().unwrap_or_else(Timestamp::now));
-        let scenario = directory.scenario().unwrap_or("unknown scenario".to_owned());
+        let age =
+            Timestamp::now().duration_since(directory.started().unwrap_or_else(Timestamp::now));
+        let scenario = directory
+            .scenario()
+            .unwrap_or("unknown scenario".to_owned());
         let age = text::time(age.try_into().unwrap_or_default());
         let _ = writeln!(
             out,

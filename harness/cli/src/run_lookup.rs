@@ -29,8 +29,8 @@ pub(super) fn find(run: &str) -> Result<PathBuf, Box<dyn Error>> {
     let ids: Vec<&str> = directories.iter().map(RunDirectory::run).collect();
     let is_of_scenario =
         |directory: &RunDirectory| directory.scenario().is_some_and(|scenario| scenario == run);
-    let found =
-        choose(&ids, run).or_else(|error| directories.iter().position(is_of_scenario).ok_or(error))?;
+    let found = choose(&ids, run)
+        .or_else(|error| directories.iter().position(is_of_scenario).ok_or(error))?;
     Ok(directories[found].path().to_owned())
 }
 

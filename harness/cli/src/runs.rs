@@ -44,7 +44,11 @@ pub(crate) fn run(Args { limit, machines }: &Args) -> Exit {
     )?;
     for directory in runs.iter().take(*limit) {
         match log::read(&directory.path().join(EVENTS)) {
-            Ok(log) => writeln!(out, "{}", cut(row(directory.run(), &Summary::of(&log.events))))?,
+            Ok(log) => writeln!(
+                out,
+                "{}",
+                cut(row(directory.run(), &Summary::of(&log.events)))
+            )?,
             Err(error) => writeln!(
                 out,
                 "{}",

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_engine::scenario::SCENARIO;
-use quorate_model::{SelectorRule, Cluster};
+use quorate_model::{Cluster, SelectorRule};
 use quorate_syntax::target;
 use serde_json::{Value as Json, json};
 

@@ -7,9 +7,7 @@ use quorate_engine::scenario::{
     LoadedScenario, Scenario, ShippedScenario, StepSource, decode_scenario, is_topology, read,
 };
 use quorate_model::source::Source;
-use quorate_syntax::{
-    Node, Problems, Resolver, Value, cluster_file, finish, overrides, yaml,
-};
+use quorate_syntax::{Node, Problems, Resolver, Value, cluster_file, finish, overrides, yaml};
 
 /// The scenario around a topology. Its step stands for those that will be typed.
 const BARE: &str = "\

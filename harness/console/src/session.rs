@@ -134,7 +134,10 @@ impl<'a> Session<'a> {
             flush().await;
             if let Err(refusal) = followed {
                 self.frontend.say(refusal.trim_end());
-                self.note(run_error(format!("the console has refused `{}`", line.trim())));
+                self.note(run_error(format!(
+                    "the console has refused `{}`",
+                    line.trim()
+                )));
             }
         }
         Ok(())

@@ -10,6 +10,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use fake_cluster::Anomaly::{ApiDown, Interrupt, WriteLost};
+use fake_cluster::{Timeline, events_of};
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::{Scenario, StepSource};
 use quorate_engine::{Console, plan};
@@ -19,8 +21,6 @@ use quorate_model::history::History;
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::Summary;
 use tokio::time::{Instant, sleep_until};
-use fake_cluster::Anomaly::{ApiDown, Interrupt, WriteLost};
-use fake_cluster::{Timeline, events_of};
 
 use crate::frontend::Frontend;
 use crate::load::load;
@@ -102,7 +102,8 @@ fn cluster() -> Scenario {
 fn saved(lines: &[(u64, &str)], timeline: &Timeline) -> (Scenario, String) {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("My Test.yaml");
-    let typist = ScriptedFrontend::new(&[lines, &[(60, &format!("save {}", file.display()))]].concat());
+    let typist =
+        ScriptedFrontend::new(&[lines, &[(60, &format!("save {}", file.display()))]].concat());
     typist.works_on(&cluster(), timeline);
     assert!(
         !typist.heard.borrow().contains("error:"),
@@ -140,12 +141,13 @@ fn a_mistake_never_ends_a_session_but_breaks_a_script() {
 #[test]
 fn a_false_check_or_a_lost_write_fails_a_session_at_its_end() {
     let false_check = (1, "expect: { api: unreachable, within: 30s }");
-    let summary =
-        ScriptedFrontend::new(&[false_check, false_check, (1, "hold: 1s")]).works_on(&cluster(), &[]);
+    let summary = ScriptedFrontend::new(&[false_check, false_check, (1, "hold: 1s")])
+        .works_on(&cluster(), &[]);
     assert_eq!((summary.verdict, summary.steps.len()), (Failed, 3));
     assert_eq!(summary.failure.unwrap().step, Some(0));
 
-    let summary = ScriptedFrontend::new(&[(1, "hold: 20s")]).works_on(&cluster(), &[(5.0..900.0, WriteLost)]);
+    let summary =
+        ScriptedFrontend::new(&[(1, "hold: 20s")]).works_on(&cluster(), &[(5.0..900.0, WriteLost)]);
     assert_eq!(summary.verdict, Failed);
 }
 
@@ -154,8 +156,8 @@ fn a_forgotten_console_ends_its_faults_only_on_a_cluster_of_the_users() {
     for (attached, minutes) in [(true, 30), (false, 32)] {
         let mut scenario = cluster();
         scenario.scope.is_existing_cluster = attached;
-        let summary =
-            ScriptedFrontend::new(&[(1, "isolate: master2"), (32 * 60, "quit")]).works_on(&scenario, &[]);
+        let summary = ScriptedFrontend::new(&[(1, "isolate: master2"), (32 * 60, "quit")])
+            .works_on(&scenario, &[]);
         assert_eq!(
             (summary.faults[1].begun - summary.faults[0].begun).as_secs() / 60,
             minutes
@@ -235,8 +237,8 @@ fn save_warns_if_a_step_names_a_selected_machine() {
 fn neither_a_hangup_nor_a_known_failure_excuses_a_false_check() {
     let known =
         "{ expect: { api: unreachable, within: 30s }, known-failure: 'https://example.com/1' }";
-    let summary =
-        ScriptedFrontend::new(&[(1, known), (600, "quit")]).works_on(&cluster(), &[(99.0..999.0, Interrupt)]);
+    let summary = ScriptedFrontend::new(&[(1, known), (600, "quit")])
+        .works_on(&cluster(), &[(99.0..999.0, Interrupt)]);
     assert_eq!((summary.verdict, summary.known_failure), (Failed, None));
 }
 

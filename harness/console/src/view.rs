@@ -107,8 +107,9 @@ impl View {
             .map(|it| it.name.chars().count())
             .fold(8, usize::max)
             .min(width / 3);
-        let legend =
-            format!("each second: {ALL_OK} fine  {SOME_FAILED} some failed  {ALL_FAILED} all failed");
+        let legend = format!(
+            "each second: {ALL_OK} fine  {SOME_FAILED} some failed  {ALL_FAILED} all failed"
+        );
         lines.push(Line::from(vec![
             format!("{:names$} ", "CLIENTS").bold(),
             legend.dim(),

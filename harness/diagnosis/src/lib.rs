@@ -70,7 +70,11 @@ impl Diagnosis {
         if lines.is_empty() {
             lines.push(("cause", "no cause found".to_owned()));
         }
-        lines.extend(self.not_collected.iter().map(|gap| ("not seen", gap.clone())));
+        lines.extend(
+            self.not_collected
+                .iter()
+                .map(|gap| ("not seen", gap.clone())),
+        );
         lines
     }
 }

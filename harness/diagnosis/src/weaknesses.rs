@@ -32,7 +32,9 @@ pub fn weaknesses(
     for fault in history.injected().filter(|fault| is_alone(fault, history)) {
         let time = fault.begun..fault.over.map_or(ended, |over| over.min(ended));
         findings.extend(stranded_by(fault, stops, history));
-        if time.end - time.start >= BACKEND_REMOVAL_TIME && loses_requests(&fault.machine, history, time.end) {
+        if time.end - time.start >= BACKEND_REMOVAL_TIME
+            && loses_requests(&fault.machine, history, time.end)
+        {
             let at = time.end.just_before();
             let until_then = History::of(events.iter().take_while(|event| event.at <= at));
             let mut causes = confirmed::causes(&Case::new(&until_then, None, at));
@@ -92,8 +94,7 @@ fn slow_detection(node: &str, time: &Range<Moment>, history: &History) -> Option
     // Requests to the API do not depend on the state of a node.
     let mut applications = history.apps.iter().filter(|(client, _)| !client.is_api());
     let (application, _) = applications.find(|(_, requests)| {
-        is_degraded(requests, *noticed) == Some(true)
-            && is_degraded(requests, later) == Some(false)
+        is_degraded(requests, *noticed) == Some(true) && is_degraded(requests, later) == Some(false)
     })?;
     let took = *noticed - time.start;
     (took >= MIN_DETECTION_TIME).then(|| {

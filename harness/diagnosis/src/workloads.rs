@@ -216,8 +216,7 @@ fn without_volume(case: &Case<'_>, owner: &str) -> Option<Finding> {
         pod.pod
     );
     Some(
-        Finding::new(FindingKind::NoVolume, cause)
-            .fix("store the data on a PersistentVolumeClaim"),
+        Finding::new(FindingKind::NoVolume, cause).fix("store the data on a PersistentVolumeClaim"),
     )
 }
 

@@ -3,7 +3,7 @@
 
 use async_trait::async_trait;
 use quorate_model::history::History;
-use quorate_model::{App, Unknown, FaultAction, MachineName, PodSelector, SymptomKind};
+use quorate_model::{App, FaultAction, MachineName, PodSelector, SymptomKind, Unknown};
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_steps::check::{Check, TestOutcome};
 use quorate_steps::fault::RevertedFaults;
@@ -60,7 +60,12 @@ pub trait ClusterBackend {
     ) -> Result<()>;
 
     /// Tests the cluster once for a check that needs a test. `history` is what is known so far.
-    async fn test(&self, check: &Check, history: History, cancel: &CancellationToken) -> TestOutcome;
+    async fn test(
+        &self,
+        check: &Check,
+        history: History,
+        cancel: &CancellationToken,
+    ) -> TestOutcome;
 
     /// The running pods that a selector matches.
     async fn pods(&self, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown>;

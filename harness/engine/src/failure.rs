@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_model::event::{EventKind, Verdict};
 use quorate_model::problem::Problem;
 use quorate_model::record::Span;
-use quorate_model::{Unknown, Mismatch, Obstacle, Symptom, SymptomKind};
+use quorate_model::{Mismatch, Obstacle, Symptom, SymptomKind, Unknown};
 use tokio_util::sync::CancellationToken;
 
 /// The result of a part of a run.

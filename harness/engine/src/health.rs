@@ -14,7 +14,7 @@ use quorate_steps::check::{
     ApiIs, Check, ClusterWorking, ControllersWorking, EtcdIs, NodesAre, VirtualIpHeld,
 };
 
-use crate::failure::{Failure, Result, run_error, end};
+use crate::failure::{Failure, Result, end, run_error};
 use crate::{Engine, Inspection};
 
 /// The time limit for each part of the health check.

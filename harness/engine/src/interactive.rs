@@ -64,7 +64,8 @@ impl<'a> Controls<'a> {
     /// # Errors
     /// The step conflicts with an active fault, or the cluster does not support it.
     pub async fn admit(&self, step: &Step) -> Result<()> {
-        plan::check_now(&self.scenario.cluster, &self.monitor.history(), step).map_err(run_error)?;
+        plan::check_now(&self.scenario.cluster, &self.monitor.history(), step)
+            .map_err(run_error)?;
         self.engine.backend.admit(step).await
     }
 

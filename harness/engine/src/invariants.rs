@@ -8,9 +8,9 @@ use quorate_model::history::History;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{
-    Unknown, Evaluation, Mismatch, Moment, Obstacle, ScenarioPart, Symptom, SymptomKind,
+    Evaluation, Mismatch, Moment, Obstacle, ScenarioPart, Symptom, SymptomKind, Unknown,
 };
-use quorate_steps::check::{Always, Threshold, TOLERANCE, Violation};
+use quorate_steps::check::{Always, TOLERANCE, Threshold, Violation};
 
 use crate::Engine;
 use crate::failure::{Failure, Result, end};
@@ -119,7 +119,10 @@ impl Engine<'_> {
                 CheckTracker::at_once
             };
             trackers.replace(Vec::from_iter(
-                always.invariant.check().map(|it| self.track_check(it, tracker)),
+                always
+                    .invariant
+                    .check()
+                    .map(|it| self.track_check(it, tracker)),
             ));
         }
         self.backend.refresh();
@@ -171,7 +174,11 @@ impl Engine<'_> {
         lack.map_or(Ok(()), |lack| Err(Failure::Error(lack)))
     }
 
-    fn all_clients_succeeded(&self, watched: &WatchedInvariant<'_>, history: &History) -> Evaluation {
+    fn all_clients_succeeded(
+        &self,
+        watched: &WatchedInvariant<'_>,
+        history: &History,
+    ) -> Evaluation {
         let Some(check) = watched.always.invariant.check() else {
             return self
                 .threshold(watched, history, self.window_so_far(history))
@@ -255,7 +262,11 @@ impl Engine<'_> {
         });
     }
 
-    fn breach_of_threshold(&self, watched: &WatchedInvariant<'_>, history: &History) -> Option<Breach> {
+    fn breach_of_threshold(
+        &self,
+        watched: &WatchedInvariant<'_>,
+        history: &History,
+    ) -> Option<Breach> {
         // A fault is recorded when it is verified. Until then, nobody knows what is left out.
         if self.steps_began.get().is_none() || history.injection.is_some() {
             return None;

@@ -16,20 +16,20 @@
     reason = "maintainers read it with `--document-private-items`"
 )]
 
-mod selector;
-mod on_demand;
+mod backend;
 pub mod failure;
 mod health;
 mod interactive;
 mod invariants;
 mod monitor;
+mod on_demand;
 pub mod plan;
 mod request;
 pub mod scenario;
+mod selector;
 mod server;
 mod tracker;
 mod verdict;
-mod backend;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,8 +37,8 @@ use std::fmt;
 use std::pin::pin;
 use std::time::Duration;
 
-pub use selector::known as known_machines;
-use failure::{Failure, Result, run_error, end, failed, unobserved};
+pub use backend::{ClusterBackend, Inspection};
+use failure::{Failure, Result, end, failed, run_error, unobserved};
 pub use interactive::{Console, Controls};
 use invariants::WatchedInvariant;
 pub use monitor::Monitor;
@@ -49,18 +49,18 @@ use quorate_model::record::{Recorder, Span, SpanOf};
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{
-    App, Unknown, FaultAction, Evaluation, MachineName, Moment, Obstacle, ScenarioPart, SymptomKind,
+    App, Evaluation, FaultAction, MachineName, Moment, Obstacle, ScenarioPart, SymptomKind, Unknown,
 };
 use quorate_steps::check::{Check, CheckSpec, TOLERANCE};
 use quorate_steps::fault;
 use quorate_steps::fault::{Fault, RevertedFaults};
 use quorate_steps::procedure::Procedure;
-pub use request::{Line, CustomStep, PassedStep, TestRequest};
+pub use request::{CustomStep, Line, PassedStep, TestRequest};
+pub use selector::known as known_machines;
 pub use server::StepServer;
 use tokio::sync::RwLock;
 use tokio_util::sync::CancellationToken;
 use tracker::{Breach, CheckTracker};
-pub use backend::{Inspection, ClusterBackend};
 
 use crate::scenario::{Action, Scenario, Step, StepSource};
 
@@ -429,7 +429,8 @@ impl<'a> Engine<'a> {
         let held = self.test_during(&[check], held).await;
         let duration = tracked.borrow().unobserved;
         if !duration.is_zero() {
-            self.recorder.record(EventKind::Unobserved { step, duration });
+            self.recorder
+                .record(EventKind::Unobserved { step, duration });
         }
         held
     }
@@ -477,7 +478,11 @@ impl<'a> Engine<'a> {
     }
 
     /// Tracks a check, by what the observers see from now on.
-    fn track_check(&self, check: &Check, tracker: fn(Check, Moment, Duration) -> CheckTracker) -> Tracked {
+    fn track_check(
+        &self,
+        check: &Check,
+        tracker: fn(Check, Moment, Duration) -> CheckTracker,
+    ) -> Tracked {
         let tracked = self.monitor.track(tracker(
             check.clone(),
             self.recorder.now(),

@@ -11,15 +11,15 @@ use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{
-    SelectorArgument, SelectorRule, Cluster, Unknown, Except, FaultAction, MachineName, Moment, Obstacle,
-    Peers, Replicated, PodSelector, Service, Subject, SymptomKind, Target, qualified_name,
+    Cluster, Except, FaultAction, MachineName, Moment, Obstacle, Peers, PodSelector, Replicated,
+    SelectorArgument, SelectorRule, Service, Subject, SymptomKind, Target, Unknown, qualified_name,
 };
 use quorate_observers::probe::locate::{NodeOrPod, RunningPod};
 use quorate_steps::fault::Fault;
 use sha2::{Digest, Sha256};
 
 use crate::Engine;
-use crate::failure::{Result, run_error, failed};
+use crate::failure::{Result, failed, run_error};
 
 /// The time limit for finding a leader. A lease of the control plane expires after 15 s, and etcd
 /// elects a leader within 2 s.
@@ -387,7 +387,10 @@ async fn search(
 }
 
 /// The pods with some labels. The API says which they are, and the history whether they really run.
-async fn running_pods(engine: &Engine<'_>, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown> {
+async fn running_pods(
+    engine: &Engine<'_>,
+    selector: &PodSelector,
+) -> Result<Vec<RunningPod>, Unknown> {
     let mut pods = engine.backend.pods(selector).await?;
     let none = if pods.is_empty() {
         "no running pod has these labels"
@@ -402,7 +405,10 @@ async fn running_pods(engine: &Engine<'_>, selector: &PodSelector) -> Result<Vec
 }
 
 /// The same without those that are paused or wait for a restart. They keep their labels, but serve nobody.
-async fn serving_pods(engine: &Engine<'_>, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown> {
+async fn serving_pods(
+    engine: &Engine<'_>,
+    selector: &PodSelector,
+) -> Result<Vec<RunningPod>, Unknown> {
     let mut pods = running_pods(engine, selector).await?;
     pods.retain(|pod| serves(engine, pod));
     if pods.is_empty() {

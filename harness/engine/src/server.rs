@@ -21,8 +21,8 @@ use quorate_syntax::Scope;
 use tokio::sync::{Mutex, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use crate::failure::{Failure, Result, run_error, failed};
-use crate::request::{Line, CustomStep, PassedStep, TestRequest};
+use crate::failure::{Failure, Result, failed, run_error};
+use crate::request::{CustomStep, Line, PassedStep, TestRequest};
 use crate::scenario::{Action, Step, Written, next_step, place};
 use crate::{Engine, StepLabel, plan};
 
@@ -115,8 +115,12 @@ impl<'a> StepServer<'a> {
                 (self.unless_stopped(self.follow(step)).await?, reply)
             }
             TestRequest::Fail { reason, at } => {
-                let heading =
-                    self.plan(TEST_CODE, Some(format!("{TEST_CODE} to succeed")), &at, None);
+                let heading = self.plan(
+                    TEST_CODE,
+                    Some(format!("{TEST_CODE} to succeed")),
+                    &at,
+                    None,
+                );
                 let fail = async |_: &Span| Err(self.test_code_failure(&reason));
                 return self.engine.as_step(&heading, fail).await;
             }
@@ -258,9 +262,10 @@ impl<'a> StepServer<'a> {
                 ended = tokio::time::timeout(within, step.ended) => ended,
             };
             match ended {
-                Ok(Ok(ended)) => {
-                    ended.map_err(|reason| self.test_code_failure(&reason).with(Subject::Mention(reason)))
-                }
+                Ok(Ok(ended)) => ended.map_err(|reason| {
+                    self.test_code_failure(&reason)
+                        .with(Subject::Mention(reason))
+                }),
                 Ok(Err(_)) => {
                     span.end(Verdict::Interrupted, Some("the test dropped it".to_owned()));
                     self.dropped.get_or_init(|| heading.clone());

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::history::History;
-use quorate_model::{Cluster, Unknown, Evaluation, Moment, Obstacle};
+use quorate_model::{Cluster, Evaluation, Moment, Obstacle, Unknown};
 use quorate_steps::check;
 use quorate_steps::check::{Check, Violation};
 
@@ -74,7 +74,10 @@ impl CheckTracker {
             return;
         }
         let now = history.now;
-        self.note(check::evaluate(&self.check, cluster, history, self.since), now);
+        self.note(
+            check::evaluate(&self.check, cluster, history, self.since),
+            now,
+        );
         let applies = (self.applies_at_once || self.first_true.is_some())
             && !self.check.awaits_selection(cluster, history);
         if !applies {
@@ -100,7 +103,9 @@ impl CheckTracker {
                     self.unobserved = self.unobserved.max(unobserved);
                 }
                 if unobserved >= self.tolerance {
-                    self.breach = Some(Breach::Unobserved(unknown.clone().since(self.last_evidence)));
+                    self.breach = Some(Breach::Unobserved(
+                        unknown.clone().since(self.last_evidence),
+                    ));
                 }
             }
             _ => self.last_evidence = now,

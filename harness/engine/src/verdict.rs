@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_model::event::{
-    EventKind, InvariantOutcome, InvariantResult, Exclusion, Phase, Stage, Verdict, Window,
+    EventKind, Exclusion, InvariantOutcome, InvariantResult, Phase, Stage, Verdict, Window,
 };
 use quorate_model::history::{History, between};
 use quorate_model::record::{Span, SpanOf};
 use quorate_model::slowness::slowness;
-use quorate_model::{Unknown, Evaluation, Obstacle, Subject};
+use quorate_model::{Evaluation, Obstacle, Subject, Unknown};
 use quorate_steps::check::{Invariant, Traffic};
 use tokio::time::timeout;
 
@@ -243,7 +243,10 @@ impl Engine<'_> {
     }
 
     /// Reads back all writes. After a failure, that needs the faults to be reverted first.
-    async fn read_back(&self, FinalState { ended, span, .. }: &FinalState) -> Result<AuditErrors<'_>> {
+    async fn read_back(
+        &self,
+        FinalState { ended, span, .. }: &FinalState,
+    ) -> Result<AuditErrors<'_>> {
         let invariants = self.scenario.always.iter().map(|it| &it.invariant);
         let needs_api = invariants
             .filter(|it| it.is_about_each_write())

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use crate::named::named;
-use crate::{Machine, MachineName, Role, PodSelector, Service, Target};
+use crate::{Machine, MachineName, PodSelector, Role, Service, Target};
 
 /// The action of a step that injects a fault into a machine, or reverts faults there.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -35,12 +35,17 @@ pub fn stderr() -> SanitizingWriter<Stderr> {
 
 /// Diverts standard error while the console has the screen. `None` ends that.
 pub fn redirect_stderr(to: Option<StderrRedirect>) {
-    *STDERR_REDIRECT.lock().unwrap_or_else(PoisonError::into_inner) = to;
+    *STDERR_REDIRECT
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner) = to;
 }
 
 impl Write for Stderr {
     fn write(&mut self, bytes: &[u8]) -> Result<usize> {
-        match &*STDERR_REDIRECT.lock().unwrap_or_else(PoisonError::into_inner) {
+        match &*STDERR_REDIRECT
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+        {
             Some(diversion) => diversion(&String::from_utf8_lossy(bytes)),
             None => self.0.write_all(bytes)?,
         }

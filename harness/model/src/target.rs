@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::named::named;
-use crate::{Cluster, MachineName, Role, Roles, PodSelector};
+use crate::{Cluster, MachineName, PodSelector, Role, Roles};
 
 /// The machines that a step acts on.
 #[derive(Debug, Clone, PartialEq, Eq)]

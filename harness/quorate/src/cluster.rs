@@ -359,7 +359,10 @@ impl Cluster {
     }
 
     /// Sends a request when the future is first polled, and waits until its step has passed.
-    fn send_request<R>(&self, request: R) -> impl Future<Output = Result<PassedStep>> + Send + use<R>
+    fn send_request<R>(
+        &self,
+        request: R,
+    ) -> impl Future<Output = Result<PassedStep>> + Send + use<R>
     where
         R: FnOnce(oneshot::Sender<PassedStep>) -> TestRequest + Send,
     {

@@ -68,7 +68,9 @@ impl Job {
         if !warnings.is_empty() {
             print_message(&warnings.render(Rendering::Plain));
         }
-        scenario.check_disruption_allowed().map_err(Error::run_error)?;
+        scenario
+            .check_disruption_allowed()
+            .map_err(Error::run_error)?;
         Ok(Self {
             name: name.to_owned(),
             scenario,
@@ -205,13 +207,17 @@ impl Job {
 
     fn open(&mut self, cancel: &CancellationToken) -> Result<Session> {
         let session = Session::open(self.scenario.clone(), self.options(), cancel.child_token());
-        Ok(session.map_err(Error::run_error)?.linked_to(self.link.take()))
+        Ok(session
+            .map_err(Error::run_error)?
+            .linked_to(self.link.take()))
     }
 
     /// Compares the runs with the baseline, and turns the worst run into
     /// the result of the test.
     fn conclude(&self, runs: &mut [Finished], baselines: &Baselines) -> Result {
-        let comparisons = baselines.compare(runs.iter_mut()).map_err(Error::run_error)?;
+        let comparisons = baselines
+            .compare(runs.iter_mut())
+            .map_err(Error::run_error)?;
         for comparison in &comparisons {
             print_message(&format!("\n{}", regression::lines(comparison).join("\n")));
         }

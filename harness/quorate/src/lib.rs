@@ -77,9 +77,9 @@ mod error;
 mod interrupt;
 mod job;
 mod panic;
+mod queue;
 mod scenarios;
 mod test;
-mod queue;
 
 pub use cluster::{Cluster, Injected};
 pub use error::{Error, Result};
@@ -87,9 +87,9 @@ pub use quorate_model::Service;
 pub use quorate_model::event::Verdict;
 pub use quorate_observers::client::{Client, Endpoint, Outcome, ReadError};
 pub use quorate_steps::constructors::{
-    Bandwidth, Certificate, Check, Clients, Containers, Except, Fault, Invariant, Threshold, Load,
-    MachinesOrPods, Peers, Pods, Procedure, Rate, Requests, Percentage, Size, Slowdown, Target, Watch,
-    Writes, kind,
+    Bandwidth, Certificate, Check, Clients, Containers, Except, Fault, Invariant, Load,
+    MachinesOrPods, Peers, Percentage, Pods, Procedure, Rate, Requests, Size, Slowdown, Target,
+    Threshold, Watch, Writes, kind,
 };
 pub use scenarios::scenario;
 #[cfg(feature = "scenarios")]

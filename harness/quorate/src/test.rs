@@ -4,7 +4,7 @@ use std::panic::Location;
 use std::path::PathBuf;
 
 use quorate_engine::TestRequest;
-use quorate_engine::scenario::{TestDeclaration, Written, DeclaredClients};
+use quorate_engine::scenario::{DeclaredClients, TestDeclaration, Written};
 use quorate_runner::{Link, Ready};
 use quorate_steps::constructors::{Clients, Fault, Invariant, Load, Procedure, kind};
 use tokio::sync::{mpsc, oneshot};
@@ -31,11 +31,9 @@ pub fn test(topology: &str) -> Test {
         always: Vec::new(),
         announced: Vec::new(),
         finally: Vec::new(),
-        load: None,
     };
     Test {
         declaration,
-        load: None,
         cluster_file: None,
         is_fresh: false,
     }
@@ -62,7 +60,6 @@ pub fn test(topology: &str) -> Test {
 #[must_use = "a test does nothing until you await `run`"]
 pub struct Test {
     declaration: TestDeclaration,
-    load: Option<Load>,
     cluster_file: Option<PathBuf>,
     is_fresh: bool,
 }
@@ -144,15 +141,10 @@ impl Test {
         self
     }
 
-    /// Keeps the cluster busy while the test runs, in addition to earlier loads.
+    /// Keeps the cluster busy while the test runs.
     #[track_caller]
     pub fn load(mut self, load: Load) -> Self {
-        let load = match self.load {
-            Some(earlier) => earlier.and(load),
-            None => load,
-        };
-        self.declaration.load = Some(Written::here(&load));
-        self.load = Some(load);
+        self.declaration.load = Some(Written::here(load));
         self
     }
 

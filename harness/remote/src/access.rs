@@ -154,7 +154,10 @@ impl Access {
     pub fn new(directory: PathBuf, api_port: u16) -> Self {
         // All TLS to a cluster, and to what runs on it, begins here.
         quorate_connector::choose_crypto_provider();
-        Self { directory, api_port }
+        Self {
+            directory,
+            api_port,
+        }
     }
 
     /// The address and the certificates of the cluster. No other program gets this file: a login to

@@ -77,10 +77,7 @@ impl Fleet {
     /// The address that moves between the balancers, if all of them are among these machines.
     pub fn virtual_ip_of(&self, machines: &[MachineName]) -> Option<Ipv4Addr> {
         let mut balancers = self.cluster.balancers();
-        let address = self
-            .cluster
-            .virtual_ip
-            .filter(|_| self.cluster.disposable);
+        let address = self.cluster.virtual_ip.filter(|_| self.cluster.disposable);
         address.filter(|_| balancers.all(|balancer| machines.contains(&balancer.name)))
     }
 

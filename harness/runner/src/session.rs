@@ -5,7 +5,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use futures::FutureExt;
-use quorate_engine::failure::{run_error, bug, last_event};
+use quorate_engine::failure::{bug, last_event, run_error};
 use quorate_engine::scenario::Scenario;
 use quorate_engine::{Console, record_plan};
 use quorate_model::event::{EventKind, FORMAT};
@@ -14,7 +14,7 @@ use quorate_model::record::{EVENTS, Recorder};
 use quorate_model::slowness::slowness;
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::{self, Context, ReusableCluster, Outcome};
+use crate::cluster::{self, Context, Outcome, ReusableCluster};
 use crate::state::{RunDirectory, StoreError};
 use crate::{Link, Options};
 
@@ -110,7 +110,9 @@ impl Session {
                 .map(|it| it.file.display().to_string()),
             options: options.as_written.clone(),
             test: options.test.clone(),
-            directory: scenario.external_base_dir().map(|it| it.display().to_string()),
+            directory: scenario
+                .external_base_dir()
+                .map(|it| it.display().to_string()),
         });
         if let times @ 2.. = slowness() {
             let notice = format!(

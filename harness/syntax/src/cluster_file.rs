@@ -105,10 +105,7 @@ pub fn decode_file(path: &Path, scope: &mut Scope, problems: &mut Problems) -> O
 }
 
 /// The address of the API, unless a machine has it. `address_of` finds the address in a URL.
-fn virtual_ip(
-    cluster: &Cluster,
-    address_of: fn(&str) -> Option<Ipv4Addr>,
-) -> Option<Ipv4Addr> {
+fn virtual_ip(cluster: &Cluster, address_of: fn(&str) -> Option<Ipv4Addr>) -> Option<Ipv4Addr> {
     let address = address_of(cluster.attachment()?.api.as_ref()?)?;
     let mut machines = cluster.machines.values();
     machines

@@ -49,7 +49,9 @@ pub fn decode_signed(node: &Node, problems: &mut Problems) -> Option<SignedDurat
 
 fn parse(text: &str) -> Option<Duration> {
     let duration = SpanParser::new().parse_unsigned_duration(text).ok()?;
-    (MIN_DURATION..=MAX_DURATION).contains(&duration).then_some(duration)
+    (MIN_DURATION..=MAX_DURATION)
+        .contains(&duration)
+        .then_some(duration)
 }
 
 /// Reads a duration, for options of the command line.

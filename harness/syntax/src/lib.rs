@@ -12,10 +12,10 @@
     reason = "maintainers read it with `--document-private-items`"
 )]
 
-pub mod common_keys;
 pub mod catalog;
 pub mod cluster_file;
 pub mod command;
+pub mod common_keys;
 pub mod diagnostic;
 pub mod duration;
 pub mod file;
@@ -25,11 +25,11 @@ pub mod machine;
 pub mod name;
 pub mod network;
 pub mod overrides;
+pub mod percentage;
 pub mod rate;
 mod resolver;
 mod scope;
 pub mod selector;
-pub mod percentage;
 pub mod size;
 pub mod table;
 pub mod target;
@@ -41,7 +41,7 @@ pub use diagnostic::{Diagnostic, Problems, Rendering, did_you_mean, finish, list
 pub use resolver::Resolver;
 pub use scope::Scope;
 pub use table::{
-    Field, Table, TableUnion, Keywords, at_most, boolean, boolean_schema, list, number, number_schema,
-    text, text_schema,
+    Field, Keywords, Table, TableUnion, at_most, boolean, boolean_schema, list, number,
+    number_schema, text, text_schema,
 };
 pub use yaml::{MapEntry, Node, Value};

@@ -25,7 +25,8 @@ pub fn decode(node: &Node, problems: &mut Problems) -> Option<Percentage> {
             .filter(|share| (0.0..=100.0).contains(share))
     };
     let fix = "write a number from 0 to 100 with `%`, such as `5%` or `0.5%`";
-    node.parse("a percentage", fix, problems, parse).map(Percentage)
+    node.parse("a percentage", fix, problems, parse)
+        .map(Percentage)
 }
 
 /// Reads a whole percentage above 0.

@@ -135,7 +135,8 @@ impl Scope {
 
     /// Whether all manifests of the cluster are known, and none contains all of these words.
     pub fn lacks_in_manifests(&self, words: &[&str]) -> bool {
-        let is_known = |workload: &&Workload| !self.is_existing_cluster && !workload.has_unknown_objects();
+        let is_known =
+            |workload: &&Workload| !self.is_existing_cluster && !workload.has_unknown_objects();
         let has_all = |manifest: &Manifest| {
             let is_separator = |letter: char| !letter.is_alphanumeric() && !"-_./".contains(letter);
             words.iter().all(|word| {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_model::source::Place;
 use quorate_model::text::quoted;
 use quorate_model::{
-    SelectorArgument, SelectorRule, Except, MachineName, Peers, Role, Roles, Service, Target,
+    Except, MachineName, Peers, Role, Roles, SelectorArgument, SelectorRule, Service, Target,
 };
 use serde_json::{Value as Json, json};
 
@@ -197,17 +197,19 @@ fn decode_of(
     problems: &mut Problems,
 ) -> Option<SelectorArgument> {
     match rule {
-        SelectorRule::NodeOf => match about.strip_prefix("$(").and_then(|it| it.strip_suffix(')')) {
-            Some(text) => {
-                let node = Node {
-                    place: place.clone(),
-                    value: Value::Scalar(text.to_owned()),
-                };
-                command::decode(&node, CommandLocation::OnHost, problems)
-                    .map(SelectorArgument::Command)
+        SelectorRule::NodeOf => {
+            match about.strip_prefix("$(").and_then(|it| it.strip_suffix(')')) {
+                Some(text) => {
+                    let node = Node {
+                        place: place.clone(),
+                        value: Value::Scalar(text.to_owned()),
+                    };
+                    command::decode(&node, CommandLocation::OnHost, problems)
+                        .map(SelectorArgument::Command)
+                }
+                None => selector::parse(about, place, scope, problems).map(SelectorArgument::Pods),
             }
-            None => selector::parse(about, place, scope, problems).map(SelectorArgument::Pods),
-        },
+        }
         SelectorRule::HolderOf => {
             let lease = name::object(about);
             if lease.is_none() {

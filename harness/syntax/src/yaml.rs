@@ -279,7 +279,9 @@ impl Size {
     }
 
     fn check(self, span: Span, problem: &'static str) -> Result<(), ScanError> {
-        if self.values > MAX_VALUES * self.mebibytes || self.bytes > MAX_EXPANDED_BYTES * self.mebibytes {
+        if self.values > MAX_VALUES * self.mebibytes
+            || self.bytes > MAX_EXPANDED_BYTES * self.mebibytes
+        {
             return Err(ScanError::new(span.start, problem));
         }
         Ok(())

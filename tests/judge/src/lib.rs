@@ -6,17 +6,17 @@
 mod check;
 mod faults;
 mod language;
-mod threshold;
 mod log;
+mod threshold;
 mod time;
 
 use check::Question;
 use faults::Faults;
 pub use language::{CHECKS, CLIENT_KEYS, THRESHOLDS};
 use language::{Invariant, excepts_start_up, invariants, list, number, text};
-use threshold::{Evidence, Threshold};
 use log::{Log, Span, at};
 use serde_json::Value as Json;
+use threshold::{Evidence, Threshold};
 use time::{FOREVER, Period};
 
 /// Nobody can judge after so many seconds without evidence.
@@ -278,7 +278,12 @@ impl Run<'_> {
                     .any(|it| !it["run"]["repairs"].is_null() || !it["skew-clock"].is_null()))
     }
 
-    fn review_threshold(&self, limit: Threshold<'_>, result: &Json, review: &mut Review) -> Option<()> {
+    fn review_threshold(
+        &self,
+        limit: Threshold<'_>,
+        result: &Json,
+        review: &mut Review,
+    ) -> Option<()> {
         if self.has_unrecorded_faults() {
             return None;
         }

@@ -170,7 +170,11 @@ async fn at_once(rig: &Rig, call: Duration) -> Result<String, String> {
         call.as_secs_f64(),
         gone.as_secs_f64()
     );
-    if gone <= PARALLEL { Ok(seen) } else { Err(seen) }
+    if gone <= PARALLEL {
+        Ok(seen)
+    } else {
+        Err(seen)
+    }
 }
 
 async fn restarted(rig: &Rig, before: &str, new_boot: bool) -> Result<String, String> {

@@ -274,7 +274,8 @@ impl Rig {
     /// Removes the machines like a run does, with the given provider.
     pub(super) async fn remove_with(&self, provider: &dyn Provider) -> Result<(), MachineError> {
         let log = self.site.directory.join(REMOVAL_LOG);
-        quorate_providers::machine::remove(provider, &self.site.run, &self.site.directory, &log).await
+        quorate_providers::machine::remove(provider, &self.site.run, &self.site.directory, &log)
+            .await
     }
 
     /// Removes the machines and stops everything.

@@ -48,7 +48,12 @@ fn parallel_jobs_get_separate_clusters_and_reuse_them(bench: Bench) {
     let scenario = fixture("no-write-is-lost.yaml");
     let again = scenario.to_str().unwrap();
     let batch = bench.run(&scenario, &[again, again, "--jobs", "2"]);
-    let runs = Vec::from_iter(bench.runs().iter().map(|directory| batch.other_run(directory)));
+    let runs = Vec::from_iter(
+        bench
+            .runs()
+            .iter()
+            .map(|directory| batch.other_run(directory)),
+    );
     for run in &runs {
         run.assert(Verdict::Passed).assert_clean(&bench);
     }

@@ -35,7 +35,10 @@ fn check_finds_a_planted_mistake_and_works_with_the_read_only_role(bench: Bench)
         "",
     );
 
-    let admin = bench.persistent_cluster().unwrap().join("credentials/identity");
+    let admin = bench
+        .persistent_cluster()
+        .unwrap()
+        .join("credentials/identity");
     let read_only = bench.directory().join("read-only");
     let token = kubectl("--namespace kube-system create token quorate-check", "");
     std::fs::write(&read_only, with_token(&admin, &token)).unwrap();

@@ -25,7 +25,12 @@ fn with_redis(bench: Bench) -> (Bench, Registry) {
         "redis-cli=redis-cli",
         &client,
     ];
-    let archive = image(bench.directory(), "test/redis:1", "client in-pod", &programs);
+    let archive = image(
+        bench.directory(),
+        "test/redis:1",
+        "client in-pod",
+        &programs,
+    );
     registry.push(&archive, "test/redis:1");
     (bench, registry)
 }
@@ -44,7 +49,9 @@ fn a_power_cut_loses_only_unsynced_writes(bench: Bench) {
     run.assert(Verdict::Failed)
         .assert_reason(&["acknowledged writes to careless"])
         .assert_clean(&bench);
-    let events = read_log(&run.directory().join("events.jsonl")).unwrap().events;
+    let events = read_log(&run.directory().join("events.jsonl"))
+        .unwrap()
+        .events;
     let is_off =
         |it: &Event| matches!(it.what, EventKind::Machine { state, .. } if state == State::Stopped);
     assert!(

@@ -32,7 +32,10 @@ fn assert_run_error(bench: &Bench, reason: &[&str]) {
 }
 
 fn without_a_docker_daemon_the_fix_is_to_start_it(bench: Bench) {
-    let missing_socket = format!("unix://{}", bench.directory().join("missing.sock").display());
+    let missing_socket = format!(
+        "unix://{}",
+        bench.directory().join("missing.sock").display()
+    );
     assert_run_error(
         &bench.env("DOCKER_HOST", missing_socket),
         &["the Docker daemon does not answer", "fix: start it"],

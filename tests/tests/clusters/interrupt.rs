@@ -98,7 +98,9 @@ fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded(bench: 
         run.details()
     );
     assert!(
-        run.directory().join("machines/master1/journal.txt").is_file(),
+        run.directory()
+            .join("machines/master1/journal.txt")
+            .is_file(),
         "the journal is missing{}",
         run.details()
     );

@@ -19,7 +19,8 @@ fn a_busy_cluster_survives_a_stopped_unit_an_expired_certificate_and_a_command_d
 ) {
     let run = bench.run(&fixture("operations.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
-    let log = |name: &str| std::fs::read_to_string(run.directory().join("logs").join(name)).unwrap();
+    let log =
+        |name: &str| std::fs::read_to_string(run.directory().join("logs").join(name)).unwrap();
     assert!(
         log("step-11-master1.log").contains("master3 is unplugged"),
         "{}",
@@ -46,9 +47,11 @@ fn an_upgrade_reports_what_it_costs_and_loses_no_write(bench: Bench) {
     let run = bench.run(&workspace().join("scenarios/upgrade.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
     for (step, master) in [(2, "master1"), (4, "master2"), (6, "master3")] {
-        let log =
-            std::fs::read_to_string(run.directory().join(format!("logs/step-{step}-{master}.log")))
-                .unwrap();
+        let log = std::fs::read_to_string(
+            run.directory()
+                .join(format!("logs/step-{step}-{master}.log")),
+        )
+        .unwrap();
         assert!(log.contains(&format!("{master} runs v1.")), "{log}");
         for service in ["kube-apiserver", "kubelet"] {
             assert!(

@@ -5,7 +5,9 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use quorate_model::event::Verdict;
-use quorate_scenarios::browser::{Browser, DESKTOP, NARROW_PHONE, PHONE, Screen, readable_directory};
+use quorate_scenarios::browser::{
+    Browser, DESKTOP, NARROW_PHONE, PHONE, Screen, readable_directory,
+};
 use quorate_scenarios::fake_run;
 use quorate_scenarios::fake_run::{jsonl, short};
 use serde_json::{Value, json};

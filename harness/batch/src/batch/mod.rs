@@ -28,8 +28,8 @@ use quorate_runner::state::retention::Retention;
 pub use strategy::RunSpec;
 use strategy::{Context, Strategy};
 
+use crate::plan::{BatchKind, CompletedTask, Plan, Task};
 use crate::report::Report;
-use crate::plan::{CompletedTask, BatchKind, Plan, Task};
 use crate::results::Results;
 use crate::say;
 use crate::store::{self, Store};
@@ -139,7 +139,10 @@ impl Batch {
             Task::Variant(index) => self.variant(*index).unwrap_or_default().to_owned(),
             Task::Schedule(schedule) => schedule.to_string(),
         };
-        say(&format!("\nrun {number}{}: {title}", self.progress_estimate()));
+        say(&format!(
+            "\nrun {number}{}: {title}",
+            self.progress_estimate()
+        ));
         Ok((self.jobs > 1).then(|| format!("{number:>2} {scenario:<22} ")))
     }
 
@@ -201,7 +204,10 @@ impl Batch {
         }
         if let Some((report, directory)) = &report {
             say(&format!("\n{}", report.lines(Some(directory)).join("\n")));
-            say(&format!("\nreport: {}", directory.join(HTML_FILE).display()));
+            say(&format!(
+                "\nreport: {}",
+                directory.join(HTML_FILE).display()
+            ));
             self.suggest_baseline();
         }
         for comparison in &results.comparisons {

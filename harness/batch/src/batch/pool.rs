@@ -105,7 +105,10 @@ impl Pool {
         result
     }
 
-    async fn execute_runs(&self, cluster: &mut Option<ReusableCluster>) -> Result<(), Box<dyn Error>> {
+    async fn execute_runs(
+        &self,
+        cluster: &mut Option<ReusableCluster>,
+    ) -> Result<(), Box<dyn Error>> {
         let mut previous: Option<Scenario> = None;
         while !self.stop.is_cancelled() {
             let reusable = previous.as_ref().filter(|_| cluster.is_some());

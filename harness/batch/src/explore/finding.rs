@@ -79,10 +79,7 @@ impl<'a> Tally<'a> {
             .iter()
             .filter(|it| it.schedule == *schedule || it.reached == *schedule)
             .collect();
-        let runs = all
-            .iter()
-            .filter(|it| it.outcome != Outcome::Error)
-            .count();
+        let runs = all.iter().filter(|it| it.outcome != Outcome::Error).count();
         Self { all, runs }
     }
 

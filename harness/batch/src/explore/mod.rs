@@ -17,7 +17,7 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 pub(crate) use schedule::Schedule;
-use schedule::{FaultKind, FaultTarget, LONG, SHORT, ScheduledFault, ClusterShape};
+use schedule::{ClusterShape, FaultKind, FaultTarget, LONG, SHORT, ScheduledFault};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use template::Template;
@@ -96,7 +96,10 @@ impl Exploration {
 
     /// The same for a schedule that has failed. It needs no `--topology`.
     fn found(&self, schedule: &Schedule, result: &str) -> String {
-        let template = self.topology.as_ref().map(|it| self.template.with_topology(it));
+        let template = self
+            .topology
+            .as_ref()
+            .map(|it| self.template.with_topology(it));
         self.write(
             template.as_ref().unwrap_or(&self.template),
             schedule,
@@ -163,11 +166,7 @@ impl Exploration {
         trials: &[Trial],
     ) -> Option<Schedule> {
         let latest = trials.iter().rev();
-        if latest
-            .take_while(|it| it.outcome == Outcome::Error)
-            .count()
-            >= MAX_BROKEN
-        {
+        if latest.take_while(|it| it.outcome == Outcome::Error).count() >= MAX_BROKEN {
             return None;
         }
         let investigations = Investigation::all(trials, &|it| self.allows(it));
@@ -185,8 +184,9 @@ impl Exploration {
 
     pub(crate) fn coverage(&self, trials: &[Trial]) -> Coverage {
         let investigations = Investigation::all(trials, &|it| self.allows(it));
-        let finding =
-            |it: &Investigation| it.finding(trials, |schedule, result| self.found(schedule, result));
+        let finding = |it: &Investigation| {
+            it.finding(trials, |schedule, result| self.found(schedule, result))
+        };
         let pairs = self.pairs();
         let has_verdict = |it: &Schedule| Tally::of(it, trials).runs > 0;
         let untried = pairs.iter().filter(|it| !has_verdict(it));

@@ -14,7 +14,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::explore::Coverage;
-use super::plan::{CompletedTask, BatchKind, Plan, Task, by_variant, trials};
+use super::plan::{BatchKind, CompletedTask, Plan, Task, by_variant, trials};
 use super::results::Results;
 use super::variants::VariantComparison;
 use super::weakness;

@@ -146,7 +146,9 @@ fn finding(finding: &Finding, number: usize, directory: Option<&Path>) -> Sectio
             .iter()
             .flat_map(|it| labelled("similar", it)),
     );
-    let file = directory.unwrap_or(Path::new("")).join(file_of(&finding.name));
+    let file = directory
+        .unwrap_or(Path::new(""))
+        .join(file_of(&finding.name));
     lines.push(format!("  scenario  {}", file.display()));
     Section {
         title: format!("{number}. It fails if you {}", finding.schedule),

@@ -89,7 +89,10 @@ fn variants_take_turns_in_both_orders() {
     let mut random = StdRng::seed_from_u64(3);
     let (turns, comparison) = simulate(&variants(Some(3)), 40, |_| run(50.0, &mut random));
     assert_eq!(turns, [0, 1, 1, 0, 0, 1]);
-    assert!(comparison.conclusion[0].contains("only 3"), "{comparison:?}");
+    assert!(
+        comparison.conclusion[0].contains("only 3"),
+        "{comparison:?}"
+    );
     assert_eq!(comparison.differences, ["20s has the same settings as 50s"]);
 }
 

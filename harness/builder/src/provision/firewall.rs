@@ -42,7 +42,8 @@ pub(super) async fn enable(provisioner: &Provisioner) -> Result {
     let rules = render(include_str!("firewall.nft"), values)?;
     let files = [rules.as_str(), include_str!("firewall.service")];
     let machines = cluster.machines.values();
-    let each = machines.map(|it| provisioner.script(it, "firewall", include_str!("firewall.sh"), &files));
+    let each =
+        machines.map(|it| provisioner.script(it, "firewall", include_str!("firewall.sh"), &files));
     provisioner
         .step("fence the machines in", None, DEADLINE, |_| {
             try_join_all(each)

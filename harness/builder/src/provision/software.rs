@@ -24,8 +24,9 @@ pub(super) async fn install(provisioner: &Provisioner) -> Result {
         } else {
             "node"
         };
-        let script =
-            format!("mkdir -p {DIRECTORY} && tar -xz -C {DIRECTORY} && bash {DIRECTORY}/install.sh {role}");
+        let script = format!(
+            "mkdir -p {DIRECTORY} && tar -xz -C {DIRECTORY} && bash {DIRECTORY}/install.sh {role}"
+        );
         unpack(
             provisioner,
             machine,

@@ -119,7 +119,11 @@ impl Server {
     }
 
     async fn bind(&self) -> std::io::Result<UnixListener> {
-        while self.socket.parent().is_some_and(|directory| !directory.exists()) {
+        while self
+            .socket
+            .parent()
+            .is_some_and(|directory| !directory.exists())
+        {
             sleep(RETRY).await;
         }
         match UnixStream::connect(&self.socket).await {

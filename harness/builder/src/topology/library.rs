@@ -135,9 +135,7 @@ fn move_addresses(base: &mut Node, network: Ipv4Net) {
             ip.value = Value::Scalar(relocate(address, network).to_string());
         }
     };
-    base.get_mut("virtual-ip")
-        .into_iter()
-        .for_each(move_one);
+    base.get_mut("virtual-ip").into_iter().for_each(move_one);
     if let Some(Node {
         value: Value::Map(machines),
         ..

@@ -9,7 +9,7 @@ use quorate_model::source::Source;
 use quorate_model::text::quoted;
 use quorate_model::{Cluster, Role, Service};
 use quorate_syntax::{
-    Field, Node, Problems, Scope, Table, Value, Keywords, at_most, boolean, duration, file, number,
+    Field, Keywords, Node, Problems, Scope, Table, Value, at_most, boolean, duration, file, number,
     number_schema, overrides, text, text_schema,
 };
 use serde_json::{Value as Json, json};

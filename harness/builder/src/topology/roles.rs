@@ -53,8 +53,7 @@ pub(super) fn check(
     }
     for role in [Role::Balancer, Role::Master] {
         // With a virtual address, the masters can be their own balancers. So can the workers.
-        let is_needed =
-            role == Role::Master || virtual_ip.is_none() && !scope.balancers_on_workers;
+        let is_needed = role == Role::Master || virtual_ip.is_none() && !scope.balancers_on_workers;
         if is_needed && scope.knows_roles() && scope.of(&[role]).is_empty() {
             let problem = format!("the topology has no {role}");
             problems

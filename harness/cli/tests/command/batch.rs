@@ -59,7 +59,9 @@ fn parallel_runs_are_labelled_and_end_in_one_report() {
         (&["--jobs", "2", "--network", "172.27.99.0/24"], false),
     ] {
         let directory = tempfile::tempdir().unwrap();
-        let output = run(directory.path(), "/nonexistent", options).run().unwrap();
+        let output = run(directory.path(), "/nonexistent", options)
+            .run()
+            .unwrap();
         let printed = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(2), "{printed}");
         assert_eq!(
@@ -88,7 +90,9 @@ fn ctrl_c_interrupts_all_runs_in_flight_and_starts_no_more() {
         directory.path().display(),
         std::env::var("PATH").unwrap()
     );
-    let quorate = run(directory.path(), &path, &["--jobs", "2"]).start().unwrap();
+    let quorate = run(directory.path(), &path, &["--jobs", "2"])
+        .start()
+        .unwrap();
     let started = Instant::now();
     while fs::read_dir(directory.path().join("state/runs")).map_or(0, Iterator::count) < 2 {
         if started.elapsed() > Duration::from_secs(60) {
@@ -113,16 +117,24 @@ struct Repository(tempfile::TempDir);
 impl Repository {
     fn init() -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let output = common::command(["init"]).dir(directory.path()).run().unwrap();
+        let output = common::command(["init"])
+            .dir(directory.path())
+            .run()
+            .unwrap();
         assert!(output.status.success(), "{output:?}");
-        symlink(env!("CARGO_BIN_EXE_quorate"), directory.path().join("quorate")).unwrap();
+        symlink(
+            env!("CARGO_BIN_EXE_quorate"),
+            directory.path().join("quorate"),
+        )
+        .unwrap();
         Self(directory)
     }
 
     /// Runs the `quorate` step of a job, with no other programs, and returns its exit code.
     fn run_job(&self, job: &str, part: usize) -> Option<i32> {
         let directory = self.0.path();
-        let workflow = fs::read_to_string(directory.join(".github/workflows/failover.yml")).unwrap();
+        let workflow =
+            fs::read_to_string(directory.join(".github/workflows/failover.yml")).unwrap();
         let workflow: Value = serde_saphyr::from_str(&workflow).unwrap();
         let steps = workflow["jobs"][job]["steps"].as_array().unwrap().iter();
         let mut scripts = steps.filter_map(|step| step["run"].as_str());

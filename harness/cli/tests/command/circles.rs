@@ -261,7 +261,10 @@ fn no_modules_import_each_other_in_a_circle() {
 fn circles_in(library: &str) -> Vec<String> {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("lib.rs"), library).unwrap();
-    Crate::read(directory.path()).circles().into_iter().collect()
+    Crate::read(directory.path())
+        .circles()
+        .into_iter()
+        .collect()
 }
 
 #[test]

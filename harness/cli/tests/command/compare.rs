@@ -22,7 +22,11 @@ impl State {
         let directory = self.0.path().join("runs").join(id);
         // Quorate refuses group-writable runs, which umask 002 would create.
         let mut private = DirBuilder::new();
-        private.recursive(true).mode(0o700).create(&directory).unwrap();
+        private
+            .recursive(true)
+            .mode(0o700)
+            .create(&directory)
+            .unwrap();
         let day = &id[6..8];
         let lines = [
             (
@@ -180,7 +184,10 @@ fn run_rejects_an_invalid_retention_limit_before_the_first_run() {
         .unwrap();
     let printed = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2), "{printed}");
-    assert!(printed.contains("QUORATE_RETENTION_AGE is `soon`"), "{printed}");
+    assert!(
+        printed.contains("QUORATE_RETENTION_AGE is `soon`"),
+        "{printed}"
+    );
     assert!(state.output(&["runs"], 0).contains("no runs yet"));
 }
 

@@ -47,7 +47,8 @@ fn the_table_of_misconfigured_clusters_follows_from_their_evidence() {
         .env("QUORATE_BIN", env!("CARGO_BIN_EXE_quorate"))
         .read()
         .unwrap();
-    let page = fs::read_to_string(root().join("docs/explanation/misconfigured-clusters.md")).unwrap();
+    let page =
+        fs::read_to_string(root().join("docs/explanation/misconfigured-clusters.md")).unwrap();
     let rows = page.lines().filter(|it| it.starts_with('|'));
     assert_eq!(Vec::from_iter(rows), Vec::from_iter(table.lines()));
 }

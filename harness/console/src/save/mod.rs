@@ -167,7 +167,10 @@ fn steps(typed: &[TypedStep], history: &History) -> Vec<String> {
 
 /// A machine that a selector has picked, and that a step also names. The next run may pick another.
 fn selected_and_named<'a>(typed: &[TypedStep], history: &'a History) -> Option<&'a String> {
-    let mut selected = history.selections.iter().flat_map(|choice| &choice.machines);
+    let mut selected = history
+        .selections
+        .iter()
+        .flat_map(|choice| &choice.machines);
     selected.find(|machine| {
         let mut lines = typed.iter().map(|step| flow::item(&step.node));
         lines.any(|line| line.contains(machine.as_str()))

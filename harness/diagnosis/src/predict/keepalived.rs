@@ -73,7 +73,10 @@ fn no_failover(summary: String) -> Prediction {
 
 /// The setting that keeps the virtual IP on a machine whose service has stopped, and its fix. `rival`
 /// is the highest priority of the other machines.
-fn failover_blocker(machine: &MachineSnapshot, rival: Option<i32>) -> Option<(String, &'static str)> {
+fn failover_blocker(
+    machine: &MachineSnapshot,
+    rival: Option<i32>,
+) -> Option<(String, &'static str)> {
     const REMOVE_WEIGHT: &str = "remove `weight`, so that a failed check releases the virtual IP";
 
     if !has_setting(machine, "track_") {

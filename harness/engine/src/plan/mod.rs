@@ -6,13 +6,13 @@ pub mod planner;
 use std::path::Path;
 use std::time::Duration;
 
+use planner::Planner;
 use quorate_model::Cluster;
 use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_steps::fault;
 use quorate_steps::fault::Fault;
 use quorate_syntax::{Problems, Resolver};
-use planner::Planner;
 
 use crate::scenario;
 use crate::scenario::{Action, LoadedScenario, Scenario, Step};

@@ -8,8 +8,8 @@ use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_model::text::quoted;
 use quorate_model::{
-    BalancerKind, SelectorArgument, SelectorRule, Cluster, Effect, Except, FaultAction, MachineName,
-    Peers, Role, Service, Target,
+    BalancerKind, Cluster, Effect, Except, FaultAction, MachineName, Peers, Role, SelectorArgument,
+    SelectorRule, Service, Target,
 };
 use quorate_steps::check::{Check, CheckSpec, Requirement};
 use quorate_steps::fault;
@@ -71,7 +71,9 @@ impl fmt::Display for PlannedTarget {
                 line,
                 ..
             }) => write!(f, "the node chosen on line {line}"),
-            Self::Chosen(PlannedSelection { rule, line, .. }) => write!(f, "{rule} from line {line}"),
+            Self::Chosen(PlannedSelection { rule, line, .. }) => {
+                write!(f, "{rule} from line {line}")
+            }
         }
     }
 }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use code::place;
-pub use code::{TestDeclaration, Written, DeclaredClients};
+pub use code::{DeclaredClients, TestDeclaration, Written};
 pub use file::{
     LoadedScenario, SCENARIO, decode_scenario, is_topology, load, load_text, load_topology, schema,
     validate,
@@ -23,7 +23,7 @@ pub use file::{
 use quorate_model::event::names::OTHER_LEASES;
 use quorate_model::problem::Problem;
 use quorate_model::source::Place;
-use quorate_model::{App, SelectorRule, Cluster, CustomCommands, Target, Workload, WorkloadPart};
+use quorate_model::{App, Cluster, CustomCommands, SelectorRule, Target, Workload, WorkloadPart};
 use quorate_observers::client::ClientSpec;
 use quorate_observers::probe::ObserverTargets;
 use quorate_remote::capability::Capability;
@@ -125,7 +125,8 @@ impl Scenario {
         let source = &self.written.place.source;
         let directory = Path::new(".").join(source.directory());
         let is_distant = source.path.parent() != Some(source.directory());
-        (self.steps_from == StepSource::File && is_distant && directory.is_dir()).then_some(directory)
+        (self.steps_from == StepSource::File && is_distant && directory.is_dir())
+            .then_some(directory)
     }
 
     /// Keeps only what `quorate up` builds: the cluster and its workload.

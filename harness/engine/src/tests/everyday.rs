@@ -5,8 +5,8 @@ use std::time::Duration;
 use quorate_model::event::Verdict::{Error, Failed, Passed};
 use quorate_model::event::{EventKind, Verdict};
 
-use super::fake_cluster::Timeline;
 use super::fake_cluster::Anomaly::{ApiDown, Exits};
+use super::fake_cluster::Timeline;
 use super::{assert_verdict, events, loaded, scenario};
 
 #[track_caller]

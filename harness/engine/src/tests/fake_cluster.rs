@@ -12,7 +12,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use quorate_engine::failure::{Failure, Result, failed, last_event};
 use quorate_engine::scenario::{Scenario, Step};
-use quorate_engine::{Console, Engine, Inspection, Monitor, ClusterBackend, record_plan};
+use quorate_engine::{ClusterBackend, Console, Engine, Inspection, Monitor, record_plan};
 use quorate_model::event::{
     Etcd, EtcdHash, Event, EventKind, Exit, Pod, Ready, Readyz, Silence, StreamState, WriteOutcome,
     WritesAudit, names,
@@ -20,8 +20,8 @@ use quorate_model::event::{
 use quorate_model::history::History;
 use quorate_model::record::Recorder;
 use quorate_model::{
-    App, Unknown, Effect, FaultAction, Evaluation, MachineName, Moment, Obstacle, Replicated,
-    PodSelector, Service, State, SymptomKind,
+    App, Effect, Evaluation, FaultAction, MachineName, Moment, Obstacle, PodSelector, Replicated,
+    Service, State, SymptomKind, Unknown,
 };
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_steps::check::{Check, TestOutcome};
@@ -692,14 +692,10 @@ impl<'a> FakeCluster<'a> {
         let running = cluster
             .address_candidates()
             .filter(|it| cluster.virtual_ip.is_some() && !self.is_off(&it.name));
-        states.extend(
-            (0..)
-                .zip(running)
-                .map(|(index, it)| EventKind::VirtualIp {
-                    machine: it.name.to_string(),
-                    held: index == 0,
-                }),
-        );
+        states.extend((0..).zip(running).map(|(index, it)| EventKind::VirtualIp {
+            machine: it.name.to_string(),
+            held: index == 0,
+        }));
         states
     }
 

@@ -5,6 +5,7 @@ mod applications;
 mod attacks;
 mod clients;
 mod everyday;
+mod fake_cluster;
 mod generator;
 mod known_failures;
 mod language;
@@ -14,13 +15,12 @@ mod rust;
 mod second_judge;
 mod time_limits;
 mod verdicts;
-mod fake_cluster;
 
+use fake_cluster::{Timeline, events_of};
 use quorate_builder::topology::LoadOptions;
 use quorate_model::event::{Event, Verdict};
 use quorate_reports::report::Summary;
 use quorate_syntax::Rendering;
-use fake_cluster::{Timeline, events_of};
 
 use crate::scenario::{LoadedScenario, Scenario, load};
 

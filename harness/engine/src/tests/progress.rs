@@ -3,8 +3,8 @@
 use quorate_model::Moment;
 use quorate_model::event::{Event, EventKind, Verdict};
 
-use super::fake_cluster::Timeline;
 use super::fake_cluster::Anomaly::*;
+use super::fake_cluster::Timeline;
 use super::{events, scenario};
 use crate::Inspection;
 

@@ -8,7 +8,7 @@ use quorate_reports::report::Summary;
 use quorate_steps::check::{Invariant, Traffic, invariant, syntax};
 use quorate_syntax::table::Field;
 
-use super::fake_cluster::{Timeline, Anomaly};
+use super::fake_cluster::{Anomaly, Timeline};
 use super::{play, scenario};
 
 /// The places in which a check can stand. A harmless fault comes first, because some checks refer

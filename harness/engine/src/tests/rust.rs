@@ -15,7 +15,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::fake_cluster::Anomaly::{ApiDown, Interrupt, NotReady, Stall};
 use super::fake_cluster::{Timeline, events_of};
 use crate::scenario::{TestDeclaration, Written};
-use crate::{Line, CustomStep, PassedStep, StepServer, TestRequest};
+use crate::{CustomStep, Line, PassedStep, StepServer, TestRequest};
 
 const MINUTE: Duration = Duration::from_secs(60);
 

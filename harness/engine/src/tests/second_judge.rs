@@ -17,8 +17,8 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use super::events;
-use super::generator::{Case, Generator, THRESHOLDS, Step};
 use super::fake_cluster::Anomaly;
+use super::generator::{Case, Generator, Step, THRESHOLDS};
 use crate::scenario::{Scenario, load_text};
 
 fn variable(name: &str) -> Option<u64> {

@@ -4,8 +4,8 @@ use quorate_model::event::EventKind;
 use quorate_model::event::Verdict::{Error, Failed, Interrupted, Passed};
 use quorate_model::slowness::slowness;
 
-use super::fake_cluster::Timeline;
 use super::fake_cluster::Anomaly::*;
+use super::fake_cluster::Timeline;
 use super::{assert_verdict, events, play, scenario};
 use crate::Inspection;
 

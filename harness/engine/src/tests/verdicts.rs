@@ -50,7 +50,10 @@ fn what_the_cluster_hides_for_too_long_has_failed() {
     let reason = "cannot evaluate `all nodes Ready`: nobody could tell for 30s: the API has not reported nodes since";
     let summary = assert_verdict(&text("90s"), &[], Failed, reason);
     assert_eq!(summary.always[0].violation, None);
-    assert_eq!(summary.always[0].result.unobserved.as_secs_f64().round(), 30.0);
+    assert_eq!(
+        summary.always[0].result.unobserved.as_secs_f64().round(),
+        30.0
+    );
     assert_verdict(&text("15s"), &[], Passed, "");
     let text = "steps: [{ hold: { controllers: working, for: 1m } }]";
     assert_verdict(

@@ -11,7 +11,7 @@ use std::fmt;
 use std::time::Duration;
 
 use jiff::Timestamp;
-pub use result::{InvariantOutcome, InvariantResult, Exclusion, Measurement, Unit, Window};
+pub use result::{Exclusion, InvariantOutcome, InvariantResult, Measurement, Unit, Window};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -20,8 +20,8 @@ use crate::comparison::Comparison;
 use crate::named::named;
 use crate::snapshot::Snapshot;
 use crate::{
-    App, SelectorRule, Unknown, FaultAction, Evaluation, MachineName, Moment, Object, ScenarioPart,
-    Service, State, Symptom,
+    App, Evaluation, FaultAction, MachineName, Moment, Object, ScenarioPart, SelectorRule, Service,
+    State, Symptom, Unknown,
 };
 
 /// The format version of `events.jsonl`. It changes when an old reader would misread new logs.

@@ -12,7 +12,7 @@ use super::History;
 use crate::event::Ready;
 use crate::event::names::LEASES;
 use crate::slowness::slowness;
-use crate::{Cluster, Unknown, Effect, Evaluation, Moment, Obstacle, Service};
+use crate::{Cluster, Effect, Evaluation, Moment, Obstacle, Service, Unknown};
 
 /// How often a kubelet syncs the status of its pods, and by default renews its Lease.
 const PERIOD: Duration = crate::DEFAULT_LEASE_PERIOD;

@@ -76,7 +76,9 @@ fn validate_event(event: Event) -> Result<Event, serde_json::Error> {
     const LONGEST: f64 = 100.0 * 366.0 * 86400.0;
     const STEPS: usize = 1 << 20;
     let (time, step) = match &event.what {
-        EventKind::StepPlanned { step, .. } | EventKind::Selection { step, .. } => (None, Some(*step)),
+        EventKind::StepPlanned { step, .. } | EventKind::Selection { step, .. } => {
+            (None, Some(*step))
+        }
         EventKind::SpanStarted { step, .. } | EventKind::Fault { step, .. } => (None, *step),
         EventKind::Violation { since, .. } => (since.map(Moment::since_start), None),
         EventKind::Evaluated { result, .. } => (result.since.map(Moment::since_start), None),

@@ -16,7 +16,7 @@ use std::ops::{Deref, Range};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use api::{Outage, Request, MIN_OUTAGE, between, idle, longest_break, percentile};
+pub use api::{MIN_OUTAGE, Outage, Request, between, idle, longest_break, percentile};
 pub use faults::{FaultRecord, Injection};
 use jiff::{SignedDuration, Timestamp};
 pub use log::Log;
@@ -31,7 +31,7 @@ use crate::event::{
 };
 use crate::slowness::slowness;
 use crate::snapshot::Snapshot;
-use crate::{App, SelectorRule, Unknown, Effect, FaultAction, Evaluation, Moment, State};
+use crate::{App, Effect, Evaluation, FaultAction, Moment, SelectorRule, State, Unknown};
 
 /// The minimum duration of a shutdown. After a reboot begins, no pod can restart sooner than this.
 const SHUTDOWN: SignedDuration = SignedDuration::from_secs(1);

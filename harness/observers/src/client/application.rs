@@ -19,7 +19,7 @@ use futures::future::join_all;
 use quorate_model::event::{EventKind, FileRole, Loss, WriteOutcome, WritesAudit};
 use quorate_model::record::{Recorder, Span};
 use quorate_model::slowness::slowness;
-use quorate_model::{Unknown, MachineName, Moment, Obstacle};
+use quorate_model::{MachineName, Moment, Obstacle, Unknown};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};

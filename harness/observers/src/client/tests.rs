@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_model::event::{EventKind, Phase, WritesAudit};
 use quorate_model::record::Recorder;
-use quorate_model::{Unknown, MachineName};
+use quorate_model::{MachineName, Unknown};
 use quorate_remote::process::Command;
 use tempfile::TempDir;
 use tokio::time::sleep;

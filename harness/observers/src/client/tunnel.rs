@@ -40,10 +40,7 @@ impl Tunnel {
 
     /// The port that leads to a server.
     pub(super) fn forward(&self, server: Server) -> io::Result<u16> {
-        let mut forwards = self
-            .forwards
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut forwards = self.forwards.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(forward) = forwards.get(&server) {
             return Ok(forward.port);
         }

@@ -18,7 +18,7 @@ use quorate_model::milliseconds;
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
-use quorate_model::{App, Unknown, MachineName, Moment, Obstacle};
+use quorate_model::{App, MachineName, Moment, Obstacle, Unknown};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 
 use super::{AnyClient, ClientLoss, ClientSpec, Endpoint, Factory, Outcome};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_connector::RequestError;
 use quorate_model::slowness::slowness;
-use quorate_model::{Unknown, Obstacle};
+use quorate_model::{Obstacle, Unknown};
 use rustix::io::Errno;
 
 use super::ANSWER_TIMEOUT;

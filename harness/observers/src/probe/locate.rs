@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{ContainerState, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::event::RestartPolicy;
-use quorate_model::{Cluster, Unknown, Obstacle, PodSelector};
+use quorate_model::{Cluster, Obstacle, PodSelector, Unknown};
 
 use super::answer::ask;
 use super::machine;
@@ -129,7 +129,10 @@ fn pod_at<'a>(host: &str, pods: &'a [RunningPod]) -> Option<&'a RunningPod> {
     named.next().is_none().then_some(first)
 }
 
-fn in_one_namespace(pods: Vec<RunningPod>, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown> {
+fn in_one_namespace(
+    pods: Vec<RunningPod>,
+    selector: &PodSelector,
+) -> Result<Vec<RunningPod>, Unknown> {
     let namespaces: BTreeSet<&str> = pods.iter().map(|pod| pod.namespace.as_str()).collect();
     let namespaces = Vec::from_iter(namespaces);
     let [first, _, ..] = namespaces[..] else {
@@ -254,7 +257,10 @@ mod tests {
     fn the_name_of_a_node_is_ambiguous_if_a_pod_elsewhere_has_it() {
         for (machine, is_clear) in [("db-1", true), ("db-2", false)] {
             let pods = [pod("default", "db-1", machine)];
-            assert_eq!(reject_ambiguous_name("db-1", "db-1", &pods).is_ok(), is_clear);
+            assert_eq!(
+                reject_ambiguous_name("db-1", "db-1", &pods).is_ok(),
+                is_clear
+            );
         }
     }
 

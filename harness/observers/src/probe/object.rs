@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{APIResource, APIResourceLis
 use kube::api::ListParams;
 use kube::core::{ApiResource, DynamicObject};
 use kube::{Api, Client};
-use quorate_model::{Unknown, Obstacle};
+use quorate_model::{Obstacle, Unknown};
 
 use super::answer::ask;
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use quorate_connector::{Connector, RequestError, ReusedConnection};
 use quorate_model::slowness::slowness;
-use quorate_model::{Destination, Unknown, Probe};
+use quorate_model::{Destination, Probe, Unknown};
 use quorate_remote::access::AccessError;
 use tokio::net::{TcpStream, lookup_host};
 
@@ -122,5 +122,7 @@ pub async fn failures(
         .find(|it| it.was_not_sent())
         .cloned()
         .map(NoAnswer::unknown);
-    from.unknown_since(started).or(unsent).map_or(Ok(errors), Err)
+    from.unknown_since(started)
+        .or(unsent)
+        .map_or(Ok(errors), Err)
 }

@@ -129,7 +129,10 @@ impl Sampler {
             .and_then(|it| it.unknown_since(started))
             .or(unsent)
         {
-            return recorder.record(EventKind::Unsent { client: app, unknown });
+            return recorder.record(EventKind::Unsent {
+                client: app,
+                unknown,
+            });
         }
         let latency_ms = milliseconds(started.elapsed());
         let (status, error) = match answer {

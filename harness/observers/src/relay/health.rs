@@ -4,7 +4,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use quorate_model::slowness::slowness;
-use quorate_model::{Unknown, Obstacle};
+use quorate_model::{Obstacle, Unknown};
 
 /// A relay that sends no heartbeat for this long is frozen, or cut off from this host.
 const MAX_SILENCE: Duration = Duration::from_millis(1250);

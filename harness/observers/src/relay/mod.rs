@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use quorate_connector::{Connector, Stream};
-use quorate_model::{Unknown, MachineName};
+use quorate_model::{MachineName, Unknown};
 use quorate_remote::fleet::Fleet;
 use quorate_remote::process::Command;
 use tokio::io::AsyncReadExt;

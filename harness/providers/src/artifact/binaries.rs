@@ -14,7 +14,7 @@ use super::error::{ArtifactError, Result};
 use super::kubernetes::Kubernetes;
 use super::release::{Binaries, RemoteRelease};
 use super::source::{
-    Component, CachedMiss, SoftwareSource, obtain, obtain_if_available, require_files, try_all,
+    CachedMiss, Component, SoftwareSource, obtain, obtain_if_available, require_files, try_all,
     upstream_url, user_directory,
 };
 use super::{cache, conda, download, or_default, parse_version};

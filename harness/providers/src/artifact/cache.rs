@@ -112,7 +112,9 @@ impl Cache {
         origin: &str,
         accepts: impl Fn(&Version) -> bool,
     ) -> Option<PathBuf> {
-        let mut releases = releases(&self.directory(component), origin).into_iter().rev();
+        let mut releases = releases(&self.directory(component), origin)
+            .into_iter()
+            .rev();
         releases
             .find(|(version, _)| accepts(version))
             .map(|(_, directory)| directory)

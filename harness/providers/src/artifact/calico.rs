@@ -66,7 +66,9 @@ impl Component for CalicoRelease {
     async fn get(&self, source: &SoftwareSource, context: &Context) -> Result<Calico> {
         let missing = || ArtifactError::Unavailable(format!("does not have {}", self.version));
         let url = match source {
-            SoftwareSource::Directory(path) => return in_directory(path, self, &context.cancel).await,
+            SoftwareSource::Directory(path) => {
+                return in_directory(path, self, &context.cancel).await;
+            }
             SoftwareSource::Cache => {
                 let releases = cache::releases(&context.cache.directory("calico"), "");
                 return releases
@@ -87,7 +89,11 @@ impl Component for CalicoRelease {
         };
         let download = async |part: &Path| download(url, self, part, context).await;
         let directory = release
-            .get(context, |directory| in_cache(directory, self).is_some(), download)
+            .get(
+                context,
+                |directory| in_cache(directory, self).is_some(),
+                download,
+            )
             .await?;
         in_cache(&directory, self).ok_or_else(missing)
     }
@@ -114,7 +120,13 @@ async fn download(url: &str, release: &CalicoRelease, to: &Path, context: &Conte
         ));
     }
     let archive = to.join(&name);
-    download::fetch(&format!("{directory}/{name}"), &archive, &published, context).await?;
+    download::fetch(
+        &format!("{directory}/{name}"),
+        &archive,
+        &published,
+        context,
+    )
+    .await?;
     let wanted = |path: &Path| {
         // Everything is in a directory named `release-vVERSION`.
         let path: PathBuf = path.components().skip(1).collect();

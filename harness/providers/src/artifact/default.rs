@@ -8,11 +8,11 @@ use semver::Version;
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
+use super::binaries::{ETCD, RequiredVersion};
 use super::cache::Cache;
 use super::context::Context;
 use super::error::{ArtifactError, Result};
 use super::kubernetes::{Kubernetes, UPSTREAM, release};
-use super::binaries::{ETCD, RequiredVersion};
 use super::source::{SoftwareSource, obtain, upstream_url};
 use super::{cache, conda, download};
 

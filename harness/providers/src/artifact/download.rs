@@ -124,8 +124,9 @@ pub(super) async fn published_checksum(
         let (sum, file) = line.split_once(char::is_whitespace)?;
         (file.trim_start_matches([' ', '*']) == name).then(|| sum.to_ascii_lowercase())
     });
-    published
-        .ok_or_else(|| ArtifactError::Unavailable(format!("{directory}/{sums} does not list {name}")))
+    published.ok_or_else(|| {
+        ArtifactError::Unavailable(format!("{directory}/{sums} does not list {name}"))
+    })
 }
 
 /// Extracts files from an archive to its directory, and deletes it. `wanted` returns the path of a

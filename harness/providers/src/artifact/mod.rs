@@ -2,6 +2,7 @@
 //! node image that contains them. Everything is cached.
 
 mod apt;
+mod binaries;
 pub(crate) mod cache;
 mod calico;
 mod conda;
@@ -12,7 +13,6 @@ pub(crate) mod error;
 pub mod images;
 mod kubernetes;
 pub(crate) mod node;
-mod binaries;
 mod release;
 mod script;
 mod source;
@@ -31,6 +31,7 @@ pub use sources::Sources;
 use tokio_util::sync::CancellationToken;
 
 use self::apt::Apt;
+use self::binaries::RequiredVersion;
 use self::cache::Cache;
 pub use self::calico::{Calico, CalicoImage};
 use self::context::Context;
@@ -39,7 +40,6 @@ pub use self::error::ArtifactError;
 use self::error::Result;
 pub use self::kubernetes::Kubernetes;
 pub use self::node::ImageFormat;
-use self::binaries::RequiredVersion;
 pub use self::release::Binaries;
 pub use self::script::check_root;
 pub use self::source::SoftwareSource;

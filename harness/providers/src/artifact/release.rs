@@ -59,7 +59,12 @@ impl RemoteRelease<'_> {
                 "waiting for another quorate process that is downloading from the same site",
             );
         };
-        let _lock = lock(&directory.join(format!("{site}.lock")), &context.cancel, wait).await?;
+        let _lock = lock(
+            &directory.join(format!("{site}.lock")),
+            &context.cancel,
+            wait,
+        )
+        .await?;
         // The other process may have downloaded it.
         if is_complete(&release) {
             return Ok(release);

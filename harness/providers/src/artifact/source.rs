@@ -58,7 +58,8 @@ impl FromStr for SoftwareSource {
                 let url = url.trim_end_matches('/').to_owned();
                 // An attacker on the network could replace the programs and their checksums.
                 if !is_safe(&url) {
-                    let fix = "use https://, or download the release yourself and use directory:PATH";
+                    let fix =
+                        "use https://, or download the release yourself and use directory:PATH";
                     return Err(Problem::new(
                         "plain HTTP is not safe: programs from this site run on this host",
                         fix,

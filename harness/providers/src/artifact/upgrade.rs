@@ -4,9 +4,9 @@
 use quorate_model::{KubernetesVersion, RELEASES, Release};
 use semver::Version;
 
+use super::binaries::RequiredVersion;
 use super::context::Context;
 use super::error::{ArtifactError, Result};
-use super::binaries::RequiredVersion;
 use super::source::try_all;
 use super::{Binaries, Software, SoftwareRequest, SoftwareSource, or_default};
 

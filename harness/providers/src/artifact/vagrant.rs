@@ -62,7 +62,8 @@ mod tests {
             let (url, _site) = site.serve();
             let directory = tempfile::tempdir().unwrap();
             let cancel = CancellationToken::new();
-            let context = Context::new(Cache::at(directory.path()), &Recorder::unwritten(), &cancel);
+            let context =
+                Context::new(Cache::at(directory.path()), &Recorder::unwritten(), &cancel);
             let result = download_from(&url, &context).await;
             assert_eq!(result.is_ok(), is_kept, "{result:?}");
             let kept = directory.path().join("vagrant").read_dir().unwrap();

@@ -51,7 +51,13 @@ impl BuiltMachines {
 
     /// Returns a fleet that controls these machines. `sockets` is a directory with a short path.
     pub fn fleet(&self, cluster: &Cluster, sockets: PathBuf, recorder: Recorder) -> Fleet {
-        Fleet::new(self.clone(), cluster, &self.site.directory, sockets, recorder)
+        Fleet::new(
+            self.clone(),
+            cluster,
+            &self.site.directory,
+            sockets,
+            recorder,
+        )
     }
 
     /// Whether the machines are containers, which share the kernel of this host.

@@ -39,7 +39,14 @@ impl Disk {
     /// Creates and mounts it, unless that has been done.
     pub fn add(&self, machine: &Ssh, bytes: u64) -> Command {
         let bytes = bytes.max(SMALLEST).next_multiple_of(1 << 20).to_string();
-        machine.command([PROGRAM, "add", &self.name, &bytes, &self.directory, self.mode])
+        machine.command([
+            PROGRAM,
+            "add",
+            &self.name,
+            &bytes,
+            &self.directory,
+            self.mode,
+        ])
     }
 
     /// Removes it with its data.

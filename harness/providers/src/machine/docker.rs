@@ -1,8 +1,8 @@
 //! The provider `docker`: containers that behave like machines, with systemd and sshd.
 
 mod cable;
-pub(super) mod firewall;
 pub(super) mod findings;
+pub(super) mod firewall;
 mod host_settings;
 mod kernel;
 mod network;

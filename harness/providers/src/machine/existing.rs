@@ -60,8 +60,9 @@ impl ExistingMachines {
                 Login::Vagrant(machine) => {
                     let (provider, id) = created.get(machine).ok_or_else(|| {
                         let directory = attachment.vagrant.display();
-                        let problem =
-                            format!("Vagrant has not created the machine `{machine}` in {directory}");
+                        let problem = format!(
+                            "Vagrant has not created the machine `{machine}` in {directory}"
+                        );
                         MachineError::new(
                             problem,
                             "run `vagrant up` there, or correct `vagrant` in the cluster file",

@@ -5,14 +5,14 @@
 //! [`quorate_remote::power::Power`].
 
 pub mod approval;
-pub mod existing;
 pub mod built;
 mod commands;
 pub mod disk;
 mod docker;
 pub mod doctor;
-pub mod firewall;
+pub mod existing;
 pub mod finding;
+pub mod firewall;
 pub mod host;
 pub mod libvirt;
 pub mod memory;

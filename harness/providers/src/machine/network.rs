@@ -296,7 +296,11 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         install(directory.path(), "ip", "echo []");
         install(directory.path(), "VBoxManage", "exit 1");
-        let found = finding(&Host::at(directory.path(), directory.path()), DEFAULT_NETWORK).await;
+        let found = finding(
+            &Host::at(directory.path(), directory.path()),
+            DEFAULT_NETWORK,
+        )
+        .await;
         assert!(!found.blocks(), "{found:?}");
     }
 

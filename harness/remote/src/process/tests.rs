@@ -45,7 +45,10 @@ fn arguments_directory_and_environment_reach_the_program_unchanged() {
         .args(["sh", "a 'b' $c"])
         .env("NAME", "x y");
     let output = run(&command.dir(&directory)).unwrap();
-    assert_eq!(output.stdout, format!("a 'b' $c|x y|{}", directory.display()));
+    assert_eq!(
+        output.stdout,
+        format!("a 'b' $c|x y|{}", directory.display())
+    );
 }
 
 #[test]

@@ -128,7 +128,11 @@ impl Baseline {
     /// What differs between the runs of both: the scenario, and settings sorted by name.
     pub fn differences(&self, other: &Self) -> Vec<Difference> {
         let scenarios = ("scenario", Some(&self.scenario), Some(&other.scenario));
-        let names: BTreeSet<&String> = self.environment.keys().chain(other.environment.keys()).collect();
+        let names: BTreeSet<&String> = self
+            .environment
+            .keys()
+            .chain(other.environment.keys())
+            .collect();
         let settings = names.into_iter().map(|name| {
             (
                 name.as_str(),

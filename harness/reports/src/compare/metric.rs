@@ -87,7 +87,9 @@ impl Rule {
     fn of(name: MetricName) -> Self {
         let seconds = |percent, at_least| Self::higher_is_worse(Unit::Seconds, percent, at_least);
         match name {
-            MetricName::CommandToFirstFault | MetricName::BringUp | MetricName::LastCheckToExit => seconds(25.0, 5.0),
+            MetricName::CommandToFirstFault | MetricName::BringUp | MetricName::LastCheckToExit => {
+                seconds(25.0, 5.0)
+            }
             // A node that becomes NotReady sooner is not better: shorter network problems would
             // then make it NotReady, too.
             MetricName::FaultToNotReady => Self {

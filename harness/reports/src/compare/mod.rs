@@ -6,8 +6,8 @@
 //! event log of the new runs stores.
 
 pub mod baseline;
-pub mod metric;
 pub mod evaluate;
+pub mod metric;
 pub mod permutation;
 
 #[cfg(test)]

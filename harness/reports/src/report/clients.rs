@@ -7,8 +7,8 @@ use quorate_model::{App, Destination, Probe};
 
 use super::Summary;
 use super::applications::Application;
-use super::requests::Requests;
 use super::formatting::outage;
+use super::requests::Requests;
 
 /// Writes and reused connections fail together with the API. They get their own line if their outage
 /// is this much longer.

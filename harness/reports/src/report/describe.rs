@@ -15,9 +15,9 @@ use quorate_model::text::{member, time};
 use quorate_model::{Evaluation, Moment};
 use serde::Serialize;
 
+use super::formatting::label;
 use super::span::{Outcome, title};
 use super::summary::Summary;
-use super::formatting::label;
 
 /// How many events before a failure are highlights.
 const LAST: usize = 8;

@@ -10,10 +10,10 @@ use quorate_diagnosis::Finding;
 use quorate_model::event::{InvariantOutcome, Verdict};
 use quorate_model::paths;
 
+use super::formatting::command;
 use super::rows::restarts;
 use super::summary::{Failure, Run, Summary};
 use super::table::aligned;
-use super::formatting::command;
 use super::{clients, regression};
 
 /// The maximum number of clues under a failure without a known cause.
@@ -181,10 +181,12 @@ pub(super) fn next_steps(summary: &Summary, directory: Option<&Path>) -> Vec<Lin
         }
         lines.push(("rerun", rerun(run)));
     }
-    lines.extend(directory.map(|directory| match directory.join("report.html") {
-        page if page.is_file() => ("report", page.display().to_string()),
-        _ => ("artifacts", directory.display().to_string()),
-    }));
+    lines.extend(
+        directory.map(|directory| match directory.join("report.html") {
+            page if page.is_file() => ("report", page.display().to_string()),
+            _ => ("artifacts", directory.display().to_string()),
+        }),
+    );
     lines
 }
 

@@ -11,9 +11,9 @@ use quorate_model::{Moment, ScenarioPart, Symptom};
 
 use super::cause::{Cause, Context};
 use super::describe::shorten;
+use super::formatting::{first_line, label};
 use super::span::{Outcome, Span, Step};
 use super::summary::{Always, Failure, Summary, Violation};
-use super::formatting::{first_line, label};
 
 /// How many problems that Kubernetes reported are shown.
 const WARNINGS: usize = 5;

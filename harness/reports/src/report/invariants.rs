@@ -1,6 +1,6 @@
 //! The result of each invariant, in words. All numbers are the engine's.
 
-use quorate_model::event::{InvariantOutcome, Exclusion};
+use quorate_model::event::{Exclusion, InvariantOutcome};
 use quorate_model::text::time;
 
 use super::summary::{Always, Summary};

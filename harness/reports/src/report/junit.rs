@@ -7,9 +7,9 @@ use std::time::Duration;
 use quick_junit::{NonSuccessKind, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 use quorate_model::event::Verdict;
 
+use super::formatting::label;
 use super::span::{Outcome, Step};
 use super::text::verdict;
-use super::formatting::label;
 use super::{Summary, regression};
 
 /// Writes runs. Each comes with its directory.

@@ -204,7 +204,10 @@ mod tests {
             (reproduced(), r#"errors="0" failures="0""#),
             (marked(testing::passed(), 0), r#"errors="0" failures="1""#),
             (marked(testing::failed(), 0), r#"errors="0" failures="1""#),
-            (marked(testing::run_error(), 0), r#"errors="1" failures="0""#),
+            (
+                marked(testing::run_error(), 0),
+                r#"errors="1" failures="0""#,
+            ),
         ] {
             let xml = junit(&Summary::of(&events));
             assert!(xml.contains(counts), "{xml}");

@@ -3,11 +3,11 @@
 use quorate_model::text::time;
 
 use super::applications::Application;
+use super::formatting::{label, outage};
 use super::metrics::Metric;
 use super::observed::{Watch, Writes};
 use super::requests::Requests;
 use super::summary::Summary;
-use super::formatting::{label, outage};
 
 /// The run itself: a name and a value in each row.
 pub(super) fn run_info(summary: &Summary) -> Vec<[String; 2]> {

@@ -13,11 +13,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::applications::Application;
+use super::formatting::first_line;
 use super::metrics::Metric;
 use super::observed::Observations;
 use super::requests::{ClientRequests, Requests};
 use super::span::{FaultSummary, Span, Step};
-use super::formatting::first_line;
 
 /// A run in numbers and messages. All times are seconds since the start of the run.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]

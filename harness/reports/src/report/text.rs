@@ -9,7 +9,7 @@ use quorate_model::text::time;
 
 use super::describe::highlights;
 use super::explanation::{details as text_sections, explanation, next_steps};
-use super::rows::{run_info, metrics};
+use super::rows::{metrics, run_info};
 use super::table::aligned;
 use super::{Summary, style};
 

@@ -74,7 +74,10 @@ async fn read(
     };
     let (snapshot, objects) = inspection.read().await;
     let text = format!("{:#}\n", objects.readable(&inspection.namespaces));
-    match std::fs::write(testbed.directory.path().join(file), secret::mask_output(&text)) {
+    match std::fs::write(
+        testbed.directory.path().join(file),
+        secret::mask_output(&text),
+    ) {
         Ok(()) => testbed.recorder.log_file(file, FileRole::Log, None),
         Err(error) => tracing::debug!(%error, "the objects were not saved"),
     }

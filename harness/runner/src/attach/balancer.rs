@@ -37,7 +37,8 @@ pub(crate) async fn start(servers: Vec<SocketAddr>) -> std::io::Result<SocketAdd
 
 async fn forward(mut client: TcpStream, servers: Vec<SocketAddr>) {
     for server in servers {
-        if let Ok(Ok(mut server)) = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(server)).await
+        if let Ok(Ok(mut server)) =
+            tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(server)).await
         {
             // Both sides notice if the other one ends the connection.
             let _ = copy_bidirectional(&mut client, &mut server).await;

@@ -18,7 +18,6 @@ use ipnet::Ipv4Net;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
-pub(crate) use requirements::{Needs, lacks};
 use quorate_model::problem::{Error, Problem};
 use quorate_model::record::Recorder;
 use quorate_model::{
@@ -30,6 +29,7 @@ use quorate_providers::machine::vagrant;
 use quorate_remote::access::Access;
 use quorate_remote::capability::Capability;
 use quorate_remote::fleet::Fleet;
+pub(crate) use requirements::{Needs, lacks};
 
 /// Describes the cluster whose Vagrantfile is in a directory, or whose machines have these
 /// destinations for `ssh`.

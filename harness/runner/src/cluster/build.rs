@@ -6,7 +6,7 @@ use futures::FutureExt;
 use quorate_builder::balancer::Balancer;
 use quorate_builder::provisioner::{Provisioner, Secrets};
 use quorate_builder::recipe::Recipe;
-use quorate_engine::failure::{Result, run_error, end, stopped};
+use quorate_engine::failure::{Result, end, run_error, stopped};
 use quorate_model::event::Phase;
 use quorate_providers::artifact::NodeImage;
 use quorate_providers::machine::built::BuiltMachines;
@@ -70,7 +70,9 @@ pub(super) async fn run(
 /// Adds the machines to the ledger before they exist, and writes their Vagrantfile.
 fn prepare(testbed: &Testbed, machines: &BuiltMachines) -> Result<()> {
     let Testbed {
-        directory, recorder, ..
+        directory,
+        recorder,
+        ..
     } = testbed;
     let BuiltMachines { provider, site, .. } = machines;
     let cluster = &testbed.scenario.cluster;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{LocalBoxFuture, try_join, try_join_all};
-use quorate_engine::failure::{Failure, Result, run_error, end, within};
+use quorate_engine::failure::{Failure, Result, end, run_error, within};
 use quorate_model::event::{FileRole, Phase};
 use quorate_providers::machine::built::BuiltMachines;
 use quorate_providers::machine::providers;
@@ -108,8 +108,9 @@ impl<'a> DisposableCluster<'a> {
         let cleaned_up = reverted
             .and(finished)
             .and(balancer::use_first_master(testbed));
-        let is_intact =
-            cleaned_up.is_ok() && self.is_kept(&ended) && workload::remove_scenario_workload(testbed).await;
+        let is_intact = cleaned_up.is_ok()
+            && self.is_kept(&ended)
+            && workload::remove_scenario_workload(testbed).await;
         testbed.fleet.close().await;
         Outcome {
             result: ended.and(cleaned_up),

@@ -14,26 +14,24 @@ mod balancer;
 mod build;
 mod disk_space;
 mod disposable;
-mod teardown;
 mod existing;
-mod reusable;
 mod images;
 pub mod persistent;
 mod prepare;
 mod refused;
 mod removal;
+mod reusable;
 mod reuse;
 mod settings;
 pub mod software;
+mod teardown;
 mod volumes;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::sync::Arc;
 
-pub(crate) use teardown::release;
 pub use existing::changes;
 use futures::FutureExt;
-pub use reusable::{ReusableCluster, can_share_cluster};
 use persistent::{BorrowedCluster, PersistentCluster};
 use quorate_builder::recipe::Recipe;
 use quorate_engine::Monitor;
@@ -46,6 +44,8 @@ use quorate_remote::access::Access;
 use quorate_remote::fleet::Fleet;
 use quorate_steps::fault::active::FaultTracker;
 pub use removal::clean_up_runs;
+pub use reusable::{ReusableCluster, can_share_cluster};
+pub(crate) use teardown::release;
 use tokio_util::sync::CancellationToken;
 
 use crate::execute::StepInput;

@@ -4,9 +4,9 @@
 use std::io::IsTerminal;
 
 use quorate_builder::recipe::Recipe;
-use quorate_engine::failure::{Failure, Result, run_error, end, stopped};
+use quorate_engine::failure::{Failure, Result, end, run_error, stopped};
 use quorate_model::event::{self, EventKind, Phase};
-use quorate_providers::artifact::{self, ImageFormat, NodeImage, Binaries};
+use quorate_providers::artifact::{self, Binaries, ImageFormat, NodeImage};
 use quorate_providers::machine::approval::Approval;
 use quorate_providers::machine::host::Host;
 use quorate_providers::machine::provider::Provider;
@@ -42,7 +42,10 @@ pub(super) async fn provider(
                 skipped: Vec::new(),
             })
         });
-        let chosen = choice.await.ok_or(Failure::Interrupted)?.map_err(run_error)?;
+        let chosen = choice
+            .await
+            .ok_or(Failure::Interrupted)?
+            .map_err(run_error)?;
         for notice in chosen.skipped {
             recorder.notice(notice);
         }
@@ -82,7 +85,10 @@ pub(super) async fn software(
 
     render(context, Some(&image.software.kubernetes.binaries)).await?;
     if format == ImageFormat::Image
-        && let Some(warning) = context.workloads.check_for_containers().map_err(run_error)?
+        && let Some(warning) = context
+            .workloads
+            .check_for_containers()
+            .map_err(run_error)?
     {
         context.recorder.notice(warning);
     }

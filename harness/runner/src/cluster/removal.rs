@@ -28,7 +28,8 @@ pub async fn clean_up_runs(
         {
             report_progress(&format!("{message} (run {})", directory.run()));
             let notes = directory.remove().await;
-            result = result.and(notes.map(|notes| notes.iter().for_each(|note| report_progress(note))));
+            result =
+                result.and(notes.map(|notes| notes.iter().for_each(|note| report_progress(note))));
         }
     }
     result

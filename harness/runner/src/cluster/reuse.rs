@@ -13,7 +13,7 @@ use quorate_providers::machine::site::VmBox;
 
 use super::disposable::DisposableCluster;
 use super::reusable::{ReusableCluster, fingerprint};
-use super::{Context, Outcome, teardown, images};
+use super::{Context, Outcome, images, teardown};
 use crate::state::RunDirectory;
 use crate::{Ending, workload};
 
@@ -39,7 +39,8 @@ pub(super) async fn run(
     if context.left.is_none() && options.test.is_some() && options.ending == Ending::Leave {
         let mut directories = RunDirectory::all().map_err(run_error)?;
         directories.retain(RunDirectory::is_test);
-        let found = ReusableCluster::find(directories, &context.own.fingerprint, required_network).await;
+        let found =
+            ReusableCluster::find(directories, &context.own.fingerprint, required_network).await;
         context.left = found.map_err(run_error)?;
     }
     let Some(left) = &context.left else {

@@ -1,7 +1,7 @@
 //! Carries out the [`Ending`] of a run's cluster.
 
 use futures::FutureExt;
-use quorate_engine::failure::{Result, run_error, end};
+use quorate_engine::failure::{Result, end, run_error};
 use quorate_model::event::{FileRole, Phase, REMOVAL_LOG, Verdict};
 
 use super::{BorrowedCluster, Context, images};
@@ -12,13 +12,18 @@ use crate::state::{Entry, RunDirectory};
 /// ending that applied, and whether it succeeded.
 pub(crate) async fn release(context: &mut Context, is_intact: bool) -> (Ending, Result<()>) {
     if let Some(borrowed) = context.borrowed.take() {
-        return (Ending::Persist, return_cluster(context, borrowed, is_intact).await);
+        return (
+            Ending::Persist,
+            return_cluster(context, borrowed, is_intact).await,
+        );
     }
     let is_cancelled = context.cancel.is_cancelled();
     let is_reusable =
         is_intact && !context.scenario.upgrades() && context.recorder.failure().is_none();
     let ending = match context.options.ending {
-        Ending::Persist if is_cancelled || context.directory().logins().is_empty() => Ending::Remove,
+        Ending::Persist if is_cancelled || context.directory().logins().is_empty() => {
+            Ending::Remove
+        }
         Ending::Leave if is_cancelled || !is_reusable => Ending::Remove,
         wanted => wanted,
     };
@@ -34,7 +39,13 @@ async fn return_cluster(context: &Context, taken: BorrowedCluster, is_intact: bo
     let given = taken.return_cluster(is_intact).boxed_local().await;
     // The verdict is about the steps. The next command tries again.
     span.end(Verdict::Passed, given.err().map(|error| error.to_string()));
-    context.own.directory.remove().await.map(drop).map_err(run_error)
+    context
+        .own
+        .directory
+        .remove()
+        .await
+        .map(drop)
+        .map_err(run_error)
 }
 
 /// Carries out the ending.

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use quorate_engine::failure::{Failure, Result, run_error, failed};
+use quorate_engine::failure::{Failure, Result, failed, run_error};
 use quorate_engine::scenario::{Step, StepSource};
-use quorate_engine::{Inspection, ClusterBackend};
+use quorate_engine::{ClusterBackend, Inspection};
 use quorate_model::history::History;
 use quorate_model::problem::Problem;
-use quorate_model::{App, Unknown, FaultAction, MachineName, Obstacle, PodSelector};
+use quorate_model::{App, FaultAction, MachineName, Obstacle, PodSelector, Unknown};
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_observers::probe::{Observers, locate};
 use quorate_remote::capability::Capability;
@@ -167,7 +167,12 @@ impl ClusterBackend for RealBackend<'_> {
         Ok(())
     }
 
-    async fn test(&self, check: &Check, history: History, cancel: &CancellationToken) -> TestOutcome {
+    async fn test(
+        &self,
+        check: &Check,
+        history: History,
+        cancel: &CancellationToken,
+    ) -> TestOutcome {
         let Testbed {
             scenario,
             fleet,

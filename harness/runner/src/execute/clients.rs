@@ -10,7 +10,7 @@ use futures::future::select_all;
 use k8s_openapi::api::core::v1::{Secret, Service};
 use kube::api::ListParams;
 use kube::{Api, Client};
-use quorate_engine::failure::{Failure, Result, run_error, end, within};
+use quorate_engine::failure::{Failure, Result, end, run_error, within};
 use quorate_model::event::Phase;
 use quorate_model::problem::Problem;
 use quorate_model::record::Span;

@@ -1,6 +1,6 @@
 //! The steps of `finally`, which clean up after a scenario.
 
-use quorate_engine::failure::{Result, run_error, end};
+use quorate_engine::failure::{Result, end, run_error};
 use quorate_engine::known_machines;
 use quorate_engine::scenario::Action;
 use quorate_model::event::Phase;

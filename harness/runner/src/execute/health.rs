@@ -8,7 +8,7 @@ use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
-use quorate_engine::failure::{Failure, Result, run_error, failed};
+use quorate_engine::failure::{Failure, Result, failed, run_error};
 use quorate_model::event::EventKind;
 use quorate_model::problem::Error;
 use quorate_model::{Cluster, Machine, MachineName, Service, Subject, Supervisor, SymptomKind};

@@ -4,28 +4,28 @@
 //! cluster was built, so this module imports nothing from the builder or the providers.
 
 mod admission;
+mod backend;
 mod clients;
 mod finally;
 mod health;
 mod pod_network;
 mod rust_test;
 mod watchdog;
-mod backend;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 
 pub(crate) use admission::require_support;
+use backend::RealBackend;
 use clients::Applications;
 use futures::FutureExt;
 use futures::future::try_join_all;
-use quorate_engine::failure::{Result, run_error, end, stopped};
+use quorate_engine::failure::{Result, end, run_error, stopped};
 use quorate_engine::scenario::StepSource;
 use quorate_engine::{Console, Engine};
 use quorate_model::event::Phase;
 use quorate_observers::probe::Observers;
 pub use rust_test::{Link, Ready};
-use backend::RealBackend;
 
 use crate::artifacts::logs;
 use crate::testbed::{ClusterCondition, Testbed, secrets};
@@ -151,7 +151,11 @@ async fn set_up(backend: &RealBackend<'_>) -> Result<()> {
     testbed.monitor.follow(start).await
 }
 
-async fn run_steps(backend: &RealBackend<'_>, engine: &Engine<'_>, input: &StepInput) -> Result<()> {
+async fn run_steps(
+    backend: &RealBackend<'_>,
+    engine: &Engine<'_>,
+    input: &StepInput,
+) -> Result<()> {
     let testbed = backend.testbed;
     let api = backend.observers.balancer();
     let steps = async {

@@ -40,7 +40,10 @@ pub(super) async fn run(
     Link { ready, requests }: Link,
 ) -> Result<()> {
     let namespace = test_namespace::create(testbed, api).await?;
-    let kubeconfig = testbed.access.export_kubeconfig(Recipient::Test).map_err(run_error)?;
+    let kubeconfig = testbed
+        .access
+        .export_kubeconfig(Recipient::Test)
+        .map_err(run_error)?;
     let server = StepServer::new(engine);
     let ended = engine.run(async {
         let _ = ready.send(Ready {

@@ -7,9 +7,7 @@ use quorate_model::source::Placed;
 use super::RenderedPart;
 
 /// A warning about the first container that can change the kernel.
-pub(super) fn host_risk<'a>(
-    parts: impl IntoIterator<Item = &'a RenderedPart>,
-) -> Option<String> {
+pub(super) fn host_risk<'a>(parts: impl IntoIterator<Item = &'a RenderedPart>) -> Option<String> {
     parts.into_iter().find_map(|RenderedPart { part, manifest, .. }| {
         let Placed { value, place } = manifest.privileged.first()?;
         Some(format!(
@@ -97,6 +95,8 @@ mod tests {
     use quorate_model::WorkloadPart;
     use quorate_model::source::Source;
     use quorate_syntax::workload::manifest;
+
+    use quorate_model::WorkloadSource;
 
     use super::*;
 

@@ -71,7 +71,10 @@ impl Finished {
     fn write_reports(directory: &Path) -> Result<Self, Box<dyn Error>> {
         let log = log::read(&directory.join(EVENTS))?;
         let summary = Summary::of(&log.events);
-        json::write(&summary, std::fs::File::create(directory.join("report.json"))?)?;
+        json::write(
+            &summary,
+            std::fs::File::create(directory.join("report.json"))?,
+        )?;
         std::fs::write(directory.join(HTML_FILE), html::html(&log)?)?;
         Ok(Self {
             directory: directory.to_owned(),

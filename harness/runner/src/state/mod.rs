@@ -313,7 +313,8 @@ impl RunDirectory {
             read => read.map_err(StoreError::file(&path))?,
         };
         let mut entries = Vec::new();
-        for line in serde_json::Deserializer::from_slice(&bytes[..complete_lines(&bytes)]).into_iter()
+        for line in
+            serde_json::Deserializer::from_slice(&bytes[..complete_lines(&bytes)]).into_iter()
         {
             let entry: Entry = line.map_err(|error| {
                 let path = path.display();
@@ -608,7 +609,10 @@ mod tests {
         let (_temp, directory) = directory();
         directory.enter(&machines()).unwrap();
         append(&directory, "{\"kind\":\"spaceship\"}\n");
-        for error in [directory.ledger().unwrap_err(), directory.owner().unwrap_err()] {
+        for error in [
+            directory.ledger().unwrap_err(),
+            directory.owner().unwrap_err(),
+        ] {
             let text = error.to_string();
             assert!(
                 text.contains("ledger.jsonl is damaged") && text.contains("at line 2"),
@@ -646,7 +650,9 @@ mod tests {
             (Some(Entry::Removed), Owner::Nothing),
         ];
         for (entry, expected) in states {
-            entry.iter().for_each(|entry| directory.enter(entry).unwrap());
+            entry
+                .iter()
+                .for_each(|entry| directory.enter(entry).unwrap());
             assert_eq!(directory.owner().unwrap(), expected, "after {entry:?}");
         }
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use futures::future::join_all;
 use jiff::Timestamp;
-use quorate_engine::failure::{Failure, Result, run_error, failed};
+use quorate_engine::failure::{Failure, Result, failed, run_error};
 use quorate_model::event::{EventKind, FileRole};
 use quorate_model::problem::Problem;
 use quorate_model::{MachineName, Subject, Symptom, SymptomKind, output};
@@ -160,7 +160,11 @@ pub(crate) fn strict(
 }
 
 /// Bash commands for this host that stop at the first error, and have the variables of a procedure.
-pub(crate) fn strict_on_host(testbed: &Testbed, command: &str, directory: &Path) -> Result<Command> {
+pub(crate) fn strict_on_host(
+    testbed: &Testbed,
+    command: &str,
+    directory: &Path,
+) -> Result<Command> {
     let shell = bash(&command::strict(command), directory, &variables(testbed)?);
     Ok(shell.label(command::title(command)))
 }
@@ -268,7 +272,11 @@ mod tests {
             "#!/bin/sh -e\nfalse\ntrue\n",
         )
         .unwrap();
-        let script = on_machine(&procedure.command, Strictness::of(procedure), directory.path());
+        let script = on_machine(
+            &procedure.command,
+            Strictness::of(procedure),
+            directory.path(),
+        );
         let shell = bash(&script.unwrap(), Path::new(""), &[]).env("LC_ALL", "C");
         let ended = shell.on_line(|_| {}).run(&CancellationToken::new());
         evaluate(procedure, ended.map(drop)).map_or_else(|failure| failure.verdict(), |()| Passed)

@@ -7,7 +7,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client};
-use quorate_engine::failure::{Failure, Result, run_error, end, stopped, within};
+use quorate_engine::failure::{Failure, Result, end, run_error, stopped, within};
 use quorate_model::event::{FileRole, Phase};
 use quorate_model::record::Span;
 use quorate_model::{
@@ -55,7 +55,11 @@ impl<'a> Installer<'a> {
         let find = async {
             loop {
                 for master in testbed.scenario.cluster.masters() {
-                    let client = testbed.access.directly(master.ip).await.map_err(run_error)?;
+                    let client = testbed
+                        .access
+                        .directly(master.ip)
+                        .await
+                        .map_err(run_error)?;
                     let ready = http::Request::get("/readyz").body(Vec::new());
                     if client.request_text(ready.map_err(run_error)?).await.is_ok() {
                         return Ok((master, client));

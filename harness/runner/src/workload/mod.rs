@@ -24,7 +24,7 @@ pub(crate) use inventory::Inventory;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{DeleteParams, ListParams};
 use kube::{Api, Client};
-use quorate_engine::failure::{Failure, Result, run_error, failed, within};
+use quorate_engine::failure::{Failure, Result, failed, run_error, within};
 use quorate_model::event::{Phase, Verdict};
 use quorate_model::{Mismatch, NetworkPlugin, SymptomKind};
 use ready::Pods;

@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use minijinja::context;
-use quorate_engine::failure::{Failure, Result, run_error, end, within};
+use quorate_engine::failure::{Failure, Result, end, run_error, within};
 use quorate_engine::scenario::Scenario;
 use quorate_model::App;
 use quorate_model::MachineName;

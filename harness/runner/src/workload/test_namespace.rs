@@ -5,7 +5,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::{Namespace, Pod, ServiceAccount};
 use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
-use quorate_engine::failure::{Result, run_error, end, within};
+use quorate_engine::failure::{Result, end, run_error, within};
 use quorate_engine::scenario::StepSource;
 use quorate_model::event::Phase;
 use tokio_util::sync::CancellationToken;

@@ -142,7 +142,10 @@ impl Versions {
             }
         }
         let parts = testbed.workloads.shared.iter();
-        let persistent = testbed.persistent.as_ref().map_or(&[][..], |it| &it.objects);
+        let persistent = testbed
+            .persistent
+            .as_ref()
+            .map_or(&[][..], |it| &it.objects);
         let others = parts
             .flat_map(|it| &it.manifest.objects)
             .filter(|it| !persistent.contains(it));

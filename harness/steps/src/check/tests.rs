@@ -134,7 +134,7 @@ fn a_fault_that_leaves_kubelet_running_violates_no_invariant_before_the_next_lea
     let invariant = Invariant::Stays(all_ready());
     let violation = |story: &HistoryBuilder| violation(&invariant, &cluster(), &story.0, 10.0);
     let blocked = HistoryBuilder::healthy()
-        .fault(20.0, 20.5, BLOCK(), "master1")
+        .fault(20.0, 20.5, action(BLOCK), "master1")
         .listed(21.0);
     assert_eq!(
         violation(&blocked),
@@ -168,7 +168,7 @@ fn a_fault_that_leaves_kubelet_running_violates_no_invariant_before_the_next_lea
 #[test]
 fn a_stopped_kubelet_is_detected_by_its_lease() {
     let stopped = HistoryBuilder::healthy()
-        .fault(20.0, 20.5, STOP_KUBELET, "master3")
+        .fault(20.0, 20.5, action(STOP_KUBELET), "master3")
         .listed(21.0);
     stopped.clone().lease(21.0, "master3", 20.4).unknown(
         &all_ready(),
@@ -824,7 +824,7 @@ fn a_wrong_clock_neither_silences_a_kubelet_nor_speaks_for_it() {
         let renewed = skewed.lease(14.0, "master2", 13.9 + by as f64);
         renewed.holds(&is("master2", NodeState::Ready), 11.0);
         let stopped = renewed
-            .fault(15.0, 15.5, STOP_KUBELET, "master2")
+            .fault(15.0, 15.5, action(STOP_KUBELET), "master2")
             .listed(16.0);
         stopped.unknown(
             &all_ready(),

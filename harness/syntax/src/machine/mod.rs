@@ -11,7 +11,7 @@ use quorate_model::{Machine, MachineName, Role};
 use serde_json::{Value as Json, json};
 
 use crate::{
-    Field, MapEntry, Node, Problems, Scope, Table, Keywords, at_most, name, network, number,
+    Field, Keywords, MapEntry, Node, Problems, Scope, Table, at_most, name, network, number,
     number_schema, size, target, text_schema,
 };
 
@@ -200,7 +200,12 @@ fn decode_one(
 ) -> Option<Machine> {
     let attached = scope.is_existing_cluster;
     let role = scope.machines.entry(name.clone()).or_default();
-    let fields = if attached { &EXISTING_MACHINE } else { &MACHINE }.open_part(node, complete, problems)?;
+    let fields = if attached {
+        &EXISTING_MACHINE
+    } else {
+        &MACHINE
+    }
+    .open_part(node, complete, problems)?;
     *role = fields.read("role", problems, |n, p| ROLE.decode(n, p));
     let ip = fields.read("ip", problems, |node, problems| {
         let ip = network::decode_address(node, problems)?;

@@ -34,7 +34,11 @@ impl DirectoryKind {
 }
 
 /// The YAML and JSON files in a plain directory, in the order of `kubectl apply`. `by` names the directory.
-pub(super) fn manifests(directory: &Path, by: &Node, problems: &mut Problems) -> Option<Vec<PathBuf>> {
+pub(super) fn manifests(
+    directory: &Path,
+    by: &Node,
+    problems: &mut Problems,
+) -> Option<Vec<PathBuf>> {
     let report = |error: io::Error| {
         problems
             .error(&by.place, format!("cannot apply this directory: {error}"))

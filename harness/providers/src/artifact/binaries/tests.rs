@@ -135,9 +135,13 @@ async fn the_needed_containerd_depends_on_the_version_of_kubernetes() {
     }
     for (kubernetes_version, version) in [("1.37.2", "1.7.24"), ("1.38.0", "2.3.8")] {
         let needed = RequiredVersion::containerd(&kubernetes(kubernetes_version, &[]));
-        let containerd = obtain_from(&[SoftwareSource::Debian, directory.clone()], &needed, &cache)
-            .await
-            .unwrap();
+        let containerd = obtain_from(
+            &[SoftwareSource::Debian, directory.clone()],
+            &needed,
+            &cache,
+        )
+        .await
+        .unwrap();
         assert_eq!(containerd.version.to_string(), version);
     }
 }
@@ -229,12 +233,18 @@ async fn the_coredns_of_kubeadm_is_preferred_to_the_one_on_conda_forge() {
             .version
             .to_string()
     };
-    fake_coredns(&cache.directory("coredns").join("mirror-x-v1.11.3"), "1.11.3");
+    fake_coredns(
+        &cache.directory("coredns").join("mirror-x-v1.11.3"),
+        "1.11.3",
+    );
     assert_eq!(
         refusal(SoftwareSource::Cache, &needed, &cache).await,
         "does not have 1.12.1"
     );
-    fake_coredns(&cache.directory("coredns").join("conda-forge-v1.8.4"), "1.8.4");
+    fake_coredns(
+        &cache.directory("coredns").join("conda-forge-v1.8.4"),
+        "1.8.4",
+    );
     for source in [SoftwareSource::Cache, SoftwareSource::CondaForge] {
         assert_eq!(version(source).await, "1.8.4");
     }

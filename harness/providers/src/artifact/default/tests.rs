@@ -1,10 +1,10 @@
 use std::net::TcpListener;
 
 use super::*;
+use crate::artifact::binaries::tests::fake_etcd;
 use crate::artifact::cache::site_name;
 use crate::artifact::download::testing::Site;
 use crate::artifact::kubernetes::tests::fake_binaries;
-use crate::artifact::binaries::tests::fake_etcd;
 use crate::artifact::source::tests::context;
 
 /// The address of a site that has the newest release, or that refuses connections.

@@ -61,7 +61,10 @@ impl Store {
     /// Deletes an image, unless a name stands for it or a run holds it.
     pub(super) fn discard(&self, digest: &str) {
         let directory = self.cache.directory(IMAGES);
-        let mut entries = std::fs::read_dir(&directory).into_iter().flatten().flatten();
+        let mut entries = std::fs::read_dir(&directory)
+            .into_iter()
+            .flatten()
+            .flatten();
         let is_named = entries
             .any(|it| std::fs::read_to_string(it.path()).is_ok_and(|it| it.starts_with(digest)));
         let Some(digits) = digits_of(digest).filter(|_| !is_named) else {

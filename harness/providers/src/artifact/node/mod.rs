@@ -176,7 +176,9 @@ impl ImageFormat {
         } else {
             "tar"
         };
-        cache.directory(NODE).join(format!("{reference}.{extension}"))
+        cache
+            .directory(NODE)
+            .join(format!("{reference}.{extension}"))
     }
 
     /// Whether this is a box or bundle of which the user's cache has no version yet. Getting one
@@ -191,7 +193,9 @@ impl ImageFormat {
             Self::Box(provider) => format!("-{provider}.tar"),
             Self::Bundle => ".tar.gz".to_owned(),
         };
-        let entries = std::fs::read_dir(cache.directory(NODE)).into_iter().flatten();
+        let entries = std::fs::read_dir(cache.directory(NODE))
+            .into_iter()
+            .flatten();
         !entries
             .flatten()
             .any(|entry| entry.file_name().to_string_lossy().ends_with(&suffix))

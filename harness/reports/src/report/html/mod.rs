@@ -29,8 +29,8 @@ use sha2::{Digest, Sha256};
 
 use super::describe::event_lines;
 use super::explanation::{details, explanation, next_steps};
-use super::rows::{run_info, metrics};
 use super::formatting::{moment, wall};
+use super::rows::{metrics, run_info};
 use crate::report::Summary;
 
 /// The page, in the directory of a run or a batch.

@@ -133,7 +133,11 @@ impl Terminal {
                 return Ok(());
             }
             terminal.progress = None;
-            let lines = verdict(&Summary::of(&terminal.events), Some(directory), terminal.width);
+            let lines = verdict(
+                &Summary::of(&terminal.events),
+                Some(directory),
+                terminal.width,
+            );
             writeln!(terminal.out, "\n{}", lines.join("\n"))?;
             terminal.out.flush()
         });

@@ -11,8 +11,8 @@ use quorate_model::history::StepClock;
 use quorate_model::text::time;
 
 use crate::report::describe::Describer;
-use crate::report::style::{bold, dim, symbol};
 use crate::report::formatting::{first_line, label, phase};
+use crate::report::style::{bold, dim, symbol};
 
 /// Without a terminal, work that takes longer than this is announced, and then again when its
 /// progress changes.

@@ -77,7 +77,10 @@ impl Lock {
 
     /// Renews the lock until `work` is done. Drops `work` if another run has taken the lock, for
     /// example while this host slept.
-    pub(super) async fn renew_during<T>(&self, work: impl Future<Output = T>) -> Result<T, Problem> {
+    pub(super) async fn renew_during<T>(
+        &self,
+        work: impl Future<Output = T>,
+    ) -> Result<T, Problem> {
         let lost = async {
             loop {
                 tokio::time::sleep(RENEWAL_INTERVAL).await;
@@ -102,7 +105,13 @@ impl Lock {
     /// Fails if a machine says that another run holds the lock. Ignores machines that do not
     /// answer.
     async fn run_on_all(&self, verb: &str) -> Result<(), Problem> {
-        for answer in join_all(self.machines.iter().map(|machine| self.run_on(machine, verb))).await {
+        for answer in join_all(
+            self.machines
+                .iter()
+                .map(|machine| self.run_on(machine, verb)),
+        )
+        .await
+        {
             match answer {
                 Ok(Some(held)) => return Err(held),
                 Ok(None) => {}

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use lock::Lock;
-use quorate_engine::failure::{Result, run_error, end, stopped, within};
+use quorate_engine::failure::{Result, end, run_error, stopped, within};
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Phase;
 use quorate_model::problem::{Error, Problem};
@@ -56,7 +56,10 @@ pub(super) async fn run(context: &mut Context, attachment: &Attachment) -> Resul
         ended.and(reverted).and(finished)
     };
     Ok(Outcome {
-        result: lock.renew_during(work.boxed_local()).await.map_err(run_error)?,
+        result: lock
+            .renew_during(work.boxed_local())
+            .await
+            .map_err(run_error)?,
         is_intact: false,
     })
 }

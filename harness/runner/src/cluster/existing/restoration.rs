@@ -244,7 +244,10 @@ impl<'a> Restoration<'a> {
     /// Removes Quorate's directories from a machine, or says how to do that.
     async fn clean_up_machine(&self, machine: &MachineName) -> Option<String> {
         if self.is_running(machine).await
-            && let Ok(ssh) = self.fleet.connect_to(machine, LOGIN_TIMEOUT, &self.cancel).await
+            && let Ok(ssh) = self
+                .fleet
+                .connect_to(machine, LOGIN_TIMEOUT, &self.cancel)
+                .await
             && ssh.script(CLEANUP, &[]).output().await.is_ok()
         {
             return None;

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use futures::FutureExt;
-use quorate_engine::failure::{Failure, Result, run_error, end};
+use quorate_engine::failure::{Failure, Result, end, run_error};
 use quorate_model::event::{EventKind, Phase};
 use quorate_model::problem::Problem;
 use quorate_providers::artifact::NodeImage;
 use quorate_providers::machine::site::VmBox;
 
-use super::{BorrowedCluster, REBUILD, PersistentCluster, renewal};
+use super::{BorrowedCluster, PersistentCluster, REBUILD, renewal};
 use crate::Ending;
 use crate::cluster::disposable::DisposableCluster;
 use crate::cluster::{Context, Outcome};

@@ -12,7 +12,7 @@ use quorate_remote::fleet::Fleet;
 use quorate_remote::ssh::Ssh;
 use tokio::time::sleep;
 
-use super::{ClusterRecord, SERVING, PersistentCluster, is_clean};
+use super::{ClusterRecord, PersistentCluster, SERVING, is_clean};
 use crate::cluster::images;
 use crate::cluster::volumes::Volumes;
 use crate::state::{LEDGER, RunDirectory, StoreError};

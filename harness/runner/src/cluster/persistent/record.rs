@@ -47,7 +47,7 @@ pub struct ClusterRecord {
     parts: BTreeMap<String, String>,
     /// The address in its kubeconfig, if a run changes that.
     pub(super) server: Option<SocketAddr>,
-    machines: Vec<(MachineName, Object, Role, Ipv4Addr)>,
+    machines: Vec<(MachineName, Role, Ipv4Addr)>,
     node_image: String,
     settings: BTreeMap<String, String>,
 }
@@ -110,8 +110,15 @@ impl ClusterRecord {
     }
 
     /// Writes the record into `directory`, together with a new kubeconfig for the user.
-    pub(super) fn save(&mut self, testbed: &Testbed, directory: &RunDirectory) -> Result<(), Error> {
-        self.exports = exports(testbed, &testbed.access.export_kubeconfig(Recipient::Person)?);
+    pub(super) fn save(
+        &mut self,
+        testbed: &Testbed,
+        directory: &RunDirectory,
+    ) -> Result<(), Error> {
+        self.exports = exports(
+            testbed,
+            &testbed.access.export_kubeconfig(Recipient::Person)?,
+        );
         let file = tempfile::NamedTempFile::new_in(directory.credentials())?;
         serde_json::to_writer(&file, &*self)?;
         file.as_file().sync_all()?;

@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::Preconditions;
 use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
-use quorate_engine::failure::{Result, run_error, end, within};
+use quorate_engine::failure::{Result, end, run_error, within};
 use quorate_model::ImageName;
 use quorate_model::event::Phase;
 use quorate_model::problem::Error;

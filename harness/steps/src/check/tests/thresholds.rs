@@ -3,7 +3,7 @@
 use quorate_model::Obstacle::{Cluster, Quorate, TooEarly};
 use quorate_model::event::StreamState::{Cut, Delivering};
 use quorate_model::slowness::slowness;
-use quorate_model::{App, Destination, Unknown, Moment, Probe};
+use quorate_model::{Destination, Unknown, Moment, Probe};
 use quorate_syntax::percentage::Percentage;
 
 use super::history_builder::with_threshold;

@@ -4,7 +4,7 @@ use quorate_model::FaultAction;
 use quorate_model::event::{EventKind, RestartPolicy};
 
 use super::*;
-use crate::check::tests::history_builder::{HistoryBuilder, cluster, name};
+use crate::check::tests::history_builder::{HistoryBuilder, cluster};
 use crate::fault::testing::action;
 
 /// The digit in the name of a pod is that of its master. `a1'` is a new pod with the name `a1`.
