@@ -25,7 +25,7 @@ use quorate_observers::client::Factory;
 use quorate_syntax::known_failure;
 use serde::{Serialize, Serializer};
 use serde_json::{Value as Json, json};
-pub use units::{Bandwidth, Rate, Percentage, Size};
+pub use units::{Bandwidth, Percentage, Rate, Size};
 
 /// The machines that a fault, a check or a procedure is about: names, a group, or a choice.
 ///

@@ -8,8 +8,8 @@ use quorate_model::{KubernetesVersion, Target};
 use quorate_syntax::command::{CommandLocation, HOST};
 use quorate_syntax::table::Fields;
 use quorate_syntax::{
-    Field, Node, Problems, Scope, Table, Keywords, boolean, boolean_schema, command, duration, target,
-    text, text_schema,
+    Field, Keywords, Node, Problems, Scope, Table, boolean, boolean_schema, command, duration,
+    target, text, text_schema,
 };
 use serde_json::json;
 

@@ -7,7 +7,7 @@ use quorate_syntax::{Field, Node, Problems, Scope, Table, target, version};
 use serde_json::{Value as Json, json};
 
 use crate::constructors;
-use crate::procedure::{PARALLEL, FAILS_WITH, Procedure, UpgradeStep, decode_common};
+use crate::procedure::{FAILS_WITH, PARALLEL, Procedure, UpgradeStep, decode_common};
 
 /// The time limit for one machine. kubeadm waits for five minutes before it rolls back, and is run
 /// a second time.

@@ -2,7 +2,7 @@
 
 use quorate_model::history::{History, Request};
 use quorate_model::{
-    App, Cluster, Unknown, Except, Evaluation, Moment, Obstacle, Probe, SymptomKind, Target,
+    App, Cluster, Evaluation, Except, Moment, Obstacle, Probe, SymptomKind, Target, Unknown,
 };
 use quorate_syntax::Problems;
 use quorate_syntax::table::Field;
@@ -137,7 +137,12 @@ impl Definition for Answers {
 }
 
 impl Answers {
-    fn evaluate_one(&self, app: &App, history: &History, since: Moment) -> Result<Evaluation, Unknown> {
+    fn evaluate_one(
+        &self,
+        app: &App,
+        history: &History,
+        since: Moment,
+    ) -> Result<Evaluation, Unknown> {
         let what = format!("attempt to use {app}");
         let (last, sent) = observations::requests(&what, history.app(app), history, since)
             .map_err(|unknown| explain(app, unknown, history, since))?;

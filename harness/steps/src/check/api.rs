@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use quorate_model::history::{History, Request, between};
 use quorate_model::{
-    App, Cluster, Destination, Unknown, Evaluation, Moment, Obstacle, Probe, Role, Subject,
-    SymptomKind, Target,
+    App, Cluster, Destination, Evaluation, Moment, Obstacle, Probe, Role, Subject, SymptomKind,
+    Target, Unknown,
 };
 use quorate_syntax::table::{Field, Keywords};
 use quorate_syntax::{Problems, Scope};
@@ -15,7 +15,7 @@ use serde_json::json;
 use super::definition::{CheckSpec, Definition, IN_A_STEP, Requirement, targeted};
 use super::key::{CheckYaml, Key};
 use super::statement::Check;
-use super::{answers, app, clients, observations, key};
+use super::{answers, app, clients, key, observations};
 use crate::constructors;
 
 /// After this many answers per master, one without any answer counts as left out. Other clients
@@ -174,9 +174,9 @@ impl Definition for ApiIs {
                 let each = targeted(Some(on), cluster, history)
                     .into_iter()
                     .map(|name| server(name, *ready, history, since));
-                Ok(Evaluation::all(
-                    each.map(|evaluated| evaluated.unwrap_or_else(Evaluation::Unknown)),
-                ))
+                Ok(Evaluation::all(each.map(|evaluated| {
+                    evaluated.unwrap_or_else(Evaluation::Unknown)
+                })))
             }
         }
     }
@@ -307,7 +307,12 @@ fn is_recognizable(name: &str, history: &History) -> bool {
 }
 
 /// Whether the API server of a master reports that it is ready, or that it is not.
-fn server(name: &str, ready: bool, history: &History, since: Moment) -> Result<Evaluation, Unknown> {
+fn server(
+    name: &str,
+    ready: bool,
+    history: &History,
+    since: Moment,
+) -> Result<Evaluation, Unknown> {
     let what = format!("the API server on {name}");
     let server = observations::latest(
         &what,

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use quorate_model::history::History;
-use quorate_model::{Unknown, Effect, Evaluation, Moment, Obstacle};
+use quorate_model::{Effect, Evaluation, Moment, Obstacle, Unknown};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -116,7 +116,10 @@ mod tests {
                 pods_on: Vec::new(),
                 halts: verb.halts(),
             };
-            assert_eq!(has_failed(HistoryBuilder::healthy().add(21.0, began)), counts);
+            assert_eq!(
+                has_failed(HistoryBuilder::healthy().add(21.0, began)),
+                counts
+            );
             assert_eq!(
                 has_failed(HistoryBuilder::healthy().fault(21.0, 22.0, verb, machine)),
                 counts

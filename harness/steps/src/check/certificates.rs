@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 use quorate_model::event::Silence;
-use quorate_model::{Unknown, Evaluation, Machine, Obstacle, Service, SymptomKind};
+use quorate_model::{Evaluation, Machine, Obstacle, Service, SymptomKind, Unknown};
 use quorate_observers::probe::{Route, chain};
 use quorate_syntax::duration;
 use quorate_syntax::table::{Field, Keywords};
@@ -102,7 +102,11 @@ impl Definition for CertificatesValid {
 }
 
 /// Whether these servers' certificates stay valid for this many days.
-fn valid(days: u32, now: Timestamp, servers: &[(String, Result<Timestamp, Unknown>)]) -> Evaluation {
+fn valid(
+    days: u32,
+    now: Timestamp,
+    servers: &[(String, Result<Timestamp, Unknown>)],
+) -> Evaluation {
     let needed = SignedDuration::from_hours(24 * i64::from(days));
     Evaluation::all(servers.iter().map(|(server, expiry)| match expiry {
         Ok(expires) if expires.duration_since(now) < needed => {

@@ -3,7 +3,7 @@
 
 use quorate_model::text::quoted;
 use quorate_model::{App, MachineName, Role, Target};
-use quorate_syntax::table::{Field, Table, Keywords, number_schema, text_schema};
+use quorate_syntax::table::{Field, Keywords, Table, number_schema, text_schema};
 use quorate_syntax::{
     Node, Problems, Scope, did_you_mean, duration, flow, name, percentage, target, text,
 };
@@ -142,14 +142,7 @@ pub(super) static HTTP: Shape = Shape {
     thresholds: Table {
         what: "`http`",
         fields: &[
-            URL,
-            OUTAGE,
-            ERROR_RATE,
-            LATENCY,
-            FROM,
-            RATE,
-            CONNECTION,
-            HEADERS,
+            URL, OUTAGE, ERROR_RATE, LATENCY, FROM, RATE, CONNECTION, HEADERS,
         ],
     },
 };
@@ -262,7 +255,8 @@ impl Shape {
     ) -> Option<T> {
         let node = given.get(given.key)?.or_value_of(self.check.fields[0].name);
         let mut entries = node.entries()?.iter();
-        if let Some(limit) = entries.find(|it| self.thresholds.has(&it.key) && !self.check.has(&it.key))
+        if let Some(limit) =
+            entries.find(|it| self.thresholds.has(&it.key) && !self.check.has(&it.key))
         {
             problems
                 .error(

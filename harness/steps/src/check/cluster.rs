@@ -14,7 +14,7 @@ use quorate_model::event::names::{
 };
 use quorate_model::history::{History, between, kubelet};
 use quorate_model::{
-    Cluster, Unknown, Evaluation, Machine, Moment, Obstacle, Role, Subject, SymptomKind,
+    Cluster, Evaluation, Machine, Moment, Obstacle, Role, Subject, SymptomKind, Unknown,
 };
 use quorate_observers::probe::ANSWER_TIMEOUT;
 use quorate_syntax::table::{Field, Keywords};
@@ -114,7 +114,9 @@ impl Definition for ClusterWorking {
             return (machines, json!({}));
         }
         let lost = cluster.nodes().filter(|it| is_lost(it, cluster, history));
-        SmokeTest::new(context, survivors, lost.collect()).run().await
+        SmokeTest::new(context, survivors, lost.collect())
+            .run()
+            .await
     }
 }
 
@@ -332,7 +334,11 @@ mod tests {
                 story = story.add(73.0, EventKind::Readyz(report));
             }
             let evaluation = api_servers_work(&cluster(), &story.0);
-            assert_eq!(evaluation == Evaluation::True, holds, "{machine} {reports:?}");
+            assert_eq!(
+                evaluation == Evaluation::True,
+                holds,
+                "{machine} {reports:?}"
+            );
         }
     }
 
@@ -346,10 +352,12 @@ mod tests {
                 error: None,
             })
         };
-        let story =
-            HistoryBuilder::healthy()
-                .add(10.0, report(true))
-                .fault(20.0, 21.0, action("pause"), "master1");
+        let story = HistoryBuilder::healthy().add(10.0, report(true)).fault(
+            20.0,
+            21.0,
+            action("pause"),
+            "master1",
+        );
         let story = story.fault(30.0, 31.0, action("restore"), "master1");
         for (at, has_failed) in [(32.0, false), (40.0, true)] {
             let history = story.clone().add(at, report(false)).0;

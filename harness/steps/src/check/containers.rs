@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use quorate_model::event::{Window, names};
 use quorate_model::history::{ContainerExit, History, Periods, kubelet};
-use quorate_model::{Cluster, DEFAULT_NAMESPACE, Unknown, Moment, Obstacle, Subject, Symptom};
+use quorate_model::{Cluster, DEFAULT_NAMESPACE, Moment, Obstacle, Subject, Symptom, Unknown};
 
 use super::cluster::has_fault;
-use super::observations;
 use super::except::Exception;
 use super::invariant::Violation;
+use super::observations;
 
 /// Kubernetes rounds the times of a container down to this unit.
 const ROUNDING: Duration = Duration::from_secs(1);

@@ -5,7 +5,7 @@ use quorate_model::event::Pod;
 use quorate_model::event::names::{DAEMON_SETS, LEASES, NODES, PODS};
 use quorate_model::history::History;
 use quorate_model::{
-    Cluster, DEFAULT_WORKLOAD, Unknown, Evaluation, Moment, Placement, Role, SymptomKind, Workload,
+    Cluster, DEFAULT_WORKLOAD, Evaluation, Moment, Placement, Role, SymptomKind, Unknown, Workload,
 };
 use quorate_syntax::name;
 use quorate_syntax::table::{Field, Keywords};
@@ -85,7 +85,12 @@ impl Definition for DaemonSet {
         }
     }
 
-    fn evaluate(&self, cluster: &Cluster, history: &History, _: Moment) -> Result<Evaluation, Unknown> {
+    fn evaluate(
+        &self,
+        cluster: &Cluster,
+        history: &History,
+        _: Moment,
+    ) -> Result<Evaluation, Unknown> {
         let Self { name, pods } = self;
         if !history.daemon_sets.contains(name) {
             return Ok(Evaluation::fails(format!("there is no DaemonSet `{name}`")));

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use quorate_model::event::Test;
 use quorate_model::history::{History, LastSeen};
 use quorate_model::{
-    App, Cluster, Unknown, Evaluation, MachineName, Moment, Obstacle, Role, Symptom, Target,
+    App, Cluster, Evaluation, MachineName, Moment, Obstacle, Role, Symptom, Target, Unknown,
 };
 use quorate_observers::client::Application;
 use quorate_observers::probe::Observers;
@@ -32,7 +32,12 @@ pub trait Definition: Any + Debug + Send + Sync {
     /// spec are current, and `on` selects a machine.
     ///
     /// Get all observations through [`observations`]. It fails with a doubt if they do not count.
-    fn evaluate(&self, _: &Cluster, history: &History, since: Moment) -> Result<Evaluation, Unknown> {
+    fn evaluate(
+        &self,
+        _: &Cluster,
+        history: &History,
+        since: Moment,
+    ) -> Result<Evaluation, Unknown> {
         latest_test(&self.spec(), history, since)
     }
 

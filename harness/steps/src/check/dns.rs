@@ -4,8 +4,8 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use quorate_model::history::History;
 use quorate_model::{
-    App, Cluster, Destination, Unknown, Evaluation, MachineName, Moment, Obstacle, Probe, Subject,
-    Symptom, SymptomKind,
+    App, Cluster, Destination, Evaluation, MachineName, Moment, Obstacle, Probe, Subject, Symptom,
+    SymptomKind, Unknown,
 };
 use quorate_observers::Relay;
 use quorate_observers::probe::{ANSWER_TIMEOUT, failures};
@@ -58,7 +58,12 @@ impl Definition for DnsResolves {
         }
     }
 
-    fn evaluate(&self, _: &Cluster, history: &History, since: Moment) -> Result<Evaluation, Unknown> {
+    fn evaluate(
+        &self,
+        _: &Cluster,
+        history: &History,
+        since: Moment,
+    ) -> Result<Evaluation, Unknown> {
         attempts::evaluate(&self.spec(), history, since)
     }
 

@@ -6,15 +6,15 @@ use quorate_model::event::{Etcd, Silence};
 use quorate_model::history::History;
 use quorate_model::text::member::named;
 use quorate_model::{
-    Cluster, Unknown, Evaluation, Moment, Obstacle, Service, Subject, Symptom, SymptomKind,
+    Cluster, Evaluation, Moment, Obstacle, Service, Subject, Symptom, SymptomKind, Unknown,
 };
 use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Keywords, number, number_schema};
 use serde_json::json;
 
 use super::definition::{CheckSpec, Definition};
-use super::observations;
 use super::key::{CheckYaml, Key};
+use super::observations;
 use super::statement::Check;
 use crate::constructors;
 
@@ -342,7 +342,10 @@ fn alarmed(all: &[(&str, MemberState<'_>)]) -> Result<Evaluation, Unknown> {
             "no etcd member with a leader answers, so the alarms are unknown",
         )
     };
-    Err(unknowns.into_iter().reduce(Unknown::and).unwrap_or_else(silent))
+    Err(unknowns
+        .into_iter()
+        .reduce(Unknown::and)
+        .unwrap_or_else(silent))
 }
 
 impl constructors::Check {

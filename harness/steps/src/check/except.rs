@@ -7,7 +7,7 @@ use quorate_model::history::{History, Periods};
 use quorate_model::named::named;
 use quorate_model::text::format_duration;
 use quorate_model::{Cluster, MachineName, Moment, Target};
-use quorate_syntax::table::{Field, Table, Keywords, at_most, list};
+use quorate_syntax::table::{Field, Keywords, Table, at_most, list};
 use quorate_syntax::{Node, Problems, Scope, duration, name, target};
 use serde_json::{Value as Json, json};
 

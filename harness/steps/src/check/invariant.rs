@@ -4,7 +4,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use quorate_model::history::{History, Request, MIN_OUTAGE};
+use quorate_model::history::{History, MIN_OUTAGE, Request};
 use quorate_model::text::format_duration;
 use quorate_model::{
     App, Destination, MachineName, Moment, Probe, Role, Subject, Symptom, SymptomKind, Target,
@@ -13,7 +13,7 @@ use quorate_observers::probe::ANSWER_TIMEOUT;
 use quorate_syntax::Scope;
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::percentage::Percentage;
-use quorate_syntax::table::{Field, Fields, Table, Keywords, list};
+use quorate_syntax::table::{Field, Fields, Keywords, Table, list};
 use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, common_keys, duration, known_failure, name, percentage};
 use serde_json::{Value as Json, json};
@@ -291,7 +291,10 @@ fn decode_entry(entry: &Node, scope: &Scope, problems: &mut Problems) -> Option<
     if let Some(node) = entry.get(except::KEY) {
         let except = except::decode(node, scope, problems)?;
         let invariant = &all.first()?.invariant;
-        if let Some((problem, fix)) = except.iter().find_map(|it| invariant.validate_exception(it)) {
+        if let Some((problem, fix)) = except
+            .iter()
+            .find_map(|it| invariant.validate_exception(it))
+        {
             problems.error(&node.place, problem).fix(fix);
         }
         all.iter_mut().for_each(|it| it.except.clone_from(&except));
@@ -785,9 +788,9 @@ impl Traffic {
     /// watch counts as late after a second.
     fn shortest_outage(&self) -> Duration {
         match self {
-            Self::App(app) => app.probe().map_or(MIN_OUTAGE, |probe| {
-                MIN_OUTAGE.max(2 * probe.interval())
-            }),
+            Self::App(app) => app
+                .probe()
+                .map_or(MIN_OUTAGE, |probe| MIN_OUTAGE.max(2 * probe.interval())),
             Self::Several(_, all) => all
                 .iter()
                 .map(Self::shortest_outage)

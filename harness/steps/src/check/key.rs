@@ -54,7 +54,9 @@ impl<'a> CheckYaml<'a> {
         keywords: &Keywords<T>,
         problems: &mut Problems,
     ) -> Option<T> {
-        self.read(key, problems, |node, problems| keywords.decode(node, problems))
+        self.read(key, problems, |node, problems| {
+            keywords.decode(node, problems)
+        })
     }
 
     /// The name of an object in the workload.

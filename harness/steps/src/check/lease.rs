@@ -6,7 +6,7 @@ use quorate_model::event::names::{COMPONENT_LEASES, OTHER_LEASES};
 use quorate_model::history::{History, LastFault, LeaseHolder};
 use quorate_model::text::quoted;
 use quorate_model::{
-    Cluster, Unknown, Evaluation, Moment, Obstacle, Service, Subject, Symptom, SymptomKind,
+    Cluster, Evaluation, Moment, Obstacle, Service, Subject, Symptom, SymptomKind, Unknown,
 };
 use quorate_syntax::diagnostic::nearest;
 use quorate_syntax::table::{Field, Keywords};

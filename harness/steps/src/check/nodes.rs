@@ -4,7 +4,7 @@ use quorate_model::event::Ready;
 use quorate_model::event::names::{LEASES, NODES};
 use quorate_model::history::{History, kubelet};
 use quorate_model::named::named;
-use quorate_model::{Cluster, Unknown, Evaluation, Moment, Subject, SymptomKind, Target};
+use quorate_model::{Cluster, Evaluation, Moment, Subject, SymptomKind, Target, Unknown};
 use quorate_syntax::table::{Field, Keywords};
 use quorate_syntax::target;
 use serde_json::json;
@@ -103,7 +103,12 @@ impl Definition for NodesAre {
         }
     }
 
-    fn evaluate(&self, cluster: &Cluster, history: &History, _: Moment) -> Result<Evaluation, Unknown> {
+    fn evaluate(
+        &self,
+        cluster: &Cluster,
+        history: &History,
+        _: Moment,
+    ) -> Result<Evaluation, Unknown> {
         let names = targeted(self.node.as_ref(), cluster, history);
         Ok(Evaluation::all(
             names

@@ -9,7 +9,7 @@ use kube::core::DynamicObject;
 use kube::{Client, ResourceExt};
 use quorate_model::history::{History, Liveness, kubelet};
 use quorate_model::{
-    Cluster, DEFAULT_NAMESPACE, Unknown, Evaluation, Obstacle, Subject, Symptom, SymptomKind,
+    Cluster, DEFAULT_NAMESPACE, Evaluation, Obstacle, Subject, Symptom, SymptomKind, Unknown,
 };
 use quorate_observers::probe;
 use quorate_observers::probe::object::{Kind, ObjectSelector};
@@ -323,7 +323,11 @@ pub(super) mod tests {
 
     /// Evaluates the ready pod that [`HistoryBuilder::healthy`] has on master1. Its kubelet last changed its
     /// status at `updated`.
-    pub(in crate::check) fn evaluate_pod(wanted: &str, updated: f64, story: &HistoryBuilder) -> Evaluation {
+    pub(in crate::check) fn evaluate_pod(
+        wanted: &str,
+        updated: f64,
+        story: &HistoryBuilder,
+    ) -> Evaluation {
         let container =
             json!({ "restartCount": 0, "state": { "running": { "startedAt": wall(8.0) } } });
         let pod = serde_json::from_value(json!({

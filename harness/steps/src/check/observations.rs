@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use quorate_model::history::{History, LastSeen, Request, between};
-use quorate_model::{App, Unknown, Moment, Obstacle};
+use quorate_model::{App, Moment, Obstacle, Unknown};
 
 /// For how long `hold` and `always` go on without evidence. After a fault, a kubelet may take 21 s
 /// to confirm its pods.

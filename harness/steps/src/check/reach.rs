@@ -5,8 +5,8 @@ use futures::future::join_all;
 use quorate_model::event::names::PODS;
 use quorate_model::history::{History, Liveness};
 use quorate_model::{
-    Cluster, Destination, Unknown, Evaluation, MachineName, Moment, NetworkPlugin, Obstacle,
-    Placement, Subject, SymptomKind,
+    Cluster, Destination, Evaluation, MachineName, Moment, NetworkPlugin, Obstacle, Placement,
+    Subject, SymptomKind, Unknown,
 };
 use quorate_observers::Relay;
 use quorate_observers::probe::{ANSWER_TIMEOUT, NoAnswer, failures};
@@ -120,7 +120,12 @@ impl Definition for PodsConnected {
         }
     }
 
-    fn evaluate(&self, _: &Cluster, history: &History, since: Moment) -> Result<Evaluation, Unknown> {
+    fn evaluate(
+        &self,
+        _: &Cluster,
+        history: &History,
+        since: Moment,
+    ) -> Result<Evaluation, Unknown> {
         attempts::evaluate(&self.spec(), history, since)
     }
 
@@ -270,7 +275,10 @@ mod tests {
                 .for_each(|pod| pod.address = Some("10.244.0.5".into()));
             story
         };
-        assert!(matches!(pods(HistoryBuilder::default()), Err(Evaluation::Unknown(_))));
+        assert!(matches!(
+            pods(HistoryBuilder::default()),
+            Err(Evaluation::Unknown(_))
+        ));
         assert_eq!(
             wrong(HistoryBuilder::healthy()),
             "the pod on master1 has no address yet"

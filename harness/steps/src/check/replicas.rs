@@ -4,7 +4,7 @@
 use quorate_model::event::Pod;
 use quorate_model::event::names::{LEASES, NODES, PODS};
 use quorate_model::history::History;
-use quorate_model::{Cluster, Unknown, Evaluation, Moment, Replicated, SymptomKind, Target};
+use quorate_model::{Cluster, Evaluation, Moment, Replicated, SymptomKind, Target, Unknown};
 use quorate_syntax::table::{Field, number_schema};
 use quorate_syntax::{Node, Problems, name, target};
 use serde_json::json;
@@ -118,7 +118,12 @@ impl Definition for Replicas {
 
     /// Terminating pods do not count: a machine that is off cannot confirm that they are gone. Nor
     /// do pods that have ended.
-    fn evaluate(&self, cluster: &Cluster, history: &History, _: Moment) -> Result<Evaluation, Unknown> {
+    fn evaluate(
+        &self,
+        cluster: &Cluster,
+        history: &History,
+        _: Moment,
+    ) -> Result<Evaluation, Unknown> {
         let Self {
             kind,
             name,

@@ -100,7 +100,11 @@ impl PartialEq for Check {
 
 impl fmt::Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let CheckSpec { description, negated, .. } = self.spec();
+        let CheckSpec {
+            description,
+            negated,
+            ..
+        } = self.spec();
         if !self.is_negated {
             return f.write_str(&description);
         }

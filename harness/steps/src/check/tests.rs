@@ -7,7 +7,7 @@ use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_model::event::{EventKind, Pod, Ready, names};
 use quorate_model::{
-    SelectorRule, Evaluation, MachineName, Moment, Obstacle, Replicated, State, Target,
+    Evaluation, MachineName, Moment, Obstacle, Replicated, SelectorRule, State, Target,
 };
 
 use super::invariant::Traffic;
@@ -18,13 +18,15 @@ use super::{ApiIs, EtcdIs, LeaseMoved, NodesAre, evaluate};
 use crate::check::{Check, Invariant, VirtualIpHeld};
 use crate::fault::testing::action;
 
-mod unknowns;
-mod thresholds;
+pub(super) mod history_builder;
 mod liveness;
 mod observed;
-pub(super) mod history_builder;
+mod thresholds;
+mod unknowns;
 
-use history_builder::{MASTERS, PODS, HistoryBuilder, began, cluster, final_violation, name, violation};
+use history_builder::{
+    HistoryBuilder, MASTERS, PODS, began, cluster, final_violation, name, violation,
+};
 
 fn all_ready() -> Check {
     Check::new(NodesAre::ALL_READY)
@@ -206,10 +208,9 @@ fn a_node_is_not_ready_when_its_condition_says_so() {
 
 #[test]
 fn the_reason_names_all_nodes_that_are_not_ready() {
-    let story =
-        HistoryBuilder::healthy()
-            .node(11.0, "master1", Ready::False)
-            .node(11.0, "master3", Ready::Unknown);
+    let story = HistoryBuilder::healthy()
+        .node(11.0, "master1", Ready::False)
+        .node(11.0, "master3", Ready::Unknown);
     story.misses(&all_ready(), 10.0, &["master1", "; master3"]);
 }
 
@@ -329,7 +330,9 @@ fn pods_of_other_daemonsets_do_not_count() {
         reports_readiness: false,
         uid: String::new(),
     });
-    HistoryBuilder::healthy().add(11.0, other).holds(&PODS(), 10.0);
+    HistoryBuilder::healthy()
+        .add(11.0, other)
+        .holds(&PODS(), 10.0);
 }
 
 #[test]
@@ -452,7 +455,10 @@ fn the_negation_of_an_unknown_check_is_unknown() {
     assert!(
         matches!(evaluated(all_ready(), 10.0), Evaluation::False(mismatch) if mismatch.reason.contains("all nodes Ready"))
     );
-    assert!(matches!(evaluated(all_ready(), 10.5), Evaluation::Unknown(_)));
+    assert!(matches!(
+        evaluated(all_ready(), 10.5),
+        Evaluation::Unknown(_)
+    ));
     assert!(matches!(
         evaluated(Check::new(EtcdIs::Healthy { members: 3 }), 10.5),
         Evaluation::Unknown(_)
@@ -584,7 +590,10 @@ fn exactly_one_running_machine_must_have_the_virtual_ip() {
         )
     };
     let one = |held| said(HistoryBuilder::default(), "balancer1", held);
-    assert_eq!(evaluated(said(one(true), "balancer2", false)), Evaluation::True);
+    assert_eq!(
+        evaluated(said(one(true), "balancer2", false)),
+        Evaluation::True
+    );
     assert_eq!(
         evaluated(one(true).machine(12.0, "balancer2", State::Stopped)),
         Evaluation::True

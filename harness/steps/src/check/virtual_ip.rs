@@ -1,13 +1,13 @@
 //! Whether exactly one machine has the virtual address of the API.
 
 use quorate_model::history::History;
-use quorate_model::{Cluster, Unknown, Evaluation, Moment, SymptomKind};
+use quorate_model::{Cluster, Evaluation, Moment, SymptomKind, Unknown};
 use quorate_syntax::table::{Field, Keywords};
 use serde_json::json;
 
 use super::definition::{CheckSpec, Definition, Requirement};
-use super::observations;
 use super::key::Key;
+use super::observations;
 use super::statement::Check;
 use crate::constructors;
 
@@ -23,11 +23,7 @@ pub(super) static KEY: Key = Key {
         || HELD.schema(),
     )],
     doc: "",
-    decode: |given, problems| {
-        given
-            .word("virtual-ip", &HELD, problems)
-            .map(Check::new)
-    },
+    decode: |given, problems| given.word("virtual-ip", &HELD, problems).map(Check::new),
 };
 
 /// Exactly one machine has the virtual address of the API.

@@ -294,7 +294,10 @@ mod tests {
         let object = json!({ "metadata": { "generation": 2 }, "status": status });
         let wanted = WaitCondition::parse("jsonpath={.status.phase}").unwrap();
         let evaluation = wanted.evaluate("web", &object, false);
-        assert!(matches!(evaluation, Evaluation::Unknown(_)), "{evaluation:?}");
+        assert!(
+            matches!(evaluation, Evaluation::Unknown(_)),
+            "{evaluation:?}"
+        );
     }
 
     #[test]

@@ -8,7 +8,7 @@ use quorate_model::event::WritesAudit;
 use quorate_model::history::{History, Request, between};
 use quorate_model::text::{time, whole_seconds};
 use quorate_model::{
-    App, Cluster, Unknown, Evaluation, Moment, Obstacle, Subject, SymptomKind, Target,
+    App, Cluster, Evaluation, Moment, Obstacle, Subject, SymptomKind, Target, Unknown,
 };
 use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Keywords};
@@ -17,8 +17,8 @@ use serde_json::Value as Json;
 use super::definition::{
     CheckSpec, Definition, IN_A_STEP, TestContext, TestOutcome, latest_test, targeted,
 };
-use super::observations::SLOW_OBSERVATION_AGE;
 use super::key::{CheckYaml, Key, NODES};
+use super::observations::SLOW_OBSERVATION_AGE;
 use super::statement::Check;
 use super::{clients, observations};
 
@@ -121,7 +121,12 @@ impl Definition for WritesAre {
         }
     }
 
-    fn evaluate(&self, _: &Cluster, history: &History, since: Moment) -> Result<Evaluation, Unknown> {
+    fn evaluate(
+        &self,
+        _: &Cluster,
+        history: &History,
+        since: Moment,
+    ) -> Result<Evaluation, Unknown> {
         let evaluate: Evaluator = match self {
             Self::Acknowledged => acknowledged,
             Self::Stopped => stopped,
@@ -209,7 +214,9 @@ impl Definition for WritesTo {
             let all = history.app(client);
             let from = observations::running_since(client, history, since)?;
             let last = self.state.last_write(&what, all, history, from);
-            Some(last.map_or_else(Evaluation::Unknown, |last| evaluate(&what, all, last, since)))
+            Some(last.map_or_else(Evaluation::Unknown, |last| {
+                evaluate(&what, all, last, since)
+            }))
         });
         let each: Vec<Evaluation> = each.collect();
         if each.is_empty() {
@@ -358,7 +365,9 @@ mod tests {
     #[test]
     fn a_write_that_has_timed_out_counts_until_the_next_one_should_have() {
         for (now, counts) in [(115.0, true), (135.0, false)] {
-            let HistoryBuilder(history) = HistoryBuilder::default().sample(1.0, 61.0, false).listed(now);
+            let HistoryBuilder(history) = HistoryBuilder::default()
+                .sample(1.0, 61.0, false)
+                .listed(now);
             let last = WritesAre::Acknowledged.last_write(
                 WRITE,
                 &history.requests,

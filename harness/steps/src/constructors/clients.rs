@@ -7,7 +7,7 @@ use quorate_model::text::format_duration;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
-use super::{Check, Threshold, Rate, Percentage, Target, kind, with_parameter};
+use super::{Check, Percentage, Rate, Target, Threshold, kind, with_parameter};
 
 /// A request that Quorate sends again and again. End with a check or a limit.
 ///

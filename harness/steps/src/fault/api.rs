@@ -6,7 +6,7 @@ use futures::future::select_ok;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{ListParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
-use quorate_model::{Unknown, Obstacle, Role};
+use quorate_model::{Obstacle, Role, Unknown};
 use quorate_observers::probe::{NoAnswer, within};
 use tokio::time::Instant;
 
@@ -104,7 +104,9 @@ impl FaultTools<'_> {
         let look = async |client: Client| {
             let mut remaining = Vec::new();
             for pod in pods {
-                let now = pods_in_namespace_of(pod, &client).get_opt(&pod.name_any()).await?;
+                let now = pods_in_namespace_of(pod, &client)
+                    .get_opt(&pod.name_any())
+                    .await?;
                 remaining.extend(now.filter(|now| now.uid() == pod.uid()));
             }
             Ok(remaining)

@@ -127,7 +127,8 @@ fn spec(fault: &FaultAction) -> Option<FaultSpec> {
         // `verify` finds out whether it did.
         outlasts_boot: true,
         script: Some(Box::new(move |tools, _| {
-            let [limit, patience] = [LIMIT, RETRY_TIMEOUT].map(|it| tools.fleet.timeout(it).as_secs());
+            let [limit, patience] =
+                [LIMIT, RETRY_TIMEOUT].map(|it| tools.fleet.timeout(it).as_secs());
             Script {
                 text: SCRIPT,
                 inject: args(&[&"inject", &name, &limit, &patience]),

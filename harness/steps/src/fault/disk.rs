@@ -4,7 +4,7 @@ use futures::FutureExt;
 use kube::ResourceExt;
 use quorate_model::text::format_size;
 use quorate_model::{
-    SelectorArgument, ETCD_DISK, Effect, FaultAction, MachineName, PodSelector, Service, Target,
+    ETCD_DISK, Effect, FaultAction, MachineName, PodSelector, SelectorArgument, Service, Target,
 };
 use quorate_remote::capability::Capability;
 use quorate_syntax::table::Field;

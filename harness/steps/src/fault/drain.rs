@@ -14,7 +14,9 @@ use quorate_syntax::{Field, Problems, boolean, boolean_schema, duration, target}
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
-use super::api::{EVICTION_TIMEOUT, PAUSE, pods_in_namespace_of, has_ended, is_static, names, only};
+use super::api::{
+    EVICTION_TIMEOUT, PAUSE, has_ended, is_static, names, only, pods_in_namespace_of,
+};
 use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
 use super::key::{FaultYaml, Key, Shape};

@@ -57,7 +57,10 @@ fn spec() -> FaultSpec {
 /// disarm.
 async fn check_preconditions(tools: &FaultTools<'_>, on: &[MachineName]) -> Result<()> {
     let mut needed = etcd::unaffected_members(tools);
-    needed.extend(on.iter().filter(|machine| tools.active.is_etcd_unavailable(machine)));
+    needed.extend(
+        on.iter()
+            .filter(|machine| tools.active.is_etcd_unavailable(machine)),
+    );
     etcd::expect_serving(tools, &needed, KEY.name()).await?;
     for machine in on {
         let raised = etcd::alarms(tools, machine).await?;

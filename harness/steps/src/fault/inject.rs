@@ -138,7 +138,9 @@ impl FaultContext<'_> {
             }
         }
         if let Some(check_preconditions) = spec(verb).check_preconditions {
-            check_preconditions(&self.tools(), on).await.map_err(FaultError::refused)?;
+            check_preconditions(&self.tools(), on)
+                .await
+                .map_err(FaultError::refused)?;
         }
         self.active.begin_step(on, verb);
         // Every machine finishes, even if another one refuses. Otherwise nobody would know whether

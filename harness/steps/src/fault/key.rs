@@ -2,7 +2,8 @@
 
 use quorate_model::source::Place;
 use quorate_model::{
-    SelectorArgument, SelectorRule, Except, FaultAction, MachineName, Role, PodSelector, Service, Target,
+    Except, FaultAction, MachineName, PodSelector, Role, SelectorArgument, SelectorRule, Service,
+    Target,
 };
 use quorate_remote::capability::Capability;
 use quorate_syntax::diagnostic::listed;

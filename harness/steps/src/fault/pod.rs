@@ -8,11 +8,13 @@ use kube::{Api, Client, ResourceExt};
 use quorate_model::text::format_duration;
 use quorate_model::{Effect, FaultAction, MachineName, PodSelector, Service, SymptomKind};
 use quorate_observers::probe::locate;
-use quorate_syntax::{Field, Problems, Keywords, target, text_schema};
+use quorate_syntax::{Field, Keywords, Problems, target, text_schema};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
-use super::api::{EVICTION_TIMEOUT, MIRROR_OF, PAUSE, pods_in_namespace_of, is_static, names, only};
+use super::api::{
+    EVICTION_TIMEOUT, MIRROR_OF, PAUSE, is_static, names, only, pods_in_namespace_of,
+};
 use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
 use super::key::{FaultYaml, Key, Shape};
@@ -174,7 +176,10 @@ async fn delete(
     for pod in &pods {
         let params = DeleteParams::default().preconditions(only(pod));
         let request = async |client| {
-            match pods_in_namespace_of(pod, &client).delete(&pod.name_any(), &params).await {
+            match pods_in_namespace_of(pod, &client)
+                .delete(&pod.name_any(), &params)
+                .await
+            {
                 // It is gone already, or another pod has its name.
                 Err(kube::Error::Api(status)) if [404, 409].contains(&status.code) => Ok(()),
                 answer => answer.map(drop),

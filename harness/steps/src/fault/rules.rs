@@ -25,7 +25,8 @@ pub fn conflict(active: &FaultAction, next: &FaultAction) -> bool {
         .service()
         .is_some_and(|stopped| next_spec.uses(stopped))
         || (active.has(&Effect::UnitStopped) && active.subject == next.subject);
-    let lacks_memory = may_cause_oom_kill(active, &next_spec) || may_cause_oom_kill(next, &active_spec);
+    let lacks_memory =
+        may_cause_oom_kill(active, &next_spec) || may_cause_oom_kill(next, &active_spec);
     // The replacement of a wiped member must be able to run and to reach its peers.
     let prevents_rejoin = next.has(&Effect::EtcdDataLost)
         && (active.disables(Service::Etcd) || (active.takes_etcd() && active_spec.needs_network));

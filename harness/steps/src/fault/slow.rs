@@ -7,7 +7,7 @@ use quorate_model::text::format_duration;
 use quorate_remote::capability::Capability;
 use quorate_syntax::rate::format_rate;
 use quorate_syntax::table::Field;
-use quorate_syntax::{Problems, duration, rate, percentage};
+use quorate_syntax::{Problems, duration, percentage, rate};
 use serde_json::{Value as Json, json};
 
 use super::definition::{FaultSpec, Script, args};

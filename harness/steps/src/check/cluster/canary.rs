@@ -194,7 +194,9 @@ fn typed<K: DeserializeOwned>(manifest: Value) -> Result<K, Evaluation> {
 }
 
 /// Sends a request that a working cluster answers.
-pub(super) async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Evaluation> {
+pub(super) async fn ask<T>(
+    request: impl Future<Output = kube::Result<T>>,
+) -> Result<T, Evaluation> {
     ask_within(
         ANSWER_TIMEOUT,
         SymptomKind::ApiUnavailable,

@@ -11,7 +11,7 @@ use kube::api::{Api, ListParams};
 use quorate_model::problem::Error;
 use quorate_model::slowness::slowness;
 use quorate_model::{
-    Destination, Unknown, Evaluation, Machine, MachineName, Obstacle, Probe, Subject, SymptomKind,
+    Destination, Evaluation, Machine, MachineName, Obstacle, Probe, Subject, SymptomKind, Unknown,
 };
 use quorate_observers::Relay;
 use quorate_observers::probe::{ANSWER_TIMEOUT, NAMESPACE, failures};

@@ -8,7 +8,7 @@ use quorate_engine::scenario::load_topology;
 use quorate_model::event::{Etcd, EtcdHash, Event, EventKind, Pod, Ready, Silence, Window, names};
 use quorate_model::history::History;
 use quorate_model::{
-    Cluster, Unknown, FaultAction, Evaluation, MachineName, Moment, Placement, State,
+    Cluster, Evaluation, FaultAction, MachineName, Moment, Placement, State, Unknown,
 };
 
 use crate::check::{Always, Check, DaemonSet, Invariant, Threshold, evaluate};

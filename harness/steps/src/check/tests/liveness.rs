@@ -2,9 +2,9 @@
 
 use quorate_model::event::{EventKind, ForcedDeletion, Ready, Window, names};
 use quorate_model::history::Liveness::{Dead, Frozen, Running, Unconfirmed};
-use quorate_model::{Effect, FaultAction, Evaluation, Moment, Replicated, State};
+use quorate_model::{Effect, Evaluation, FaultAction, Moment, Replicated, State};
 
-use super::history_builder::{PODS, HistoryBuilder, cluster, wall};
+use super::history_builder::{HistoryBuilder, PODS, cluster, wall};
 use crate::check::object::tests::evaluate_pod;
 use crate::check::replicas::Replicas;
 use crate::check::{Check, PodsConnected, containers, evaluate};
@@ -55,7 +55,12 @@ fn letter(evaluation: &Evaluation) -> char {
 }
 
 fn answer(check: &Check, story: &HistoryBuilder) -> char {
-    letter(&evaluate(check, &cluster(), &story.0, Moment::from_secs(NOW)))
+    letter(&evaluate(
+        check,
+        &cluster(),
+        &story.0,
+        Moment::from_secs(NOW),
+    ))
 }
 
 #[test]

@@ -128,9 +128,13 @@ impl HistoryBuilder {
 
 /// Whether a limit has enough requests.
 fn is_evaluated(invariant: &Invariant, history: &History, since: f64) -> bool {
-    super::history_builder::with_threshold(invariant, history, since, Moment::from_secs(since), |it| {
-        it.require_final_observation().is_ok()
-    })
+    super::history_builder::with_threshold(
+        invariant,
+        history,
+        since,
+        Moment::from_secs(since),
+        |it| it.require_final_observation().is_ok(),
+    )
 }
 
 fn violated(invariant: &Invariant, story: &HistoryBuilder, since: f64) -> Option<String> {
@@ -191,9 +195,11 @@ fn etcd_is_leaderless_when_no_member_follows_a_leader() {
             "master3",
         ],
     );
-    let mut story = MASTERS.iter().fold(HistoryBuilder::healthy(), |story, name| {
-        story.etcd(10.2, name, Err("refused"))
-    });
+    let mut story = MASTERS
+        .iter()
+        .fold(HistoryBuilder::healthy(), |story, name| {
+            story.etcd(10.2, name, Err("refused"))
+        });
     for (at, master) in [(11.0, "master1"), (12.0, "master2"), (13.0, "master3")] {
         story.unknown(
             &check,
@@ -245,9 +251,11 @@ fn etcd_is_alarmed_when_one_member_says_so() {
     HistoryBuilder::healthy()
         .alarm(11.0, "master3", "NOSPACE")
         .holds(&check, 10.5);
-    let silent = MASTERS.iter().fold(HistoryBuilder::healthy(), |story, name| {
-        story.etcd(11.0, name, Err("no answer within 2s"))
-    });
+    let silent = MASTERS
+        .iter()
+        .fold(HistoryBuilder::healthy(), |story, name| {
+            story.etcd(11.0, name, Err("no answer within 2s"))
+        });
     silent.unknown(&check, 10.5, "no etcd member with a leader answers");
 }
 
@@ -557,7 +565,9 @@ fn a_write_that_hangs_when_the_steps_begin_is_a_pause_from_then_on() {
         server: None,
         error: None,
     };
-    let story = HistoryBuilder::default().add(5.0, write(0.0)).add(40.0, write(34.0));
+    let story = HistoryBuilder::default()
+        .add(5.0, write(0.0))
+        .add(40.0, write(34.0));
     let client = Traffic::App(App::Client("db".to_owned(), None));
     let below = |seconds| Invariant::OutageBelow(client.clone(), Duration::from_secs(seconds));
     assert_eq!(began(&below(30), &story.0, 10.0), Some(10.0));
@@ -687,7 +697,8 @@ fn error_rate_and_latency_are_judged_at_the_end_if_there_were_enough_requests() 
             story.sample(sent, sent + took, index >= failed)
         })
     };
-    let last = |invariant: &Invariant, story: &HistoryBuilder| final_violation(invariant, &story.0, 10.0);
+    let last =
+        |invariant: &Invariant, story: &HistoryBuilder| final_violation(invariant, &story.0, 10.0);
     for invariant in [&share, &latency] {
         assert!(!is_evaluated(invariant, &story(39, 0, 0).0, 10.0));
         assert!(is_evaluated(invariant, &story(40, 0, 0).0, 10.0));
@@ -824,7 +835,10 @@ fn one_acknowledged_write_does_not_hide_a_gap_of_the_watch() {
         .sample(10.0, 14.0, false)
         .sample(14.0, 14.0, true);
     let HistoryBuilder(mut history) = reads;
-    history.writes = HistoryBuilder::default().sample(10.25, 10.25, true).0.requests;
+    history.writes = HistoryBuilder::default()
+        .sample(10.25, 10.25, true)
+        .0
+        .requests;
     let gaps = history.watch_gaps(Moment::START, history.now);
     assert_eq!(
         Vec::from_iter(gaps.iter()),

@@ -3,7 +3,7 @@
 use quorate_model::Obstacle::{Cluster, Quorate, TooEarly};
 use quorate_model::event::StreamState::{Cut, Delivering};
 use quorate_model::slowness::slowness;
-use quorate_model::{Destination, Unknown, Moment, Probe};
+use quorate_model::{Destination, Moment, Probe, Unknown};
 use quorate_syntax::percentage::Percentage;
 
 use super::history_builder::with_threshold;
@@ -22,7 +22,9 @@ fn obstacle(result: Result<(), Unknown>) -> Option<Obstacle> {
 
 impl Invariant {
     fn all_clients_succeeded(&self, story: &HistoryBuilder) -> bool {
-        with_threshold(self, &story.0, 0.0, Moment::START, |it| it.all_clients_succeeded()) == Evaluation::True
+        with_threshold(self, &story.0, 0.0, Moment::START, |it| {
+            it.all_clients_succeeded()
+        }) == Evaluation::True
     }
 
     fn require_final_observation(&self, story: &HistoryBuilder, ended: f64) -> Result<(), Unknown> {
@@ -219,7 +221,9 @@ fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a
         latency_ms: 0.0,
         error: None,
     };
-    let paused = HistoryBuilder::default().add(10.0, answer()).add(20.0, answer());
+    let paused = HistoryBuilder::default()
+        .add(10.0, answer())
+        .add(20.0, answer());
     let limit = outage_below(5, Traffic::App(app));
     let reason = |story: HistoryBuilder| {
         limit

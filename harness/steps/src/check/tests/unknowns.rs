@@ -2,7 +2,7 @@
 
 use quorate_model::Obstacle::{Cluster, Quorate, TooEarly};
 use quorate_model::event::Etcd;
-use quorate_model::{Unknown, Moment};
+use quorate_model::{Moment, Unknown};
 
 use super::*;
 
@@ -107,9 +107,11 @@ fn a_master_counts_as_left_out_after_ten_answers_for_each_master() {
     assert_eq!(answers(30).obstacle(&check, 10.0), None);
     assert_eq!(answers(31).obstacle(&check, 10.0), None);
     // An answer from an unknown server cannot be from a master that Quorate has recognized before.
-    let known = MASTERS.iter().fold(HistoryBuilder::default(), |story, master| {
-        story.served(1.0, 0.0, master, true)
-    });
+    let known = MASTERS
+        .iter()
+        .fold(HistoryBuilder::default(), |story, master| {
+            story.served(1.0, 0.0, master, true)
+        });
     assert_eq!(known.samples(10..40, true).obstacle(&check, 10.0), None);
 }
 
@@ -149,11 +151,9 @@ fn a_member_that_leads_is_named() {
         "the etcd member on master1 leads",
         "the etcd member on master2 follows the one on master1",
     ];
-    HistoryBuilder::healthy().add(10.0, EventKind::Etcd(leader)).misses(
-        &Check::new(EtcdIs::Leaderless),
-        10.0,
-        &words,
-    );
+    HistoryBuilder::healthy()
+        .add(10.0, EventKind::Etcd(leader))
+        .misses(&Check::new(EtcdIs::Leaderless), 10.0, &words);
 }
 
 #[test]
@@ -162,7 +162,9 @@ fn an_old_answer_is_no_evidence_and_says_since_when_nobody_has_looked() {
         on: Target::Machines(vec![name("master1")]),
         ready: true,
     });
-    let story = HistoryBuilder::default().readyz(10.0, "master1", None).until(20.5);
+    let story = HistoryBuilder::default()
+        .readyz(10.0, "master1", None)
+        .until(20.5);
     let reason = "the API server on master1 has not been checked since 10.0 s".to_owned();
     assert_eq!(
         evaluate(&check, &cluster(), &story.0, Moment::START),

@@ -6,7 +6,7 @@ use quorate_model::event::{StaleRead, Unit};
 use quorate_model::history::{LastSeen, Request, SplitBrain, between};
 use quorate_model::seconds;
 use quorate_model::text::{format_duration, time};
-use quorate_model::{Unknown, Moment, Obstacle};
+use quorate_model::{Moment, Obstacle, Unknown};
 
 use super::metric::{Metric, measurement};
 use super::{Client, Threshold};

@@ -5,14 +5,14 @@ use std::ops::Range;
 use std::time::Duration;
 
 use quorate_model::event::Window;
-use quorate_model::history::{Outage, Periods, MIN_OUTAGE, between, idle, longest_break};
+use quorate_model::history::{MIN_OUTAGE, Outage, Periods, between, idle, longest_break};
 use quorate_model::slowness::slowness;
-use quorate_model::{Unknown, Evaluation, Moment, Obstacle};
+use quorate_model::{Evaluation, Moment, Obstacle, Unknown};
 
 use super::{Client, MIN_REQUESTS, Threshold};
 use crate::check::containers;
-use crate::check::observations::TOLERANCE;
 use crate::check::invariant::{Invariant, Traffic};
+use crate::check::observations::TOLERANCE;
 
 impl Threshold<'_> {
     /// Whether each client has had a success. False if one has only failed so far.

@@ -149,9 +149,10 @@ fn a_pod_from_before_a_reboot_is_not_ready_whatever_the_api_says() {
         owner: "sh-cgi".to_owned(),
         replicas: 3,
     };
-    let rebooted = HistoryBuilder::healthy()
-        .add(10.0, scale)
-        .fault(20.0, 21.0, action("reboot"), "master1");
+    let rebooted =
+        HistoryBuilder::healthy()
+            .add(10.0, scale)
+            .fault(20.0, 21.0, action("reboot"), "master1");
     let restarted = rebooted
         .clone()
         .pod(26.0, "sh-cgi-master1", Some("master1"), 25.0);
