@@ -40,7 +40,8 @@ pub(super) async fn of_all(fleet: &Fleet) -> Result<IndexMap<MachineName, Machin
     Ok(facts?.into_iter().collect())
 }
 
-/// The networks that all machines share.
+/// The networks that all machines share. A /32 is usually a virtual IP or a Service address on a
+/// dummy interface, so it is returned only if there is no other network.
 pub(super) fn shared(machines: &IndexMap<MachineName, MachineInfo>) -> Vec<Ipv4Net> {
     let of_first = machines
         .values()
@@ -50,9 +51,10 @@ pub(super) fn shared(machines: &IndexMap<MachineName, MachineInfo>) -> Vec<Ipv4N
     let is_on = |facts: &MachineInfo, network: Ipv4Net| {
         facts.addresses().any(|address| address.trunc() == network)
     };
-    of_first
+    let (hosts, subnets): (Vec<_>, Vec<_>) = of_first
         .filter(|network| machines.values().all(|facts| is_on(facts, *network)))
-        .collect()
+        .partition(|network| network.prefix_len() == 32);
+    if subnets.is_empty() { hosts } else { subnets }
 }
 
 /// The machines that have an address on a shared network, with that address.

@@ -2,7 +2,8 @@
 # Describes a machine, one fact a line, and changes nothing: look.sh KUBECONFIG...
 set -uo pipefail
 echo "host $(hostname | tr '[:upper:]' '[:lower:]')"
-ip -o -4 address show scope global | awk '{ print "address", $4 }'
+# Addresses on lo are listed first, but are virtual IPs or aliases, not the machine's address on a network.
+ip -o -4 address show scope global | awk '$2 != "lo" { print "address", $4 }'
 for unit in etcd haproxy keepalived nginx k3s rke2-server k0scontroller; do
   if systemctl is-active --quiet "$unit" 2> /dev/null; then echo "runs $unit"; fi
 done

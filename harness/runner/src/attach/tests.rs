@@ -43,6 +43,16 @@ fn the_network_is_the_one_with_the_addresses_of_the_nodes() {
 }
 
 #[test]
+fn discovery_prefers_subnets_to_host_addresses() {
+    let info = facts("address 10.5.0.99/32\naddress 10.5.0.1/24\naddress 169.254.20.10/32\n");
+    let machines = IndexMap::from([(MachineName("m1".into()), info)]);
+    let subnet: Ipv4Net = "10.5.0.0/24".parse().unwrap();
+    assert_eq!(network(&machines, &[]).unwrap(), subnet);
+    let (address, _) = facts::reachable(&machines).next().unwrap();
+    assert_eq!(address, Ipv4Addr::new(10, 5, 0, 1));
+}
+
+#[test]
 fn a_cluster_file_can_be_read_back() {
     let machine = |name: &str, role, last, login, has_power| FoundMachine {
         name: name.to_owned(),
