@@ -26,7 +26,7 @@ use quorate_syntax::cluster_file;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::LIMIT;
+use super::TIMEOUT;
 use super::lock::Lock;
 use crate::attach::api;
 use crate::state::{Entry, OwnedObjects, RunDirectory, active_faults, undeleted_writes};
@@ -186,7 +186,7 @@ impl<'a> Restoration<'a> {
     async fn power_on(&self, context: &FaultContext<'_>, machine: &MachineName) -> RevertedFaults {
         // It may still be booting or shutting down. If it stays silent, its faults will say so.
         if self.is_running(machine).await {
-            _ = self.fleet.connect_to(machine, LIMIT, &self.cancel).await;
+            _ = self.fleet.connect_to(machine, TIMEOUT, &self.cancel).await;
         }
         context
             .end_all(|it, fault| it == machine && fault.stops_machine_or_service())
@@ -204,7 +204,7 @@ impl<'a> Restoration<'a> {
         let cleared = clear_until_done(self.client().await?, ClearScope::Namespace, |it| {
             _ = obstacle.replace(it);
         });
-        timeout(LIMIT, cleared).await.map_err(|_| obstacle.take())?
+        timeout(TIMEOUT, cleared).await.map_err(|_| obstacle.take())?
     }
 
     /// Returns a sentence for each object that has to stay.
@@ -217,7 +217,7 @@ impl<'a> Restoration<'a> {
         let removed = owned::remove(&client, &owned, Some(ended), |it| {
             _ = obstacle.replace(it);
         });
-        Ok(timeout(owned::LIMIT, removed)
+        Ok(timeout(owned::TIMEOUT, removed)
             .await
             .map_err(|_| obstacle.take())?)
     }
