@@ -217,7 +217,7 @@ impl<'a> Restoration<'a> {
         let removed = owned::remove(&client, &owned, Some(ended), |it| {
             _ = obstacle.replace(it);
         });
-        Ok(timeout(owned::TIMEOUT, removed)
+        Ok(timeout(owned::LIMIT, removed)
             .await
             .map_err(|_| obstacle.take())?)
     }
