@@ -27,6 +27,7 @@ pub fn test(topology: &str) -> Test {
         topology: Written::here(topology),
         workload: Vec::new(),
         images: Vec::new(),
+        load: None,
         clients: Vec::new(),
         always: Vec::new(),
         announced: Vec::new(),

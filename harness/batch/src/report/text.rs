@@ -131,7 +131,7 @@ fn weakness((weakness, number): (&Weakness, usize)) -> Section {
         let label = if index == 0 { "evidence" } else { "" };
         lines.extend(labelled(label, &format!("{}: {}", it.scenario, it.text)));
     }
-    lines.extend(weakness.change.iter().flat_map(|it| labelled("fix", it)));
+    lines.extend(weakness.fix.iter().flat_map(|it| labelled("fix", it)));
     Section {
         title: format!("{number}. {}", weakness.title),
         lines,
