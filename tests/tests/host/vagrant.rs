@@ -109,7 +109,7 @@ fn vagrantfiles_match_their_snapshots() {
 fn small_vms_get_enough_memory_to_boot_a_custom_box() {
     let cluster = load_topology(None, &LoadOptions::default()).unwrap();
     let memory = |site: &MachineSite| -> Vec<String> {
-        let text = render_vagrantfile(&cluster, "example.com", site, "virtualbox").unwrap();
+        let text = render_vagrantfile(&cluster, site, "virtualbox").unwrap();
         text.lines()
             .filter_map(|line| line.trim().strip_prefix("vb.memory = "))
             .map(str::to_owned)
