@@ -10,7 +10,7 @@ pub mod contract;
 pub mod fake_run;
 pub mod host;
 pub mod needs;
-pub mod planted;
+pub mod canary;
 pub mod registry;
 pub mod shared;
 pub mod terminal;

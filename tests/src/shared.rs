@@ -27,9 +27,9 @@ pub enum Cluster {
     /// The shared cluster that is built from a company's files.
     Company,
     /// The test starts its own machines, with one master at most.
-    OwnSmall,
+    DedicatedSmall,
     /// The test starts its own machines, with several masters or members of etcd.
-    OwnLarge,
+    DedicatedLarge,
 }
 
 impl Cluster {
@@ -42,8 +42,8 @@ impl Cluster {
             Self::Readyz => "readyz",
             Self::Separate => "separate",
             Self::Company => "company",
-            Self::OwnSmall => "own-small",
-            Self::OwnLarge => "own-large",
+            Self::DedicatedSmall => "dedicated-small",
+            Self::DedicatedLarge => "dedicated-large",
         }
     }
 
@@ -70,7 +70,7 @@ impl Cluster {
     /// Runs a test there.
     pub fn run(self, bench: Bench, test: impl FnOnce(Bench)) {
         match self {
-            Self::OwnSmall | Self::OwnLarge => test(bench),
+            Self::DedicatedSmall | Self::DedicatedLarge => test(bench),
             _ => self.lend(bench, test),
         }
     }

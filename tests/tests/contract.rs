@@ -1,5 +1,5 @@
 //! Tests each provider on real machines: `contract` checks what every provider must do.
-//! `docker::lies` checks that this test notices a provider that breaks its promises.
+//! `docker::violations` checks that this test notices a provider that breaks its promises.
 //!
 //! If a provider does not work on this host, its tests are ignored, or fail if `QUORATE_PROVIDER`
 //! requests it.
@@ -23,7 +23,7 @@ async fn main() {
             block_on(keeps_the_contract(name))
         });
         if name == "docker" {
-            tests.add(name, "lies", problem.as_deref(), || {
+            tests.add(name, "violations", problem.as_deref(), || {
                 block_on(lies_are_noticed())
             });
         }
@@ -41,7 +41,7 @@ async fn keeps_the_contract(provider: &str) -> Result<(), Failed> {
 }
 
 async fn lies_are_noticed() -> Result<(), Failed> {
-    let report = Box::pin(contract::check_lies(&cancelled_by_signals())).await?;
+    let report = Box::pin(contract::check_violations(&cancelled_by_signals())).await?;
     println!("all lies were noticed:\n{report}");
     Ok(())
 }

@@ -6,7 +6,7 @@
 mod cable;
 mod clock;
 mod findings;
-mod lies;
+mod violations;
 mod pause;
 mod peer;
 mod power;
@@ -18,7 +18,7 @@ use std::panic::AssertUnwindSafe;
 
 pub use findings::{Finding, Findings, Point};
 use futures::FutureExt;
-pub use lies::check_lies;
+pub use violations::check_violations;
 use quorate_providers::machine::provider::Provider;
 use rig::Rig;
 use tokio_util::sync::CancellationToken;

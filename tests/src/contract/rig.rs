@@ -26,7 +26,7 @@ use quorate_syntax::Rendering;
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 
-use super::lies::{Liar, Lie};
+use super::violations::{FaultyProvider, Violation};
 use super::named;
 use crate::fixture;
 
@@ -59,7 +59,7 @@ impl Rig {
     /// Prepares everything except the machines. With `lies`, the tested provider is one that lies.
     pub(super) async fn create(
         provider: &str,
-        lies: Option<Arc<Mutex<Vec<Lie>>>>,
+        violations: Option<Arc<Mutex<Vec<Violation>>>>,
         cancel: &CancellationToken,
     ) -> Result<Self, String> {
         let real_provider = named(provider);
@@ -92,8 +92,8 @@ impl Rig {
         let vagrantfile =
             render_vagrantfile(&cluster, &site, real_provider.name()).map_err(message)?;
         std::fs::write(directory.join("vagrant/Vagrantfile"), vagrantfile).map_err(message)?;
-        let tested = match lies {
-            Some(lies) => Box::new(Liar::new(named(provider), lies)),
+        let tested = match violations {
+            Some(violations) => Box::new(FaultyProvider::new(named(provider), violations)),
             None => named(provider),
         };
         let machines = BuiltMachines::new(tested, site.clone());

@@ -17,7 +17,7 @@ use quorate_providers::artifact::{ImageFormat, SoftwareRequest, node_image};
 use quorate_providers::machine::network::Reservation;
 use quorate_providers::machine::providers;
 use quorate_providers::machine::site::{MachineSite, VmBox};
-use quorate_scenarios::{Bench, block_on, fixture, free_network, host, planted, timing, workspace};
+use quorate_scenarios::{Bench, block_on, fixture, free_network, host, canary, timing, workspace};
 use quorate_steps::fault::LEASE;
 use rustix::process::Signal;
 use tempfile::TempDir;
@@ -25,17 +25,17 @@ use tokio_util::sync::CancellationToken;
 
 crate::case::cases! {
     Ci, OneMaster: an_attached_cluster_is_only_broken_if_allowed_and_repaired_after_a_killed_run;
-    Existing, OwnLarge: the_cluster_of_the_tutorial_is_broken_and_left_as_it_was;
-    Existing, OwnLarge: a_wrong_balancer_wrong_credentials_and_a_stopped_machine_are_noticed;
-    Existing, OwnLarge: machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands;
-    Existing, OwnLarge: an_unusual_cluster_is_as_it_was_after_every_fault;
-    Existing, OwnLarge: clean_reverts_a_fault_of_the_user_and_a_drain_without_the_files_of_the_scenario;
-    Existing, OwnLarge, Root: faults_end_by_themselves_if_this_host_loses_its_network;
-    Existing, OwnLarge: a_cluster_is_as_it_was_after_a_run_was_killed_at_any_moment;
-    Existing, OwnLarge: rust_tests_leave_the_cluster_as_it_was_however_they_end;
-    Existing, OwnLarge: the_workload_of_a_scenario_is_removed_and_takes_nothing_over;
-    Existing, OwnLarge, Helm: clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine;
-    Existing, OwnLarge: services_are_found_where_other_distributions_have_them;
+    Existing, DedicatedLarge: the_cluster_of_the_tutorial_is_broken_and_left_as_it_was;
+    Existing, DedicatedLarge: a_wrong_balancer_wrong_credentials_and_a_stopped_machine_are_noticed;
+    Existing, DedicatedLarge: machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands;
+    Existing, DedicatedLarge: an_unusual_cluster_is_as_it_was_after_every_fault;
+    Existing, DedicatedLarge: clean_reverts_a_fault_of_the_user_and_a_drain_without_the_files_of_the_scenario;
+    Existing, DedicatedLarge, Root: faults_end_by_themselves_if_this_host_loses_its_network;
+    Existing, DedicatedLarge: a_cluster_is_as_it_was_after_a_run_was_killed_at_any_moment;
+    Existing, DedicatedLarge: rust_tests_leave_the_cluster_as_it_was_however_they_end;
+    Existing, DedicatedLarge: the_workload_of_a_scenario_is_removed_and_takes_nothing_over;
+    Existing, DedicatedLarge, Helm: clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine;
+    Existing, DedicatedLarge: services_are_found_where_other_distributions_have_them;
 }
 
 /// The cluster of the tutorial, in a directory of its own.
@@ -1036,7 +1036,7 @@ fn clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine(ben
     bench
         .runs()
         .iter()
-        .for_each(|run| planted::assert_not_below(run));
+        .for_each(|run| canary::assert_not_below(run));
 }
 
 fn services_are_found_where_other_distributions_have_them(bench: Bench) {

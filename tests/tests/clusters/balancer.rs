@@ -5,14 +5,14 @@ use quorate_scenarios::{Bench, Finished, fixture, workspace};
 
 crate::case::cases! {
     Ci, Company: haproxy_template_serves_the_api_on_its_own_port;
-    Lifecycle, OwnLarge, KubeVip: kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_its_lease_ends;
-    Lifecycle, OwnSmall: nginx_and_keepalived_templates_fail_over;
+    Lifecycle, DedicatedLarge, KubeVip: kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_its_lease_ends;
+    Lifecycle, DedicatedSmall: nginx_and_keepalived_templates_fail_over;
     Ci, Separate: a_keepalived_that_does_not_watch_haproxy_fails_for_that_reason;
-    Lifecycle, OwnLarge: keepalived_checks_its_file_and_the_error_names_the_users_line;
-    Lifecycle, OwnLarge: a_script_that_needs_another_host_breaks_the_run;
-    Lifecycle, OwnLarge: keepalived_alone_survives_a_dead_master_but_not_a_stopped_api_server;
-    Lifecycle, OwnLarge: keepalived_alone_passes_if_it_watches_the_api_server;
-    Lifecycle, OwnLarge: a_worker_whose_balancer_knows_one_master_loses_the_api_with_it;
+    Lifecycle, DedicatedLarge: keepalived_checks_its_file_and_the_error_names_the_users_line;
+    Lifecycle, DedicatedLarge: a_script_that_needs_another_host_breaks_the_run;
+    Lifecycle, DedicatedLarge: keepalived_alone_survives_a_dead_master_but_not_a_stopped_api_server;
+    Lifecycle, DedicatedLarge: keepalived_alone_passes_if_it_watches_the_api_server;
+    Lifecycle, DedicatedLarge: a_worker_whose_balancer_knows_one_master_loses_the_api_with_it;
 }
 
 fn haproxy_template_serves_the_api_on_its_own_port(bench: Bench) {

@@ -5,10 +5,10 @@ use quorate_scenarios::{Bench, Finished, fixture, workspace};
 use serde_json::{Value, json};
 
 crate::case::cases! {
-    Lifecycle, OwnSmall: a_batch_continues_after_a_failed_run;
-    Lifecycle, OwnLarge: parallel_jobs_get_separate_clusters_and_reuse_them;
-    Lifecycle, OwnLarge: variants_get_their_own_settings;
-    Lifecycle, OwnLarge: an_exploration_writes_a_scenario_that_fails_again;
+    Lifecycle, DedicatedSmall: a_batch_continues_after_a_failed_run;
+    Lifecycle, DedicatedLarge: parallel_jobs_get_separate_clusters_and_reuse_them;
+    Lifecycle, DedicatedLarge: variants_get_their_own_settings;
+    Lifecycle, DedicatedLarge: an_exploration_writes_a_scenario_that_fails_again;
 }
 
 /// The page of the newest batch.

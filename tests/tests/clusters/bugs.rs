@@ -6,7 +6,7 @@ use std::path::Path;
 use quorate_scenarios::{Bench, workspace};
 
 crate::case::cases! {
-    Lifecycle, OwnSmall, Helm, Micromamba: a_bug_of_redis_is_red_only_for_its_own_reason_and_its_fix_is_green;
+    Lifecycle, DedicatedSmall, Helm, Micromamba: a_bug_of_redis_is_red_only_for_its_own_reason_and_its_fix_is_green;
 }
 
 /// Asserts the exit code of `bugs/run`, and the cells that it writes.

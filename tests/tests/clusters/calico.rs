@@ -7,9 +7,9 @@ use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, fixture, workspace};
 
 crate::case::cases! {
-    Calico, OwnLarge: calico_connects_pods_with_and_without_an_api;
-    Calico, OwnLarge: pods_that_a_network_policy_separates_are_reported;
-    Calico, OwnLarge: an_unhealthy_calico_breaks_the_run_before_the_first_step;
+    Calico, DedicatedLarge: calico_connects_pods_with_and_without_an_api;
+    Calico, DedicatedLarge: pods_that_a_network_policy_separates_are_reported;
+    Calico, DedicatedLarge: an_unhealthy_calico_breaks_the_run_before_the_first_step;
 }
 
 fn calico_connects_pods_with_and_without_an_api(bench: Bench) {
@@ -31,7 +31,7 @@ fn pods_that_a_network_policy_separates_are_reported(bench: Bench) {
 }
 
 fn an_unhealthy_calico_breaks_the_run_before_the_first_step(bench: Bench) {
-    let run = bench.run(&fixture("calico-unwell.yaml"), &[]);
+    let run = bench.run(&fixture("calico-unhealthy.yaml"), &[]);
     let reason = ["calico-node", "not ready"];
     run.assert(Verdict::Error)
         .assert_reason(&reason)

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 crate::case::cases! {
-    Lifecycle, OwnSmall, Images, Redis: a_redis_without_a_disk_loses_its_writes_with_its_pod;
+    Lifecycle, DedicatedSmall, Images, Redis: a_redis_without_a_disk_loses_its_writes_with_its_pod;
 }
 
 struct Redis(Endpoint);

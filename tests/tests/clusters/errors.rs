@@ -9,14 +9,14 @@ use quorate_scenarios::{Bench, fixture, free_network, host, label};
 use rustix::process::Signal;
 
 crate::case::cases! {
-    Quick, OwnSmall: without_a_docker_daemon_the_fix_is_to_start_it;
-    Quick, OwnSmall: without_vagrant_the_fix_is_to_install_it;
-    Lifecycle, OwnSmall: haproxy_errors_in_a_template_are_shown;
-    Quick, OwnSmall: a_chosen_network_in_use_is_reported_and_not_removed;
-    Lifecycle, OwnSmall: runs_that_start_at_the_same_time_use_different_networks;
-    Ci, OwnSmall: if_etcd_crashes_the_report_shows_its_error_and_its_logs_are_kept;
-    Lifecycle, OwnSmall: if_vagrant_fails_halfway_the_created_machines_are_removed;
-    Quick, OwnSmall, Root: a_full_disk_ends_the_run_but_machines_are_still_removed;
+    Quick, DedicatedSmall: without_a_docker_daemon_the_fix_is_to_start_it;
+    Quick, DedicatedSmall: without_vagrant_the_fix_is_to_install_it;
+    Lifecycle, DedicatedSmall: haproxy_errors_in_a_template_are_shown;
+    Quick, DedicatedSmall: a_chosen_network_in_use_is_reported_and_not_removed;
+    Lifecycle, DedicatedSmall: runs_that_start_at_the_same_time_use_different_networks;
+    Ci, DedicatedSmall: if_etcd_crashes_the_report_shows_its_error_and_its_logs_are_kept;
+    Lifecycle, DedicatedSmall: if_vagrant_fails_halfway_the_created_machines_are_removed;
+    Quick, DedicatedSmall, Root: a_full_disk_ends_the_run_but_machines_are_still_removed;
 }
 
 fn assert_run_error(bench: &Bench, reason: &[&str]) {

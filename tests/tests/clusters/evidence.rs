@@ -14,11 +14,11 @@ crate::case::cases! {
     Verdicts, OneMaster: a_short_freeze_is_an_outage;
     Verdicts, OneMaster: a_pod_that_has_ended_does_not_count;
     Verdicts, OneMaster: a_short_scenario_waits_for_enough_writes;
-    Lifecycle, OwnSmall: a_stopped_container_runtime_does_not_pass_the_gate;
+    Lifecycle, DedicatedSmall: a_stopped_container_runtime_does_not_pass_the_gate;
     Verdicts, Workers: a_client_must_come_back_after_its_machine;
     Verdicts, Workers: an_observer_survives_the_drain_of_its_node;
     Verdicts, OneMaster: a_run_step_can_create_a_workload_but_does_not_excuse_a_typo;
-    Lifecycle, OwnSmall: the_gate_misses_the_pod_of_an_operator_in_spite_of_a_run_step;
+    Lifecycle, DedicatedSmall: the_gate_misses_the_pod_of_an_operator_in_spite_of_a_run_step;
     Verdicts, Workers: a_refusal_by_a_packet_filter_does_not_prove_that_etcd_is_down;
     Verdicts, Workers: a_fault_does_not_last_if_its_pod_gets_a_new_network;
     Verdicts, Workers: a_pod_stays_paused_if_only_its_sidecar_restarts;

@@ -6,11 +6,11 @@ use quorate_scenarios::{Bench, Finished, fixture};
 crate::case::cases! {
     Ci, Separate: a_wiped_member_is_replaced;
     Ci, ThreeMasters: another_master_replaces_each_part_of_the_control_plane;
-    Ci, OwnLarge: etcd_recovers_from_a_full_database_and_a_full_disk;
+    Ci, DedicatedLarge: etcd_recovers_from_a_full_database_and_a_full_disk;
     Ci, ThreeMasters: the_remaining_faults_begin_and_end;
     Ci, Workers: pods_are_killed_deleted_and_drained_unless_their_budget_forbids_it;
     Ci, Workers: everyday_steps_pass;
-    Lifecycle, OwnLarge: the_panic_of_a_member_that_was_rolled_back_is_shown;
+    Lifecycle, DedicatedLarge: the_panic_of_a_member_that_was_rolled_back_is_shown;
     Verdicts, ThreeMasters: a_master_that_gets_no_large_packets_fails_its_clients;
 }
 

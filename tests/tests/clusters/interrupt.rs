@@ -12,10 +12,10 @@ use rustix::process::Signal;
 
 crate::case::cases! {
     Ci, OneMaster: sigint_ends_a_step_at_once;
-    Quick, OwnSmall: sigint_while_machines_start_leaves_nothing;
-    Ci, OwnSmall: sigterm_while_kubeadm_runs_leaves_nothing;
-    Lifecycle, OwnSmall: after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded;
-    Quick, OwnSmall: clean_removes_what_a_killed_run_left_and_nothing_else;
+    Quick, DedicatedSmall: sigint_while_machines_start_leaves_nothing;
+    Ci, DedicatedSmall: sigterm_while_kubeadm_runs_leaves_nothing;
+    Lifecycle, DedicatedSmall: after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded;
+    Quick, DedicatedSmall: clean_removes_what_a_killed_run_left_and_nothing_else;
 }
 
 /// A shared SSH connection needs about a minute to notice that its machine is gone.

@@ -4,8 +4,8 @@ use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, fixture};
 
 crate::case::cases! {
-    Lifecycle, OwnSmall: kubeadm_rejects_a_misspelled_field;
-    Lifecycle, OwnSmall: an_unknown_flag_ends_the_run_with_the_error_of_its_component;
+    Lifecycle, DedicatedSmall: kubeadm_rejects_a_misspelled_field;
+    Lifecycle, DedicatedSmall: an_unknown_flag_ends_the_run_with_the_error_of_its_component;
     Ci, Company: a_cluster_has_the_settings_of_a_kubeadm_file;
 }
 

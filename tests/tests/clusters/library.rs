@@ -9,10 +9,10 @@ use quorate_scenarios::{Bench, Finished, Running, host, label};
 use rustix::process::Signal;
 
 crate::case::cases! {
-    Ci, OwnSmall: tests_take_turns_on_one_cluster_and_the_last_one_removes_it;
-    Quick, OwnSmall: without_a_provider_a_test_fails_and_says_what_to_install;
-    Lifecycle, OwnSmall: sigterm_reverts_the_faults_and_leaves_nothing;
-    Lifecycle, OwnSmall: the_next_test_cleans_up_after_one_that_was_killed;
+    Ci, DedicatedSmall: tests_take_turns_on_one_cluster_and_the_last_one_removes_it;
+    Quick, DedicatedSmall: without_a_provider_a_test_fails_and_says_what_to_install;
+    Lifecycle, DedicatedSmall: sigterm_reverts_the_faults_and_leaves_nothing;
+    Lifecycle, DedicatedSmall: the_next_test_cleans_up_after_one_that_was_killed;
 }
 
 const RUST_TEST: &str = env!("CARGO_BIN_EXE_rust-test");

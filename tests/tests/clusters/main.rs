@@ -8,7 +8,7 @@ mod attach;
 mod balancer;
 mod batch;
 mod bugs;
-mod by_hand;
+mod console;
 mod calico;
 mod case;
 mod check;
@@ -17,12 +17,12 @@ mod clients;
 mod errors;
 mod evidence;
 mod faults;
-mod handover;
+mod reuse;
 mod images;
 mod interrupt;
 mod kubeadm;
 mod library;
-mod meddling;
+mod tampering;
 mod misconfigured;
 mod negative;
 mod operations;
@@ -41,19 +41,19 @@ fn main() {
         balancer::cases(),
         errors::cases(),
         bugs::cases(),
-        by_hand::cases(),
+        console::cases(),
         calico::cases(),
         check::cases(),
         client_trait::cases(),
         clients::cases(),
         evidence::cases(),
         faults::cases(),
-        handover::cases(),
+        reuse::cases(),
         images::cases(),
         interrupt::cases(),
         kubeadm::cases(),
         library::cases(),
-        meddling::cases(),
+        tampering::cases(),
         negative::cases(),
         operations::cases(),
         patroni::cases(),

@@ -5,13 +5,13 @@ use quorate_model::event::{EventKind, Verdict};
 use quorate_scenarios::{Bench, fixture, workspace};
 
 crate::case::cases! {
-    Lifecycle, OwnLarge: a_busy_cluster_survives_a_stopped_unit_an_expired_certificate_and_a_command_during_a_fault;
-    Upgrades, OwnLarge: an_upgrade_reports_what_it_costs_and_loses_no_write;
-    Upgrades, OwnLarge: two_upgrades_at_once_cost_etcd_its_quorum;
+    Lifecycle, DedicatedLarge: a_busy_cluster_survives_a_stopped_unit_an_expired_certificate_and_a_command_during_a_fault;
+    Upgrades, DedicatedLarge: an_upgrade_reports_what_it_costs_and_loses_no_write;
+    Upgrades, DedicatedLarge: two_upgrades_at_once_cost_etcd_its_quorum;
     Verdicts, OneMaster: the_old_address_of_a_service_is_forgotten_and_leads_nowhere;
     Verdicts, OneMaster: services_work_on_hosts_without_br_netfilter;
-    Upgrades, OwnLarge: a_dead_master_prevents_an_upgrade;
-    Lifecycle, OwnLarge: all_servers_use_renewed_certificates_after_a_restart;
+    Upgrades, DedicatedLarge: a_dead_master_prevents_an_upgrade;
+    Lifecycle, DedicatedLarge: all_servers_use_renewed_certificates_after_a_restart;
 }
 
 fn a_busy_cluster_survives_a_stopped_unit_an_expired_certificate_and_a_command_during_a_fault(

@@ -5,7 +5,7 @@ use quorate_scenarios::{Bench, Finished, fixture, workspace};
 
 crate::case::cases! {
     Ci, Workers: asynchronous_replication_loses_commits_as_is_known;
-    Lifecycle, OwnSmall: synchronous_replication_loses_no_commit;
+    Lifecycle, DedicatedSmall: synchronous_replication_loses_no_commit;
 }
 
 fn run(bench: &Bench, scenario: &str, args: &[&str]) -> Finished {

@@ -126,7 +126,7 @@ fn a_run_ignores_a_login_to_another_cluster_and_spares_the_objects_of_the_user(b
     other.set_nonblocking(true).unwrap();
 
     let bench = bench.env("HELM_KUBEAPISERVER", "http://127.0.0.1:18071");
-    let run = bench.run(&fixture("sandbox/meddles.yaml"), &[]);
+    let run = bench.run(&fixture("sandbox/tampers.yaml"), &[]);
     run.assert(Verdict::Passed);
     assert!(other.accept().is_err(), "the other cluster got a request");
     for note in [

@@ -1,14 +1,14 @@
 //! Plants a secret in each kind of input, and searches everything that Quorate stores or prints.
 
 use quorate_model::event::Verdict;
-use quorate_scenarios::{Bench, fixture, planted};
+use quorate_scenarios::{Bench, fixture, canary};
 
 crate::case::cases! {
     Ci, Company, Helm: no_secret_is_in_the_evidence_however_a_run_ends;
 }
 
 fn no_secret_is_in_the_evidence_however_a_run_ends(bench: Bench) {
-    planted::assert_not_in("the output", &bench.output_of_up());
+    canary::assert_not_in("the output", &bench.output_of_up());
     for (name, verdict) in [
         ("passes", Verdict::Passed),
         ("fails", Verdict::Failed),
@@ -22,12 +22,12 @@ fn no_secret_is_in_the_evidence_however_a_run_ends(bench: Bench) {
             "{}",
             run.details()
         );
-        planted::assert_not_in("the output", &run.output);
+        canary::assert_not_in("the output", &run.output);
     }
     // Until then, the directory of its first run has the credentials of the cluster.
     bench.down();
     bench
         .runs()
         .iter()
-        .for_each(|it| planted::assert_not_below(it));
+        .for_each(|it| canary::assert_not_below(it));
 }

@@ -5,10 +5,10 @@ use quorate_scenarios::registry::{MIRROR, Registry, busybox};
 use quorate_scenarios::{Bench, Finished, fixture};
 
 crate::case::cases! {
-    Ci, OwnSmall, Images, Helm: a_cluster_with_the_users_workload_is_reused_after_a_failure_and_without_the_registry;
-    Ci, OwnSmall: a_missing_image_is_found_before_a_machine_starts;
-    Lifecycle, OwnSmall, Images, Helm: a_new_image_gets_a_new_cluster_and_a_crash_is_shown_with_its_last_words;
-    Lifecycle, OwnSmall, Images, Helm: a_changed_workload_is_not_reused_and_a_scenario_never_takes_over_an_object;
+    Ci, DedicatedSmall, Images, Helm: a_cluster_with_the_users_workload_is_reused_after_a_failure_and_without_the_registry;
+    Ci, DedicatedSmall: a_missing_image_is_found_before_a_machine_starts;
+    Lifecycle, DedicatedSmall, Images, Helm: a_new_image_gets_a_new_cluster_and_a_crash_is_shown_with_its_last_words;
+    Lifecycle, DedicatedSmall, Images, Helm: a_changed_workload_is_not_reused_and_a_scenario_never_takes_over_an_object;
 }
 
 /// A bench whose registry has the image of the chart.

@@ -1,7 +1,7 @@
 //! Commands that end before they need a machine, and how tests notice what a command leaves running.
 
 use quorate_scenarios::terminal::eventually;
-use quorate_scenarios::{Bench, planted};
+use quorate_scenarios::{Bench, canary};
 
 crate::tests! {
     no_secret_is_in_a_message_about_a_mistake;
@@ -33,7 +33,7 @@ fn no_secret_is_in_a_message_about_a_mistake() {
         let output = bench.quorate(&["validate", file.to_str().unwrap()]);
         let output = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert!(output.contains(mistake), "{output}");
-        planted::assert_not_in("the message", &output);
+        canary::assert_not_in("the message", &output);
     }
 }
 

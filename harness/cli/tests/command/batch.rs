@@ -81,7 +81,7 @@ fn parallel_runs_are_labelled_and_end_in_one_report() {
 #[test]
 fn ctrl_c_interrupts_all_runs_in_flight_and_starts_no_more() {
     let directory = tempfile::tempdir().unwrap();
-    let hang = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stand-ins/hang");
+    let hang = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stubs/hang");
     for program in ["docker", "ip", "ssh", "ssh-keygen", "vagrant"] {
         symlink(&hang, directory.path().join(program)).unwrap();
     }

@@ -8,7 +8,7 @@ use duct::Expression;
 ///
 /// The machines in these tests are invented, so its `ssh` is a stand-in that connects to nothing.
 pub(crate) fn command(args: impl IntoIterator<Item: Into<OsString>>) -> Expression {
-    let stand_ins = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stand-ins");
+    let stand_ins = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stubs");
     let path = std::env::var("PATH").unwrap();
     command_with_path(format!("{stand_ins}:{path}"), args)
 }

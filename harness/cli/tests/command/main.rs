@@ -3,9 +3,9 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod batch;
-mod bombs;
+mod resource_limits;
 mod check;
-mod circles;
+mod cycles;
 mod cluster;
 mod common;
 mod compare;

@@ -9,11 +9,11 @@ use quorate_scenarios::{Bench, fixture, host, label};
 use rustix::process::{Signal, kill_process};
 
 crate::case::cases! {
-    Ci, OwnSmall, Images, Tmux: a_cluster_stays_until_down_even_if_its_console_is_killed;
-    Lifecycle, OwnSmall, Images, Tmux: a_persistent_cluster_survives_a_failed_step_and_a_closed_console_but_not_a_reboot;
+    Ci, DedicatedSmall, Images, Tmux: a_cluster_stays_until_down_even_if_its_console_is_killed;
+    Lifecycle, DedicatedSmall, Images, Tmux: a_persistent_cluster_survives_a_failed_step_and_a_closed_console_but_not_a_reboot;
 }
 
-const IMAGE: &str = "shop/by-hand:dev";
+const IMAGE: &str = "shop/console:dev";
 const LATER: &str = "registry.invalid/shop/later:1";
 const PROMPT: &str = "Tab completes";
 const FAULT: &str = "stop-service: { service: haproxy, on: balancer }";

@@ -1,6 +1,6 @@
 //! Tests the contract tests themselves: they must notice a provider that breaks the contract.
 //!
-//! [`Liar`] wraps the provider of containers and gets one thing wrong at a time.
+//! [`FaultyProvider`] wraps the provider of containers and gets one thing wrong at a time.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -32,7 +32,7 @@ const LATE: Duration = Duration::from_secs(4);
 
 /// One way to break the contract.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Lie {
+pub(super) enum Violation {
     IgnoresPause,
     IgnoresResume,
     IgnoresCable,
@@ -51,7 +51,7 @@ pub(super) enum Lie {
     ListsNothing,
 }
 
-impl Lie {
+impl Violation {
     /// The lies about running machines. Lies in one group break different points, so one test can
     /// notice all of them.
     const GROUPS: [&[Self]; 10] = [
@@ -105,11 +105,11 @@ impl Lie {
     }
 }
 
-type Lies = Arc<Mutex<Vec<Lie>>>;
+type Lies = Arc<Mutex<Vec<Violation>>>;
 
 /// Runs the contract tests with every lie. Returns how each lie was noticed, or an error if one was
 /// not.
-pub async fn check_lies(cancel: &CancellationToken) -> Result<String, String> {
+pub async fn check_violations(cancel: &CancellationToken) -> Result<String, String> {
     let current: Lies = Arc::default();
     let mut report = Report::default();
     let rig = Rig::create(CONTAINERS, Some(Arc::clone(&current)), cancel).await?;
@@ -125,10 +125,10 @@ pub async fn check_lies(cancel: &CancellationToken) -> Result<String, String> {
 
 async fn test_running_lies(rig: &Rig, current: &Lies, report: &mut Report) -> Result<(), String> {
     test_lies(rig, current, report).await?;
-    *lock(current) = vec![Lie::RemovesNothing];
+    *lock(current) = vec![Violation::RemovesNothing];
     let mut findings = Findings::of(rig.real_provider.name());
-    Lie::RemovesNothing.check(rig, &mut findings).await;
-    report.add(Lie::RemovesNothing, Point::DestroyLeavesNothing, &findings);
+    Violation::RemovesNothing.check(rig, &mut findings).await;
+    report.add(Violation::RemovesNothing, Point::DestroyLeavesNothing, &findings);
     Ok(())
 }
 
@@ -139,18 +139,18 @@ async fn test_half_created_lies(
 ) -> Result<(), String> {
     let rig = Rig::create(CONTAINERS, Some(Arc::clone(current)), cancel).await?;
     let mut findings = Findings::of(CONTAINERS);
-    *lock(current) = vec![Lie::ListsNothing, Lie::RemovesNothing];
+    *lock(current) = vec![Violation::ListsNothing, Violation::RemovesNothing];
     removal::check_half_created(&rig, &mut findings).await;
     rig.remove().await;
-    report.add(Lie::ListsNothing, Point::HalfCreatedFound, &findings);
-    report.add(Lie::RemovesNothing, Point::HalfCreatedRemoved, &findings);
+    report.add(Violation::ListsNothing, Point::HalfCreatedFound, &findings);
+    report.add(Violation::RemovesNothing, Point::HalfCreatedRemoved, &findings);
     Ok(())
 }
 
 async fn test_lies(rig: &Rig, current: &Lies, report: &mut Report) -> Result<(), String> {
-    for lies in Lie::GROUPS {
-        *lock(current) = lies.to_vec();
-        let reconnect = lies.contains(&Lie::LogsInByCable);
+    for violations in Violation::GROUPS {
+        *lock(current) = violations.to_vec();
+        let reconnect = violations.contains(&Violation::LogsInByCable);
         if reconnect {
             rig.fleet
                 .start(rig.subject(), &rig.cancel)
@@ -158,13 +158,13 @@ async fn test_lies(rig: &Rig, current: &Lies, report: &mut Report) -> Result<(),
                 .map_err(message)?;
         }
         let mut findings = Findings::of(rig.real_provider.name());
-        lies[0].check(rig, &mut findings).await;
-        lies.iter()
+        violations[0].check(rig, &mut findings).await;
+        violations.iter()
             .for_each(|lie| report.add(*lie, lie.breaks(), &findings));
         lock(current).clear();
         repair(rig, reconnect)
             .await
-            .map_err(|reason| format!("after {lies:?}: {reason}"))?;
+            .map_err(|reason| format!("after {violations:?}: {reason}"))?;
     }
     Ok(())
 }
@@ -205,7 +205,7 @@ struct Report {
 }
 
 impl Report {
-    fn add(&mut self, lie: Lie, point: Point, findings: &Findings) {
+    fn add(&mut self, lie: Violation, point: Point, findings: &Findings) {
         let line = match findings.about(point) {
             Some(findings::Finding::Broken(seen)) if !seen.starts_with("not reached") => {
                 format!("  {lie:?}: broke \"{}\": {seen}", point.as_str())
@@ -229,17 +229,17 @@ impl Report {
 
 /// A provider that tells the current lies and is honest otherwise.
 #[derive(Debug)]
-pub(super) struct Liar {
+pub(super) struct FaultyProvider {
     honest: Box<dyn Provider>,
     current: Lies,
 }
 
-impl Liar {
+impl FaultyProvider {
     pub(super) fn new(honest: Box<dyn Provider>, current: Lies) -> Self {
         Self { honest, current }
     }
 
-    fn tells(&self, lie: Lie) -> bool {
+    fn tells(&self, lie: Violation) -> bool {
         lock(&self.current).contains(&lie)
     }
 }
@@ -253,12 +253,12 @@ async fn docker(args: &[&str]) -> Result<(), MachineError> {
 }
 
 #[async_trait]
-impl Provider for Liar {
+impl Provider for FaultyProvider {
     async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {
         let is_ignored = match to {
             Switch::On | Switch::Off => false,
-            Switch::Pause => self.tells(Lie::IgnoresPause),
-            Switch::Resume => self.tells(Lie::IgnoresResume) || self.tells(Lie::IgnoresPause),
+            Switch::Pause => self.tells(Violation::IgnoresPause),
+            Switch::Resume => self.tells(Violation::IgnoresResume) || self.tells(Violation::IgnoresPause),
         };
         if is_ignored {
             return Ok(());
@@ -267,7 +267,7 @@ impl Provider for Liar {
     }
 
     async fn set_link(&self, id: &str, network: Ipv4Net, up: bool) -> Result<(), MachineError> {
-        if self.tells(Lie::IgnoresCable) {
+        if self.tells(Violation::IgnoresCable) {
             Ok(())
         } else {
             self.honest.set_link(id, network, up).await
@@ -276,7 +276,7 @@ impl Provider for Liar {
 
     async fn link(&self, id: &str, network: Ipv4Net) -> Result<Link, MachineError> {
         let link = self.honest.link(id, network).await?;
-        Ok(if self.tells(Lie::ReportsCableUp) {
+        Ok(if self.tells(Violation::ReportsCableUp) {
             Link { up: true, ..link }
         } else {
             link
@@ -289,13 +289,13 @@ impl Provider for Liar {
 
     async fn state(&self, id: &str) -> Result<PowerReport, MachineError> {
         let observed = self.honest.state(id).await?;
-        Ok(if self.tells(Lie::ReportsRunning) {
+        Ok(if self.tells(Violation::ReportsRunning) {
             PowerReport {
                 state: State::Running,
                 since: None,
                 ..observed
             }
-        } else if self.tells(Lie::HidesRestarts) {
+        } else if self.tells(Violation::HidesRestarts) {
             PowerReport {
                 proof: format!("container is {}", observed.state),
                 ..observed
@@ -337,7 +337,7 @@ impl Provider for Liar {
     ) -> Result<String, MachineError> {
         let config = self.honest.ssh_config(vagrant, site, machine).await?;
         // OpenSSH uses the first value that it finds for an option.
-        let private = if self.tells(Lie::LogsInByCable) {
+        let private = if self.tells(Violation::LogsInByCable) {
             format!("HostName {}\n", machine.ip)
         } else {
             String::new()
@@ -351,21 +351,21 @@ impl Provider for Liar {
         network: Ipv4Net,
         together: PowerCutBarrier,
     ) -> Result<Option<String>, MachineError> {
-        if self.tells(Lie::LosesSyncedFiles) {
+        if self.tells(Violation::LosesSyncedFiles) {
             docker(&["exec", id, "shred", "/var/lib/quorate-contract/kept"]).await?;
         }
-        if self.tells(Lie::KillsLate) {
+        if self.tells(Violation::KillsLate) {
             let honest = named(self.name());
             let id = id.to_owned();
             tokio::spawn(async move {
                 tokio::time::sleep(LATE).await;
                 honest.cut_power(&id, network, together).await
             });
-        } else if self.tells(Lie::KillsCleanly) {
+        } else if self.tells(Violation::KillsCleanly) {
             docker(&["stop", "--time", "30", id]).await?;
-        } else if self.tells(Lie::ClosesConnections) || self.tells(Lie::KeepsUnsyncedFiles) {
+        } else if self.tells(Violation::ClosesConnections) || self.tells(Violation::KeepsUnsyncedFiles) {
             docker(&["kill", id]).await?;
-        } else if !self.tells(Lie::IgnoresKill) {
+        } else if !self.tells(Violation::IgnoresKill) {
             return self.honest.cut_power(id, network, together).await;
         }
         Ok(None)
@@ -378,14 +378,14 @@ impl Provider for Liar {
         silent: bool,
     ) -> Result<(), MachineError> {
         // A container that stays paused could not be made to answer again.
-        if self.tells(Lie::AnswersWhilePaused) || self.tells(Lie::IgnoresResume) {
+        if self.tells(Violation::AnswersWhilePaused) || self.tells(Violation::IgnoresResume) {
             return Ok(());
         }
         self.honest.set_silent(id, network, silent).await
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError> {
-        if self.tells(Lie::ListsNothing) {
+        if self.tells(Violation::ListsNothing) {
             Ok(Vec::new())
         } else {
             self.honest.list(prefix).await
@@ -393,7 +393,7 @@ impl Provider for Liar {
     }
 
     async fn remove(&self, prefix: &str) -> Result<(), MachineError> {
-        if self.tells(Lie::RemovesNothing) {
+        if self.tells(Violation::RemovesNothing) {
             Ok(())
         } else {
             self.honest.remove(prefix).await

@@ -5,11 +5,11 @@ use quorate_scenarios::{Bench, Running, fixture, host};
 
 crate::case::cases! {
     Ci, ThreeMasters: a_machine_killed_by_hand_breaks_the_run;
-    Lifecycle, OwnLarge: faults_that_cannot_be_injected_or_do_not_last_break_the_run;
-    Lifecycle, OwnLarge: no_member_is_wiped_while_another_one_is_dead;
-    Lifecycle, OwnLarge: two_wiped_members_of_five_are_replaced;
+    Lifecycle, DedicatedLarge: faults_that_cannot_be_injected_or_do_not_last_break_the_run;
+    Lifecycle, DedicatedLarge: no_member_is_wiped_while_another_one_is_dead;
+    Lifecycle, DedicatedLarge: two_wiped_members_of_five_are_replaced;
     Verdicts, ThreeMasters: a_stranger_called_etcd_is_not_killed;
-    Lifecycle, OwnLarge: removing_an_etcd_member_by_hand_fails_the_run;
+    Lifecycle, DedicatedLarge: removing_an_etcd_member_by_hand_fails_the_run;
 }
 
 /// Runs a command on a machine and returns its output.

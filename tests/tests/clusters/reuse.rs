@@ -4,8 +4,8 @@ use quorate_model::event::{Event, EventKind, Verdict};
 use quorate_scenarios::{Bench, fixture, host};
 
 crate::case::cases! {
-    Lifecycle, OwnSmall: a_cluster_on_which_a_pod_has_moved_is_replaced;
-    Lifecycle, OwnSmall: an_unhealthy_cluster_is_replaced;
+    Lifecycle, DedicatedSmall: a_cluster_on_which_a_pod_has_moved_is_replaced;
+    Lifecycle, DedicatedSmall: an_unhealthy_cluster_is_replaced;
 }
 
 fn has_span(events: &[Event], wanted: &str) -> bool {

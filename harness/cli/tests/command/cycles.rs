@@ -178,17 +178,17 @@ impl Crate {
     }
 
     /// The shortest circle through each module that is in one.
-    fn circles(&self) -> BTreeSet<String> {
+    fn cycles(&self) -> BTreeSet<String> {
         let uses = self.uses();
-        let circles = uses.keys().filter_map(|start| circle(&uses, start));
-        circles.map(|circle| describe(&uses, circle)).collect()
+        let cycles = uses.keys().filter_map(|start| cycle(&uses, start));
+        cycles.map(|cycle| describe(&uses, cycle)).collect()
     }
 }
 
 type Uses = BTreeMap<String, BTreeMap<String, String>>;
 
 /// The modules on the shortest way from `start` back to it.
-fn circle<'a>(uses: &'a Uses, start: &'a str) -> Option<Vec<&'a str>> {
+fn cycle<'a>(uses: &'a Uses, start: &'a str) -> Option<Vec<&'a str>> {
     let mut seen = BTreeSet::new();
     let mut ways = VecDeque::from([vec![start]]);
     while let Some(way) = ways.pop_front() {
@@ -205,13 +205,13 @@ fn circle<'a>(uses: &'a Uses, start: &'a str) -> Option<Vec<&'a str>> {
 }
 
 /// A circle with an example of each import. The text is the same wherever the circle starts.
-fn describe(uses: &Uses, mut circle: Vec<&str>) -> String {
-    let first = (0..circle.len()).min_by_key(|at| circle[*at]).unwrap();
-    circle.rotate_left(first);
-    circle.push(circle[0]);
-    let examples = circle.windows(2).map(|pair| &*uses[pair[0]][pair[1]]);
+fn describe(uses: &Uses, mut cycle: Vec<&str>) -> String {
+    let first = (0..cycle.len()).min_by_key(|at| cycle[*at]).unwrap();
+    cycle.rotate_left(first);
+    cycle.push(cycle[0]);
+    let examples = cycle.windows(2).map(|pair| &*uses[pair[0]][pair[1]]);
     let examples = examples.collect::<Vec<_>>().join(", ");
-    format!("{} ({examples})", circle.join(" -> "))
+    format!("{} ({examples})", cycle.join(" -> "))
 }
 
 fn parse(file: &Path) -> Vec<Item> {
@@ -247,8 +247,8 @@ fn no_modules_import_each_other_in_a_circle() {
         let library = Crate::read(&entry.path().join("src"));
         modules += library.0.len();
         let name = entry.file_name();
-        let circles = library.circles().into_iter();
-        found.extend(circles.map(|circle| format!("harness/{}: {circle}", name.display())));
+        let cycles = library.cycles().into_iter();
+        found.extend(cycles.map(|cycle| format!("harness/{}: {cycle}", name.display())));
     }
     assert!(modules > 200, "found only {modules} modules");
     assert!(
@@ -258,11 +258,11 @@ fn no_modules_import_each_other_in_a_circle() {
     );
 }
 
-fn circles_in(library: &str) -> Vec<String> {
+fn cycles_in(library: &str) -> Vec<String> {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("lib.rs"), library).unwrap();
     Crate::read(directory.path())
-        .circles()
+        .cycles()
         .into_iter()
         .collect()
 }
@@ -276,7 +276,7 @@ fn a_circle_is_named_with_its_imports() {
     "#;
     let examples = "a uses crate::b, b::inner uses crate::c::C, c uses super::a::A";
     assert_eq!(
-        circles_in(library),
+        cycles_in(library),
         [format!("a -> b -> c -> a ({examples})")]
     );
 }
@@ -290,7 +290,7 @@ fn a_re_export_does_not_hide_a_circle() {
         mod b { use super::Renamed; pub struct B; }
     ";
     assert_eq!(
-        circles_in(library),
+        cycles_in(library),
         ["a -> b -> a (a uses super::B, b uses super::Renamed)"]
     );
 }
@@ -301,5 +301,5 @@ fn tests_and_submodules_may_use_anything() {
         mod a { use crate::b::B; use inner::Inner; pub struct A; mod inner { use super::A; } }
         mod b { pub struct B; #[cfg(test)] mod tests { use crate::a::A; } }
     ";
-    assert!(circles_in(library).is_empty());
+    assert!(cycles_in(library).is_empty());
 }
