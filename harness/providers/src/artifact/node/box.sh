@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Builds a Vagrant box from the parts of a node image: box.sh WORK TREE EXTRA TOOLS PROVIDER OUT
+# Builds a Vagrant box from the node image's components: box.sh WORK TREE EXTRA TOOLS PROVIDER OUT
 #
-# The box starts like a container of the same image, but has its own kernel. Only image.sh calls this.
+# The box has the same files as the container image, plus a kernel. Called by image.sh.
 set -euo pipefail
 
 work=$1 tree=$2 extra=$3 tools=$4 provider=$5 out=$6
@@ -20,7 +20,7 @@ copy_tree() {
 }
 
 kernel() {
-  # The sources of the tree, with package lists of its own.
+  # Use the tree's apt sources with separate package lists.
   local options=(-o "Dir::Etc::SourceList=$tree/etc/apt/sources.list" -o "Dir::Etc::SourceParts=$tree/etc/apt/sources.list.d"
     -o "Dir::Etc::TrustedParts=$root/etc/apt/trusted.gpg.d" -o "Dir::State::Lists=$work/lists"
     -o "Dir::State::status=$root/var/lib/dpkg/status" -o "Dir::Cache::archives=$root/debs")
@@ -30,7 +30,7 @@ kernel() {
   apt-get --quiet --yes --no-install-recommends "${options[@]}" --download-only install "${packages[@]}"
   say 'installing the kernel'
   mount -t proc proc "$root/proc"
-  # Only what the disks of both providers need, so that machines start fast.
+  # Include only the disk drivers for the two providers, to keep boot times short.
   install -d "$root/etc/initramfs-tools/conf.d"
   echo 'MODULES=list' > "$root/etc/initramfs-tools/conf.d/quorate"
   printf '%s\n' ahci ata_piix sd_mod virtio_blk virtio_pci ext4 > "$work/modules"
@@ -45,7 +45,7 @@ configure() {
     install -D -m "$mode" "$tools/$from" "$root$to"
   done < "$tools/vm-files.txt"
   install -m 644 "$tools/dhcp.network" "$root/etc/systemd/network/80-quorate.network"
-  # Services that configure.sh disables because they would change the host of a container.
+  # Re-enable services that configure.sh masks to protect container hosts.
   find "$root/etc/systemd/system" -lname /dev/null ! -name '*.timer' ! -name systemd-firstboot.service -delete
   in_root systemctl enable --quiet systemd-networkd
   echo 'LABEL=quorate / ext4 defaults 0 1' > "$root/etc/fstab"
@@ -54,7 +54,7 @@ configure() {
   rm "$box/key.pub"
 }
 
-# The first partition starts after 1 MiB. The boot loader is in the space before it.
+# The boot loader occupies the 1 MiB gap before the first partition.
 make_disk() {
   say 'writing the disk'
   cat > "$root/boot/quorate.cfg" << 'GRUB'

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Builds the bundle for virtual machines: bundle.sh WORK TREE KUBERNETES CONTAINERD ETCD COREDNS CRICTL TOOLS OUT NAME...
 #
-# The bundle OUT is an archive with Debian packages, the programs of Kubernetes, the container images NAME, and install.sh, which
-# installs all of them without a network. The other arguments are those of image.sh.
+# OUT is an archive of Debian packages, Kubernetes binaries and the container images NAME, with an offline
+# installer (install.sh). See image.sh for the other arguments.
 #
-# APT_CONFIG names the configuration of apt. WORK keeps the downloads if this is interrupted. Run this as root in its own
-# mount and process namespace, so that nothing stays mounted or running when it is killed.
+# APT_CONFIG is the path of the apt configuration. WORK preserves downloads across interruptions. Run as root in private
+# mount and PID namespaces, so a killed build leaks no mounts or processes.
 set -euo pipefail
 export LC_ALL=C.UTF-8
 umask 022
@@ -28,7 +28,7 @@ take_lock() {
   mkdir -p "$work"
   exec 9>"$work.lock"
   if ! flock --nonblock 9; then
-    say 'waiting for another quorate that builds the same bundle'
+    say 'waiting for another quorate process to build the bundle'
     flock 9
   fi
   if [ -e "$out" ]; then exit 0; fi

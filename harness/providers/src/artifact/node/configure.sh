@@ -1,18 +1,18 @@
 #!/usr/bin/env bash
-# Configures users and services of the machines, and disables what must not run in a container. Runs inside the file tree.
+# Configures users and services, and disables units that are unsafe in a container. Runs chrooted in the root filesystem.
 set -euo pipefail
 
 users() {
   id vagrant > /dev/null 2>&1 || useradd --create-home --shell /bin/bash vagrant
   passwd --lock vagrant > /dev/null
-  # With a locked password, sshd rejects keys too. `*` matches no password, but allows keys.
+  # sshd rejects key authentication for locked accounts. `*` disables the password without locking the account.
   usermod --password '*' vagrant
   echo 'vagrant ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/vagrant
   chmod 440 /etc/sudoers.d/vagrant
   install -d -m 755 /etc/quorate
 }
 
-# Disables units that do periodic work, or change what belongs to the host: devices, kernel settings and consoles.
+# Disables periodic jobs and units that modify host devices, kernel settings or consoles.
 mask() {
   local unit
   for unit in \
@@ -44,7 +44,7 @@ services() {
   install -d -m 711 /var/lib/containerd
 }
 
-# Old versions of kube-proxy duplicate their rules with nft. node-init chooses that only if it must.
+# Default to legacy iptables: old kube-proxy versions duplicate rules with nft. node-init falls back to nft if necessary.
 tables() {
   local tool
   for tool in iptables ip6tables; do

@@ -1,18 +1,18 @@
 #!/usr/bin/env bash
 # Builds the node image: image.sh WORK TREE KUBERNETES CONTAINERD ETCD COREDNS CRICTL TOOLS PROVIDER OUT NAME...
 #
-# TREE        the archive of tree.sh
-# KUBERNETES  the folder with the programs of Kubernetes
-# CONTAINERD  the folder with the programs of containerd, or empty for Debian's containerd
-# ETCD        the folder with the programs of etcd, or empty for Debian's etcd
-# COREDNS     the folder with coredns, or empty for a cluster without DNS
-# CRICTL      the folder with crictl, or empty for the stand-in
-# TOOLS       the folder of this script
-# PROVIDER    the provider of the machines. For `docker`, this builds a container image, for others a Vagrant box
-# OUT         the name of the new container image, or the file of the new box
-# NAME        the container images in it, see images.sh. They are already imported into containerd.
+# TREE        root filesystem archive built by tree.sh
+# KUBERNETES  directory with the Kubernetes binaries
+# CONTAINERD  directory with the containerd binaries, or empty for Debian's package
+# ETCD        directory with the etcd binaries, or empty for Debian's package
+# COREDNS     directory with the coredns binary, or empty for a cluster without DNS
+# CRICTL      directory with the crictl binary, or empty for the ctr-based shim
+# TOOLS       directory containing this script
+# PROVIDER    `docker` builds a container image; other providers build a Vagrant box
+# OUT         name of the container image, or path of the box file
+# NAME        container images to preload into containerd (see images.sh)
 #
-# Run this as root in its own mount and process namespace, so that nothing stays mounted or running when it is killed.
+# Run as root in private mount and PID namespaces, so a killed build leaks no mounts or processes.
 set -euo pipefail
 export LC_ALL=C.UTF-8
 umask 022
@@ -40,7 +40,7 @@ take_lock() {
   mkdir -p "$work"
   exec 9>"$work.lock"
   if ! flock --nonblock 9; then
-    say 'waiting for another quorate that builds the same image'
+    say 'waiting for another quorate process to build the image'
     flock 9
     if exists; then exit 0; fi
   fi
@@ -57,10 +57,10 @@ start_containerd() {
   mount --rbind /dev "$tree/dev"
   mount -t tmpfs tmpfs "$tree/tmp"
   mount -t tmpfs tmpfs "$tree/run"
-  # overlayfs does not work on overlayfs, and the cache may be on one.
+  # The cache may be on overlayfs, which cannot back another overlay.
   mount -t tmpfs tmpfs "$tree/$state"
   printf 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n' > "$tree/tmp/config.toml"
-  # exec, so that $! is containerd itself.
+  # Use exec so that $! is containerd's PID.
   (exec chroot "$tree" /usr/bin/env PATH=/usr/sbin:/usr/bin:/sbin:/bin \
     containerd --config /tmp/config.toml --log-level error) &
   pid=$!
@@ -72,7 +72,7 @@ start_containerd() {
   exit 1
 }
 
-# containerd does not need the blobs of unpacked layers. It deletes them once nothing refers to them.
+# Blobs are redundant once their layers are unpacked. containerd garbage-collects them when they are unreferenced.
 preload() {
   local archive
   start_containerd
@@ -87,8 +87,8 @@ preload() {
   wait "$pid" || true
 }
 
-# Docker copies /var of the image into a volume for each machine. The unpacked layers are large, so they move to a folder that all
-# machines share. overlayfs accepts them there, because they are only lower directories.
+# Docker copies the image's /var into a volume per machine, so move the large unpacked layers to a shared directory.
+# overlayfs accepts this location because the layers are only used as lower directories.
 share_layers() {
   local snapshot id
   mkdir -p "$extra/$state" "$extra/$layers"
@@ -102,7 +102,7 @@ share_layers() {
   umount --recursive "$tree/$state" "$tree/run" "$tree/tmp" "$tree/dev" "$tree/proc"
 }
 
-# The address of a mirror may have a login, and images are passed on.
+# Mirror URLs may contain credentials, which must not end up in a shared image.
 hide_logins() {
   local file
   (cd "$tree" && find etc/apt -type f -path '*/sources.list*') | while read -r file; do

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# Builds the container images of a cluster from programs: images.sh TREE KUBERNETES ETCD COREDNS TOOLS OUT NAME...
+# Builds the cluster's container images from binaries: images.sh TREE KUBERNETES ETCD COREDNS TOOLS OUT NAME...
 #
-# TREE        the unpacked Debian tree of tree.sh, with etcd, iptables and busybox
-# KUBERNETES  the folder with the programs of Kubernetes
-# ETCD        the folder with etcd and etcdctl, or empty for Debian's etcd
-# COREDNS     the folder with coredns, or empty if there is no image for it
-# TOOLS       the folder of this script
-# OUT         the folder for the images, as archives that containerd can import
-# NAME        the name of an image to build, or an archive to copy
+# TREE        unpacked root filesystem from tree.sh, which provides etcd, iptables and busybox
+# KUBERNETES  directory with the Kubernetes binaries
+# ETCD        directory with etcd and etcdctl, or empty for Debian's package
+# COREDNS     directory with the coredns binary, or empty to skip that image
+# TOOLS       directory containing this script
+# OUT         output directory for image archives that containerd can import
+# NAME        name of an image to build, or path of an archive to copy
 #
-# Run this as root in its own mount namespace.
+# Run as root in a private mount namespace.
 set -euo pipefail
 export LC_ALL=C.UTF-8
 umask 022
@@ -21,7 +21,7 @@ architecture=$(chroot "$tree" dpkg --print-architecture)
 
 say() { printf '@say %s\n' "$*"; }
 
-# A root directory like Debian's, where /bin, /sbin and /lib are links into /usr.
+# Creates a root directory with Debian's merged-/usr layout.
 skeleton() {
   local root=$1 dir
   mkdir -p "$root"/{etc,root,run,usr/local/bin}
@@ -32,7 +32,7 @@ skeleton() {
   done
 }
 
-# Copies files of the tree with the shared libraries that they need, and the loader, which some programs need without any library.
+# Copies files from the tree with their shared libraries. Always includes the dynamic loader, which some binaries need on its own.
 copy_with_libraries() {
   local root=$1
   shift
@@ -71,7 +71,7 @@ component() {
   pack "$name" "$root" "$(environment | jq --compact-output --arg program "$program" '. + {Entrypoint: [$program]}')"
 }
 
-# ldd does not list the extensions of iptables, because iptables loads them by name.
+# iptables loads its extensions at runtime, so ldd does not list them.
 proxy() {
   local root=$out/kube-proxy.root tools_needed tool
   skeleton "$root"
@@ -105,7 +105,7 @@ pause() {
   pack "$1" "$root" '{"Entrypoint": ["/pause"]}'
 }
 
-# The workload of the scenarios. It has the name of a public image, but contains Debian's busybox.
+# The default workload: a busybox-based replacement for the public image of the same name.
 workload() {
   local root=$out/sh-cgi.root applet
   skeleton "$root"
@@ -118,7 +118,7 @@ workload() {
     '. + {Cmd: ["httpd", "-f", "-p", "8080", "-h", "/www"], ExposedPorts: {"8080/tcp": {}}}')"
 }
 
-# Shows the programs to the tree, which has the libraries that some of them need.
+# Makes the binaries visible inside the tree, where their shared libraries can be resolved.
 mount --bind "$kubernetes" "$tree/usr/local/bin"
 if [ -n "$etcd" ]; then mount --bind "$etcd" "$tree/usr/local/sbin"; fi
 if [ -n "$coredns" ]; then mount --bind "$coredns" "$tree/opt"; fi
@@ -137,7 +137,7 @@ for name in "$@"; do
     etcd) etcd "$name" ;;
     pause) pause "$name" ;;
     sh-cgi) workload "$name" ;;
-    *) echo "cannot build the unknown image $name" >&2; exit 1 ;;
+    *) echo "cannot build unknown image $name" >&2; exit 1 ;;
   esac
 done
 umount "$tree/usr/local/bin"

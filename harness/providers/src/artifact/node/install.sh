@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Installs on a virtual machine what is in the bundle around this script: install.sh WHAT
+# Installs the contents of the enclosing bundle on a virtual machine: install.sh WHAT
 #
-# WHAT is `node` for everything that a Kubernetes node needs, or `balancer`.
+# WHAT is `node` for a Kubernetes node, or `balancer` for a load balancer.
 set -euo pipefail
 export LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive
 cd "$(dirname "$(readlink -f "$0")")"
 what=$1
 
-# Uses only the packages in the bundle: the machine may have no network.
+# Installs from the bundle only, because the machine may be offline.
 apt() {
   apt-get --quiet --yes --no-install-recommends --no-upgrade -o Dpkg::Use-Pty=0 -o DPkg::Lock::Timeout=120 \
     -o Dpkg::Options::=--force-unsafe-io \
@@ -18,13 +18,13 @@ apt() {
 packages() {
   mkdir -p apt/lists/partial
   echo "deb [trusted=yes] file:$PWD/debs ./" > apt/sources.list
-  # Prevents services from starting when they are installed.
+  # Prevent services from starting during installation.
   printf '#!/bin/sh\nexit 101\n' > /usr/sbin/policy-rc.d
   chmod 755 /usr/sbin/policy-rc.d
   trap 'rm -f /usr/sbin/policy-rc.d' EXIT
   apt update
   if ! apt install "$@"; then
-    echo 'the bundle may be older than the box: delete node/bundle-*.tar.gz in the cache of Quorate to build a new one' >&2
+    echo 'the bundle may be older than the box: delete node/bundle-*.tar.gz from the Quorate cache to rebuild it' >&2
     exit 1
   fi
 }
@@ -39,7 +39,7 @@ images() {
 }
 
 if [ "$what" = balancer ]; then
-  # The second line is for the check scripts of keepalived.
+  # The second line covers keepalived's check scripts.
   packages haproxy keepalived nginx libnginx-mod-stream nftables \
     curl net-tools netcat-openbsd procps psmisc
   systemctl disable --quiet --now haproxy keepalived nginx

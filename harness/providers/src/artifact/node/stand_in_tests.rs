@@ -61,7 +61,7 @@ fn everything_else_is_refused() {
         ("inspect -o yaml 1f", "inspect --output yaml"),
     ] {
         let errors = errors(call);
-        let expected = format!("crictl: this stand-in does not support {refused}");
+        let expected = format!("crictl: this shim does not support {refused}");
         assert_eq!(errors.lines().next(), Some(expected.as_str()), "{call}");
     }
 }

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Builds the Debian file tree that machines start from: tree.sh WORK OUT SUITE TOOLS SOURCES
+# Builds the Debian root filesystem ("tree") for machines: tree.sh WORK OUT SUITE TOOLS SOURCES
 #
-# SOURCES is a file with apt sources. If it is empty, the packages come from Debian's own site.
+# SOURCES is an apt sources file. If it is empty, packages come from Debian's default mirror.
 #
-# OUT is a tar archive, so that the cache needs no files that belong to root. It appears only when it is complete.
-# Run this as root in its own mount and process namespace, so that nothing stays mounted or running when it is killed.
+# OUT is a tar archive, which keeps root-owned files out of the cache. It is created atomically.
+# Run as root in private mount and PID namespaces, so a killed build leaks no mounts or processes.
 set -euo pipefail
 export LC_ALL=C.UTF-8
 umask 022
@@ -14,12 +14,12 @@ root=$work/root
 
 say() { printf '@say %s\n' "$*"; }
 
-# Child processes inherit the lock. So the next run also waits for those that a killed run left behind.
+# Child processes inherit the lock, so the next build also waits for orphans of a killed build.
 take_lock() {
   mkdir -p "$work"
   exec 9>"$work.lock"
   if ! flock --nonblock 9; then
-    say 'waiting for another quorate that builds the same tree'
+    say 'waiting for another quorate process to build the tree'
     flock 9
   fi
 }
@@ -29,12 +29,12 @@ install_packages() {
   if [ -s "$sources" ]; then
     from=("$sources")
   else
-    # Other distributions have no keys of Debian, or only old ones. If mmdebstrap missed those here, it would trust nothing else.
+    # Other distributions ship outdated Debian keys or none. Include ours, because mmdebstrap trusts only the keys given here.
     install -D -m 644 -t "$work/keys" "$tools/debian-keys.asc"
     cp /usr/share/keyrings/debian-archive-keyring.gpg "$work/keys/" 2> /dev/null || true
     from=(--keyring="$work/keys")
   fi
-  # The proxy and other download settings of the host.
+  # Inherit the host's proxy and other download settings.
   apt-config dump | sed -n '/^Acquire::.*;$/p' > "$work/apt.conf"
   mmdebstrap --mode=root --variant=apt --format=directory --include="$(paste -sd , "$tools/packages.txt")" \
     --aptopt="$work/apt.conf" --dpkgopt="$tools/dpkg-quorate" "$suite" "$root" "${from[@]}" 2>&1 < /dev/null |
@@ -42,7 +42,7 @@ install_packages() {
       printf '%s\n' "$line"
       [[ $line != I:\ * ]] || say "${line#I: }"
     done
-  # What was only for the installation, or belongs to this host.
+  # Remove installation-only and host-specific files.
   rm "$root"/etc/{apt/apt.conf.d,dpkg/dpkg.cfg.d}/99mmdebstrap "$root/etc/hostname"
   : > "$root/etc/resolv.conf"
 }

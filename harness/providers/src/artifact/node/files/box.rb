@@ -1,8 +1,8 @@
 Vagrant.configure('2') do |config|
-  # The box has its own SSH key, because it was built on this host.
+  # The box is built locally with its own SSH key.
   config.ssh.insert_key = false
   config.ssh.private_key_path = File.join(__dir__, 'key')
-  # Linux looks for a disk at each port.
+  # Linux probes every port for a disk at boot.
   config.vm.provider 'virtualbox' do |p|
     p.customize ['storagectl', :id, '--name', 'SATA', '--portcount', '1']
   end
