@@ -28,17 +28,17 @@ fn mode_one_hits_one_node_of_the_pods() {
     }
 }
 
-/// The StatefulSet has one pod on each of the two workers.
+/// The StatefulSet has three pods on worker1 and one on worker2.
 #[test]
 fn at_least_counts_only_pods_that_run() {
     for (first_step, pods, verdict) in [
         ("hold: 1s", "at-least 1", Passed),
         ("hold: 1s", "1", Failed),
-        ("hold: 1s", "at-least 3", Failed),
+        ("hold: 1s", "at-least 5", Failed),
         ("kill: worker1", "at-least 1", Passed),
         ("kill: worker1", "at-least 2", Failed),
-        ("hold: 1s", "at-least 1, on: worker1", Passed),
-        ("hold: 1s", "at-least 2, on: worker1", Failed),
+        ("hold: 1s", "at-least 1, on: worker2", Passed),
+        ("hold: 1s", "at-least 2, on: worker2", Failed),
     ] {
         let text = format!(
             "steps:\n- {first_step}\n- expect: {{ statefulset: db, pods: {pods}, within: 30s }}"
