@@ -135,7 +135,7 @@ fn value(key: &str, schema: &Json) -> String {
         .find(|(part, kind, _)| schema[part] == kind[part])
     {
         (*name).to_owned()
-    } else if key == "labels" || key == "headers" {
+    } else if matches!(key, "labels" | "headers" | "set") {
         "mapping".to_owned()
     } else if key == "clients" {
         "[mapping](clients.md)".to_owned()
