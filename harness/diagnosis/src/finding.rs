@@ -4,7 +4,7 @@ use quorate_model::snapshot::Difference;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::predict::Rule;
+use crate::rule::Rule;
 
 /// The remedy if a program itself says what is wrong.
 pub(crate) const REMOVE_CAUSE: &str = "remove the cause that this message names";

@@ -15,6 +15,7 @@ pub mod logs;
 mod platform;
 pub mod predict;
 mod requests;
+mod rule;
 mod stalls;
 mod stops;
 #[cfg(test)]

@@ -6,6 +6,7 @@ mod kubernetes;
 mod library;
 mod load_balancer;
 mod network_plugin;
+mod options;
 mod resolver;
 mod roles;
 mod versions;
@@ -14,13 +15,13 @@ use std::sync::Arc;
 
 use ipnet::Ipv4Net;
 use library::MergedTopology;
+pub use options::LoadOptions;
 use quorate_model::source::Place;
 use quorate_model::{Cluster, DEFAULT_NETWORK, Origin, WorkloadPart};
 use quorate_providers::machine::firewall::Destination;
 use quorate_syntax::{
     Field, Node, Problems, Scope, Table, Value, list, machine, name, network, text_schema, workload,
 };
-pub use resolver::LoadOptions;
 use serde_json::{Value as Json, json};
 
 use crate::recipe::Recipe;

@@ -1,34 +1,14 @@
 //! The builder's [`Resolver`]: plans the cluster of a scenario, with the changes from the command line.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use ipnet::Ipv4Net;
 use quorate_model::source::Place;
-use quorate_model::{Cluster, DEFAULT_NETWORK, KubernetesVersion, Requirements, Role, relocate};
+use quorate_model::{Cluster, DEFAULT_NETWORK, Requirements, Role, relocate};
 use quorate_syntax::overrides::{self, Override};
 use quorate_syntax::{Node, Problems, Resolver, Scope, Value, cluster_file, file, yaml};
 
-use super::{decode, images, library, versions};
+use super::{LoadOptions, decode, images, library, versions};
 use crate::recipe::Recipe;
-
-/// The command-line options that change or replace a topology. Pass them wherever the engine takes
-/// a [`Resolver`].
-#[derive(Debug, Clone, Default)]
-pub struct LoadOptions {
-    /// Moves all machines to another network of the same size.
-    pub network: Option<Ipv4Net>,
-    /// Replaces the Kubernetes version of the topology.
-    pub kubernetes_version: Option<KubernetesVersion>,
-    /// The Kubernetes version before an upgrade.
-    pub upgraded_from: Option<KubernetesVersion>,
-    /// The file of a cluster that somebody else built, to run on instead of the topology.
-    pub cluster: Option<PathBuf>,
-    /// The name or the file of a topology, to run on instead of the scenario's.
-    pub topology: Option<PathBuf>,
-    /// Changes values of the topology, or of the scenario's own workload if it has one.
-    pub overrides: Vec<Override>,
-}
 
 impl Resolver for LoadOptions {
     fn resolve_topology(&self, file: Option<&Node>, problems: &mut Problems) -> Option<Cluster> {

@@ -1,7 +1,9 @@
 //! One predicted problem.
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
+
+use crate::rule::Rule;
 
 /// A problem that a failure or a reboot would cause.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
@@ -177,28 +179,4 @@ pub enum Component {
     Dns,
     /// An admission webhook without which the API rejects requests.
     Webhook,
-}
-
-/// The mechanism behind a problem.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(rename_all = "kebab-case")]
-pub enum Rule {
-    /// etcd has too few running members to keep its quorum.
-    Quorum,
-    /// A client or load balancer knows only one server.
-    SingleServer,
-    /// A component or workload runs on only one machine.
-    SingleInstance,
-    /// Traffic keeps going to a failed server.
-    NoFailover,
-    /// A timer delays the failover.
-    SlowFailover,
-    /// A pod cannot be replaced on another node.
-    NotReplaced,
-    /// A restart would load something other than the running state.
-    Restart,
-    /// Machines with the same role have different settings.
-    Drift,
 }

@@ -8,6 +8,7 @@
 //!
 //! Pauses and losses are judged like those of the writes to the API, in the crate `steps`.
 
+mod address;
 mod application;
 mod database;
 mod program;
@@ -22,12 +23,13 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::{fmt, io};
 
+pub use address::Address;
 pub use application::Application;
 use async_trait::async_trait;
 pub use database::{Database, Driver, Protocol};
 use futures::FutureExt;
 pub use program::on_host;
-pub use spec::{Address, ClientSpec, Kind, SecretKey};
+pub use spec::{ClientSpec, Kind, SecretKey};
 pub use tunnel::Tunnel;
 pub use writer::Writer;
 

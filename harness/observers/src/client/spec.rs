@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_model::{App, MachineName};
 
-use super::{Database, Factory, Protocol};
+use super::{Address, Database, Factory, Protocol};
 
 /// The clients of one application.
 #[derive(Debug, Clone)]
@@ -37,15 +37,6 @@ pub enum Kind {
     Command(String, PathBuf),
     /// A client that a Rust test brings.
     Rust(Factory),
-}
-
-/// A host and a port, as the scenario has them.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Address {
-    /// The name of a Service or a machine, or an IP address.
-    pub host: String,
-    /// The TCP port.
-    pub port: u16,
 }
 
 /// A value in a Secret.

@@ -1,0 +1,25 @@
+//! Command-line options for loading a topology.
+
+use std::path::PathBuf;
+
+use ipnet::Ipv4Net;
+use quorate_model::KubernetesVersion;
+use quorate_syntax::overrides::Override;
+
+/// The command-line options that change or replace a topology. Pass them wherever the engine takes
+/// a [`Resolver`](quorate_syntax::Resolver).
+#[derive(Debug, Clone, Default)]
+pub struct LoadOptions {
+    /// Moves all machines to another network of the same size.
+    pub network: Option<Ipv4Net>,
+    /// Replaces the Kubernetes version of the topology.
+    pub kubernetes_version: Option<KubernetesVersion>,
+    /// The Kubernetes version before an upgrade.
+    pub upgraded_from: Option<KubernetesVersion>,
+    /// The file of a cluster that somebody else built, to run on instead of the topology.
+    pub cluster: Option<PathBuf>,
+    /// The name or the file of a topology, to run on instead of the scenario's.
+    pub topology: Option<PathBuf>,
+    /// Changes values of the topology, or of the scenario's own workload if it has one.
+    pub overrides: Vec<Override>,
+}
