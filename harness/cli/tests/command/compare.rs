@@ -32,7 +32,7 @@ impl State {
             (
                 0.0,
                 format!(
-                    r#""kind":"run-started","format":2,"run":"{id}","version":"0.1.0","scenario":"{scenario}","path":"k.yaml","text":"","seed":1"#
+                    r#""kind":"run-started","format":3,"run":"{id}","version":"0.1.0","scenario":"{scenario}","path":"k.yaml","text":"","seed":1"#
                 ),
             ),
             (0.0, r#""kind":"settings","settings":{"load-balancer.fall":"3"}"#.to_owned()),

@@ -117,7 +117,7 @@ mod tests {
             ("/summary/verdict", json!("splendid")),
             ("/summary/run/seconds", json!("long")),
             ("/summary/steps/0/outcome", Json::Null),
-            ("/summary/numbers/0/name", json!("spaceship")),
+            ("/summary/metrics/0/name", json!("spaceship")),
         ] {
             let mut bad = good.clone();
             *bad.pointer_mut(path).unwrap() = value;
