@@ -5,8 +5,8 @@ use quorate_model::SymptomKind::{
 };
 
 use crate::case::Case;
-use crate::finding::list;
 use crate::predict::{Component, Prediction, Rule, Severity, Subject, Trigger, component};
+use crate::text::list;
 use crate::{Cause, Finding, FindingKind, platform};
 
 /// The confirmed predictions about the platform.

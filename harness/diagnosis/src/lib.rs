@@ -20,6 +20,7 @@ mod stalls;
 mod stops;
 #[cfg(test)]
 mod tests;
+mod text;
 mod weaknesses;
 mod workloads;
 
@@ -30,9 +31,9 @@ use serde::{Deserialize, Serialize};
 
 use self::case::Case;
 pub use self::finding::{Finding, FindingKind};
-use self::finding::{describe, list};
 use self::predict::Component;
 pub use self::stops::{Recovery, Stop, stops};
+use self::text::{describe, list};
 pub use self::weaknesses::weaknesses;
 
 /// The most findings in a diagnosis, and the most clues of one kind.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_model::snapshot::LoggedError;
 
 use crate::case::Case;
-use crate::finding::list;
+use crate::text::list;
 
 /// An error still repeats if it was logged within this time. Kubernetes waits up to a minute between attempts.
 const REPEAT_WINDOW: Duration = Duration::from_secs(60);

@@ -10,8 +10,9 @@ use quorate_model::event::Silence;
 use quorate_model::snapshot::{MachineSnapshot, host_and_port};
 
 use crate::case::{Case, lost};
-use crate::finding::{REMOVE_CAUSE, describe, list};
+use crate::finding::REMOVE_CAUSE;
 use crate::predict::{Component, component};
+use crate::text::{describe, list};
 use crate::{Cause, Finding, FindingKind, MAX_FINDINGS, stalls};
 
 /// By default, Kubernetes notices a lost node within this time, even if it led the controller manager.

@@ -15,7 +15,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::case::lost;
-use crate::finding::application;
+use crate::text::application;
 
 /// A shorter stop is not reported. The API reports pods with about this delay.
 const SHORTEST: Duration = Duration::from_secs(2);

@@ -10,7 +10,8 @@ use quorate_model::history::Refusal;
 use quorate_model::{Moment, Subject};
 
 use crate::case::Case;
-use crate::finding::{REMOVE_CAUSE, application, list};
+use crate::finding::REMOVE_CAUSE;
+use crate::text::{application, list};
 use crate::{Finding, FindingKind, predict};
 
 const SPREAD: &str = "run two or more pods on different nodes (`topologySpreadConstraints`)";

@@ -6,7 +6,7 @@ use quorate_model::snapshot::{MachineSnapshot, Snapshot, host_and_port};
 
 use super::inventory::{API_SERVER, has_static_pod, instances, lines, proxy, resolve};
 use super::{Component, Forecast, Prediction, Rule, Severity, Subject, Trigger};
-use crate::finding::list;
+use crate::text::list;
 
 const DEFAULT_API_PORT: u16 = 6443;
 /// A health check is slow if it needs at least this many seconds to notice a failed server.

@@ -7,7 +7,7 @@ use quorate_model::snapshot::{Difference, Snapshot};
 
 use super::inventory::component;
 use super::{Forecast, Prediction, Rule, Severity, Trigger};
-use crate::finding::describe;
+use crate::text::describe;
 
 /// A program fails, or allocates wrong addresses, if these differ from those of its predecessor.
 const MUST_AGREE: [&str; 2] = ["--cluster-cidr", "--service-cluster-ip-range"];

@@ -6,7 +6,7 @@ use quorate_model::snapshot::{MachineSnapshot, Snapshot};
 
 use super::inventory::{API_SERVER, instances, lines, proxy, runs};
 use super::{Component, Forecast, Prediction, Rule, Severity, Trigger};
-use crate::finding::list;
+use crate::text::list;
 
 const CONFIG: &str = "/etc/keepalived/keepalived.conf";
 

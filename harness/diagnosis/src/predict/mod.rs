@@ -29,8 +29,8 @@ use serde::Serialize;
 pub(crate) use self::inventory::component;
 pub use self::prediction::{Component, Prediction, Severity, Subject, Trigger};
 pub(crate) use self::workloads::is_dns;
-use crate::finding::list;
 pub use crate::rule::Rule;
+use crate::text::list;
 
 /// The groups of rules, in the order in which they run.
 const RULES: [fn(&Snapshot, &mut Forecast); 10] = [

@@ -6,7 +6,7 @@ use quorate_model::snapshot::Snapshot;
 
 use super::inventory::{ETCD, instances, running};
 use super::{Component, Forecast, Prediction, Rule, Severity, Trigger};
-use crate::finding::list;
+use crate::text::list;
 
 pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     let instances = instances(snapshot, ETCD);

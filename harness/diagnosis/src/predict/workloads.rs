@@ -6,7 +6,7 @@ use quorate_model::snapshot::{NodeConstraint, Obstacle, PodSnapshot, Snapshot};
 
 use super::timers::{about, grace_seconds, takeover_seconds};
 use super::{Component, Forecast, Prediction, Rule, Severity, Subject, Trigger, abbreviated};
-use crate::finding::application;
+use crate::text::application;
 
 const SPREAD: &str = "run two or more pods on different nodes (`topologySpreadConstraints`)";
 /// The assumed time from scheduling a pod until it is ready. A pod's conditions do not show the real

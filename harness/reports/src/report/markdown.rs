@@ -65,7 +65,7 @@ mod tests {
         for (name, events) in [
             ("markdown-passed", testing::passed()),
             ("markdown-failed", testing::failed()),
-            ("markdown-broken", testing::run_error()),
+            ("markdown-error", testing::run_error()),
             ("markdown-interrupted", testing::interrupted()),
             ("markdown-regressed", testing::regressed()),
         ] {

@@ -116,7 +116,7 @@ mod tests {
     fn text_of_every_verdict() {
         insta::assert_snapshot!("text-passed", text(testing::passed(), None));
         insta::assert_snapshot!("text-failed", text(testing::failed(), Some(80)));
-        insta::assert_snapshot!("text-broken", text(testing::run_error(), Some(60)));
+        insta::assert_snapshot!("text-error", text(testing::run_error(), Some(60)));
         let killed = testing::passed()
             .into_iter()
             .filter(|event| event.at.since_start() < 100.0)

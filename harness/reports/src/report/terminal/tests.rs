@@ -35,7 +35,7 @@ fn plain_progress_of_every_verdict() {
     for (name, events) in [
         ("plain-passed", testing::passed()),
         ("plain-failed", testing::failed()),
-        ("plain-broken", testing::run_error()),
+        ("plain-error", testing::run_error()),
         ("plain-interrupted", testing::interrupted()),
     ] {
         insta::assert_snapshot!(name, output(Mode::Normal, &events));
