@@ -1,4 +1,4 @@
-//! The client of PostgreSQL: each number is a row in a table of its own.
+//! The PostgreSQL driver. Each write inserts its number as a row into a dedicated table.
 
 use kube::client::ConfigExt;
 use quorate_observers::client::{
@@ -19,8 +19,9 @@ pub(crate) const DRIVER: Driver = Driver {
     },
 };
 
-/// The errors that come before a row is inserted. After any other, it may have been committed: for
-/// example, a server that shuts down ends the wait for its standby with an error.
+/// Errors that guarantee that the row was not inserted. After any other error, the row may have
+/// been committed. For example, a server that shuts down while waiting for its standby returns an
+/// error after the local commit.
 const REFUSALS: [SqlState; 3] = [
     SqlState::READ_ONLY_SQL_TRANSACTION,
     SqlState::INSUFFICIENT_PRIVILEGE,
@@ -36,7 +37,7 @@ struct Postgres {
 
 struct Connection {
     client: tokio_postgres::Client,
-    /// Without this, a connection that hangs would stay open until its server answers.
+    /// Aborts the connection task on drop. Otherwise a hung connection would stay open.
     _task: AbortOnDropHandle<Result<(), Error>>,
 }
 
@@ -58,7 +59,7 @@ impl Postgres {
         }
     }
 
-    /// The open connection, or a new one. The caller gives it back unless it fails.
+    /// Takes the open connection, or opens a new one. The caller puts it back on success.
     async fn connection(&mut self) -> Result<Connection, ReadError> {
         match self.connection.take() {
             Some(connection) => Ok(connection),
@@ -89,7 +90,7 @@ impl Postgres {
             format!("INSERT INTO {table} VALUES ({number}) RETURNING host(inet_server_addr())");
         match connection.value(&insert).await {
             // This is the first write, or a failover has lost the table.
-            Err(error) if is_without_table(&error) => {
+            Err(error) if is_missing_table(&error) => {
                 let create =
                     format!("CREATE TABLE IF NOT EXISTS {table} (number bigint PRIMARY KEY)");
                 connection.value(&create).await?;
@@ -101,7 +102,8 @@ impl Postgres {
 }
 
 impl Connection {
-    /// The first value that a statement returns. It is not prepared, which poolers may not allow.
+    /// Runs a statement and returns its first value. Uses the simple query protocol, because
+    /// connection poolers may not support prepared statements.
     async fn value(&self, statement: &str) -> Result<Option<String>, Error> {
         let messages = self.client.simple_query(statement).await?;
         Ok(messages.iter().find_map(|message| match message {
@@ -111,7 +113,7 @@ impl Connection {
     }
 }
 
-fn is_without_table(error: &Error) -> bool {
+fn is_missing_table(error: &Error) -> bool {
     error.code() == Some(&SqlState::UNDEFINED_TABLE)
 }
 
@@ -137,7 +139,7 @@ impl Client for Postgres {
         let select = format!("SELECT string_agg(number::text, ' ') FROM {}", self.table);
         let connection = self.connection().await?;
         let numbers = match connection.value(&select).await {
-            Err(error) if is_without_table(&error) => None,
+            Err(error) if is_missing_table(&error) => None,
             numbers => numbers?,
         };
         self.connection = Some(connection);

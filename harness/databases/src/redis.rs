@@ -1,4 +1,4 @@
-//! The client of Redis and Valkey: each number is appended to one key.
+//! The Redis and Valkey driver. Each write appends its number to a single string key.
 
 use std::io;
 
@@ -39,7 +39,7 @@ struct Redis {
 
 struct Connection {
     commands: MultiplexedConnection,
-    /// The address of the server, as it sees itself.
+    /// The server's local address for this connection, which identifies the primary.
     server: Option<String>,
 }
 
@@ -63,7 +63,7 @@ impl Redis {
         }
     }
 
-    /// The open connection, or a new one. The caller gives it back unless it fails.
+    /// Takes the open connection, or opens a new one. The caller puts it back on success.
     async fn connection(&mut self) -> RedisResult<Connection> {
         match self.connection.take() {
             Some(connection) => Ok(connection),
@@ -77,16 +77,18 @@ impl Redis {
             None => open(self.login.clone(), &self.endpoint).await?,
         };
         // Proxies and old servers lack this command.
-        let about: RedisResult<String> = cmd("CLIENT").arg("INFO").query_async(&mut commands).await;
-        let about = about.unwrap_or_default();
-        let server = about.split(' ').find_map(|it| it.strip_prefix("laddr="));
+        let info: RedisResult<String> = cmd("CLIENT").arg("INFO").query_async(&mut commands).await;
+        let info = info.unwrap_or_default();
+        let server = info
+            .split(' ')
+            .find_map(|field| field.strip_prefix("laddr="));
         Ok(Connection {
             commands,
             server: server.map(str::to_owned),
         })
     }
 
-    /// Connects to the primary that Sentinel names.
+    /// Connects to the primary that Sentinel reports.
     /// Source: <https://redis.io/docs/latest/develop/reference/sentinel-clients/>
     async fn primary(&self, name: &str) -> RedisResult<MultiplexedConnection> {
         // A Sentinel has no databases, and may have no password although the servers do.
@@ -99,14 +101,18 @@ impl Redis {
             }
             answer => answer,
         };
-        let (host, port) =
-            address?.ok_or_else(|| io::Error::other(format!("Sentinel does not know `{name}`")))?;
+        let (host, port) = address?.ok_or_else(|| {
+            io::Error::other(format!(
+                "Sentinel does not monitor a primary named `{name}`"
+            ))
+        })?;
         let mut commands = open(self.login.clone(), &self.endpoint.other(&host, port)?).await?;
         let role: Vec<Value> = cmd("ROLE").query_async(&mut commands).await?;
         if role.first() != Some(&Value::BulkString(b"master".into())) {
-            return Err(
-                io::Error::other(format!("Sentinel names {host}, which is not a primary")).into(),
-            );
+            return Err(io::Error::other(format!(
+                "Sentinel reports {host} as the primary, but that server has another role"
+            ))
+            .into());
         }
         Ok(commands)
     }
@@ -129,7 +135,7 @@ async fn open(
     login: RedisConnectionInfo,
     endpoint: &Endpoint,
 ) -> RedisResult<MultiplexedConnection> {
-    // The caller has the time limit.
+    // The caller enforces the timeout.
     let config = AsyncConnectionConfig::new()
         .set_connection_timeout(None)
         .set_response_timeout(None);

@@ -1,13 +1,14 @@
-//! Records what the clients of a cluster see. It judges nothing.
+//! Observes a cluster and records what happens as events. Other crates evaluate the events.
 //!
-//! [`probe`] watches Kubernetes and etcd and sends requests. [`client`] writes to the user's
-//! applications, and reads it all back.
+//! [`probe`] watches Kubernetes and etcd, and sends requests to the API and to applications.
+//! [`client`] writes to the user's applications and reads the data back. [`Relay`] lets both
+//! connect from a machine or pod instead of the host.
 //!
-//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
+//! This crate is internal to Quorate and has no stable API. Write your own tests with `quorate`.
 
 #![allow(
     rustdoc::private_intra_doc_links,
-    reason = "maintainers read it with `--document-private-items`"
+    reason = "maintainers build these docs with `--document-private-items`"
 )]
 
 pub mod client;

@@ -1,6 +1,6 @@
 //! The address of a server that a client connects to.
 
-/// A host and a port, as the scenario has them.
+/// A host and port, as written in the scenario.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address {
     /// The name of a Service or a machine, or an IP address.

@@ -1,9 +1,8 @@
-//! All clients of one application: starts them, and compares what the application has stored with
-//! the outcomes of their writes.
+//! Runs all clients of one application, and audits the stored data against their writes.
 //!
-//! After a fault, an old primary may go on acknowledging writes that it will drop. So a comparison
-//! counts only if the application is whole: every client finds the latest acknowledged write of
-//! every client, over a new connection.
+//! After a fault, an old primary may keep acknowledging writes that it will later discard. An audit
+//! therefore counts only once the application has converged: over a new connection, every client
+//! can read the latest acknowledged write of every client.
 
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
@@ -28,42 +27,42 @@ use super::reader;
 use super::writer::{ReadFailure, Write, Writer};
 use crate::probe::chain;
 
-/// The pause before a client is asked again at the start.
-const PAUSE: Duration = Duration::from_millis(250);
-/// The most seconds that a write gets to reach the replica which a client reads from.
+/// The interval between retries during startup.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// The maximum replication lag that an audit tolerates, in seconds.
 const MAX_LAG: u64 = 30;
-/// A client that has had no acknowledgement for this long has no old primary any more.
+/// After this long without an acknowledgment, a client is assumed to have lost its old primary.
 const MAX_SILENCE: Duration = Duration::from_secs(120);
-/// How long a write that seems lost gets to appear after all.
+/// The delay before an apparently lost write is read again.
 const RECHECK_DELAY: Duration = Duration::from_secs(5);
-/// The time limit for deleting the numbers.
-const CLEAN_UP: Duration = Duration::from_secs(20);
-/// How many numbers a message names.
+/// The timeout for deleting the written data.
+const CLEAN_UP_TIMEOUT: Duration = Duration::from_secs(20);
+/// The maximum number of example writes in a message.
 const EXAMPLES: usize = 5;
-/// The most losses in an event. Later ones are merged.
+/// The maximum number of loss intervals per client. Later losses extend the last interval.
 const MAX_LOSSES: usize = 200;
 
-/// An application with its clients. They stop when this is dropped.
+/// An application and its clients. Dropping this value stops the clients.
 pub struct Application {
-    /// Its name in the scenario.
+    /// The application's name in the scenario.
     pub name: String,
     writers: Vec<Arc<Writer>>,
     /// Clients that only read.
     readers: Vec<Arc<Writer>>,
-    /// Whether new clients keep arriving, beside those that stay connected.
+    /// Whether to keep starting short-lived clients in addition to the long-lived ones.
     has_new_clients: bool,
-    /// The next number. Applications share it, because they may share a store.
+    /// The next number to write. Shared by all applications, because they may share a store.
     next: Arc<AtomicU64>,
     recorder: Recorder,
     tasks: RefCell<JoinSet<()>>,
-    /// How a client has crashed.
+    /// The error message of a crashed client, if any.
     crash: watch::Sender<Option<String>>,
-    /// How many seconds the next audit lets pass before it reads.
+    /// The delay in seconds before the next audit reads. Doubles until the application converges.
     lag: Cell<u64>,
 }
 
 impl Application {
-    /// An application that these clients write to.
+    /// Creates an application with these writers. Call [`Self::start`] to run them.
     pub fn new(
         name: &str,
         writers: Vec<Writer>,
@@ -83,32 +82,33 @@ impl Application {
         }
     }
 
-    /// Adds clients that read all the time, to find stale reads.
+    /// Adds clients that read continuously to detect stale reads.
     #[must_use]
     pub fn read_by(mut self, readers: Vec<Writer>) -> Self {
         self.readers = readers.into_iter().map(Arc::new).collect();
         self
     }
 
-    /// Lets new clients keep arriving, to find a second primary.
+    /// Sets whether to keep starting short-lived clients, which can detect a second primary.
     #[must_use]
     pub fn with_new_clients(mut self, wanted: bool) -> Self {
         self.has_new_clients = wanted;
         self
     }
 
-    /// Starts the clients, and waits until each has read and written. Their logs go into `directory`.
+    /// Starts the clients, and waits until each has written and read back a number. Client logs are
+    /// written under `directory`.
     pub async fn start(&self, directory: &Path, span: &Span) -> Result<(), String> {
         for writer in &self.writers {
             let numbers = loop {
                 match writer.read().await {
                     Ok(numbers) => break numbers,
-                    Err(ReadFailure::Crashed(why)) => return Err(why),
+                    Err(ReadFailure::Crashed(reason)) => return Err(reason),
                     Err(ReadFailure::Unknown(unknown)) => span.progress(unknown.reason),
                 }
-                sleep(PAUSE).await;
+                sleep(RETRY_INTERVAL).await;
             };
-            // The numbers of an earlier run must not stand in for lost ones.
+            // Start above the numbers of earlier runs, which could otherwise mask lost writes.
             let free = numbers.last().map_or(1, |last| last.saturating_add(1));
             self.next.fetch_max(free, Ordering::Relaxed);
         }
@@ -116,8 +116,8 @@ impl Application {
             self.spawn(writer, directory)?;
         }
         tokio::select! {
-                    why = self.crashed() => return Err(why),
-        () = self.await_first_writes(span) => {}
+            reason = self.crashed() => return Err(reason),
+            () = self.await_first_writes(span) => {}
         }
         for writer in self.writers.iter().filter(|_| self.has_new_clients) {
             let writer = Arc::clone(writer);
@@ -150,7 +150,7 @@ impl Application {
         Ok(())
     }
 
-    /// Runs the client with this name in the background, and notes its crash.
+    /// Runs a client in the background, and records the error if it crashes.
     fn supervise(
         &self,
         name: String,
@@ -159,28 +159,28 @@ impl Application {
         let crash = self.crash.clone();
         self.tasks.borrow_mut().spawn(async move {
             let ended = AssertUnwindSafe(run).catch_unwind().await;
-            let Err(why) = ended.unwrap_or_else(|_| Err(format!("{name} has panicked")));
-            crash.send_replace(Some(why));
+            let Err(reason) = ended.unwrap_or_else(|_| Err(format!("{name} panicked")));
+            crash.send_replace(Some(reason));
         });
     }
 
-    /// Waits until each client finds a write of its own. One that reads from another place than it
-    /// writes to would seem to lose everything.
+    /// Waits until each client can read one of its own writes. A client that reads from a different
+    /// store than it writes to would otherwise appear to lose every write.
     async fn await_first_writes(&self, span: &Span) {
         let themselves = self.writers.iter().zip(&self.writers);
         for (writer, reader) in themselves.chain(self.writers.iter().zip(&self.readers)) {
             loop {
-                sleep(PAUSE).await;
+                sleep(RETRY_INTERVAL).await;
                 let first = writer.writes().iter().copied().find(is_acknowledged);
                 let Some(first) = first else {
-                    let why = writer.last_error().unwrap_or("no answer yet".to_owned());
-                    span.progress(format!("{} cannot write: {why}", writer.name()));
+                    let reason = writer.last_error().unwrap_or("no answer yet".to_owned());
+                    span.progress(format!("{} cannot write: {reason}", writer.name()));
                     continue;
                 };
                 match self.read(reader).await {
                     Ok(found) if self.finds_any(writer, &found) => break,
                     Ok(_) => span.progress(format!(
-                        "{} does not find what it has written, such as {}",
+                        "{} cannot read back its own writes, such as write {}",
                         writer.name(),
                         first.number
                     )),
@@ -195,25 +195,30 @@ impl Application {
         writes.iter().any(|write| is_among(write, found))
     }
 
-    /// Waits until a client has crashed, and says how.
+    /// Waits until a client crashes, and returns the error message.
     pub async fn crashed(&self) -> String {
         let mut crash = self.crash.subscribe();
         let crash = crash.wait_for(Option::is_some).await;
-        crash.ok().and_then(|it| it.clone()).unwrap_or_default()
+        crash
+            .ok()
+            .and_then(|reason| reason.clone())
+            .unwrap_or_default()
     }
 
     async fn read(&self, writer: &Writer) -> Result<Vec<u64>, Unknown> {
-        writer.read().await.map_err(|unread| match unread {
+        writer.read().await.map_err(|failure| match failure {
             ReadFailure::Unknown(unknown) => unknown,
-            ReadFailure::Crashed(why) => {
-                self.crash.send_replace(Some(why.clone()));
-                Unknown::new(Obstacle::Quorate, why)
+            ReadFailure::Crashed(reason) => {
+                self.crash.send_replace(Some(reason.clone()));
+                Unknown::new(Obstacle::Quorate, reason)
             }
         })
     }
 
-    /// Reads everything back, and records what is wrong. Fails unless the application is whole.
-    /// Clients on nodes that are `cut_off` do not read, but their writes count.
+    /// Reads all data back, compares it with the writes, and records the result. Fails if the
+    /// application has not converged.
+    ///
+    /// Clients on nodes for which `cut_off` returns true do not read, but their writes are checked.
     pub async fn audit(
         &self,
         cut_off: impl Fn(&MachineName) -> bool,
@@ -221,7 +226,8 @@ impl Application {
         self.audit_after(0, cut_off).await
     }
 
-    /// The same for the last time in a run, so writes that may still appear get all their time.
+    /// Like [`Self::audit`], but allows the maximum replication lag. Use this for a run's last
+    /// audit.
     pub async fn final_audit(
         &self,
         cut_off: impl Fn(&MachineName) -> bool,
@@ -229,14 +235,15 @@ impl Application {
         self.audit_after(MAX_LAG, cut_off).await
     }
 
-    /// If a write may still appear, this reads again when that write is `lag` seconds old.
+    /// Runs an audit. If a write may still be replicating, reads again once it is `lag` seconds
+    /// old.
     async fn audit_after(
         &self,
         lag: u64,
         cut_off: impl Fn(&MachineName) -> bool,
     ) -> Result<WritesAudit, Unknown> {
-        if let Some(why) = self.crash.borrow().clone() {
-            return Err(Unknown::new(Obstacle::Quorate, why));
+        if let Some(reason) = self.crash.borrow().clone() {
+            return Err(Unknown::new(Obstacle::Quorate, reason));
         }
         let is_connected = |writer: &&Writer| !writer.node.as_ref().is_some_and(&cut_off);
         let readers: Vec<&Writer> = self.writers().filter(is_connected).collect();
@@ -244,16 +251,22 @@ impl Application {
             let reason = format!("all clients of {} are on nodes with a fault", self.name);
             return Err(Unknown::new(Obstacle::Quorate, reason));
         }
-        let ended: Vec<usize> = self.writers().map(|it| it.writes().len()).collect();
+        let ended: Vec<usize> = self.writers().map(|writer| writer.writes().len()).collect();
         sleep(Duration::from_secs(self.lag.get())).await;
         let mut found = self.read_all(&readers).await?;
         let mut audit = self.compare(&ended, &found);
-        for (writer, ended) in self.writers().zip(&ended).filter(|it| is_connected(&it.0)) {
+        for (writer, ended) in self
+            .writers()
+            .zip(&ended)
+            .filter(|(writer, _)| is_connected(writer))
+        {
             let latest = writer.writes()[..*ended]
                 .iter()
                 .copied()
                 .rfind(is_acknowledged);
-            if latest.is_some_and(|it| !is_among(&it, &found.by_all) && !self.is_final(&it)) {
+            if latest
+                .is_some_and(|write| !is_among(&write, &found.by_all) && !self.is_final(&write))
+            {
                 self.lag.update(|lag| (2 * lag).min(MAX_LAG));
                 return Err(self.not_converged(writer, &audit));
             }
@@ -274,29 +287,31 @@ impl Application {
         Ok(audit)
     }
 
-    /// When the last write ended that reads may not have caught up with: an acknowledged one that is
-    /// missing, or a refused one that no acknowledgement follows.
+    /// The end time of the latest write that may still be replicating: either an acknowledged write
+    /// that is missing, or a refused write with no later acknowledgment.
     fn last_awaited_write(&self, ended: &[usize], found: &Found) -> Option<Moment> {
         let each = self.writers().zip(ended).filter_map(|(writer, ended)| {
             let writes = writer.writes();
             let mut newest_first = writes[..*ended].iter().rev();
-            let mut failed = newest_first.clone().take_while(|it| !is_acknowledged(it));
-            let refused = failed.find(|it| it.outcome == WriteOutcome::Refused);
-            let missing =
-                newest_first.find(|it| is_acknowledged(it) && !is_among(it, &found.by_all));
-            refused.or(missing).map(|it| it.at)
+            let mut failed = newest_first
+                .clone()
+                .take_while(|write| !is_acknowledged(write));
+            let refused = failed.find(|write| write.outcome == WriteOutcome::Refused);
+            let missing = newest_first
+                .find(|write| is_acknowledged(write) && !is_among(write, &found.by_all));
+            refused.or(missing).map(|write| write.at)
         });
         each.reduce(Moment::max)
     }
 
-    /// Whether it is no use waiting for a later acknowledgement than this one.
+    /// Whether to stop waiting for an acknowledgment after `latest`.
     fn is_final(&self, latest: &Write) -> bool {
         self.lag.get() == MAX_LAG && self.recorder.now() - latest.at > MAX_SILENCE
     }
 
     fn not_converged(&self, writer: &Writer, audit: &WritesAudit) -> Unknown {
         let reason = format!(
-            "{} of {} acknowledged writes to {} are missing, among them the latest of {}",
+            "{} of {} acknowledged writes to {} are missing, including the latest write of {}",
             audit.lost,
             audit.acknowledged,
             self.name,
@@ -320,7 +335,9 @@ impl Application {
         };
         for read in reads {
             let read = read?;
-            found.by_all.retain(|it| read.binary_search(it).is_ok());
+            found
+                .by_all
+                .retain(|number| read.binary_search(number).is_ok());
             found.repeated.extend(repeated(&read));
             found.repeated.sort_unstable();
             found.by_any.extend(read);
@@ -330,8 +347,8 @@ impl Application {
         Ok(found)
     }
 
-    /// Compares the numbers with the first writes of each client: as many as had `ended` before
-    /// they were read.
+    /// Compares the stored numbers with each client's writes. `ended` holds, for each client, the
+    /// number of writes that had completed before the read. Later writes are ignored.
     fn compare(&self, ended: &[usize], found: &Found) -> WritesAudit {
         let mut audit = WritesAudit {
             of: Some(self.name.clone()),
@@ -374,11 +391,16 @@ impl Application {
         tasks.shutdown().await;
     }
 
-    /// Deletes what the clients have written, if they know how.
+    /// Deletes the written data, if the clients support that. Tries each client until one succeeds.
     pub async fn clean_up(&self) -> Result<(), String> {
         let mut result = Ok(());
         for writer in self.writers() {
-            result = match timeout(CLEAN_UP * slowness(), writer.new_client().clean_up()).await {
+            result = match timeout(
+                CLEAN_UP_TIMEOUT * slowness(),
+                writer.new_client().clean_up(),
+            )
+            .await
+            {
                 Ok(Ok(())) => return Ok(()),
                 Ok(Err(error)) => Err(chain(&*error)),
                 Err(_) => Err("no answer".to_owned()),
@@ -388,19 +410,19 @@ impl Application {
     }
 }
 
-/// The numbers that clients have read, sorted.
+/// The numbers that the clients read back. Each list is sorted.
 struct Found {
     by_all: Vec<u64>,
     by_any: Vec<u64>,
-    /// Those that one client has found more than once.
+    /// Numbers that a single client read more than once.
     repeated: Vec<u64>,
 }
 
 fn repeated(sorted: &[u64]) -> impl Iterator<Item = u64> {
     sorted
         .windows(2)
-        .filter(|it| it[0] == it[1])
-        .map(|it| it[0])
+        .filter(|pair| pair[0] == pair[1])
+        .map(|pair| pair[0])
 }
 
 fn is_acknowledged(write: &Write) -> bool {
@@ -417,7 +439,7 @@ fn add_example(examples: &mut Vec<String>, write: &Write) {
     }
 }
 
-/// Adds a lost write to the losses of its client.
+/// Adds a lost write to its client's loss intervals, extending the last one if they are adjacent.
 fn add_loss(losses: &mut Vec<Loss>, writer: &Writer, write: &Write, follows_loss: bool) {
     let is_merged = follows_loss || losses.len() >= MAX_LOSSES;
     match losses.last_mut().filter(|_| is_merged) {

@@ -1,4 +1,5 @@
-//! The databases that have a built-in client. Their drivers are in the crate `databases`.
+//! Settings and URL parsing for the built-in database clients. The drivers are in the `databases`
+//! crate.
 
 use percent_encoding::percent_decode_str;
 use quorate_model::problem::Problem;
@@ -15,7 +16,7 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// Its key in `clients`, which is also the name of its driver's Cargo feature.
+    /// The protocol's key in `clients`, which is also the name of its driver's Cargo feature.
     pub fn key(self) -> &'static str {
         match self {
             Self::Postgres => "postgres",
@@ -27,7 +28,7 @@ impl Protocol {
 /// The implementation of a protocol.
 #[derive(Debug, Clone, Copy)]
 pub struct Driver {
-    /// The protocol that it implements.
+    /// The protocol that the driver implements.
     pub protocol: Protocol,
     /// Returns the factory for clients that write to the table or key named `store`.
     pub factory: fn(database: Database, store: String) -> Factory,
@@ -38,7 +39,7 @@ pub struct Driver {
 pub struct Database {
     /// The protocol of the server.
     pub protocol: Protocol,
-    /// The user name. Only Redis allows none.
+    /// The user name. Optional only for Redis.
     pub user: Option<String>,
     /// The password in the URL. A password from a Secret takes precedence.
     pub password: Option<String>,

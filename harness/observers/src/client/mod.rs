@@ -1,12 +1,14 @@
-//! The clients of the user's applications. They write numbers all the time, and read them back at
-//! the end.
+//! Application clients, which continuously write unique numbers and later read them back to detect
+//! lost writes.
 //!
-//! A [`Client`] talks to one kind of store: a `database` through its [`Driver`], or the user's own `program`. A
-//! `writer` keeps one busy and remembers the outcomes. An `application` has a writer for each node,
-//! and compares what it finds with their outcomes. A `reader` does that all the time.
-//! A `tunnel` makes connections come from a node.
+//! - A [`Client`] talks to one kind of store: a `database` through its [`Driver`], or anything else
+//!   through a user-supplied `program`.
+//! - A [`Writer`] drives one client, and stores the outcome of each write.
+//! - A `reader` reads continuously to detect stale reads.
+//! - An [`Application`] has one writer per node, and audits the stored data against their writes.
+//! - A [`Tunnel`] makes a client's connections originate from a node.
 //!
-//! Pauses and losses are judged like those of the writes to the API, in the crate `steps`.
+//! The `steps` crate evaluates the resulting outages and losses, as it does for API writes.
 
 mod address;
 mod application;
@@ -33,13 +35,13 @@ pub use spec::{ClientSpec, Kind, SecretKey};
 pub use tunnel::Tunnel;
 pub use writer::Writer;
 
-/// Why a client could not read.
+/// The error of a failed read or cleanup.
 pub type ReadError = Box<dyn std::error::Error + Send + Sync>;
 
 /// A client of your application that stores numbers.
 ///
-/// Connect in the first call, keep the connection open, and connect again after an error. If a call
-/// takes too long, Quorate drops the client and creates a new one. It also creates a new one to
+/// Connect on the first call, keep the connection open, and reconnect after an error. If a call
+/// times out, Quorate drops the client and creates a new one. Quorate also creates a new client to
 /// read all writes back.
 ///
 /// Clients run on the thread that observes the cluster, so they must not block.
@@ -47,48 +49,49 @@ pub trait Client: Send + 'static {
     /// Stores a number. No number is written twice.
     fn write(&mut self, number: u64) -> impl Future<Output = Outcome> + Send;
 
-    /// All numbers that are stored, from all clients, in any order.
+    /// Returns all stored numbers, including those of other clients, in any order.
     fn read(&mut self) -> impl Future<Output = Result<Vec<u64>, ReadError>> + Send;
 
-    /// Deletes the numbers. Quorate calls this at the end of a test on your own cluster.
+    /// Deletes the numbers. Quorate calls this at the end of a test on an existing cluster.
     fn clean_up(&mut self) -> impl Future<Output = Result<(), ReadError>> + Send {
         async { Ok(()) }
     }
 }
 
-/// How a write has ended.
+/// The outcome of a write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// The application has confirmed it, so it must never be lost.
+    /// The application confirmed the write, so it must never be lost.
     Acknowledged {
-        /// The server that has confirmed it, if the client can tell and only one should at a time.
+        /// The server that confirmed the write. Set this only if the client can identify the server
+        /// and the application should have a single primary.
         primary: Option<String>,
     },
-    /// It has certainly not happened, for this reason.
+    /// The write definitely did not happen. Contains the error message.
     Refused(String),
-    /// It may have happened or not. This is right for every error that you are not sure about.
+    /// The write may or may not have happened. Use this for any error that you are unsure about.
     Unknown(String),
 }
 
-/// Where a client finds its application.
+/// The address and password with which a client connects to its application.
 #[derive(Clone, Default)]
 pub struct Endpoint {
     /// The host to connect to.
     pub host: String,
     /// The port to connect to.
     pub port: u16,
-    /// The password from the Secret, if the clients name one.
+    /// The password from the configured Secret, if any.
     pub password: Option<String>,
     tunnel: Option<Arc<Tunnel>>,
 }
 
 impl Endpoint {
-    /// Where to connect for another server of the application, such as a primary that the first
-    /// server has named. The connection then comes from the client's node too.
+    /// Returns an endpoint for another server of the application, such as a primary that the first
+    /// server redirects to. Connections to that endpoint also originate from the client's node.
     ///
     /// # Errors
     ///
-    /// If this host cannot open another port on its loopback interface.
+    /// Fails if the host cannot listen on another loopback port.
     pub fn other(&self, host: &str, port: u16) -> io::Result<Self> {
         let (host, port) = match &self.tunnel {
             Some(tunnel) => ("127.0.0.1", tunnel.forward((host.to_owned(), port))?),
@@ -102,7 +105,7 @@ impl Endpoint {
     }
 }
 
-/// Where a client finds an application through a tunnel.
+/// Returns an endpoint that reaches `endpoint` through a tunnel.
 pub fn through(tunnel: Tunnel, endpoint: &Endpoint) -> io::Result<Endpoint> {
     let tunnel = Some(Arc::new(tunnel));
     Endpoint {
@@ -112,7 +115,7 @@ pub fn through(tunnel: Tunnel, endpoint: &Endpoint) -> io::Result<Endpoint> {
     .other(&endpoint.host, endpoint.port)
 }
 
-/// Without the password.
+/// Omits the password.
 impl fmt::Debug for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.host, self.port)
@@ -124,7 +127,7 @@ impl fmt::Debug for Endpoint {
 pub struct Factory(Arc<dyn Fn(Endpoint) -> Box<dyn AnyClient> + Send + Sync>);
 
 impl Factory {
-    /// Creates clients with this function.
+    /// Wraps a function that creates a client for an endpoint.
     pub fn new<C: Client>(create: impl Fn(Endpoint) -> C + Send + Sync + 'static) -> Self {
         Self(Arc::new(move |endpoint| Box::new(create(endpoint))))
     }
@@ -136,16 +139,16 @@ impl fmt::Debug for Factory {
     }
 }
 
-/// Why a client gave no answer. This says nothing about the application.
+/// A failure of the client itself, which says nothing about the application.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum ClientLoss {
-    /// It has ended by itself, or does not follow the protocol.
+    /// The client exited, panicked or violated the protocol.
     Crashed(String),
-    /// This host could not start it, or could not open a tunnel for it.
+    /// The host could not start the client or open a tunnel for it.
     Gone(String),
 }
 
-/// A [`Client`] of any type, or a program.
+/// An object-safe interface to a [`Client`] or an external program.
 #[async_trait]
 trait AnyClient: Send {
     async fn write(&mut self, number: u64) -> Result<Outcome, ClientLoss>;
@@ -165,11 +168,11 @@ impl<C: Client> AnyClient for C {
 
     async fn clean_up(&mut self) -> Result<(), ReadError> {
         let ended = unless_panic(Client::clean_up(self)).await;
-        ended.unwrap_or_else(|_| Err("the client has panicked".into()))
+        ended.unwrap_or_else(|_| Err("the client panicked".into()))
     }
 }
 
 async fn unless_panic<T>(call: impl Future<Output = T>) -> Result<T, ClientLoss> {
     let ended = AssertUnwindSafe(call).catch_unwind().await;
-    ended.map_err(|_| ClientLoss::Crashed("it has panicked".to_owned()))
+    ended.map_err(|_| ClientLoss::Crashed("the client panicked".to_owned()))
 }

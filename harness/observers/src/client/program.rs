@@ -1,5 +1,5 @@
-//! A client that is a program of the user's. It answers lines on its standard input:
-//! docs/reference/clients.md has the protocol.
+//! Runs a user-supplied program as a client. The program answers line-based requests on its
+//! standard input and output, as described in `docs/reference/clients.md`.
 
 use std::io;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{AnyClient, ClientLoss, Endpoint, Factory, Outcome, ReadError};
 
-/// Clients that run a command on this host.
+/// Returns a factory for clients that run `command` on the host.
 pub fn on_host(command: Command) -> Factory {
     Factory(Arc::new(move |endpoint: Endpoint| {
         let command = command
@@ -28,7 +28,7 @@ pub fn on_host(command: Command) -> Factory {
 }
 
 struct Program {
-    /// Or why it could not start.
+    /// The process, or the error that prevented it from starting.
     running: Result<Running, String>,
     endpoint: Endpoint,
 }
@@ -62,25 +62,25 @@ impl Program {
     fn running(&mut self) -> Result<&mut Running, ClientLoss> {
         self.running
             .as_mut()
-            .map_err(|why| ClientLoss::Gone(why.clone()))
+            .map_err(|reason| ClientLoss::Gone(reason.clone()))
     }
 
     async fn send(&mut self, line: &str) -> Result<(), ClientLoss> {
         let lines = &mut self.running()?.lines;
-        // It would be taken for the answer to this request.
-        if let Some(Ok(spare @ [_, ..])) = lines.fill_buf().now_or_never() {
-            let spare = String::from_utf8_lossy(spare);
-            let spare = spare.trim();
+        // Unsolicited output would be mistaken for the response to this request.
+        if let Some(Ok(output @ [_, ..])) = lines.fill_buf().now_or_never() {
+            let output = String::from_utf8_lossy(output);
+            let output = output.trim();
             return Err(ClientLoss::Crashed(format!(
-                "it has printed `{spare:.80}` without being asked"
+                "the program printed `{output:.80}` without a request"
             )));
         }
-        // If the program has ended, the next read tells why.
+        // If the program has exited, the next read reports the cause.
         let _ = lines.write_all(line.as_bytes()).await;
         Ok(())
     }
 
-    /// The next line of its answer. Before that, it may ask where to connect for other servers.
+    /// Reads the next response line, and answers any `connect` requests that precede it.
     async fn receive(&mut self) -> Result<String, ClientLoss> {
         loop {
             let line = self.next_line().await?;
@@ -90,7 +90,7 @@ impl Program {
             let parts = address.split_once(' ');
             let Some((host, Ok(port))) = parts.map(|(host, port)| (host, port.parse())) else {
                 return Err(ClientLoss::Crashed(format!(
-                    "it has printed `{line:.80}` instead of `connect HOST PORT`"
+                    "the program printed `{line:.80}` instead of `connect HOST PORT`"
                 )));
             };
             let other = self
@@ -113,11 +113,13 @@ impl Program {
                 }
                 (&mut running.ended).await
             }
-            // A process that it has left behind may keep its output open.
+            // A background child process may keep the output open after the program exits.
             ended = &mut running.ended => ended,
         };
         Err(match ended {
-            Ok(Ok(_)) => ClientLoss::Crashed("it has ended before its input did".to_owned()),
+            Ok(Ok(_)) => {
+                ClientLoss::Crashed("the program exited before its input was closed".to_owned())
+            }
             Ok(Err(error)) => ClientLoss::Crashed(error.to_string()),
             Err(panic) => ClientLoss::Crashed(panic.to_string()),
         })
@@ -138,9 +140,11 @@ impl AnyClient for Program {
         loop {
             let line = self.receive().await?;
             match outcome(&line) {
-                // A client that prints its numbers after `ok` must not seem to have lost them.
+                // Require a bare `ok`, so that numbers printed after it are not counted as lost.
                 Some(Outcome::Acknowledged { primary: None }) => return Ok(Ok(numbers)),
-                Some(Outcome::Refused(why) | Outcome::Unknown(why)) => return Ok(Err(why.into())),
+                Some(Outcome::Refused(reason) | Outcome::Unknown(reason)) => {
+                    return Ok(Err(reason.into()));
+                }
                 _ => {}
             }
             for word in line.split_whitespace() {
@@ -158,22 +162,22 @@ impl AnyClient for Program {
     }
 }
 
-/// The outcome that a line stands for.
+/// Parses a status line: `ok`, `refused` or `unknown`, optionally followed by details.
 fn outcome(line: &str) -> Option<Outcome> {
     let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
     let rest = Some(rest.trim().to_owned()).filter(|rest| !rest.is_empty());
-    let why = || rest.clone().unwrap_or_else(|| word.to_owned());
+    let reason = || rest.clone().unwrap_or_else(|| word.to_owned());
     match word {
         "ok" => Some(Outcome::Acknowledged { primary: rest }),
-        "refused" => Some(Outcome::Refused(why())),
-        "unknown" => Some(Outcome::Unknown(why())),
+        "refused" => Some(Outcome::Refused(reason())),
+        "unknown" => Some(Outcome::Unknown(reason())),
         _ => None,
     }
 }
 
 fn unexpected(line: &str, request: &str, expected: &str) -> ClientLoss {
     ClientLoss::Crashed(format!(
-        "it has answered `{request}` with `{line:.80}`, instead of {expected}. \
-         Print one line for an error, and everything else to standard error"
+        "the program answered `{request}` with `{line:.80}` instead of {expected}. \
+         Report each error on a single line, and print all other output to standard error"
     ))
 }

@@ -1,4 +1,5 @@
-//! Reads all numbers again and again, and records each read that misses an acknowledged write.
+//! Detects stale reads: reads all numbers repeatedly, and records each read that misses an
+//! acknowledged write.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use tokio::time::sleep;
 
 use super::writer::{BACK_OFF, ReadFailure, Writer};
 
-/// Lets a client read what the `writers` write. Returns only if it crashes.
+/// Continuously checks the reads of `reader` against `writers`. Returns only if the client crashes.
 pub(super) async fn run(reader: &Writer, writers: &[Arc<Writer>]) -> Result<Infallible, String> {
     let recorder = &reader.recorder;
     let id = App::Reader(reader.application.clone(), reader.node.clone());
@@ -28,7 +29,7 @@ pub(super) async fn run(reader: &Writer, writers: &[Arc<Writer>]) -> Result<Infa
         let unknown = match read {
             Ok(_) => None,
             Err(ReadFailure::Unknown(unknown)) => Some(unknown),
-            Err(ReadFailure::Crashed(why)) => return Err(why),
+            Err(ReadFailure::Crashed(reason)) => return Err(reason),
         };
         recorder.record(match unknown {
             Some(unknown) if unknown.obstacle == Obstacle::Quorate => EventKind::Unsent {
@@ -39,14 +40,15 @@ pub(super) async fn run(reader: &Writer, writers: &[Arc<Writer>]) -> Result<Infa
                 app: id.clone(),
                 ok: unknown.is_none(),
                 latency_ms: milliseconds(recorder.now() - began),
-                error: unknown.map(|it| it.reason),
+                error: unknown.map(|unknown| unknown.reason),
             },
         });
         sleep(BACK_OFF).await;
     }
 }
 
-/// The oldest write that was acknowledged before a read began, and is not among its sorted numbers.
+/// Finds the oldest write that was acknowledged before a read began but is missing from its result.
+/// `numbers` must be sorted.
 fn oldest_missing(
     reader: &App,
     began: Moment,
@@ -55,9 +57,10 @@ fn oldest_missing(
 ) -> Option<StaleRead> {
     let each = writers.iter().filter_map(|writer| {
         let writes = writer.writes();
-        let mut earlier = writes.iter().take_while(|it| it.at < began);
-        let missing = earlier.find(|it| {
-            it.outcome == WriteOutcome::Acknowledged && numbers.binary_search(&it.number).is_err()
+        let mut earlier = writes.iter().take_while(|write| write.at < began);
+        let missing = earlier.find(|write| {
+            write.outcome == WriteOutcome::Acknowledged
+                && numbers.binary_search(&write.number).is_err()
         })?;
         Some(StaleRead {
             reader: reader.clone(),

@@ -1,4 +1,4 @@
-//! What a scenario says about the clients of an application.
+//! [`ClientSpec`], the scenario's configuration for the clients of one application.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,35 +7,35 @@ use quorate_model::{App, MachineName};
 
 use super::{Address, Database, Factory, Protocol};
 
-/// The clients of one application.
+/// The configuration of one application's clients.
 #[derive(Debug, Clone)]
 pub struct ClientSpec {
-    /// The name of the application in limits and reports.
+    /// The name of the application in thresholds and reports.
     pub name: String,
-    /// What they speak.
+    /// The client implementation.
     pub kind: Kind,
-    /// Where the application listens, if the scenario says so.
+    /// The application's address, if the scenario gives one.
     pub address: Option<Address>,
-    /// Where they read during the steps, if not at `address`.
+    /// The address for continuous reads, if it differs from `address`.
     pub read_address: Option<Address>,
-    /// The nodes that have a client. Without any, this host has one.
+    /// The nodes that each run a client. If empty, a single client runs on the host.
     pub from: Vec<MachineName>,
-    /// The most writes that each client sends in a second.
+    /// The maximum number of writes per second for each client.
     pub rate: u32,
-    /// How long a client may take for a write.
+    /// The timeout of a write.
     pub timeout: Duration,
-    /// Where the password is, if they need one.
+    /// The location of the password, if one is needed.
     pub password: Option<SecretKey>,
 }
 
-/// What talks to the application.
+/// The implementation of a client.
 #[derive(Debug, Clone)]
 pub enum Kind {
     /// A built-in database client.
     Database(Database),
-    /// Bash commands on this host, and their working directory.
+    /// Bash commands that run on the host, and their working directory.
     Command(String, PathBuf),
-    /// A client that a Rust test brings.
+    /// A client implemented by a Rust test.
     Rust(Factory),
 }
 
@@ -46,12 +46,12 @@ pub struct SecretKey {
     pub namespace: String,
     /// The name of the Secret.
     pub name: String,
-    /// The key in its data.
+    /// The key in the Secret's data.
     pub key: String,
 }
 
 impl ClientSpec {
-    /// The node of each client. `None` stands for this host.
+    /// The node of each client. `None` means the host.
     pub fn places(&self) -> Vec<Option<MachineName>> {
         if self.from.is_empty() {
             return vec![None];
@@ -59,13 +59,13 @@ impl ClientSpec {
         self.from.iter().cloned().map(Some).collect()
     }
 
-    /// Its clients, as limits and events know them.
+    /// The identities of the clients in thresholds and events.
     pub fn clients(&self) -> Vec<App> {
         let client = |node| App::Client(self.name.clone(), node);
         self.places().into_iter().map(client).collect()
     }
 
-    /// The same clients at the address that they read from during the steps.
+    /// The configuration for continuous readers, which use `read_address` if it is set.
     #[must_use]
     pub fn for_reads(&self) -> Self {
         let mut spec = self.clone();
@@ -78,10 +78,10 @@ impl ClientSpec {
         spec
     }
 
-    /// Whether its clients look up names in the cluster's DNS.
+    /// Whether the clients need the cluster's DNS to resolve their addresses.
     pub fn needs_dns(&self) -> bool {
         let mut addresses = self.address.iter().chain(&self.read_address);
-        addresses.any(|it| it.is_in_cluster() && it.service().is_none())
+        addresses.any(|address| address.is_in_cluster() && address.service().is_none())
     }
 
     /// The name of the table or the key that a run writes to.
@@ -89,7 +89,7 @@ impl ClientSpec {
         format!("quorate_{run}_{}", self.name).replace('-', "_")
     }
 
-    /// What a run writes to, in words.
+    /// Describes where a run writes its data, for messages.
     pub fn destination(&self, run: &str) -> String {
         let store = self.store(run);
         let what = match &self.kind {
@@ -105,7 +105,7 @@ impl ClientSpec {
         }
     }
 
-    /// Says that the writes of a run were not deleted, and how to do that.
+    /// A message that explains how to delete data that the run could not clean up.
     pub fn leftover(&self, run: &str) -> String {
         let store = self.store(run);
         let how = match &self.kind {
@@ -113,37 +113,37 @@ impl ClientSpec {
                 Protocol::Postgres => format!("with `DROP TABLE {store}`"),
                 Protocol::Redis => format!("with `DEL {store}`"),
             },
-            _ => "yourself".to_owned(),
+            _ => "manually".to_owned(),
         };
         format!("{} may still exist. Delete it {how}", self.destination(run))
     }
 }
 
 impl Address {
-    /// The host without `.svc` and the cluster's domain, if only the cluster's DNS knows it.
+    /// The host without its `.svc` or `.svc.cluster.local` suffix, or `None` if it has neither.
     fn local_name(&self) -> Option<&str> {
         let host = self.host.strip_suffix(".cluster.local");
         host.unwrap_or(&self.host).strip_suffix(".svc")
     }
 
-    /// Whether only the cluster's DNS knows the host.
+    /// Whether the host is a cluster-internal DNS name.
     pub fn is_in_cluster(&self) -> bool {
         self.local_name().is_some()
     }
 
-    /// The namespace of the host, if only the cluster's DNS knows it.
+    /// The namespace, if the host is a cluster-internal DNS name.
     pub fn namespace(&self) -> Option<&str> {
         self.local_name()?.rsplit('.').next()
     }
 
-    /// The namespace and the name of the Service, if the host is a pod behind one.
+    /// The namespace and name of the Service, if the host has the form `POD.SERVICE.NAMESPACE.svc`.
     pub fn service_of_pod(&self) -> Option<(&str, &str)> {
         let mut labels = self.local_name()?.rsplit('.');
         let service = labels.next().zip(labels.next());
         labels.next().and(service)
     }
 
-    /// The namespace and the name of the Service, if the host is one.
+    /// The namespace and name of the Service, if the host has the form `SERVICE.NAMESPACE.svc`.
     pub fn service(&self) -> Option<(&str, &str)> {
         let (name, namespace) = self.local_name()?.split_once('.')?;
         (!namespace.contains('.')).then_some((namespace, name))

@@ -1,4 +1,4 @@
-//! Clients of stores that misbehave in one way each.
+//! Tests of clients and audits against fake stores that each misbehave in one way.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::*;
 
 type Numbers = Arc<Mutex<Vec<u64>>>;
-/// What a store does with a number: whether it keeps it, and what it answers, if anything.
+/// Maps a written number to whether the store keeps it and to its response. `None` hangs.
 type Behavior = fn(u64) -> (bool, Option<Outcome>);
 
 const OK: Option<Outcome> = Some(Outcome::Acknowledged { primary: None });
@@ -57,7 +57,7 @@ struct Bench {
 }
 
 impl Bench {
-    /// A client on worker1, worker2 and so on.
+    /// Creates one client per factory, on worker1, worker2 and so on.
     fn new(factories: &[Factory], rate: u32) -> Self {
         Self::with_readers(factories, &[], rate)
     }
@@ -117,7 +117,7 @@ async fn audit_after(
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_dropped_write_in_ten_thousand_is_found() {
+async fn audit_finds_one_lost_write_in_ten_thousand() {
     let drops = |number| (number % 10_000 != 0, OK);
     let audit = audit_after(30, 200, &Numbers::default(), drops).await;
     assert!(audit.acknowledged > 11_000, "{audit:?}");
@@ -130,7 +130,7 @@ async fn one_dropped_write_in_ten_thousand_is_found() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_store_that_only_times_out_or_is_unsure_is_not_accused() {
+async fn audit_ignores_timeouts_and_unknown_outcomes() {
     let hangs = |number| match number % 10 {
         6 => (true, None),
         7 => (false, None),
@@ -144,7 +144,7 @@ async fn a_store_that_only_times_out_or_is_unsure_is_not_accused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_write_that_is_stored_is_found() {
+async fn audit_finds_a_refused_write_that_was_stored() {
     let lies = |number| match number {
         20 => (true, Some(Outcome::Refused(String::new()))),
         _ => (true, OK),
@@ -154,14 +154,14 @@ async fn a_refused_write_that_is_stored_is_found() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_numbers_of_an_earlier_run_hide_no_loss() {
+async fn audit_finds_losses_despite_numbers_from_an_earlier_run() {
     let numbers = Arc::new(Mutex::new((1..=1000).collect()));
     let audit = audit_after(10, 4, &numbers, |number| (number % 1000 != 20, OK)).await;
     assert_eq!(audit.examples, ["write 1020"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_is_concluded_while_an_old_primary_acknowledges() {
+async fn audit_is_inconclusive_while_an_old_primary_acknowledges() {
     let numbers = Numbers::default();
     let stale = |number| (!(100..300).contains(&number), OK);
     let bench = Bench::new(
@@ -174,9 +174,9 @@ async fn nothing_is_concluded_while_an_old_primary_acknowledges() {
     assert!(
         unknown
             .reason
-            .ends_with("the latest of the client of db on worker1")
+            .ends_with("the latest write of the client of db on worker1")
     );
-    // If its node is cut off for good, what it has lost so far counts.
+    // If the client's node stays disconnected, its losses so far count.
     let without = bench.application.audit(|node| node.as_str() == "worker1");
     assert!(without.await.unwrap().lost > 0);
     sleep(Duration::from_secs(20)).await;
@@ -187,7 +187,7 @@ async fn nothing_is_concluded_while_an_old_primary_acknowledges() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_last_writes_of_a_client_that_never_writes_again_count_as_lost() {
+async fn audit_counts_the_last_writes_of_a_stuck_client_as_lost() {
     let ends = |number| (number < 20, if number < 23 { OK } else { None });
     let bench = Bench::new(&[store(&Numbers::default(), ends)], 4);
     bench.start().await.unwrap();
@@ -197,11 +197,11 @@ async fn the_last_writes_of_a_client_that_never_writes_again_count_as_lost() {
             return assert_eq!(audit.lost, 3);
         }
     }
-    panic!("no audit has come to an end");
+    panic!("no audit was conclusive");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_store_whose_reads_lag_by_twenty_seconds_is_not_accused() {
+async fn audit_tolerates_twenty_seconds_of_replication_lag() {
     struct Lagging(Numbers);
     impl Client for Lagging {
         async fn write(&mut self, number: u64) -> Outcome {
@@ -225,11 +225,11 @@ async fn a_store_whose_reads_lag_by_twenty_seconds_is_not_accused() {
             return assert_eq!(audit.lost, 0);
         }
     }
-    panic!("no audit has come to an end");
+    panic!("no audit was conclusive");
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_final_audit_waits_for_a_write_that_appears_late() {
+async fn final_audit_waits_for_a_late_write() {
     let cases: [(Behavior, _); 2] = [
         (|number| (number != 20, OK), 0),
         (
@@ -255,7 +255,7 @@ async fn the_final_audit_waits_for_a_write_that_appears_late() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn clients_that_do_not_see_each_other_are_never_whole() {
+async fn audit_is_inconclusive_if_clients_see_different_data() {
     let apart = [(); 2].map(|()| store(&Numbers::default(), |_| (true, OK)));
     let bench = Bench::new(&apart, 4);
     bench.start().await.unwrap();
@@ -263,14 +263,14 @@ async fn clients_that_do_not_see_each_other_are_never_whole() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_never_writes_or_finds_nothing_does_not_start() {
+async fn start_fails_if_a_client_cannot_write_or_read_back() {
     let cases: [(Behavior, &str); 3] = [
         (
             |_| (false, Some(Outcome::Refused("no table".into()))),
             "cannot write: no table",
         ),
-        (|_| (false, OK), "does not find what it has written"),
-        (|_| panic!("a bug"), "has crashed: it has panicked"),
+        (|_| (false, OK), "cannot read back its own writes"),
+        (|_| panic!("a bug"), "crashed: the client panicked"),
     ];
     for (behavior, expected) in cases {
         let bench = Bench::new(&[store(&Numbers::default(), behavior)], 4);
@@ -280,20 +280,20 @@ async fn a_client_that_never_writes_or_finds_nothing_does_not_start() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_fast_client_logs_every_write_but_records_few_events() {
+async fn writer_logs_every_write_but_samples_events() {
     let bench = Bench::new(&[store(&Numbers::default(), |_| (true, OK))], 200);
     let mut events = bench.recorder.follow();
     bench.start().await.unwrap();
     sleep(Duration::from_secs(10)).await;
     let events = std::iter::from_fn(|| events.try_recv().ok());
-    let events = events.filter(|it| matches!(it.what, EventKind::ClientWrite { .. }));
+    let events = events.filter(|event| matches!(event.what, EventKind::ClientWrite { .. }));
     assert!((40..60).contains(&events.count()));
     let log = bench.directory.path().join("logs/writes-db-worker1.log");
     assert!(std::fs::read_to_string(log).unwrap().lines().count() > 1900);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_client_that_hangs_does_not_hold_up_the_next_one() {
+async fn new_clients_keep_starting_while_one_hangs() {
     static CLIENTS: AtomicU64 = AtomicU64::new(0);
     let numbers = Numbers::default();
     // Every other connection leads to a server that does not answer.
@@ -309,12 +309,12 @@ async fn a_new_client_that_hangs_does_not_hold_up_the_next_one() {
     bench.start().await.unwrap();
     sleep(Duration::from_secs(20)).await;
     let started = CLIENTS.load(Ordering::Relaxed);
-    // Neither one at a time, nor one a second.
+    // More than if each waited for the previous one, but fewer than one per second.
     assert!((11..18).contains(&started), "{started}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_loopback_address_is_not_recorded_as_the_name_of_a_primary() {
+async fn writer_omits_loopback_addresses_as_primary_names() {
     fn acknowledged_by(name: &str) -> (bool, Option<Outcome>) {
         let primary = Some(name.to_owned());
         (true, Some(Outcome::Acknowledged { primary }))
@@ -329,7 +329,7 @@ async fn a_loopback_address_is_not_recorded_as_the_name_of_a_primary() {
         bench.start().await.unwrap();
         sleep(Duration::from_secs(1)).await;
         let mut events = std::iter::from_fn(|| events.try_recv().ok());
-        let server = events.find_map(|it| match &it.what {
+        let server = events.find_map(|event| match &event.what {
             EventKind::ClientWrite { server, .. } => Some(server.clone()),
             _ => None,
         });
@@ -337,10 +337,11 @@ async fn a_loopback_address_is_not_recorded_as_the_name_of_a_primary() {
     }
 }
 
-/// A program whose answers to `write` and `read` are these commands.
+/// A client program that runs these shell commands for `write` and `read` requests.
 fn program(directory: &TempDir, write: &str, read: &str) -> Factory {
     let script = format!(
-        "touch all; while read -r verb n; do if [ $verb = write ]; then {write}; else {read}; fi; done"
+        "touch all; while read -r verb n; do if [ $verb = write ]; then {write}; else {read}; fi; \
+         done"
     );
     on_host(
         Command::new("bash")
@@ -350,7 +351,7 @@ fn program(directory: &TempDir, write: &str, read: &str) -> Factory {
 }
 
 #[tokio::test]
-async fn a_program_writes_and_reads_over_lines() {
+async fn program_writes_and_reads_over_the_line_protocol() {
     let directory = tempfile::tempdir().unwrap();
     let write = "echo $n >> all; echo ok one";
     let bench = Bench::new(&[program(&directory, write, "cat all; echo ok")], 50);
@@ -360,15 +361,15 @@ async fn a_program_writes_and_reads_over_lines() {
 }
 
 #[tokio::test]
-async fn a_program_that_ends_or_says_something_else_has_crashed() {
+async fn program_crashes_on_exit_or_protocol_violation() {
     for (write, read, expected) in [
         ("echo oops >&2; exit 3", "echo ok", "oops"),
-        ("exit 0", "echo ok", "ended before its input"),
+        ("exit 0", "echo ok", "exited before its input"),
         ("sleep 600 2>&- & echo oops >&2; exit 3", "echo ok", "oops"),
         (
             "printf 'unknown\\nok\\n'",
             "echo ok",
-            "printed `ok` without being asked",
+            "printed `ok` without a request",
         ),
         ("echo $PASSWORD", "echo ok", "with `(password)`"),
         ("echo okay", "echo ok", "answered `write` with `okay`"),
@@ -379,14 +380,14 @@ async fn a_program_that_ends_or_says_something_else_has_crashed() {
         let bench = Bench::new(&[program(&directory, write, read)], 4);
         let error = bench.start().await.unwrap_err();
         assert!(
-            error.contains("has crashed") && error.contains(expected),
+            error.contains("crashed") && error.contains(expected),
             "{error}"
         );
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_that_is_there_twice_is_found_unless_an_earlier_run_has_made_it() {
+async fn audit_finds_duplicates_only_from_this_run() {
     let numbers = Arc::new(Mutex::new(vec![1, 1]));
     let bench = Bench::new(
         &[
@@ -402,7 +403,7 @@ async fn a_write_that_is_there_twice_is_found_unless_an_earlier_run_has_made_it(
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_missing_write_that_was_acknowledged_makes_a_read_stale() {
+async fn reader_reports_only_missing_acknowledged_writes() {
     let clients = [store(&Numbers::default(), |number| match number {
         10 => (false, Some(Outcome::Unknown(String::new()))),
         _ => (number < 20, OK),
@@ -414,25 +415,22 @@ async fn only_a_missing_write_that_was_acknowledged_makes_a_read_stale() {
     let history = quorate_model::history::History::of(&Vec::from_iter(std::iter::from_fn(|| {
         events.try_recv().ok()
     })));
-    assert!(history.stale_reads.iter().all(|it| it.write == 20));
+    assert!(history.stale_reads.iter().all(|read| read.write == 20));
     assert!((9.5..11.0).contains(&history.stale_reads.last().unwrap().age().as_secs_f64()));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reader_of_another_store_is_a_mistake_and_not_stale() {
+async fn start_fails_if_a_reader_uses_another_store() {
     let [written, other] = [(); 2].map(|()| store(&Numbers::default(), |_| (true, OK)));
     let error = Bench::with_readers(&[written], &[other], 4)
         .start()
         .await
         .unwrap_err();
-    assert!(
-        error.contains("does not find what it has written"),
-        "{error}"
-    );
+    assert!(error.contains("cannot read back its own writes"), "{error}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_is_concluded_after_a_client_has_crashed() {
+async fn audit_is_inconclusive_after_a_client_crash() {
     let crashes = |number| {
         assert!(number < 20);
         (true, OK)
@@ -440,12 +438,5 @@ async fn nothing_is_concluded_after_a_client_has_crashed() {
     let bench = Bench::new(&[store(&Numbers::default(), crashes)], 4);
     bench.start().await.unwrap();
     sleep(Duration::from_secs(10)).await;
-    assert!(
-        bench
-            .audit()
-            .await
-            .unwrap_err()
-            .reason
-            .contains("has crashed")
-    );
+    assert!(bench.audit().await.unwrap_err().reason.contains("crashed"));
 }

@@ -1,4 +1,4 @@
-//! Lets any client on this host use a relay, through ports on the loopback interface.
+//! Port forwarding through a relay, so that any client on the host can connect as if from a node.
 
 use std::collections::HashMap;
 use std::io;
@@ -13,7 +13,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::Relay;
 
-/// Ports on the loopback interface that each lead to a server. Dropping it closes all connections.
+/// A set of loopback ports that each forward to one server. Dropping it closes all connections.
 pub struct Tunnel {
     pub(super) relay: Relay,
     timeout: Duration,
@@ -29,7 +29,7 @@ struct Forward {
 }
 
 impl Tunnel {
-    /// `timeout` is the time limit for connecting to a server.
+    /// Creates a tunnel. `timeout` applies to each attempt to connect to a server.
     pub fn new(relay: Relay, timeout: Duration) -> Self {
         Self {
             relay,
@@ -38,7 +38,7 @@ impl Tunnel {
         }
     }
 
-    /// The port that leads to a server.
+    /// Returns the loopback port that forwards to `server`, opening it on first use.
     pub(super) fn forward(&self, server: Server) -> io::Result<u16> {
         let mut forwards = self.forwards.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(forward) = forwards.get(&server) {
@@ -64,7 +64,12 @@ async fn serve(listener: TcpListener, relay: Relay, server: Server, timeout: Dur
     loop {
         match listener.accept().await {
             Ok((socket, _)) => {
-                connections.spawn(carry(socket, relay.clone(), server.clone(), timeout));
+                connections.spawn(forward_connection(
+                    socket,
+                    relay.clone(),
+                    server.clone(),
+                    timeout,
+                ));
             }
             Err(error) => {
                 relay.note_problem(error.to_string());
@@ -75,8 +80,8 @@ async fn serve(listener: TcpListener, relay: Relay, server: Server, timeout: Dur
     }
 }
 
-/// The client sees any error as the end of its connection.
-async fn carry(
+/// Forwards one connection. The client sees any error as a closed connection.
+async fn forward_connection(
     mut client: TcpStream,
     relay: Relay,
     (host, port): Server,

@@ -1,7 +1,8 @@
-//! Keeps one client busy, and remembers the outcome of each write.
+//! Drives one application client at a steady rate, and stores the outcome of each write.
 //!
-//! Every write goes into the client's log. Events get all that fail, and of the others about four a
-//! second: that is enough to see pauses, and keeps a fast client from filling the memory.
+//! Every write goes to the client's log file. Every failed write also becomes an event, but
+//! successful writes are sampled at up to five per second. That is enough to measure outages, and
+//! bounds the memory use of fast clients.
 
 use std::convert::Infallible;
 use std::fs::File;
@@ -24,24 +25,25 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, tim
 use super::{AnyClient, ClientLoss, ClientSpec, Endpoint, Factory, Outcome};
 use crate::probe::chain;
 
-/// Acknowledged writes that follow an event within this time get none.
-const SAMPLE: Duration = Duration::from_millis(200);
-/// The pause after a write that has failed. The next one usually needs a new connection.
+/// The minimum interval between events for acknowledged writes with the same outcome.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+/// The delay after a failed write. The next write usually needs a new connection.
 pub(super) const BACK_OFF: Duration = Duration::from_millis(400);
-/// The pause between the end of one new client and the start of the next.
+/// The delay between the end of one short-lived client and the start of the next.
 const NEW_CLIENT_PAUSE: Duration = Duration::from_secs(1);
-/// If a new client hangs for this long, the next one may start, so that one server does not hide the others.
+/// If a short-lived client hangs for this long, the next one may start. Otherwise one hung server
+/// could hide the others.
 const NEW_CLIENT_INTERVAL: Duration = Duration::from_secs(3);
-/// A new client gives up after this time even if its `timeout` is longer, so that they do not pile up.
+/// Caps the timeout of short-lived clients, so that they do not accumulate.
 const NEW_CLIENT_TIMEOUT: Duration = Duration::from_secs(20);
-/// The time limit for reading all numbers.
+/// The minimum timeout for reading all numbers in an audit.
 const READ_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// A write that has ended.
+/// A completed write.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Write {
     pub(super) number: u64,
-    /// When it ended.
+    /// When the write completed.
     pub(super) at: Moment,
     pub(super) outcome: WriteOutcome,
 }
@@ -57,18 +59,18 @@ pub struct Writer {
     pub(super) recorder: Recorder,
     /// Oldest first.
     writes: Mutex<Vec<Write>>,
-    /// Why its latest write has failed.
+    /// The error of the latest write, if it failed.
     last_error: Mutex<Option<String>>,
 }
 
-/// Why a client could not read.
+/// The reason why a read failed.
 pub(super) enum ReadFailure {
     Crashed(String),
     Unknown(Unknown),
 }
 
 impl Writer {
-    /// A client on a node, or on this host.
+    /// Creates a writer whose client connects from `node`, or from the host if `node` is `None`.
     pub fn new(
         spec: &ClientSpec,
         node: Option<MachineName>,
@@ -89,17 +91,17 @@ impl Writer {
         }
     }
 
-    /// Its name in events and messages.
+    /// The client's name in messages.
     pub(super) fn name(&self) -> String {
         self.id().to_string()
     }
 
-    /// Its identity in events.
+    /// The client's identity in events.
     pub(super) fn id(&self) -> App {
         App::Client(self.application.clone(), self.node.clone())
     }
 
-    /// The path of its log in the run's directory.
+    /// The path of the client's log, relative to the run directory.
     pub(super) fn log_path(&self) -> String {
         let place = self.node.as_ref().map_or("host", MachineName::as_str);
         format!("logs/writes-{}-{place}.log", self.application)
@@ -117,7 +119,8 @@ impl Writer {
         (self.factory.0)(self.endpoint.clone())
     }
 
-    /// Writes the numbers that `next` hands out. Returns only if the client crashes.
+    /// Writes numbers taken from `next`. Returns only if the client crashes or its log cannot be
+    /// written.
     pub(super) async fn run(&self, next: &AtomicU64, log: File) -> Result<Infallible, String> {
         if let Some(tunnel) = &self.endpoint.tunnel {
             tunnel.relay.start().await;
@@ -131,10 +134,10 @@ impl Writer {
             ticks.tick().await;
             let number = next.fetch_add(1, Ordering::Relaxed);
             let sent = self.recorder.now();
-            let (outcome, unreached) = self.write(&mut client, number).await?;
+            let (outcome, tunnel_error) = self.write(&mut client, number).await?;
             let outcome = match outcome {
-                Outcome::Refused(why) => Outcome::Refused(self.hide_password(&why)),
-                Outcome::Unknown(why) => Outcome::Unknown(self.hide_password(&why)),
+                Outcome::Refused(error) => Outcome::Refused(self.hide_password(&error)),
+                Outcome::Unknown(error) => Outcome::Unknown(self.hide_password(&error)),
                 acknowledged => acknowledged,
             };
             let at = self.recorder.now();
@@ -145,18 +148,19 @@ impl Writer {
                 at,
                 outcome: kind,
             });
-            let words = details.unwrap_or_default().replace('\n', " ");
-            let words = quorate_model::secret::mask(&words);
+            let message = details.unwrap_or_default().replace('\n', " ");
+            let message = quorate_model::secret::mask(&message);
             let mut logged = writeln!(
                 log,
-                "{:.3} {:.3} {number} {kind} {words}",
+                "{:.3} {:.3} {number} {kind} {message}",
                 sent.since_start(),
                 at.since_start()
             );
-            let is_known = recorded.as_ref();
-            let is_known = is_known.is_some_and(|(then, it)| at - *then < SAMPLE && *it == outcome);
-            if has_failed || !is_known {
-                self.record(&outcome, at - sent, unreached);
+            let is_sampled = recorded.as_ref();
+            let is_sampled = is_sampled
+                .is_some_and(|(then, last)| at - *then < SAMPLE_INTERVAL && *last == outcome);
+            if has_failed || !is_sampled {
+                self.record(&outcome, at - sent, tunnel_error);
                 logged = logged.and_then(|()| log.flush());
                 recorded = Some((at, outcome));
             }
@@ -167,8 +171,8 @@ impl Writer {
         }
     }
 
-    /// Keeps starting new clients that write one number each. A client that stays connected to an
-    /// old primary would never meet the new one. Returns only if a client crashes.
+    /// Keeps starting short-lived clients that write one number each. A client that stays connected
+    /// to an old primary would never see the new one. Returns only if a client crashes.
     pub(super) async fn run_new_clients(&self, next: &AtomicU64) -> Result<Infallible, String> {
         let mut in_flight = FuturesUnordered::new();
         let mut due = Instant::now() + NEW_CLIENT_PAUSE;
@@ -189,14 +193,14 @@ impl Writer {
         }
     }
 
-    /// Whether this client keeps getting acknowledgements. If a new one hangs meanwhile, the application
-    /// is not merely overloaded.
+    /// Whether the long-lived client is still getting acknowledgments. If so, a hung short-lived
+    /// client is not explained by overload.
     fn is_served_quickly(&self) -> bool {
         let since = self.recorder.now() - NEW_CLIENT_INTERVAL;
         let writes = self.writes();
-        let recent = writes.iter().rev().take_while(|it| it.at > since);
+        let recent = writes.iter().rev().take_while(|write| write.at > since);
         recent
-            .filter(|it| it.outcome == WriteOutcome::Acknowledged)
+            .filter(|write| write.outcome == WriteOutcome::Acknowledged)
             .count()
             >= 2
     }
@@ -207,34 +211,39 @@ impl Writer {
             self.recorder.record(EventKind::FirstWrite {
                 of: self.application.clone(),
                 latency_ms: milliseconds(self.recorder.now() - sent).ceil(),
-                server: primary.filter(|it| !is_loopback(it)),
+                server: primary.filter(|server| !is_loopback(server)),
             });
         }
         Ok(())
     }
 
-    /// Sends one write. Also returns why the client could not reach its node, if that is why it has
-    /// failed.
+    /// Sends one write. If it failed because the client could not start or reach its node, also
+    /// returns that error.
     async fn write(
         &self,
         client: &mut Option<Box<dyn AnyClient>>,
         number: u64,
     ) -> Result<(Outcome, Option<String>), String> {
         let mut current = client.take().unwrap_or_else(|| self.new_client());
-        let (answer, unreached) = self.call(self.timeout, current.write(number)).await;
+        let (answer, tunnel_error) = self.call(self.timeout, current.write(number)).await;
         match answer {
             Some(Ok(outcome)) => {
                 *client = Some(current);
                 let has_failed = !matches!(outcome, Outcome::Acknowledged { .. });
-                Ok((outcome, unreached.filter(|_| has_failed)))
+                Ok((outcome, tunnel_error.filter(|_| has_failed)))
             }
-            Some(Err(ClientLoss::Gone(why))) => Ok((Outcome::Unknown(why.clone()), Some(why))),
-            Some(Err(ClientLoss::Crashed(why))) => match unreached {
-                // The fault that has taken down its node would have taken it down too.
-                Some(unreached) => Ok((Outcome::Unknown(why), Some(unreached))),
-                None => Err(self.crash(&why)),
+            Some(Err(ClientLoss::Gone(error))) => {
+                Ok((Outcome::Unknown(error.clone()), Some(error)))
+            }
+            Some(Err(ClientLoss::Crashed(error))) => match tunnel_error {
+                // A client that really ran on the unreachable node would have gone down with it.
+                Some(tunnel_error) => Ok((Outcome::Unknown(error), Some(tunnel_error))),
+                None => Err(self.crash(&error)),
             },
-            None => Ok((Outcome::Unknown(too_late(self.timeout)), unreached)),
+            None => Ok((
+                Outcome::Unknown(timeout_message(self.timeout)),
+                tunnel_error,
+            )),
         }
     }
 
@@ -244,30 +253,36 @@ impl Writer {
         self.read_with(&mut *self.new_client(), limit).await
     }
 
-    /// The same with a client that may be connected already.
+    /// Like [`Self::read`], but uses an existing client and the given timeout.
     pub(super) async fn read_with(
         &self,
         client: &mut dyn AnyClient,
         limit: Duration,
     ) -> Result<Vec<u64>, ReadFailure> {
-        let (obstacle, why) = match self.call(limit, client.read()).await {
+        let (obstacle, error) = match self.call(limit, client.read()).await {
             (Some(Ok(Ok(mut numbers))), _) => {
                 numbers.sort_unstable();
                 return Ok(numbers);
             }
-            (_, Some(why)) | (Some(Err(ClientLoss::Gone(why))), _) => (Obstacle::Quorate, why),
-            (Some(Err(ClientLoss::Crashed(why))), _) => {
-                return Err(ReadFailure::Crashed(self.crash(&why)));
+            (_, Some(error)) | (Some(Err(ClientLoss::Gone(error))), _) => {
+                (Obstacle::Quorate, error)
+            }
+            (Some(Err(ClientLoss::Crashed(error))), _) => {
+                return Err(ReadFailure::Crashed(self.crash(&error)));
             }
             (Some(Ok(Err(error))), _) => (Obstacle::Cluster, chain(&*error)),
-            (None, _) => (Obstacle::Cluster, too_late(limit)),
+            (None, _) => (Obstacle::Cluster, timeout_message(limit)),
         };
-        let reason = format!("{} cannot read: {}", self.name(), self.hide_password(&why));
+        let reason = format!(
+            "{} cannot read: {}",
+            self.name(),
+            self.hide_password(&error)
+        );
         Err(ReadFailure::Unknown(Unknown::new(obstacle, reason)))
     }
 
-    /// Awaits a call of a client within a time limit. Also returns the problem that its tunnel has
-    /// had meanwhile.
+    /// Awaits a client call, or returns `None` on timeout. Also returns any tunnel error that
+    /// occurred during the call.
     async fn call<T>(
         &self,
         limit: Duration,
@@ -279,15 +294,15 @@ impl Writer {
             .endpoint
             .tunnel
             .as_ref()
-            .and_then(|it| it.relay.unknown_since(started));
-        (answer, unknown.map(|it| it.reason))
+            .and_then(|tunnel| tunnel.relay.unknown_since(started));
+        (answer, unknown.map(|unknown| unknown.reason))
     }
 
-    fn crash(&self, why: &str) -> String {
-        format!("{} has crashed: {}", self.name(), self.hide_password(why))
+    fn crash(&self, error: &str) -> String {
+        format!("{} crashed: {}", self.name(), self.hide_password(error))
     }
 
-    /// Errors may contain it, and they go into reports.
+    /// Redacts the password, because error messages end up in reports.
     fn hide_password(&self, text: &str) -> String {
         match self.endpoint.password.as_deref() {
             Some(password) if !password.is_empty() => text.replace(password, "(password)"),
@@ -295,18 +310,21 @@ impl Writer {
         }
     }
 
-    fn record(&self, outcome: &Outcome, latency: Duration, unreached: Option<String>) {
+    fn record(&self, outcome: &Outcome, latency: Duration, tunnel_error: Option<String>) {
         let (kind, details) = describe(outcome);
         let details = details.map(str::to_owned);
         let (server, error) = match kind {
-            WriteOutcome::Acknowledged => (details.filter(|it| !is_loopback(it)), None),
+            WriteOutcome::Acknowledged => (details.filter(|server| !is_loopback(server)), None),
             _ => (None, details),
         };
         lock(&self.last_error).clone_from(&error);
-        self.recorder.record(match unreached {
-            Some(why) => EventKind::Unsent {
+        self.recorder.record(match tunnel_error {
+            Some(error) => EventKind::Unsent {
                 client: self.id(),
-                unknown: Unknown::new(Obstacle::Quorate, format!("{} is gone: {why}", self.name())),
+                unknown: Unknown::new(
+                    Obstacle::Quorate,
+                    format!("{} is unavailable: {error}", self.name()),
+                ),
             },
             None => EventKind::ClientWrite {
                 of: self.application.clone(),
@@ -320,28 +338,29 @@ impl Writer {
     }
 }
 
-/// The kind of an outcome, and its server or its error.
+/// Splits an outcome into its kind and its server name or error message.
 fn describe(outcome: &Outcome) -> (WriteOutcome, Option<&str>) {
     match outcome {
         Outcome::Acknowledged { primary } => (WriteOutcome::Acknowledged, primary.as_deref()),
-        Outcome::Refused(why) => (WriteOutcome::Refused, Some(why)),
-        Outcome::Unknown(why) => (WriteOutcome::Unknown, Some(why)),
+        Outcome::Refused(error) => (WriteOutcome::Refused, Some(error)),
+        Outcome::Unknown(error) => (WriteOutcome::Unknown, Some(error)),
     }
 }
 
-/// Whether the name of a server is a Unix socket, or has `localhost` or a loopback address in it.
-/// Such a name says nothing: servers behind their own proxies share one, and one server has another
-/// in each tunnel.
+/// Whether a server name is a Unix socket path, or contains `localhost` or a loopback address.
+///
+/// Such a name does not identify a server. Servers behind local proxies all have the same one, and
+/// a single server has a different one in each tunnel.
 fn is_loopback(server: &str) -> bool {
-    let words = server.split(|it: char| !it.is_alphanumeric() && !".:-_".contains(it));
-    // A colon is part of an IPv6 address, or else it ends a host.
+    let words = server.split(|c: char| !c.is_alphanumeric() && !".:-_".contains(c));
+    // A colon either separates a host from a port or is part of an IPv6 address, so try both.
     let mut hosts = words.flat_map(|word| word.split(':').chain([word]));
-    let is_local = |it: IpAddr| it.to_canonical().is_loopback();
+    let is_local = |address: IpAddr| address.to_canonical().is_loopback();
     server.starts_with('/')
         || hosts.any(|host| host == "localhost" || host.parse().is_ok_and(is_local))
 }
 
-fn too_late(limit: Duration) -> String {
+fn timeout_message(limit: Duration) -> String {
     format!("no answer within {}", format_duration(limit))
 }
 
@@ -354,7 +373,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_spelling_of_a_loopback_address_is_recognized() {
+    fn is_loopback_recognizes_common_notations() {
         for server in [
             "127.0.0.1",
             "127.0.0.2:6379",

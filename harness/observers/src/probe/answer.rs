@@ -1,4 +1,5 @@
-//! Waits for the answer to a request, and says why there was none.
+//! Request timeouts, and the classification of request errors. The main distinction is between
+//! failures of the cluster and failures of the host.
 
 use std::error::Error;
 use std::io;
@@ -12,7 +13,7 @@ use rustix::io::Errno;
 
 use super::ANSWER_TIMEOUT;
 
-/// Why a request got no answer.
+/// A failed request, with its cause.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{reason}")]
 pub struct NoAnswer {
@@ -25,18 +26,18 @@ pub struct NoAnswer {
 pub(super) enum NoAnswerCause {
     /// The connection was refused.
     Refused,
-    /// The server has reported an error of its own, or has an expired certificate.
+    /// The server returned a server error, or has an expired certificate.
     Server,
-    /// This host could not send the request, for example because it has too many open files. That
+    /// The host could not send the request, for example because it has too many open files. This
     /// says nothing about the server.
     Host,
-    /// There was no answer in time.
+    /// The request timed out.
     Timeout,
     Other,
 }
 
 impl NoAnswer {
-    /// An error of Quorate, before it sent the request.
+    /// Wraps an error that occurred in Quorate before the request was sent.
     pub fn own(error: &dyn Error) -> Self {
         Self {
             reason: chain(error),
@@ -44,7 +45,7 @@ impl NoAnswer {
         }
     }
 
-    /// The error of a request.
+    /// Classifies the error of a request.
     pub(super) fn of(error: &(dyn Error + 'static)) -> Self {
         Self {
             reason: chain(error),
@@ -52,7 +53,7 @@ impl NoAnswer {
         }
     }
 
-    /// Whether the request never left, so that it says nothing about the server.
+    /// Whether the request never left the host, and therefore says nothing about the server.
     pub(super) fn was_not_sent(&self) -> bool {
         self.cause == NoAnswerCause::Host
     }
@@ -62,12 +63,12 @@ impl NoAnswer {
         self.cause == NoAnswerCause::Refused
     }
 
-    /// Whether nothing at all came back in time.
+    /// Whether the request timed out.
     pub fn is_timeout(&self) -> bool {
         self.cause == NoAnswerCause::Timeout
     }
 
-    /// What kept Quorate from looking, if it needed the answer for that.
+    /// Whether Quorate or the cluster is responsible for the missing observation.
     pub fn obstacle(&self) -> Obstacle {
         if self.cause == NoAnswerCause::Host {
             Obstacle::Quorate
@@ -81,8 +82,8 @@ impl NoAnswer {
     }
 }
 
-/// The result of a request. If it takes too long, the error says what was `awaited`, such as an
-/// `answer`.
+/// Awaits a request with a timeout. `awaited` names the expected response in the timeout message.
+/// For example, `"answer"` gives "no answer within 4s".
 pub async fn within<T, E: Error + 'static>(
     timeout: Duration,
     awaited: &str,
@@ -97,11 +98,11 @@ pub async fn within<T, E: Error + 'static>(
     }
 }
 
-/// The answer to a request that Quorate needs to look at the cluster.
+/// Awaits an API request that Quorate needs for an observation, with the default timeout.
 pub(super) async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Unknown> {
     let answered = async {
         match request.await {
-            // The API works, but not for this request or for these credentials.
+            // The API is available but rejects this request, which is not the cluster's fault.
             Err(kube::Error::Api(status)) if [400, 403, 405].contains(&status.code) => {
                 Ok(Err(Unknown::new(Obstacle::Quorate, status.message)))
             }
@@ -111,15 +112,12 @@ pub(super) async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Re
     within(ANSWER_TIMEOUT * slowness(), "answer", answered)
         .await
         .map_err(|error| {
-            Unknown::new(
-                error.obstacle(),
-                format!("the API does not answer: {error}"),
-            )
+            Unknown::new(error.obstacle(), format!("the API request failed: {error}"))
         })?
 }
 
 fn cause(error: &(dyn Error + 'static)) -> NoAnswerCause {
-    /// The host has run out of files, memory or ports.
+    /// Errors that mean that the host has run out of file descriptors, memory or ports.
     const EXHAUSTED: [Errno; 5] = [
         Errno::MFILE,
         Errno::NFILE,
@@ -146,7 +144,7 @@ fn cause(error: &(dyn Error + 'static)) -> NoAnswerCause {
     }
 }
 
-/// An error with its causes, in one line.
+/// Formats an error and its causes on one line, skipping causes that the text already contains.
 pub fn chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
@@ -166,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_exhausted_host_is_not_blamed_on_the_server() {
+    fn cause_attributes_resource_exhaustion_to_the_host() {
         let connecting = |errno: Errno| cause(&RequestError::Connect(errno.into()));
         assert_eq!(connecting(Errno::MFILE), NoAnswerCause::Host);
         assert_eq!(connecting(Errno::CONNREFUSED), NoAnswerCause::Refused);

@@ -1,4 +1,5 @@
-//! The clients of applications. A Rust test can ask for another one at any time.
+//! Starts and tracks the clients that probe applications and the API. A Rust test can add a client
+//! at any time.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -21,13 +22,13 @@ use super::sampler::Sampler;
 use super::{ObserverContext, pod};
 use crate::Relay;
 
-/// One client for each application. They end when the observers are cancelled.
+/// One background task per client. The tasks end when the observers are canceled.
 pub(super) struct AppClients {
     tasks: Mutex<BTreeMap<App, AbortOnDropHandle<()>>>,
-    /// Leads to the API through the balancer.
+    /// Connects to the API through the load balancer.
     connector: Connector,
     certificates: ServerCertificates,
-    /// The relay of each client that runs on a machine. Its reused connections share it.
+    /// The relay of each client that runs on a machine, shared with its reused connections.
     relays: Mutex<BTreeMap<App, Relay>>,
     context: ObserverContext,
 }
@@ -47,7 +48,7 @@ impl AppClients {
         }
     }
 
-    /// Starts the client of an application, unless it runs already.
+    /// Starts a client, unless it is already running.
     pub(super) fn start(
         &self,
         app: &App,
@@ -57,7 +58,7 @@ impl AppClients {
         if self.tasks().contains_key(app) {
             return Ok(());
         }
-        // The writers and readers of applications start when the workload is ready.
+        // Application writers and readers are started elsewhere, once the workload is ready.
         let Some(probe) = app.probe() else {
             return Ok(());
         };
@@ -96,7 +97,7 @@ impl AppClients {
         Ok(())
     }
 
-    /// The relay that carries a client's requests, unless it runs on this host.
+    /// The relay that carries a client's requests, or `None` if the client runs on the host.
     fn relay(&self, app: &App, fleet: &Arc<Fleet>) -> Option<Relay> {
         if let App::ReusedApi(route, _) = app {
             return self.relay(route, fleet);
@@ -113,8 +114,8 @@ impl AppClients {
         Some(relay.clone())
     }
 
-    /// Connects to the API from where a client runs: this host, a pod, or a worker with its own
-    /// load balancer.
+    /// Returns an API connector for the client's location: the host, a pod, or a worker with a
+    /// local load balancer.
     fn api_connector(&self, sampler: &Sampler, cluster: &Cluster) -> Connector {
         match &sampler.relay {
             None => self.connector.clone(),
@@ -122,13 +123,13 @@ impl AppClients {
                 pod::in_cluster(&self.connector, relay.clone())
             }
             Some(relay) => {
-                let own_balancer = (Ipv4Addr::LOCALHOST, cluster.api_port);
-                relay.carry(&self.connector.at(own_balancer.into()))
+                let local_balancer = (Ipv4Addr::LOCALHOST, cluster.api_port);
+                relay.carry(&self.connector.at(local_balancer.into()))
             }
         }
     }
 
-    /// The work of a probe.
+    /// Builds the future that sends a probe's requests.
     fn probe(
         &self,
         sampler: Sampler,
@@ -164,7 +165,7 @@ impl AppClients {
     }
 }
 
-/// The same probe with an IP address instead of its host, if that names a machine.
+/// Returns the probe with `host` replaced by an IP address, if `host` names a machine.
 fn with_addresses(probe: &Probe, host: &str, cluster: &Cluster) -> Probe {
     let mut probe = probe.clone();
     if let Some(machine) = cluster.machine_at(host)

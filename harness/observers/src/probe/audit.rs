@@ -1,4 +1,5 @@
-//! Lists all objects of the writer at one API server, to find acknowledged writes that were lost.
+//! Audits the API writer: lists its objects from one API server to find acknowledged writes that
+//! were lost.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use super::writer::{KEY, NAMESPACE, REGISTER, Write, object, revision};
 
 /// Objects per request.
 const PAGE: u32 = 500;
-/// The maximum number of examples of lost, of disordered and of leftover writes.
+/// The maximum number of examples each of lost, out-of-order and leftover writes.
 const EXAMPLES: usize = 5;
 
 #[derive(Debug, Default)]
@@ -49,8 +50,8 @@ pub(super) async fn read(
     })
 }
 
-/// A list without a revision is read from etcd with a quorum, and all its pages have the same
-/// revision.
+/// Lists the writer's objects. A list without a resource version is a consistent read, and all of
+/// its pages have the same revision.
 async fn list(client: Client) -> Result<FoundWrites, kube::Error> {
     let objects: Api<ConfigMap> = Api::namespaced(client, NAMESPACE);
     let mut found = FoundWrites::default();
@@ -78,9 +79,13 @@ async fn list(client: Client) -> Result<FoundWrites, kube::Error> {
     }
 }
 
-/// The writes that were lost, those whose revision differs from the acknowledged one or did not
-/// increase, and those that should be gone since a snapshot was restored. Even then, revisions must
-/// not decrease: clients that watch the API would miss changes.
+/// Returns the sequence numbers of three kinds of violations:
+///
+/// 1. Lost writes.
+/// 2. Out-of-order writes, whose revision differs from the acknowledged one or did not increase.
+/// 3. Leftover writes, which a snapshot restore should have removed.
+///
+/// Revisions must increase even across a restore, or clients that watch the API would miss changes.
 fn compare(writes: &[Write], found: &FoundWrites) -> (Vec<u64>, Vec<u64>, Vec<u64>) {
     let mut lost = Vec::new();
     let mut out_of_order = Vec::new();
@@ -118,7 +123,7 @@ mod tests {
     use crate::probe::writer::Writes;
 
     #[test]
-    fn lost_and_disordered_writes_are_found() {
+    fn compare_finds_lost_and_out_of_order_writes() {
         type Case<'a> = (
             &'a str,
             &'a [(u64, u64)],
@@ -201,9 +206,9 @@ mod tests {
     }
 
     #[test]
-    fn a_restored_snapshot_has_exactly_the_writes_before_it() {
-        // How much the restore increased the revision, what exists afterwards, and which writes are
-        // lost, disordered and left over.
+    fn compare_expects_only_earlier_writes_after_a_snapshot_restore() {
+        // Name, revision bump of the restore, existing objects, register value, and the expected
+        // lost, out-of-order and leftover writes.
         type Case<'a> = (&'a str, u64, &'a [u64], u64, [&'a [u64]; 3]);
         let cases: [Case<'_>; 6] = [
             (
@@ -214,7 +219,7 @@ mod tests {
                 [&[], &[], &[]],
             ),
             (
-                "so do writes that were sent meanwhile",
+                "writes that were in flight also exist",
                 1000,
                 &[1, 3, 5, 9, 11],
                 12,
@@ -259,7 +264,7 @@ mod tests {
             };
             let writes = Writes::default();
             writes.lock().extend((1..=9).map(write));
-            // Writes 4 and 5 were under way while the snapshot was saved. Write 9 was acknowledged
+            // Writes 4 and 5 were in flight while the snapshot was saved. Write 9 was acknowledged
             // while it was restored.
             assert!(writes.restored((3, 4), (8, 9)));
             writes.lock().extend((10..=12).map(write));
@@ -277,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_new_object_between_snapshot_and_restore_shows_that_it_was_restored() {
+    fn restored_is_verifiable_only_if_an_object_was_created_in_between() {
         let writes = Writes::default();
         writes.lock().extend((1..=9).map(|seq| Write {
             seq,

@@ -1,4 +1,4 @@
-//! Identifies the API server behind the balancer by its certificate.
+//! Identifies the API server behind the load balancer by its serving certificate.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,7 +13,7 @@ impl ServerCertificates {
         known.insert(machine.to_owned(), certificate.to_vec());
     }
 
-    /// The machine whose API server has this certificate. None if several share it.
+    /// The machine whose API server has this certificate, or `None` unless exactly one does.
     pub(super) fn machine(&self, certificate: &[u8]) -> Option<String> {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut same = known
@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_unique_certificate_identifies_its_server() {
+    fn machine_requires_a_unique_certificate() {
         let certificates = ServerCertificates::default();
         for (machine, certificate) in [
             ("master1", "one"),

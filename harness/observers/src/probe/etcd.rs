@@ -1,6 +1,7 @@
-//! Polls the status of each etcd member, through its JSON gateway.
+//! Polls the status of each etcd member through its JSON gateway.
 //!
-//! The gateway's paths and fields: <https://etcd.io/docs/v3.4/dev-guide/api_grpc_gateway/>. It writes 64-bit numbers as strings.
+//! The gateway encodes 64-bit integers as strings:
+//! <https://etcd.io/docs/v3.4/dev-guide/api_grpc_gateway/>.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -49,7 +50,7 @@ struct Members {
 pub(super) struct Member {
     pub(super) machine: String,
     route: Route,
-    /// The way on which it last answered.
+    /// The connector, direct or relayed, through which the member last responded.
     connector: Arc<Mutex<Connector>>,
 }
 
@@ -62,7 +63,7 @@ impl Member {
         }
     }
 
-    /// Connects on the way on which the member last answered.
+    /// Returns the connector through which the member last responded.
     pub(super) fn connector(&self) -> Connector {
         self.connector
             .lock()
@@ -80,7 +81,7 @@ impl Member {
         Ok(response.header.revision.parse().unwrap_or_default())
     }
 
-    /// Asks for its status. Also asks how many members it knows, unless that is given.
+    /// Requests the member's status. Also requests the member count, unless `members` provides it.
     async fn status(
         &self,
         connection: &mut HttpConnection,
@@ -113,7 +114,7 @@ impl Member {
         })
     }
 
-    /// Asks for its status over a new connection.
+    /// Requests the member's status over a new connection.
     async fn connect(&self) -> Result<(HttpConnection, Etcd), (Silence, String)> {
         let asked = self.route.ask(|connector| async move {
             let mut connection = connector.connect().await?;
@@ -133,9 +134,9 @@ impl Member {
 pub(super) struct Poller {
     member: Member,
     connection: Option<HttpConnection>,
-    /// How many members it knows, and when it reported that.
+    /// The cached member count, and when it was fetched.
     members: Option<(Instant, usize)>,
-    /// Whether its machine has confirmed that it does not run.
+    /// Whether a connection from the member's own machine was refused, so etcd is not running.
     is_down: bool,
 }
 
@@ -151,7 +152,7 @@ impl Poller {
 
     async fn status(&mut self) -> Result<Etcd, (Silence, String)> {
         let timeout = TIMEOUT * slowness();
-        // A failure on an old connection proves nothing.
+        // A failure on a reused connection is inconclusive, so fall through and reconnect.
         if let Some(mut connection) = self.connection.take() {
             self.members
                 .take_if(|(since, _)| since.elapsed() >= MEMBERS_AGE);
@@ -170,7 +171,7 @@ impl Poller {
                 return Ok(status);
             }
         }
-        // Otherwise each poll of a stopped member would go through the relay.
+        // Avoid going through the relay on every poll of a member that is known to be stopped.
         if self.is_down
             && let Err(error) = within(timeout, "answer", self.member.route.direct.connect()).await
             && error.cause == NoAnswerCause::Refused
@@ -221,8 +222,8 @@ impl Server for Poller {
     }
 }
 
-/// The alarms among the errors of a member, e.g. `memberID:1234 alarm:NOSPACE`. The call that lists
-/// alarms needs a leader. Source: server/etcdserver/api/v3rpc/maintenance.go of etcd.
+/// Extracts alarms from status errors such as `memberID:1234 alarm:NOSPACE`. The alarm API is not
+/// used because it needs a leader. Source: server/etcdserver/api/v3rpc/maintenance.go in etcd.
 fn alarms(errors: &[String]) -> Vec<String> {
     let words = errors.iter().flat_map(|error| error.split_whitespace());
     words
@@ -231,7 +232,8 @@ fn alarms(errors: &[String]) -> Vec<String> {
         .collect()
 }
 
-/// An id as etcdctl shows it. Zero means none.
+/// Formats a member ID in hexadecimal, like etcdctl. Returns `None` for zero, which means no
+/// member.
 fn hexadecimal(id: &str) -> Option<String> {
     id.parse::<u64>()
         .ok()
@@ -255,7 +257,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_are_shown_as_etcdctl_shows_them() {
+    fn hexadecimal_matches_etcdctl() {
         assert_eq!(
             hexadecimal("10276657743932975437").as_deref(),
             Some("8e9e05c52164694d")
@@ -265,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn alarms_are_found_among_other_errors() {
+    fn alarms_ignores_other_errors() {
         let errors = [
             "memberID:10276657743932975437 alarm:NOSPACE ".to_owned(),
             "etcdserver: no leader".to_owned(),
@@ -275,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_of_etcd_3_4_can_be_read() {
+    fn response_parses_etcd_3_4_status() {
         let text = r#"{"header":{"cluster_id":"1","member_id":"255","revision":"812","raft_term":"4"},"version":"3.4.23",
             "dbSize":"20480","leader":"16","raftIndex":"901","raftTerm":"4","raftAppliedIndex":"901","dbSizeInUse":"1"}"#;
         let response: Response = serde_json::from_str(text).unwrap();

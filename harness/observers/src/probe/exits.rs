@@ -1,4 +1,4 @@
-//! Finds the containers that have ended, in the status of their pods.
+//! Detects container exits from pod statuses.
 
 use std::collections::BTreeMap;
 
@@ -11,25 +11,25 @@ use quorate_model::event::{EventKind, Exit, ForcedDeletion, RestartPolicy};
 use super::ObserverContext;
 use super::watch::{self, containers, key, machine, restart_policy, watch};
 
-/// The exit code that kubelet reports for a container that its runtime has lost.
+/// The exit code that kubelet reports for a container that the runtime has lost.
 const LOST: i32 = 137;
 
-/// Watches for containers that end, in all namespaces, until cancelled.
+/// Records container exits in all namespaces until canceled.
 pub(super) async fn record(client: Client, context: ObserverContext) {
     let mut seen = SeenContainers::default();
     let exits = move |pod: &Pod, deleted| seen.exits(pod, deleted);
     watch(CONTAINERS, Api::all(client), exits, context).await;
 }
 
-/// The last state of each container whose end has not been reported, by its pod and its name. If the
-/// runtime loses a container, kubelet forgets it as soon as the next one runs.
+/// The last state of each container whose exit has not been reported yet, by pod and container
+/// name. This is needed because kubelet forgets a lost container as soon as its replacement runs.
 #[derive(Default)]
 struct SeenContainers(BTreeMap<String, BTreeMap<String, ContainerState>>);
 
 impl SeenContainers {
-    /// The last ends of each container of a pod that kubelet starts again, sidecars included.
+    /// Returns events for the latest exits of a pod's restartable containers, including sidecars.
     fn exits(&mut self, pod: &Pod, deleted: bool) -> Vec<EventKind> {
-        let node = pod.spec.as_ref().and_then(|it| it.node_name.as_deref());
+        let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
         let Some(node) = node.filter(|_| !deleted) else {
             self.0.remove(&key(pod));
             return Vec::from_iter(forced_deletion(pod));
@@ -41,26 +41,28 @@ impl SeenContainers {
             let current = container.state.iter();
             let current = current.filter(|_| awaits_restart(pod, container));
             let reported = container.last_state.iter().chain(current);
-            let reported = Vec::from_iter(reported.filter(|it| end(it).is_some()));
+            let reported = Vec::from_iter(reported.filter(|state| end(state).is_some()));
 
             let mut last = seen.remove(name);
-            let forgotten = last.take_if(|it| is_forgotten(it, container));
+            let forgotten = last.take_if(|state| is_forgotten(state, container));
             let is_expected_to_exit = is_init_container(pod, container);
-            // In place of a lost container, kubelet may report the one before it.
+            // Instead of a lost container, kubelet may report its predecessor.
             let known = last.into_iter().chain(container.state.clone());
-            if let Some(latest) = known.filter(|it| start(it).is_some()).max_by_key(start)
+            if let Some(latest) = known
+                .filter(|state| start(state).is_some())
+                .max_by_key(start)
                 && !is_expected_to_exit
-                && reported.iter().all(|it| start(it) != start(&latest))
+                && reported.iter().all(|state| start(state) != start(&latest))
             {
                 seen.insert(name.clone(), latest);
             }
 
             for state in forgotten.iter().filter(|_| is_live(pod)).chain(reported) {
-                let code = state.terminated.as_ref().map_or(LOST, |it| it.exit_code);
+                let code = state.terminated.as_ref().map_or(LOST, |end| end.exit_code);
                 if is_expected_to_exit && code == 0 {
                     continue;
                 }
-                let next_start = starts(container).find(|it| Some(*it) > start(state));
+                let next_start = starts(container).find(|started| Some(*started) > start(state));
                 let reason = state
                     .terminated
                     .as_ref()
@@ -90,7 +92,7 @@ fn memory_limit(pod: &Pod, name: &str) -> Option<String> {
     Some(resources.limits.as_ref()?.get("memory")?.0.clone())
 }
 
-/// Reports a deleted pod whose kubelet had no chance to report a last crash.
+/// Reports a force-deleted pod, whose kubelet had no chance to report a final crash.
 fn forced_deletion(pod: &Pod) -> Option<EventKind> {
     let node = pod.spec.as_ref()?.node_name.as_deref()?;
     let is_forced = pod.metadata.deletion_grace_period_seconds == Some(0);
@@ -108,16 +110,16 @@ fn forced_deletion(pod: &Pod) -> Option<EventKind> {
     })
 }
 
-/// Whether a status shows that a container has ended, but no longer has its details.
+/// Whether the container instance seen in `earlier` has exited and is no longer in the status.
 fn is_forgotten(earlier: &ContainerState, container: &ContainerStatus) -> bool {
-    match starts(container).find(|it| Some(*it) >= start(earlier)) {
+    match starts(container).find(|started| Some(*started) >= start(earlier)) {
         Some(next) => Some(next) != start(earlier),
-        // Until the next one starts, kubelet reports an end without any time.
-        None => states(container).any(|it| it.terminated.is_some() && end(it).is_none()),
+        // Until the replacement starts, kubelet reports a termination without timestamps.
+        None => states(container).any(|state| state.terminated.is_some() && end(state).is_none()),
     }
 }
 
-/// Oldest first.
+/// The container's previous and current states, in that order.
 fn states(container: &ContainerStatus) -> impl Iterator<Item = &ContainerState> {
     container.last_state.iter().chain(&container.state)
 }
@@ -131,47 +133,57 @@ fn end(state: &ContainerState) -> Option<Timestamp> {
 }
 
 fn start(state: &ContainerState) -> Option<Timestamp> {
-    let running = state.running.as_ref().map(|it| &it.started_at);
-    let ended = state.terminated.as_ref().map(|it| &it.started_at);
+    let running = state.running.as_ref().map(|running| &running.started_at);
+    let ended = state
+        .terminated
+        .as_ref()
+        .map(|terminated| &terminated.started_at);
     Some(running.or(ended)?.as_ref()?.0)
 }
 
-/// Sidecars do not count, although they are listed as init containers.
+/// Whether the container is a regular init container, as opposed to a native sidecar.
 fn is_init_container(pod: &Pod, container: &ContainerStatus) -> bool {
-    let lists = pod.spec.iter().flat_map(|it| &it.init_containers);
+    let lists = pod.spec.iter().flat_map(|spec| &spec.init_containers);
     lists
         .flatten()
-        .any(|it| it.name == container.name && it.restart_policy.as_deref() != Some("Always"))
+        .any(|init| init.name == container.name && init.restart_policy.as_deref() != Some("Always"))
 }
 
 /// Whether a pod is neither done nor being deleted.
 fn is_live(pod: &Pod) -> bool {
-    let phase = pod.status.as_ref().and_then(|it| it.phase.as_deref());
+    let phase = pod
+        .status
+        .as_ref()
+        .and_then(|status| status.phase.as_deref());
     matches!(phase, Some("Pending" | "Running")) && pod.metadata.deletion_timestamp.is_none()
 }
 
-/// Whether a container has ended, and kubelet will start it again.
+/// Whether a container has exited and kubelet will restart it.
 fn awaits_restart(pod: &Pod, container: &ContainerStatus) -> bool {
-    let is_done = |it| will_restart(pod, it) == Some(false);
+    let is_done = |container| will_restart(pod, container) == Some(false);
     let main = pod
         .status
         .as_ref()
-        .and_then(|it| it.container_statuses.as_ref());
-    // Then kubelet stops the sidecars, although the pod is still running.
+        .and_then(|status| status.container_statuses.as_ref());
+    // Once the main containers finish, kubelet stops the sidecars while the pod is still Running.
     let has_finished = main.is_some_and(|all| all.iter().all(is_done));
     will_restart(pod, container) == Some(true) && is_live(pod) && !has_finished
 }
 
-/// What the restart policy says about a container, if that has ended.
+/// Whether the restart policy restarts a terminated container. `None` if it has not terminated.
 fn will_restart(pod: &Pod, container: &ContainerStatus) -> Option<bool> {
     let end = container.state.as_ref()?.terminated.as_ref()?;
     let spec = pod.spec.as_ref()?;
     let mut init_containers = spec.init_containers.iter().flatten();
-    let policy = match init_containers.find(|it| it.name == container.name) {
+    let policy = match init_containers.find(|init| init.name == container.name) {
         Some(init) => init.restart_policy.as_ref(),
         None => {
-            let own = spec.containers.iter().find(|it| it.name == container.name);
-            own.and_then(|it| it.restart_policy.as_ref())
+            let container_spec = spec
+                .containers
+                .iter()
+                .find(|main| main.name == container.name);
+            container_spec
+                .and_then(|main| main.restart_policy.as_ref())
                 .or(spec.restart_policy.as_ref())
         }
     };
@@ -200,7 +212,7 @@ mod tests {
         json!({ "terminated": { "exitCode": code, "startedAt": time(since), "finishedAt": time(since + 1) } })
     }
 
-    /// The exit codes that these statuses of a pod report, one after the other.
+    /// Feeds successive statuses of one pod to the detector, and returns the reported exit codes.
     fn codes(statuses: impl IntoIterator<Item = Value>) -> Vec<i32> {
         let spec = json!({ "nodeName": "m1", "restartPolicy": "Always", "initContainers": [{ "name": "init" }] });
         let mut seen = SeenContainers::default();
@@ -216,16 +228,16 @@ mod tests {
     }
 
     #[test]
-    fn each_container_has_its_own_exit_except_an_init_container_that_succeeds() {
-        let [init, sidecar, a, b] =
-            ["init", "sidecar", "a", "b"].map(|it| json!({ "name": it, "lastState": ended(0, 1) }));
+    fn exits_covers_all_containers_except_successful_init_containers() {
+        let [init, sidecar, a, b] = ["init", "sidecar", "a", "b"]
+            .map(|name| json!({ "name": name, "lastState": ended(0, 1) }));
         let status =
             json!({ "initContainerStatuses": [init, sidecar], "containerStatuses": [a, b] });
         assert_eq!(codes([status]), [0, 0, 0]);
     }
 
     #[test]
-    fn a_container_that_waits_for_its_restart_has_an_exit_unless_its_pod_has_ended() {
+    fn exits_includes_terminated_containers_only_in_live_pods() {
         for (phase, exits) in [("Running", 1), ("Failed", 0)] {
             let container = json!({ "state": ended(1, 1) });
             let status = json!({ "phase": phase, "containerStatuses": [container] });
@@ -234,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sidecar_may_end_when_its_job_has_finished() {
+    fn exits_ignores_sidecars_of_finished_jobs() {
         for (main, exits) in [(running(1), 1), (ended(0, 1), 0)] {
             let sidecar = json!({ "name": "proxy", "restartPolicy": "Always" });
             let pod = json!({
@@ -251,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_that_kubelet_has_forgotten_has_exited_once() {
+    fn exits_reports_a_forgotten_container_once() {
         let none = || json!({});
         let missed = || json!({ "terminated": { "exitCode": LOST } });
         for (later, expected) in [

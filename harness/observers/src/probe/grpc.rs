@@ -1,5 +1,5 @@
-//! The gRPC call `HashKV`, which etcd's JSON gateway does not have. Its two messages are so small
-//! that they are encoded by hand.
+//! The gRPC call `HashKV`, which etcd's JSON gateway does not expose. Its two messages are small
+//! enough to encode by hand.
 //!
 //! Source: etcdserver/etcdserverpb/rpc.proto of etcd, and <https://protobuf.dev/programming-guides/encoding/>.
 
@@ -34,12 +34,12 @@ pub(super) async fn hash(connector: &Connector, revision: u64) -> Result<KeysHas
         .ok_or_else(|| RequestError::Grpc("invalid response".into()))
 }
 
-/// Whether a member has answered that it has not reached the revision yet.
+/// Whether the error means that the member has not reached the requested revision yet.
 pub(super) fn is_future_revision(error: &RequestError) -> bool {
     matches!(error, RequestError::Grpc(message) if message.contains("future revision"))
 }
 
-/// A message after its header: one byte for "not compressed" and four for the length.
+/// Prepends the gRPC header: a compression flag (one byte) and the length (four bytes).
 fn frame(message: &[u8]) -> Bytes {
     let length = u32::try_from(message.len())
         .unwrap_or(u32::MAX)
@@ -65,7 +65,7 @@ fn check_status(trailers: &HeaderMap) -> Result<(), RequestError> {
     }
 }
 
-/// A field with an integer.
+/// Encodes a varint field.
 fn field(number: u64, value: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
     for mut rest in [number << 3, value] {
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_is_what_etcdctl_sends() {
+    fn frame_matches_the_request_of_etcdctl() {
         assert_eq!(
             frame(&field(1, 300)).as_ref(),
             [0, 0, 0, 0, 3, 0x08, 0xac, 0x02]
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_fields_are_skipped() {
+    fn decode_skips_unknown_fields() {
         let header = [0x0a, 4, 0x08, 1, 0x18, 9];
         let response = [header.as_slice(), &field(2, 4_000_000_000), &field(3, 77)].concat();
         assert_eq!(
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_includes_status_and_message() {
+    fn check_status_reports_status_and_message() {
         let mut trailers = HeaderMap::new();
         assert!(
             check_status(&trailers)
@@ -168,13 +168,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn integers_survive_encoding_and_decoding(value: u64) {
+        fn varint_fields_round_trip(value: u64) {
             let bytes = field(3, value);
             prop_assert_eq!(decode(&bytes), Some(KeysHash { hash: 0, compacted: value }));
         }
 
         #[test]
-        fn invalid_messages_do_not_panic(bytes: Vec<u8>) {
+        fn decode_never_panics(bytes: Vec<u8>) {
             let _ = decode(&bytes);
         }
     }

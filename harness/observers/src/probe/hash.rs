@@ -1,4 +1,4 @@
-//! Compares the data of the etcd members: asks each for a hash of all keys at the same revision.
+//! Detects diverging etcd members by comparing their key-value hashes at the same revision.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,15 +13,15 @@ use super::etcd::Member;
 use super::grpc::KeysHash;
 use super::{ObserverContext, grpc};
 
-/// The time between two comparisons. Each makes every member read all of its data.
+/// The interval between comparisons. Each comparison makes every member read all of its data.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// The time limit for members to report their revision, and then again to reach the newest one.
+/// The timeout for members to report their revision, and separately to reach the newest one.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// The time until the next comparison if a member was missing.
+/// The shorter interval that applies after a comparison in which a member was missing.
 const RETRY_INTERVAL: Duration = Duration::from_secs(3);
 const RETRY: Duration = Duration::from_millis(100);
 
-/// Compares until cancelled: regularly, and after each refresh.
+/// Compares the hashes periodically and after each refresh, until canceled.
 pub(super) async fn compare(members: Vec<Member>, mut context: ObserverContext) {
     let mut ticks = context.ticks(INTERVAL);
     let mut due = false;
@@ -34,7 +34,7 @@ pub(super) async fn compare(members: Vec<Member>, mut context: ObserverContext) 
             compared = hashes(&members, TIMEOUT * slowness()), if due => {
                 due = false;
                 if let Some(compared) = compared {
-                    // A member that sent no hash may be back in a moment, and a step may be waiting for it.
+                    // The missing member may be back soon, and a step may be waiting for it.
                     if compared.hashes.len() < members.len() {
                         ticks.reset_after(RETRY_INTERVAL * slowness());
                     }
@@ -45,7 +45,8 @@ pub(super) async fn compare(members: Vec<Member>, mut context: ObserverContext) 
     }
 }
 
-/// The hashes at the newest revision that any member reports. None if no member answers.
+/// Collects the hashes at the newest revision that any member reports. `None` if no member
+/// responds.
 async fn hashes(members: &[Member], timeout: Duration) -> Option<EtcdHash> {
     let deadline = Instant::now() + timeout;
     let revisions = join_all(
@@ -99,7 +100,7 @@ async fn hashes(members: &[Member], timeout: Duration) -> Option<EtcdHash> {
     }
 }
 
-/// Retries until the member has reached the revision. Returns its last answer, if there was one.
+/// Retries until the member has reached the revision. Returns its last response, if any.
 async fn hash(
     member: &Member,
     revision: u64,

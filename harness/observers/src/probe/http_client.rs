@@ -1,4 +1,4 @@
-//! The HTTP client of applications, over new connections or over one that stays open.
+//! An HTTP client for probing applications, over new connections or one persistent connection.
 
 use http::{HeaderMap, Uri};
 use quorate_connector::{Connector, HttpConnection, RequestError};
@@ -10,17 +10,17 @@ use quorate_remote::access::AccessError;
 use super::ANSWER_TIMEOUT;
 use crate::Relay;
 
-/// A request, and the way to its server.
+/// A fixed HTTP request, and the connector for its server.
 pub(super) struct HttpClient {
     connector: Connector,
     path: String,
     headers: HeaderMap,
-    /// The connection that is reused.
+    /// The persistent connection, if one is open.
     open: Option<HttpConnection>,
 }
 
 impl HttpClient {
-    /// A client for a URL without names of machines.
+    /// Creates a client. Machine names in `url` must already be replaced with addresses.
     pub(super) fn new(
         url: &str,
         probe: &Probe,
@@ -33,7 +33,7 @@ impl HttpClient {
             .iter()
             .filter_map(|(name, header)| Some((name.parse().ok()?, header.value.parse().ok()?)));
         Ok(Self {
-            connector: relay.map(|it| it.carry(&direct)).unwrap_or(direct),
+            connector: relay.map(|relay| relay.carry(&direct)).unwrap_or(direct),
             path: uri
                 .path_and_query()
                 .map_or("/", |path| path.as_str())
@@ -50,8 +50,8 @@ impl HttpClient {
         Ok(head.finish().await?.0.as_u16())
     }
 
-    /// Sends the request over the open connection, and waits for as long as that lasts. Like other
-    /// clients, it repeats the request if an old connection has ended without a response.
+    /// Sends the request over the persistent connection, without a response timeout. Like common
+    /// HTTP clients, retries on a new connection if the old one closes without a response.
     pub(super) async fn retry_request(&mut self) -> Result<u16, RequestError> {
         if let Some(connection) = &mut self.open
             && let Ok(head) = connection.ask(&self.path, &self.headers).await
@@ -64,7 +64,7 @@ impl HttpClient {
         Ok(head.finish().await?.0.as_u16())
     }
 
-    /// Replaces a connection that the server has closed. One must be open when a fault begins.
+    /// Reconnects if the server has closed the connection, so that one is open when a fault starts.
     pub(super) async fn stay_connected(&mut self) -> Result<(), RequestError> {
         if let Some(connection) = &mut self.open
             && !connection.is_reusable().await
@@ -91,8 +91,8 @@ mod tests {
 
     use super::*;
 
-    /// Starts a server that closes each connection after some responses. It reports each request
-    /// with the number of its connection.
+    /// Starts a server that closes each connection after `responses` responses. The receiver yields
+    /// each request's connection number and header lines.
     fn serve(
         rest: &'static str,
         responses: usize,
@@ -104,7 +104,8 @@ mod tests {
             for (number, connection) in server.incoming().flatten().enumerate() {
                 for _ in 0..responses {
                     let lines = BufReader::new(&connection).lines().map_while(Result::ok);
-                    let _ = report.send((number, lines.take_while(|it| !it.is_empty()).collect()));
+                    let _ =
+                        report.send((number, lines.take_while(|line| !line.is_empty()).collect()));
                     let _ = write!(&connection, "HTTP/1.1 200 OK\r\n{rest}");
                 }
             }
@@ -115,12 +116,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_is_reused_until_it_ends_and_carries_the_given_host() {
+    async fn retry_request_reuses_connections_and_sends_the_host_header() {
         let (mut client, requests) = serve("Content-Length: 0\r\n\r\n", 2);
         for expected in [0, 0, 1, 1, 2] {
             assert_eq!(client.retry_request().await.unwrap(), 200);
             let (connection, mut lines) = requests.recv().unwrap();
-            lines.retain(|it| it.starts_with("host:"));
+            lines.retain(|line| line.starts_with("host:"));
             assert_eq!(
                 (connection, lines.concat().as_str()),
                 (expected, "host: shop.example.com")
@@ -130,7 +131,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_response_that_breaks_off_fails_over_new_and_reused_connections() {
+    async fn truncated_responses_fail_on_new_and_reused_connections() {
         for (rest, is_complete) in [
             ("Content-Length: 2\r\n\r\nok", true),
             ("\r\nends with the connection", true),

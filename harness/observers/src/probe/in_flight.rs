@@ -1,16 +1,16 @@
-//! The requests that have been sent, but not recorded yet.
+//! Tracks requests that have been sent but not yet recorded, so that a check can wait for them.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_model::App;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// The client of each request, with a token that is cancelled when the request ends.
+/// The client of each request, with a token that is canceled when the request ends.
 #[derive(Debug, Clone, Default)]
 pub(super) struct InFlightRequests(Arc<Mutex<Vec<(App, CancellationToken)>>>);
 
 impl InFlightRequests {
-    /// Adds a request, which ends when the result is dropped.
+    /// Registers a request. Drop the returned guard when the request has been recorded.
     pub(super) fn add(&self, client: &App) -> DropGuard {
         let ended = CancellationToken::new();
         let mut all = self.all();
@@ -19,7 +19,7 @@ impl InFlightRequests {
         ended.drop_guard()
     }
 
-    /// Waits for those that these clients have sent so far.
+    /// Waits for the requests of these clients that are in flight now.
     pub(super) async fn ended(&self, clients: &[App]) {
         let all = self.all().clone();
         for (_, ended) in all.iter().filter(|(client, _)| clients.contains(client)) {

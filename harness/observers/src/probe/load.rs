@@ -1,5 +1,5 @@
-//! Writes objects through the balancer to keep the cluster busy. Unlike the writer's, these writes
-//! are not checked.
+//! Background load: writes objects through the load balancer to keep the cluster busy. These writes
+//! are not audited.
 
 use std::time::Duration;
 
@@ -12,13 +12,14 @@ use tokio::task::JoinSet;
 use super::ObserverContext;
 use super::writer::NAMESPACE;
 
-/// How many objects are written in turn. The writer and its watch use ConfigMaps, so these are
-/// Secrets.
+/// The number of objects that are updated in rotation. They are Secrets, to keep them out of the
+/// audited writer's ConfigMap list and watch.
 const OBJECTS: u64 = 100;
-/// How many writes can wait for an answer. During an outage, there are no more.
-const WAITING: usize = 200;
+/// The maximum number of writes in flight. Further writes are skipped, for example during an
+/// outage.
+const MAX_IN_FLIGHT: usize = 200;
 
-/// Writes until cancelled, and then says how many writes there were. Returns how many succeeded.
+/// Writes until canceled, and then records a summary. Returns the number of successful writes.
 pub(super) async fn write(client: Client, per_second: u32, context: ObserverContext) -> u64 {
     let objects: Api<Secret> = Api::namespaced(client, NAMESPACE);
     let mut ticks = context.ticks(Duration::from_secs(1) / per_second);
@@ -38,7 +39,7 @@ pub(super) async fn write(client: Client, per_second: u32, context: ObserverCont
                 _ => failed += 1,
             }
         }
-        if writes.len() >= WAITING {
+        if writes.len() >= MAX_IN_FLIGHT {
             skipped += 1;
         } else {
             let objects = objects.clone();
@@ -60,7 +61,7 @@ pub(super) async fn write(client: Client, per_second: u32, context: ObserverCont
         }
     }
     context.recorder.notice(format!(
-        "background load: {done} writes succeeded, {failed} failed, {skipped} were not tried"
+        "background load: {done} writes succeeded, {failed} failed, {skipped} were skipped"
     ));
     done
 }

@@ -1,6 +1,7 @@
-//! Asks the API what runs where: the pods with some labels, and the holder of a Lease.
+//! Finds the machines that run given pods or hold a Lease, using the API.
 //!
-//! A doubt with [`Obstacle::Cluster`] can go away with time. Others need a change of the scenario.
+//! An [`Unknown`] with [`Obstacle::Cluster`] may be temporary and is worth retrying. Other errors
+//! usually need a change to the scenario.
 
 use std::collections::BTreeSet;
 
@@ -18,73 +19,80 @@ use super::watch::{application, restart_policy, starts};
 
 const RUNNING: &str = "status.phase=Running";
 
-/// A pod that is running.
+/// A pod in the Running phase.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunningPod {
-    /// Its namespace.
+    /// The pod's namespace.
     pub namespace: String,
-    /// Its name.
+    /// The pod's name.
     pub name: String,
-    /// The [application] that it belongs to.
+    /// The [application] that the pod belongs to.
     pub application: Option<String>,
-    /// The machine that it runs on.
+    /// The machine that runs the pod.
     pub machine: String,
-    /// Its IP address.
+    /// The pod's IP address.
     pub address: Option<String>,
-    /// Whether it is being deleted.
+    /// Whether the pod is being deleted.
     pub is_terminating: bool,
-    /// Whether all its containers run or have finished their work, apart from init containers and native sidecars.
+    /// Whether all main containers are running or have completed. Init containers and native
+    /// sidecars are ignored.
     pub has_all_containers: bool,
-    /// When its newest container started.
+    /// When the pod's newest container started.
     pub started: Option<Timestamp>,
 }
 
-/// What a host name or an address stands for.
+/// The node or pod that a host name or address resolves to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeOrPod {
     /// The node with this name.
     Node(String),
-    /// A pod that runs.
+    /// A running pod.
     Pod(RunningPod),
     /// The pod with this name, which is pending, has ended or is being deleted.
     IdlePod(String),
 }
 
-/// Who holds a Lease.
+/// The holder of a Lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Holder {
     /// The `holderIdentity` of the Lease.
     pub identity: String,
-    /// The machine that it runs on.
+    /// The machine that runs the holder.
     pub machine: String,
-    /// When it last renewed the Lease, by its own clock.
+    /// When the holder last renewed the Lease, by its own clock.
     pub renewed: Option<Timestamp>,
 }
 
-/// The running pods that a selector matches, unless they are being deleted. They are all in one
-/// namespace.
+/// Lists the running pods that match a selector, excluding terminating ones. Fails if they are in
+/// more than one namespace.
 pub async fn pods(client: &Client, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown> {
-    in_one_namespace(staying(matching(client, selector).await?), selector)
+    in_one_namespace(
+        without_terminating(matching(client, selector).await?),
+        selector,
+    )
 }
 
 /// All running pods that are not being deleted.
 async fn all_pods(client: &Client) -> Result<Vec<RunningPod>, Unknown> {
     let params = ListParams::default().fields(RUNNING);
-    list(&Api::all(client.clone()), &params).await.map(staying)
+    list(&Api::all(client.clone()), &params)
+        .await
+        .map(without_terminating)
 }
 
-fn staying(mut pods: Vec<RunningPod>) -> Vec<RunningPod> {
+fn without_terminating(mut pods: Vec<RunningPod>) -> Vec<RunningPod> {
     pods.retain(|pod| !pod.is_terminating);
     pods
 }
 
-/// Finds the node or pod with this host name or address. A port may follow.
+/// Finds the node or pod with this host name or address, ignoring any `:PORT` suffix. The prefix
+/// `node/` or `pod/` resolves an ambiguous name.
 pub async fn resolve(client: &Client, name: &str, cluster: &Cluster) -> Result<NodeOrPod, Unknown> {
     let host = name.trim_start_matches("pod/").trim_start_matches("node/");
     let host = host.split(':').next().unwrap_or(host);
     let mut nodes = cluster.nodes().filter(|_| !name.starts_with("pod/"));
     if let Some(node) =
-        nodes.find(|it| it.name.as_str() == machine(host) || it.ip.to_string() == host)
+        nodes.find(|node| node.name.as_str() == machine(host) || node.ip.to_string() == host)
     {
         let node = node.name.as_str();
         if !name.starts_with("node/") {
@@ -98,16 +106,17 @@ pub async fn resolve(client: &Client, name: &str, cluster: &Cluster) -> Result<N
         return Ok(NodeOrPod::Pod(pod.clone()));
     }
     let all = ask(Api::<Pod>::all(client.clone()).list_metadata(&ListParams::default())).await?;
-    if all.iter().any(|it| it.name_any() == host) && running.iter().all(|it| it.name != host) {
+    if all.iter().any(|pod| pod.name_any() == host) && running.iter().all(|pod| pod.name != host) {
         return Ok(NodeOrPod::IdlePod(host.to_owned()));
     }
-    let reason = format!("`{host}` names neither a node nor exactly one running pod");
+    let reason = format!("`{host}` does not match a node or exactly one running pod");
     Err(Unknown::new(Obstacle::Cluster, reason))
 }
 
 /// Fails if the host name of a node also names a pod that runs elsewhere.
 fn reject_ambiguous_name(host: &str, node: &str, pods: &[RunningPod]) -> Result<(), Unknown> {
-    let Some(RunningPod { name, machine, .. }) = pod_at(host, pods).filter(|it| it.machine != node)
+    let Some(RunningPod { name, machine, .. }) =
+        pod_at(host, pods).filter(|pod| pod.machine != node)
     else {
         return Ok(());
     };
@@ -117,13 +126,16 @@ fn reject_ambiguous_name(host: &str, node: &str, pods: &[RunningPod]) -> Result<
     Err(Unknown::new(Obstacle::Quorate, reason))
 }
 
-/// `host` is an address, the name of a pod, or `POD.SERVICE.NAMESPACE…`.
+/// Finds the only pod that matches `host`: an IP address, a pod name, or `POD.SERVICE.NAMESPACE…`.
 fn pod_at<'a>(host: &str, pods: &'a [RunningPod]) -> Option<&'a RunningPod> {
     let labels = Vec::from_iter(host.split('.'));
     let mut named = pods.iter().filter(|pod| {
         pod.address.as_deref() == Some(host)
             || pod.name == host
-            || pod.name == labels[0] && labels.get(2).is_none_or(|it| *it == pod.namespace)
+            || pod.name == labels[0]
+                && labels
+                    .get(2)
+                    .is_none_or(|namespace| *namespace == pod.namespace)
     });
     let first = named.next()?;
     named.next().is_none().then_some(first)
@@ -163,7 +175,7 @@ async fn list(api: &Api<Pod>, params: &ListParams) -> Result<Vec<RunningPod>, Un
             application: application(pod),
             has_all_containers: has_all_containers(pod),
             started: starts(pod).max(),
-            address: pod.status.as_ref().and_then(|it| it.pod_ip.clone()),
+            address: pod.status.as_ref().and_then(|status| status.pod_ip.clone()),
             is_terminating: pod.metadata.deletion_timestamp.is_some(),
             machine: machine(pod.spec.as_ref()?.node_name.as_ref()?),
         })
@@ -173,13 +185,16 @@ async fn list(api: &Api<Pod>, params: &ListParams) -> Result<Vec<RunningPod>, Un
 
 fn has_all_containers(pod: &Pod) -> bool {
     let may_finish = restart_policy(pod) != RestartPolicy::Always;
-    let is_well = |state: &ContainerState| match &state.terminated {
+    let is_healthy = |state: &ContainerState| match &state.terminated {
         Some(end) => may_finish && end.exit_code == 0,
         None => state.running.is_some(),
     };
     let status = pod.status.as_ref();
-    let containers = status.and_then(|it| it.container_statuses.as_ref());
-    containers.is_some_and(|all| all.iter().all(|it| it.state.as_ref().is_some_and(is_well)))
+    let containers = status.and_then(|status| status.container_statuses.as_ref());
+    containers.is_some_and(|all| {
+        all.iter()
+            .all(|container| container.state.as_ref().is_some_and(is_healthy))
+    })
 }
 
 /// The holder of the Lease `NAME` or `NAMESPACE/NAME`.
@@ -188,28 +203,30 @@ pub async fn holder(client: &Client, lease: &str, cluster: &Cluster) -> Result<H
     let (namespace, name) = lease.split_once('/').unwrap_or(("default", lease));
     let leases: Api<Lease> = Api::namespaced(client.clone(), namespace);
     let lease = ask(leases.get_opt(name)).await?;
-    let lease = lease.ok_or_else(|| missing(format!("there is no Lease {namespace}/{name}")))?;
+    let lease =
+        lease.ok_or_else(|| missing(format!("the Lease {namespace}/{name} does not exist")))?;
     let spec = lease.spec.unwrap_or_default();
     let identity = spec
         .holder_identity
         .filter(|identity| !identity.is_empty())
-        .ok_or_else(|| missing("nobody holds the Lease".to_owned()))?;
+        .ok_or_else(|| missing("the Lease has no holder".to_owned()))?;
     let pods = all_pods(client).await?;
     let nodes: Vec<&str> = cluster.nodes().map(|node| node.name.as_str()).collect();
     let machine = machine_of(&identity, namespace, &pods, &nodes).ok_or_else(|| {
         missing(format!(
-            "its holder `{identity}` names neither a node nor exactly one running pod"
+            "the Lease holder `{identity}` does not match a node or exactly one running pod"
         ))
     })?;
     Ok(Holder {
         identity,
         machine,
-        renewed: spec.renew_time.map(|it| it.0),
+        renewed: spec.renew_time.map(|time| time.0),
     })
 }
 
-/// An identity begins with a host name: that of a pod, or of its node if it uses the node's
-/// network. Most programs add `_` and a random id. Some add `-` and their own name.
+/// Maps a `holderIdentity` to a machine. An identity starts with the pod's host name, which is the
+/// node's name with `hostNetwork`. Most programs append `_` and a random ID, and some append `-`
+/// and their own name.
 fn machine_of(
     identity: &str,
     namespace: &str,
@@ -224,8 +241,8 @@ fn machine_of(
         return Some(machine(host));
     }
     if named.is_empty() && host == identity {
-        let begins_it = |pod: &&RunningPod| host.starts_with(&format!("{}-", pod.name));
-        named = pods.iter().filter(begins_it).collect();
+        let is_prefix = |pod: &&RunningPod| host.starts_with(&format!("{}-", pod.name));
+        named = pods.iter().filter(is_prefix).collect();
     }
     if named.len() > 1 {
         named.retain(|pod| pod.namespace == namespace);
@@ -254,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_a_node_is_ambiguous_if_a_pod_elsewhere_has_it() {
+    fn node_name_is_ambiguous_if_a_pod_elsewhere_has_it() {
         for (machine, is_clear) in [("db-1", true), ("db-2", false)] {
             let pods = [pod("default", "db-1", machine)];
             assert_eq!(
@@ -265,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn an_identity_names_a_pod_or_a_node() {
+    fn machine_of_resolves_pod_and_node_identities() {
         let pods = [
             pod("ops", "op-1", "worker1"),
             pod("other", "op-1", "worker2"),
@@ -292,10 +309,10 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_is_incomplete_while_one_container_waits_for_a_restart() {
+    fn has_all_containers_is_false_while_a_container_is_waiting() {
         for (state, expected) in [("running", true), ("waiting", false), ("terminated", true)] {
             let containers =
-                ["running", state].map(|it| serde_json::json!({ "state": { it: {} } }));
+                ["running", state].map(|name| serde_json::json!({ "state": { name: {} } }));
             let pod = serde_json::json!({
                 "spec": { "restartPolicy": "OnFailure" },
                 "status": { "containerStatuses": containers },
@@ -308,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn pods_in_two_namespaces_are_refused() {
+    fn in_one_namespace_rejects_pods_in_two_namespaces() {
         let selector = PodSelector {
             labels: "app=db".to_owned(),
             namespace: None,
@@ -321,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_is_found_by_its_address_or_by_a_name_that_only_it_has() {
+    fn pod_at_matches_an_address_or_a_unique_name() {
         let mut pods = [
             pod("a", "db-0", "worker1"),
             pod("b", "db-0", "worker2"),
@@ -335,7 +352,7 @@ mod tests {
             ("db-0", None),
             ("10.244.1.50", None),
         ] {
-            assert_eq!(pod_at(host, &pods).map(|it| &*it.machine), node, "{host}");
+            assert_eq!(pod_at(host, &pods).map(|pod| &*pod.machine), node, "{host}");
         }
     }
 }

@@ -1,4 +1,7 @@
-//! The observers: they watch the cluster in the background and record its changes as events.
+//! Background observers that watch a cluster and record its state as events.
+//!
+//! [`Observers`] starts one task for each source: Kubernetes watches, API server and etcd polls,
+//! request samplers, and a writer whose writes are audited later.
 
 mod answer;
 mod apps;
@@ -63,22 +66,20 @@ use writer::{Writer, Writes};
 /// The label of the pods that `cluster: working` starts.
 pub const CANARY: &str = "quorate-canary";
 
-/// The time limit for one API server to list all writes.
+/// The timeout for one API server to list all writes.
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long it is asked alone, before the next one is asked too.
+/// The delay before the audit also tries the next API server.
 const AUDIT_HEAD_START: Duration = Duration::from_secs(1);
 
-/// How long clients wait for an answer. It is shorter than the balancer's default `timeout server`.
+/// The request timeout of clients. Shorter than the load balancer's default `timeout server`.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
-/// How often observers report a state that stays the same. Otherwise nobody could tell it from an
-/// observer that has stopped.
+/// How often observers repeat an unchanged state, to distinguish it from a stalled observer.
 const REPEAT: Duration = Duration::from_secs(5);
 
-/// The pause before a failed request is repeated, or a script on a machine starts again. It ends
-/// with its machine.
+/// The delay before an observer script is restarted, for example after its machine went down.
 const RESTART: Duration = Duration::from_secs(1);
 
-/// What every observer needs.
+/// State shared by all observers.
 #[derive(Clone)]
 struct ObserverContext {
     recorder: Recorder,
@@ -90,21 +91,21 @@ struct ObserverContext {
 }
 
 impl ObserverContext {
-    /// Ticks in this interval. On a slow host, it is longer, so that observers do not slow the
-    /// machines down even more.
+    /// Creates a ticker. The interval is scaled by the timeout multiplier, so that observers put
+    /// less load on a slow host.
     fn ticks(&self, interval: Duration) -> Interval {
         let mut ticks = tokio::time::interval(interval * slowness());
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         ticks
     }
 
-    /// A number that changes whenever it is time to report the same state again.
+    /// The index of the current [`REPEAT`] period. Observers repeat their state when it changes.
     fn period(&self) -> u64 {
         (self.recorder.now().since_start() / REPEAT.as_secs_f64()) as u64
     }
 
-    /// Keeps a script running on a machine until cancelled, but not while the machine is off.
-    /// `on_line` gets all that it prints.
+    /// Runs a script on a machine until canceled, restarting it whenever it exits and the machine
+    /// is reachable. Calls `on_line` for each line of output.
     async fn keep_running(
         &self,
         script: &str,
@@ -123,7 +124,7 @@ impl ObserverContext {
                 if let Err(error) = script.run_async(&self.cancel).await
                     && !error.is_cancelled()
                 {
-                    tracing::debug!(%error, "a script of an observer ended");
+                    tracing::debug!(%error, "an observer script exited");
                 }
             }
             self.cancel
@@ -133,18 +134,18 @@ impl ObserverContext {
     }
 }
 
-/// The observers of a cluster. They end when this value is stopped or dropped.
+/// The running observers of a cluster. Dropping this value stops them.
 pub struct Observers {
     tasks: JoinSet<()>,
     apps: AppClients,
     /// The writer and the watch of its writes, until they are stopped.
     writing: Mutex<Option<Writing>>,
     writes: Writes,
-    /// The background load. Its result says how many writes succeeded.
+    /// The background load task, which returns the number of successful writes.
     load: Option<AbortOnDropHandle<u64>>,
-    /// A client that goes through the balancer.
+    /// A client that goes through the load balancer.
     balancer: Client,
-    /// All ways to the API: each master with a client of its API server, and then the balancer.
+    /// All API endpoints by name: each master's API server, followed by the load balancer.
     servers: Vec<(String, Client)>,
     refresh: tokio::sync::watch::Sender<u64>,
     context: ObserverContext,
@@ -155,7 +156,7 @@ struct Writing {
     stop: CancellationToken,
 }
 
-/// What the observers look at.
+/// Selects what the observers watch.
 pub struct ObserverTargets<'a> {
     /// The cluster.
     pub cluster: &'a Cluster,
@@ -165,21 +166,21 @@ pub struct ObserverTargets<'a> {
     pub leases: bool,
     /// Whether to watch for restarts of the control plane.
     pub restarts: bool,
-    /// Whether to watch for containers that end.
+    /// Whether to watch for container exits.
     pub exits: bool,
-    /// How many writes per second keep the cluster busy.
+    /// The background load in writes per second, if any.
     pub writes: Option<u32>,
 }
 
 impl Observers {
-    /// Starts to observe these subjects.
+    /// Starts all observers.
     pub async fn start(
         access: &Access,
-        subjects: ObserverTargets<'_>,
+        targets: ObserverTargets<'_>,
         recorder: &Recorder,
         fleet: &Arc<Fleet>,
     ) -> Result<Self, AccessError> {
-        let cluster = subjects.cluster;
+        let cluster = targets.cluster;
         let (refresh, refreshed) = tokio::sync::watch::channel(0);
         let cancel = CancellationToken::new();
         let context = ObserverContext {
@@ -192,10 +193,10 @@ impl Observers {
         let balancer = access.through_balancer().await?;
         watch::start(&mut tasks, &balancer, &context);
         tasks.spawn(pressure::record(context.clone()));
-        if subjects.leases {
+        if targets.leases {
             tasks.spawn(watch::other_leases(balancer.clone(), context.clone()));
         }
-        if subjects.exits {
+        if targets.exits {
             tasks.spawn(exits::record(balancer.clone(), context.clone()));
         }
         let certificates = ServerCertificates::default();
@@ -214,12 +215,12 @@ impl Observers {
         let workers = cluster
             .balancers()
             .filter(|_| cluster.has_local_balancers());
-        let usual: Vec<App> = workers
-            .map(|it| App::ApiFromWorker(it.name.clone()))
+        let built_in: Vec<App> = workers
+            .map(|worker| App::ApiFromWorker(worker.name.clone()))
             .chain(App::reused_api_clients(cluster))
             .collect();
         let clients = AppClients::new(connector, certificates.clone(), context.clone());
-        for app in subjects.apps.into_iter().chain(&usual) {
+        for app in targets.apps.into_iter().chain(&built_in) {
             clients.start(app, cluster, fleet)?;
         }
         if let Some(address) = cluster.virtual_ip {
@@ -233,7 +234,7 @@ impl Observers {
                 tasks.spawn(watch);
             }
         }
-        if subjects.restarts {
+        if targets.restarts {
             for machine in cluster.masters().chain(cluster.of_role(Role::Etcd)) {
                 tasks.spawn(restarts::watch(
                     cluster.layout,
@@ -256,7 +257,7 @@ impl Observers {
             };
             tasks.spawn(poll::poll(server, readyz::INTERVAL, context.clone()));
         }
-        servers.push(("the balancer".to_owned(), balancer.clone()));
+        servers.push(("the load balancer".to_owned(), balancer.clone()));
         let mut members = Vec::new();
         for machine in cluster.members() {
             let route = Route::new(
@@ -273,7 +274,7 @@ impl Observers {
             members.push(member);
         }
         tasks.spawn(hash::compare(members, context.clone()));
-        let load = subjects.writes.map(|per_second| {
+        let load = targets.writes.map(|per_second| {
             AbortOnDropHandle::new(tokio::spawn(load::write(
                 balancer.clone(),
                 per_second,
@@ -305,7 +306,7 @@ impl Observers {
         self.refresh.send_modify(|count| *count += 1);
     }
 
-    /// Starts the client of an application, unless it runs already.
+    /// Starts the client of an application, unless it is already running.
     pub fn use_app(
         &self,
         app: &App,
@@ -315,8 +316,8 @@ impl Observers {
         self.apps.start(app, cluster, fleet)
     }
 
-    /// Stops the writer, and waits until its watch has delivered all acknowledged writes or given
-    /// up.
+    /// Stops the writer, and waits until its watch has delivered all acknowledged writes or timed
+    /// out.
     pub async fn settle(&self) -> Result<(), JoinError> {
         let Some(writing) = self.writing.lock().await.take() else {
             return Ok(());
@@ -330,15 +331,17 @@ impl Observers {
         self.writes.lock().len()
     }
 
-    /// Expects only the writes from before a snapshot of etcd, which was restored. Each pair says
-    /// how many writes had been acknowledged before and after a command: the one that saved the
-    /// snapshot, and the one that restored it. Returns whether an audit can tell that
-    /// it was restored, because objects that were created in between must be gone.
+    /// Tells the audit that an etcd snapshot was restored, so writes made between the save and the
+    /// restore must be gone.
+    ///
+    /// `saved` and `restored` each hold the number of acknowledged writes before and after the
+    /// respective command. Returns whether an audit can verify the restore, which requires that an
+    /// object was created in between.
     pub fn restored(&self, saved: (usize, usize), restored: (usize, usize)) -> bool {
         self.writes.restored(saved, restored)
     }
 
-    /// Lists all writes at the first API server that answers.
+    /// Audits the API writes against the first API server that responds, and records the result.
     pub async fn audit(&self) -> Result<WritesAudit, Unknown> {
         let each = (0..).zip(&self.servers).map(|(index, (name, client))| {
             async move {
@@ -356,7 +359,7 @@ impl Observers {
         let (audit, _) = futures::future::select_ok(each).await.map_err(|error| {
             Unknown::new(
                 error.obstacle(),
-                format!("no API server lists the writes: {error}"),
+                format!("cannot list the writes from any API server: {error}"),
             )
         })?;
         self.context
@@ -365,7 +368,7 @@ impl Observers {
         Ok(audit)
     }
 
-    /// A client that goes through the balancer.
+    /// A client that goes through the load balancer.
     pub fn balancer(&self) -> &Client {
         &self.balancer
     }

@@ -1,4 +1,5 @@
-//! Uses the API as a pod does: at the address in its environment, and with its service account.
+//! Accesses the API like an in-cluster client, with the address from the pod's environment and the
+//! pod's service account.
 
 use std::io;
 
@@ -9,7 +10,7 @@ use tokio::sync::OnceCell;
 
 use crate::Relay;
 
-/// A client of the API in Quorate's own pod.
+/// An API client that sends its requests from Quorate's observer pod.
 pub(super) struct InClusterClient {
     relay: Relay,
     connector: OnceCell<Connector>,
@@ -27,11 +28,11 @@ impl InClusterClient {
     pub(super) async fn ask(&self) -> Result<u16, RequestError> {
         let (connector, headers) = self.credentials().await.map_err(|error| {
             self.relay
-                .note_problem(format!("cannot use its service account: {error}"));
+                .note_problem(format!("cannot use the pod's service account: {error}"));
             RequestError::Connect(error)
         })?;
         let mut connection = connector.connect().await?;
-        // Every account may ask for this, and it fails without etcd.
+        // `/livez` needs no special permissions, and fails if etcd is unavailable.
         let head = connection.ask("/livez", &headers).await?;
         Ok(head.finish().await?.0.as_u16())
     }
@@ -44,10 +45,10 @@ impl InClusterClient {
                 .map_err(io::Error::other)?;
             let connector = Connector::trusting(&uri, self.read("ca.crt").await?.as_bytes());
             connector
-                .map(|it| self.relay.carry(&it))
+                .map(|connector| self.relay.carry(&connector))
                 .map_err(io::Error::other)
         });
-        // kubelet replaces the token, so it is read each time.
+        // kubelet rotates the token, so read it for every request.
         let token = format!("Bearer {}", self.read("token").await?)
             .parse()
             .map_err(io::Error::other)?;
@@ -59,14 +60,14 @@ impl InClusterClient {
 
     async fn read(&self, name: &str) -> io::Result<String> {
         let path = format!("run/secrets/kubernetes.io/serviceaccount/{name}");
-        // In many images, /var/run is a link that leads out of /proc/PID/root.
+        // In many images, /var/run is an absolute symlink that would escape /proc/PID/root.
         self.relay
             .read(&[&format!("root/{path}"), &format!("root/var/{path}")])
             .await
     }
 }
 
-/// The same connector to the API, but its connections take the way of a pod's.
+/// Returns a copy of an API connector that connects from a pod, through the `kubernetes` Service.
 pub(super) fn in_cluster(connector: &Connector, relay: Relay) -> Connector {
     connector.through(move |_, _| {
         let relay = relay.clone();
@@ -82,7 +83,7 @@ async fn address_of_api(relay: &Relay) -> io::Result<(String, u16)> {
     let variable = |name| {
         environment
             .split('\0')
-            .find_map(|it| it.strip_prefix(name))
+            .find_map(|entry| entry.strip_prefix(name))
             .unwrap_or_default()
     };
     let port = variable("KUBERNETES_SERVICE_PORT=")

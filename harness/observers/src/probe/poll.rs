@@ -1,4 +1,4 @@
-//! Polls one server over the same connection, and records when its answer changes.
+//! A generic polling loop that records an event whenever a server's state changes.
 
 use std::time::Duration;
 
@@ -10,21 +10,20 @@ use super::ObserverContext;
 /// A server that can be polled.
 #[async_trait]
 pub(super) trait Server: Send {
-    /// Sends one request, and returns the event for its answer, or for the reason why there is
-    /// none. `None` if this host could not ask.
+    /// Sends one request, and returns an event for the response or failure. Returns `None` if the
+    /// host could not send the request.
     ///
-    /// If this is cancelled, the connection is closed, because its answer would be out of date.
+    /// Canceling this future closes the connection, because a late response would be stale.
     async fn ask(&mut self) -> Option<EventKind>;
 
-    /// Whether an event says nothing new. Errors may be worded differently each time.
+    /// Whether two events describe the same state, even if their error messages differ.
     fn is_same(earlier: &EventKind, later: &EventKind) -> bool;
 
     /// Clears cached data, so that the next answer is up to date.
     fn forget(&mut self) {}
 }
 
-/// Polls until cancelled. An answer that stays the same is repeated now and then, which shows that
-/// it is still current.
+/// Polls until canceled. An unchanged state is repeated periodically to show that it is current.
 pub(super) async fn poll<S: Server>(
     mut server: S,
     interval: Duration,

@@ -1,4 +1,5 @@
-//! Records how busy the host of Quorate is: <https://docs.kernel.org/accounting/psi.html>.
+//! Records the host's CPU and I/O pressure, so that an overloaded host can be detected. See
+//! <https://docs.kernel.org/accounting/psi.html>.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +7,7 @@ use quorate_model::event::{EventKind, PRESSURE_INTERVAL};
 
 use super::ObserverContext;
 
-/// For how long some task has waited since the host booted.
+/// The cumulative time since boot during which at least one task was stalled.
 struct StallTimes {
     at: Instant,
     cpu: Duration,
@@ -37,7 +38,7 @@ impl StallTimes {
     }
 }
 
-/// Records the pressure until cancelled.
+/// Records the pressure until canceled.
 pub(super) async fn record(context: ObserverContext) {
     let mut before = None;
     while let Some(now) = StallTimes::now() {
@@ -52,7 +53,7 @@ pub(super) async fn record(context: ObserverContext) {
     }
     context
         .recorder
-        .notice("this kernel has no /proc/pressure, so a busy host will go unnoticed");
+        .notice("this kernel has no /proc/pressure, so Quorate cannot detect an overloaded host");
 }
 
 fn total(file: &str) -> Option<Duration> {
@@ -66,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_time_in_which_some_task_waited_counts() {
+    fn total_reads_the_some_line() {
         let file = "some avg10=1.00 total=2000000\nfull avg10=0.00 total=7\n";
         assert_eq!(total(file), Some(Duration::from_secs(2)));
         assert_eq!(total(""), None);

@@ -1,6 +1,6 @@
-//! Polls the readiness of each API server directly, and stores its certificate.
+//! Polls `/readyz` on each API server directly, and stores the server's certificate.
 //!
-//! The answer has one line for each check of the server, and `[-]` marks those that failed.
+//! The response has one line per health check, and `[-]` marks failed checks.
 //! Source: staging/src/k8s.io/apiserver/pkg/server/healthz/healthz.go of Kubernetes.
 
 use std::time::Duration;
@@ -27,10 +27,10 @@ pub(super) struct ApiServer {
 }
 
 impl ApiServer {
-    /// The status of its answer, and what is wrong.
+    /// Returns the HTTP status, and a description of the failure if the server is not ready.
     async fn readiness(&mut self) -> Result<(StatusCode, Option<String>), RequestError> {
         // The server may have restarted since the last request, so a failure on the old connection
-        // proves nothing.
+        // is inconclusive.
         if let Some(mut open) = self.connection.take()
             && let Ok((status, body)) = open.get("/readyz").await
         {
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failed_checks_are_named() {
+    fn problem_lists_failed_checks() {
         let body = "[+]ping ok\n[-]etcd failed: reason withheld\n[-]shutdown failed: reason withheld\nreadyz check failed";
         for (status, body, expected) in [
             (StatusCode::OK, "ok", None),

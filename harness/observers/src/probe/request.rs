@@ -1,4 +1,4 @@
-//! One request to the API or an application, from this host or through a relay.
+//! Single probe requests to the API or an application, sent from the host or through a relay.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,23 +18,23 @@ use crate::Relay;
 
 /// An object that always exists, and that the API server must read from etcd with a quorum.
 pub(super) const PATH: &str = "/api/v1/namespaces/default";
-/// The time limit for the start of a relay.
+/// The timeout for starting a relay.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A request that can be sent again and again.
+/// A request that can be sent repeatedly.
 pub(super) enum Request {
-    /// To the API through a balancer.
+    /// An API request through a load balancer, over a new connection.
     Api {
         connector: Connector,
         certificates: ServerCertificates,
     },
-    /// To the API, without a new connection for each request.
+    /// An API request over a long-lived connection.
     Reused(Arc<ReusedConnection>),
     ApiFromPod(InClusterClient),
     Http(Box<HttpClient>),
-    /// For a connection to `HOST:PORT`.
+    /// A TCP connection attempt to `HOST:PORT`.
     Tcp(String, Option<Relay>),
-    /// For the addresses of a name.
+    /// A DNS lookup.
     Lookup(String, Option<Relay>),
 }
 
@@ -46,11 +46,16 @@ impl Request {
         }
     }
 
-    /// The request of a probe over a new connection. Without a relay, it cannot go to the API.
+    /// Builds a probe's request, which uses a new connection each time.
+    ///
+    /// # Panics
+    /// If the probe targets the API without a relay. Use [`Self::to_api`] for that case.
     pub(super) fn new(probe: &Probe, relay: Option<&Relay>) -> Result<Self, AccessError> {
         Ok(match &probe.to {
             Destination::Api => Self::ApiFromPod(InClusterClient::new(
-                relay.expect("this host uses `to_api`").clone(),
+                relay
+                    .expect("API requests from the host use `to_api`")
+                    .clone(),
             )),
             Destination::Http(url) => Self::Http(Box::new(HttpClient::new(url, probe, relay)?)),
             Destination::Tcp(address) => Self::Tcp(address.clone(), relay.cloned()),
@@ -58,7 +63,8 @@ impl Request {
         })
     }
 
-    /// Returns the HTTP status, or 200 without HTTP. `server` gets the machine of the API server.
+    /// Sends the request, and returns the HTTP status (200 for successful TCP and DNS probes). Sets
+    /// `server` to the machine of the API server, if known.
     pub(super) async fn send(&self, server: &mut Option<String>) -> Result<u16, RequestError> {
         let done = match self {
             Self::Api {
@@ -84,7 +90,7 @@ impl Request {
     }
 }
 
-/// Whether an HTTP status counts as an answer. Applications may redirect.
+/// Whether an HTTP status counts as success. Redirects count for applications, but not for the API.
 pub(super) fn is_success(to: &Destination, status: u16) -> bool {
     status < if *to == Destination::Api { 300 } else { 400 }
 }
@@ -94,11 +100,11 @@ fn host_and_port(address: &str) -> (&str, u16) {
     (host, port.parse().unwrap_or_default())
 }
 
-/// Sends `count` requests at once, and returns the errors of those that have failed. An application that
-/// answers was reached, whatever its HTTP status is.
+/// Sends `count` requests concurrently, and returns the errors of those that failed. For an
+/// application, any HTTP response counts as success.
 ///
 /// # Errors
-/// If they could not be sent, which says nothing about their destination.
+/// Fails if the requests could not be sent, which says nothing about the destination.
 pub async fn failures(
     from: &Relay,
     to: Destination,
@@ -106,7 +112,8 @@ pub async fn failures(
     timeout: Duration,
 ) -> Result<Vec<NoAnswer>, Unknown> {
     let probe = Probe::to(to);
-    let request = Request::new(&probe, Some(from)).map_err(|it| NoAnswer::own(&it).unknown())?;
+    let request =
+        Request::new(&probe, Some(from)).map_err(|error| NoAnswer::own(&error).unknown())?;
     let _ = tokio::time::timeout(START_TIMEOUT * slowness(), from.start()).await;
     let started = Instant::now();
     from.unknown_since(started).map_or(Ok(()), Err)?;
@@ -119,7 +126,7 @@ pub async fn failures(
     let errors = Vec::from_iter(answers.into_iter().filter_map(Result::err));
     let unsent = errors
         .iter()
-        .find(|it| it.was_not_sent())
+        .find(|error| error.was_not_sent())
         .cloned()
         .map(NoAnswer::unknown);
     from.unknown_since(started)

@@ -1,7 +1,7 @@
-//! Notices when somebody stops or replaces a service of the control plane, for example during an
-//! upgrade.
+//! Detects when a control plane service is stopped or replaced, for example during an upgrade.
 //!
-//! It watches the machines instead of the output of a command, so it works with any tool.
+//! The observer watches files on the machines rather than a command's output, so it works with any
+//! upgrade tool.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,7 +14,7 @@ use quorate_remote::fleet::Fleet;
 
 use super::ObserverContext;
 
-/// Records each restart on a machine until cancelled.
+/// Records each restart on a machine until canceled.
 pub(super) async fn watch(
     layout: &Layout,
     machine: MachineName,
@@ -61,7 +61,8 @@ pub(super) async fn watch(
         .await;
 }
 
-/// How long ago a file changed. The clock of its machine may differ from the host's.
+/// Parses how long ago a file changed. Both timestamps come from the machine, whose clock may
+/// differ from the host's.
 fn age(times: &str) -> Option<Duration> {
     let (changed, now) = times.split_once(' ')?;
     Duration::try_from_secs_f64(now.parse::<f64>().ok()? - changed.parse::<f64>().ok()?).ok()

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Prints the state of these files five times a second: restarts.sh FILE...
-# After a semicolon follow the time of the last change and the current time, in seconds. Ends when nobody reads the output any more.
+# Prints the state of each file five times a second, until the output is closed. Each line ends with
+# a semicolon, the file's change time and the current time, in seconds since the epoch.
+# Usage: restarts.sh FILE...
 set -e
 export LC_ALL=C
 while sleep 0.2; do

@@ -1,4 +1,4 @@
-//! Keeps a long-lived API connection on one master, although it goes through the load balancer.
+//! Pins a long-lived API connection through the load balancer to one master.
 //!
 //! Whether a fault stalls a connection depends on the master behind it. With one connection per
 //! master, the result no longer depends on where the load balancer happened to send a client.
@@ -16,11 +16,11 @@ use super::ANSWER_TIMEOUT;
 use super::certificates::ServerCertificates;
 use super::request::PATH;
 
-/// The pause between two looks at the connection. It doubles while the master cannot be reached.
-const MIN_PAUSE: Duration = Duration::from_millis(250);
-const MAX_PAUSE: Duration = Duration::from_secs(8);
+/// The interval between checks of the connection. Doubles while the master is unreachable.
+const MIN_INTERVAL: Duration = Duration::from_millis(250);
+const MAX_INTERVAL: Duration = Duration::from_secs(8);
 
-/// A connection, and the master that it should lead to.
+/// A connection, and the master that it is pinned to.
 pub(super) struct PinnedConnection {
     pub(super) connection: Arc<ReusedConnection>,
     pub(super) master: MachineName,
@@ -36,16 +36,16 @@ impl PinnedConnection {
     /// A connection to the right master is never touched, so it hangs for as long as a real
     /// client's would. The client then reconnects to any master, also like a real one.
     pub(super) async fn maintain(&self) {
-        let mut pause = MIN_PAUSE;
+        let mut interval = MIN_INTERVAL;
         loop {
-            sleep(pause * slowness()).await;
+            sleep(interval * slowness()).await;
             if self.connection.certificate().is_none() || self.leads_to_master(&self.connection) {
-                pause = MIN_PAUSE;
+                interval = MIN_INTERVAL;
             } else if let Some(replacement) = self.connect_to_master().await {
                 self.connection.replace_with(&replacement);
-                pause = MIN_PAUSE;
+                interval = MIN_INTERVAL;
             } else {
-                pause = MAX_PAUSE.min(2 * pause);
+                interval = MAX_INTERVAL.min(2 * interval);
             }
         }
     }

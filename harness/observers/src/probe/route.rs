@@ -1,5 +1,5 @@
-//! Reaches a server on a machine, even if a fault cuts this host off from it: then from the machine
-//! itself, over ssh.
+//! Reaches a server on a machine directly, or through a relay on that machine if a fault blocks the
+//! direct path. This distinguishes a server that is down from one that is only unreachable.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -16,12 +16,12 @@ use quorate_remote::fleet::Fleet;
 use super::answer::{NoAnswer, NoAnswerCause, within};
 use crate::Relay;
 
-/// The time limit for an answer, on each of the two ways.
+/// The request timeout on each of the two paths.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the direct way is tried alone. The other one starts a program.
+/// How long to try only the direct path. The relayed path has to start a process.
 const HEAD_START: Duration = Duration::from_millis(500);
 
-/// The two ways to a server.
+/// The direct and relayed paths to a server.
 #[derive(Clone)]
 pub struct Route {
     pub(super) direct: Connector,
@@ -29,7 +29,7 @@ pub struct Route {
 }
 
 impl Route {
-    /// The route to a machine of this fleet.
+    /// Creates a route to a server on `machine`.
     pub fn new(direct: Connector, machine: &MachineName, fleet: &Arc<Fleet>) -> Self {
         Self {
             direct,
@@ -37,8 +37,8 @@ impl Route {
         }
     }
 
-    /// Sends a request, and returns the first answer on either way. Without one, returns what that
-    /// shows, and the error.
+    /// Sends a request, and returns the first response from either path. If both fail, returns the
+    /// inferred state of the server and an error message.
     pub async fn ask<T, F>(&self, request: impl Fn(Connector) -> F) -> Result<T, (Silence, String)>
     where
         F: Future<Output = Result<T, RequestError>>,
@@ -55,7 +55,7 @@ impl Route {
                 Ok(answer) => return Ok(answer),
                 Err(inside) => (direct, inside),
             },
-            // The first answer ends both, as the first error would with `try_join`.
+            // Swap `Ok` and `Err`, so that `try_join` returns on the first success.
             Err(_) => match futures::future::try_join(direct.map(flip), inside().map(flip)).await {
                 Err(answer) => return Ok(answer),
                 Ok(errors) => errors,
@@ -64,7 +64,7 @@ impl Route {
         Err(silence(direct, inside, accepted.load(Ordering::Relaxed)))
     }
 
-    /// Connects from the machine itself, and notes when the server has `accepted` a connection.
+    /// A connector that connects from the machine itself, and sets `accepted` on success.
     fn inside(&self, accepted: &Arc<AtomicBool>) -> Connector {
         let relay = self.relay.clone();
         let accepted = Arc::clone(accepted);
@@ -90,8 +90,8 @@ fn flip<T, E>(result: Result<T, E>) -> Result<E, T> {
     result.map_or_else(Ok, Err)
 }
 
-/// What the errors on both ways show. A packet filter can refuse or drop connections from this
-/// host, so the machine's own view counts.
+/// Infers the server's state from the errors on both paths. The machine's own view takes
+/// precedence, because a packet filter may reject or drop connections from the host.
 fn silence(direct: NoAnswer, inside: NoAnswer, accepted: bool) -> (Silence, String) {
     match inside.cause {
         NoAnswerCause::Server | NoAnswerCause::Timeout if accepted => {
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_machine_itself_sees_decides() {
+    fn silence_prefers_the_view_from_the_machine() {
         let error = |cause| NoAnswer {
             reason: String::new(),
             cause,

@@ -1,4 +1,4 @@
-//! Sends the requests of a client at a steady rate, and records each of them.
+//! Sends a client's requests at a steady rate, and records the result of each as an event.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -16,23 +16,23 @@ use super::request::{Request, is_success};
 use super::{ANSWER_TIMEOUT, ObserverContext};
 use crate::Relay;
 
-/// When the observers stop, a request that has waited this long counts as failed. Younger ones are
-/// ignored.
+/// When the observers stop, requests that have been in flight for this long count as failed. More
+/// recent ones are ignored.
 const OVERDUE: Duration = Duration::from_secs(1);
-const HANGS: &str = "the open connection hangs: it gets neither an answer nor a reset";
+const HANGS: &str = "the open connection hangs, with no response and no reset";
 
-/// A client.
+/// The request loop of one client.
 pub(super) struct Sampler {
-    /// Its identity in events.
+    /// The client's identity in events.
     pub(super) client: App,
     pub(super) probe: Probe,
-    /// Where its requests come from, unless that is this host.
+    /// The relay that carries the requests, or `None` to send them from the host.
     pub(super) relay: Option<Relay>,
     pub(super) context: ObserverContext,
 }
 
 impl Sampler {
-    /// Sends requests until cancelled. They overlap, so a slow one does not delay the next.
+    /// Sends requests until canceled. Requests may overlap, so a slow one does not delay the next.
     pub(super) async fn sample(self, request: Request) {
         let mut ticks = self.context.ticks(self.probe.interval());
         let mut requests = JoinSet::new();
@@ -40,16 +40,18 @@ impl Sampler {
         let request = Arc::new(request);
         loop {
             tokio::select! {
-            () = sampler.context.cancel.cancelled() => break,
-            () = async { ticks.tick().await; sampler.start_relay().await } => { requests.spawn(Arc::clone(&sampler).request(Arc::clone(&request))); }
+                () = sampler.context.cancel.cancelled() => break,
+                () = async { ticks.tick().await; sampler.start_relay().await } => {
+                    requests.spawn(Arc::clone(&sampler).request(Arc::clone(&request)));
+                }
             }
             while requests.try_join_next().is_some() {}
         }
         while requests.join_next().await.is_some() {}
     }
 
-    /// Sends one request after the other over the same HTTP connection, until cancelled. While
-    /// that hangs, every attempt fails.
+    /// Sends requests sequentially over one HTTP connection, until canceled. While the connection
+    /// hangs, a failure is recorded for each request that was due.
     pub(super) async fn sample_in_turn(self, mut client: HttpClient) {
         let timeout = ANSWER_TIMEOUT * slowness();
         let interval = self.probe.interval() * slowness();
@@ -68,11 +70,11 @@ impl Sampler {
                             Ok(answer) => break answer,
                             Err(_) => self.record(started, None, Err(unanswered(HANGS))),
                         }
-                        // The next attempt has been waiting behind this one.
+                        // The next request has been queued behind this one.
                         started += interval;
                     }
                 };
-                self.record_with_waiting(started, &answer.map_err(|it| NoAnswer::of(&it)));
+                self.record_with_waiting(started, &answer.map_err(|error| NoAnswer::of(&error)));
                 let started = Instant::now();
                 if let Err(error) = client.stay_connected().await {
                     self.record_with_waiting(started, &Err(NoAnswer::of(&error)));
@@ -88,8 +90,8 @@ impl Sampler {
         }
     }
 
-    /// Records an attempt, and those that have waited behind it. Otherwise, slow ones would weigh less
-    /// than quick ones. This is known as coordinated omission.
+    /// Records a request, and those that were queued behind it. This corrects for coordinated
+    /// omission, which would otherwise underweight slow periods.
     fn record_with_waiting(&self, started: Instant, answer: &Result<u16, NoAnswer>) {
         let interval = self.probe.interval() * slowness();
         let attempts = started.elapsed().div_duration_f64(interval) as u32;
@@ -126,7 +128,7 @@ impl Sampler {
         if let Some(unknown) = self
             .relay
             .as_ref()
-            .and_then(|it| it.unknown_since(started))
+            .and_then(|relay| relay.unknown_since(started))
             .or(unsent)
         {
             return recorder.record(EventKind::Unsent {

@@ -1,6 +1,7 @@
-//! One long watch of the writer's objects through the balancer, like that of a controller. After a
-//! disconnect it resumes where it stopped. The delivered changes are compared with the acknowledged
-//! writes.
+//! Checks watch delivery with one long-lived watch through the load balancer.
+//!
+//! Like a controller, the watch resumes from its last revision after a disconnect. The delivered
+//! changes are compared with the writer's acknowledged writes to find missed and repeated events.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -20,17 +21,17 @@ use super::writer::{NAMESPACE, Write, Writes, revision};
 
 /// How often the watch is checked for missing writes.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// The pause before a disconnected watch resumes.
-const PAUSE: Duration = Duration::from_millis(200);
-/// The time limit for a watch to begin.
+/// The delay before a disconnected watch resumes.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// The timeout for establishing a watch.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The watch stalls if it has not delivered a write this long after its acknowledgement.
+/// The watch counts as stalled if a write is not delivered this long after its acknowledgment.
 const STALL: Duration = Duration::from_secs(1);
-/// How long the watch may take to deliver the rest after the last write. It needs 15 s to notice
-/// that its server has gone silent.
+/// How long the watch may take to catch up after the last write. Detecting an unresponsive server
+/// alone takes 15 s.
 const DRAIN: Duration = Duration::from_secs(25);
 
-/// The status of a watch that resumes at a revision that the server has forgotten.
+/// The HTTP status of a watch that resumes from an expired revision.
 const GONE: u16 = 410;
 
 /// Compares what the watch delivers with the acknowledged writes.
@@ -67,7 +68,7 @@ impl Delivery {
         self.reach(revision, writes);
     }
 
-    /// The watch has delivered everything up to this revision.
+    /// Records that the watch has advanced to this revision.
     fn reach(&mut self, revision: u64, writes: &[Write]) {
         self.latest = self.latest.max(revision);
         self.settle(writes);
@@ -86,7 +87,7 @@ impl Delivery {
         }
     }
 
-    /// When the oldest write that has yet to be delivered was acknowledged.
+    /// The acknowledgment time of the oldest undelivered write.
     fn pending_since(&self, writes: &[Write]) -> Option<Instant> {
         writes.get(self.settled).map(|write| write.at)
     }
@@ -98,9 +99,9 @@ pub(super) struct LongWatch {
     context: ObserverContext,
     delivery: Delivery,
     state: StreamState,
-    /// When the watch last stopped delivering. None while it delivers.
+    /// When the watch last stopped delivering, or `None` while it is delivering.
     gap: Option<Instant>,
-    /// The missed and repeated writes in the last event.
+    /// The counts of missed and repeated writes in the last recorded event.
     reported: (u64, u64),
 }
 
@@ -117,8 +118,8 @@ impl LongWatch {
         }
     }
 
-    /// Watches until cancelled. Once the writes are `complete`, watches until all have been
-    /// delivered, or time is up.
+    /// Watches until canceled. After `complete` signals the last write, continues only until all
+    /// writes are delivered or [`DRAIN`] expires.
     pub(super) async fn run(mut self, complete: &CancellationToken) {
         let cancel = self.context.cancel.clone();
         let drain = DRAIN * slowness();
@@ -135,7 +136,7 @@ impl LongWatch {
             };
             let Err(error) = ended else { break };
             self.disconnected(error);
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         let pending = self.writes.lock().len() - self.delivery.settled;
         self.delivery.missed += pending as u64;
@@ -164,8 +165,8 @@ impl LongWatch {
         let params = WatchParams::default();
         let changes =
             tokio::time::timeout(timeout, self.objects.watch_metadata(&params, &from)).await;
-        let changes = changes.map_err(|_| format!("no watch within {timeout:?}"))?;
-        let changes = changes.map_err(|error| self.refused(&error))?;
+        let changes = changes.map_err(|_| format!("the watch did not start within {timeout:?}"))?;
+        let changes = changes.map_err(|error| self.handle_error(&error))?;
         futures::pin_mut!(changes);
         let mut ticks = self.context.ticks(INTERVAL);
         loop {
@@ -178,8 +179,8 @@ impl LongWatch {
                 _ = ticks.tick() => {}
                 change = changes.next() => match change {
                     Some(Ok(change)) => self.deliver(&change)?,
-                    Some(Err(error)) => return Err(self.refused(&error)),
-                    None => return Err("its server ended it".to_owned()),
+                    Some(Err(error)) => return Err(self.handle_error(&error)),
+                    None => return Err("the server closed the watch".to_owned()),
                 },
             }
         }
@@ -198,15 +199,15 @@ impl LongWatch {
                 self.delivery.reach(revision, &self.writes.lock());
             }
             WatchEvent::Error(status) => {
-                return Err(self.refused(&kube::Error::Api(status.clone())));
+                return Err(self.handle_error(&kube::Error::Api(status.clone())));
             }
         }
         Ok(())
     }
 
-    /// If the server has forgotten the revision where the watch stopped, the next watch starts with
-    /// a new list.
-    fn refused(&mut self, error: &kube::Error) -> String {
+    /// Formats a watch error. If the resume revision has expired, also makes the next watch start
+    /// with a new list.
+    fn handle_error(&mut self, error: &kube::Error) -> String {
         if let kube::Error::Api(status) = error
             && status.code == GONE
         {
@@ -230,7 +231,7 @@ impl LongWatch {
         }
     }
 
-    /// Records whether the connected watch delivers or stalls, if that has changed.
+    /// Records an event if the watch's state or its error counts have changed.
     fn update(&mut self) {
         let stall = STALL * slowness();
         let late = {
@@ -299,8 +300,8 @@ mod tests {
             .collect()
     }
 
-    /// A watch that began at revision 10. Each change comes with the number of writes acknowledged
-    /// by then.
+    /// Simulates a watch from revision 10. Each change is a revision and the number of writes
+    /// acknowledged at that time. Returns the delivery state and the number of pending writes.
     fn delivered(revisions: &[u64], changes: &[(u64, usize)]) -> (Delivery, usize) {
         let writes = writes(revisions);
         let mut delivery = Delivery::default();
@@ -314,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn every_acknowledged_write_must_be_delivered_once() {
+    fn delivery_counts_missed_repeated_and_pending_writes() {
         type Case<'a> = (&'a str, &'a [u64], &'a [(u64, usize)], (u64, u64, usize));
         let cases: [Case<'_>; 8] = [
             (
@@ -372,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bookmark_means_that_everything_before_it_was_delivered() {
+    fn bookmark_marks_undelivered_writes_as_missed() {
         let writes = writes(&[11, 12]);
         let mut delivery = Delivery::default();
         delivery.list(10, &[]);
@@ -385,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn delivered_revisions_are_forgotten() {
+    fn delivery_discards_settled_revisions() {
         let all: Vec<u64> = (11..2000).collect();
         let changes: Vec<_> = all
             .iter()

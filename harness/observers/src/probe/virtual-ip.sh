@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Prints `yes` or `no` five times a second, depending on whether the machine has an address: virtual-ip.sh ADDRESS
-# Ends when nobody reads the output any more.
+# Prints whether the machine has ADDRESS (`yes` or `no`) five times a second, until the output is
+# closed.
+# Usage: virtual-ip.sh ADDRESS
 set -e
 while sleep 0.2; do
   found=$(ip -o -4 address show to "$1")

@@ -1,4 +1,4 @@
-//! Watches which machines have the virtual address of the API.
+//! Observes which machines hold the API's virtual IP.
 
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,8 +9,8 @@ use quorate_remote::fleet::Fleet;
 
 use super::ObserverContext;
 
-/// Records whether a machine has the address, until cancelled: at first, after each refresh,
-/// whenever it changes, and now and then.
+/// Records whether a machine holds the address, until canceled. An event is recorded initially, on
+/// every change or refresh, and periodically.
 pub(super) async fn watch(
     address: Ipv4Addr,
     machine: MachineName,
@@ -24,7 +24,7 @@ pub(super) async fn watch(
         let held = match line {
             "yes" => true,
             "no" => false,
-            // From ssh.
+            // Ignore messages from ssh.
             _ => return,
         };
         let now = Some((held, *reporter.refresh.borrow(), reporter.period()));

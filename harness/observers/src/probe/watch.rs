@@ -1,4 +1,5 @@
-//! Watches nodes, leases, pods and their controllers through the balancer.
+//! Watches nodes, Leases, pods and their controllers through the load balancer, and records their
+//! changes as events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,11 +26,11 @@ use tokio::time::Instant;
 use super::answer::chain;
 use super::{ObserverContext, REPEAT};
 
-/// The Leases that have their own watch.
+/// The components whose Leases are covered by the `kube-system` watch.
 const COMPONENTS: [Service; 2] = [Service::KubeScheduler, Service::KubeControllerManager];
-/// The pause before a disconnected watch starts again.
-const PAUSE: Duration = Duration::from_millis(200);
-/// A watch that has delivered nothing for this long may be dead, so it starts again.
+/// The delay before a disconnected watch restarts.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// A watch that has been idle for this long may be dead, so it is restarted.
 const IDLE: Duration = Duration::from_secs(10);
 
 /// Starts a watch for each kind of object.
@@ -63,7 +64,7 @@ pub(super) fn start(tasks: &mut JoinSet<()>, client: &Client, context: &Observer
     tasks.spawn(scales(client.clone(), context.clone()));
 }
 
-/// Watches how many pods all Deployments, StatefulSets and ReplicaSets want, until cancelled.
+/// Watches the desired replicas of all Deployments, StatefulSets and ReplicaSets until canceled.
 async fn scales(client: Client, context: ObserverContext) {
     let deployments = Api::<Deployment>::all(client.clone());
     let stateful_sets = Api::<StatefulSet>::all(client.clone());
@@ -74,7 +75,7 @@ async fn scales(client: Client, context: ObserverContext) {
     );
 }
 
-/// Watches the Leases in all namespaces until cancelled.
+/// Watches the Leases in all namespaces until canceled.
 pub(super) async fn other_leases(client: Client, context: ObserverContext) {
     watch(OTHER_LEASES, Api::all(client), other_lease, context).await;
 }
@@ -89,8 +90,8 @@ struct WatchedObjects<K, E> {
     recorder: Recorder,
 }
 
-/// Watches until cancelled. Lists all objects again after each refresh and each disconnect, and
-/// reports now and then that it is up to date.
+/// Watches one kind of object until canceled. Relists after each refresh or disconnect, and
+/// periodically records that the watch is current.
 pub(super) async fn watch<K, E: IntoIterator<Item = EventKind>>(
     of: &'static str,
     api: Api<K>,
@@ -115,7 +116,7 @@ pub(super) async fn watch<K, E: IntoIterator<Item = EventKind>>(
     loop {
         let mut stream = watcher(api.clone(), watcher::Config::default()).boxed();
         let mut listed = BTreeSet::new();
-        // When it last reported that it is up to date. Not before the list is complete.
+        // When the watch was last reported as current. `None` until the list is complete.
         let mut reported: Option<Instant> = None;
         loop {
             let idle = reported.unwrap_or_else(Instant::now) + IDLE * slowness();
@@ -144,10 +145,10 @@ pub(super) async fn watch<K, E: IntoIterator<Item = EventKind>>(
                     connected(Some(chain(&error)));
                     tokio::select! {
                         () = context.cancel.cancelled() => return,
-                        () = tokio::time::sleep(PAUSE) => {}
+                        () = tokio::time::sleep(RETRY_DELAY) => {}
                     }
-                    // A resumed watch is silent until something changes. Only a new list shows that
-                    // it works again.
+                    // A resumed watch is silent until something changes, so only a new list proves
+                    // that the connection works again.
                     break;
                 }
             }
@@ -169,7 +170,7 @@ impl<K: Resource<DynamicType = ()>, E: IntoIterator<Item = EventKind>> WatchedOb
         let events = Vec::from_iter((self.to_events)(&object, false));
         let last = self.known.insert(key(&object), (object, events.clone()));
         let last = last.map(|(_, events)| events).unwrap_or_default();
-        for event in events.into_iter().filter(|it| !last.contains(it)) {
+        for event in events.into_iter().filter(|event| !last.contains(event)) {
             self.recorder.record(event);
         }
     }
@@ -182,7 +183,7 @@ impl<K: Resource<DynamicType = ()>, E: IntoIterator<Item = EventKind>> WatchedOb
         }
     }
 
-    /// Deletes all objects that a new list does not have.
+    /// Deletes the objects that are missing from a new list.
     fn retain(&mut self, listed: &BTreeSet<String>) {
         let deleted: Vec<String> = self
             .known
@@ -194,18 +195,18 @@ impl<K: Resource<DynamicType = ()>, E: IntoIterator<Item = EventKind>> WatchedOb
     }
 }
 
-/// Two namespaces can have objects of the same name.
+/// The name that identifies an object in events: `NAMESPACE/NAME`, or just `NAME` in `default`.
 pub fn key(object: &impl ResourceExt) -> String {
     qualified(object, &object.name_any())
 }
 
-/// An object as checks name it: with its namespace, unless that is `default`.
+/// Qualifies `name` with the object's namespace, unless that is `default`.
 fn qualified(object: &impl ResourceExt, name: &str) -> String {
     let namespace = object.namespace();
     qualified_name(namespace.as_deref().unwrap_or(DEFAULT_NAMESPACE), name)
 }
 
-/// The machine of a node. On some distributions of Linux, nodes have names with a domain.
+/// Converts a node name to a machine name by removing the domain, which some distributions add.
 pub fn machine(node: &str) -> String {
     node.split('.').next().unwrap_or(node).to_owned()
 }
@@ -225,7 +226,8 @@ fn node(node: &Node, deleted: bool) -> Option<EventKind> {
                 "False" => Ready::False,
                 _ => Ready::Unknown,
             };
-            // kubelet gives one reason for all its troubles. If it has several, the message is a list.
+            // kubelet uses one reason for all problems, so inspect the message. With several
+            // problems, the message is a list and does not match.
             let message = condition.message.as_deref().unwrap_or_default();
             if message.starts_with("container runtime network not ready") {
                 (ready, "NetworkPluginNotReady".to_owned())
@@ -233,7 +235,7 @@ fn node(node: &Node, deleted: bool) -> Option<EventKind> {
                 (ready, condition.reason.clone().unwrap_or_default())
             }
         }
-        None => (Ready::Unknown, "it has no Ready condition".to_owned()),
+        None => (Ready::Unknown, "the node has no Ready condition".to_owned()),
     };
     let roles = node
         .labels()
@@ -257,11 +259,11 @@ fn lease(lease: &Lease, deleted: bool) -> Option<EventKind> {
     })
 }
 
-/// The holder of a lease is the name of its host, an underscore and a random id.
+/// Converts a leader election Lease. The holder identity has the form `HOSTNAME_RANDOMID`.
 /// Source: cmd/kube-scheduler/app/server.go and
 /// cmd/kube-controller-manager/app/controllermanager.go of Kubernetes.
 fn component_lease(lease: &Lease, deleted: bool) -> Option<EventKind> {
-    // Each API server has a lease of its own, which elects no leader.
+    // API server identity Leases are not used for leader election.
     let spec = lease.spec.as_ref().filter(|_| {
         !lease
             .labels()
@@ -288,14 +290,14 @@ fn other_lease(lease: &Lease, deleted: bool) -> Option<EventKind> {
     let name = key(lease);
     let is_component = COMPONENTS
         .iter()
-        .any(|it| name == format!("kube-system/{it}"));
-    let elects_nobody = name.starts_with("kube-node-lease/")
+        .any(|component| name == format!("kube-system/{component}"));
+    let is_heartbeat = name.starts_with("kube-node-lease/")
         || lease
             .labels()
             .contains_key("apiserver.kubernetes.io/identity");
     let holder = lease.spec.as_ref()?.holder_identity.as_deref();
     let holder = holder.filter(|holder| !deleted && !holder.is_empty());
-    (!is_component && !elects_nobody).then(|| EventKind::Lease {
+    (!is_component && !is_heartbeat).then(|| EventKind::Lease {
         lease: name,
         holder: holder.map(str::to_owned),
     })
@@ -303,7 +305,7 @@ fn other_lease(lease: &Lease, deleted: bool) -> Option<EventKind> {
 
 fn daemon_set(daemon_set: &DaemonSet, deleted: bool) -> [EventKind; 2] {
     let status = daemon_set.status.clone().unwrap_or_default();
-    // A NotReady node is no longer a desired one, but its pod stays and counts as misscheduled.
+    // A NotReady node drops out of the desired count, but its pod stays and counts as misscheduled.
     let pods = status.desired_number_scheduled + status.number_misscheduled;
     [
         EventKind::DaemonSet {
@@ -343,7 +345,7 @@ fn declared(controller: &impl Resource, deleted: bool, replicas: usize) -> usize
     }
 }
 
-/// The ReplicaSets of a Deployment are left out, because their pods count as the Deployment's.
+/// Skips the ReplicaSets of Deployments, because their pods are attributed to the Deployment.
 fn replica_set(set: &ReplicaSet, deleted: bool) -> Option<EventKind> {
     if set.labels().contains_key("pod-template-hash") {
         return None;
@@ -351,14 +353,14 @@ fn replica_set(set: &ReplicaSet, deleted: bool) -> Option<EventKind> {
     scale(set, deleted)
 }
 
-/// The workload that a pod belongs to: its kind, unless it is a DaemonSet, and its name.
+/// The kind and qualified name of a pod's workload. The kind is `None` for a DaemonSet.
 pub fn workload(pod: &Pod) -> Option<(Option<Replicated>, String)> {
     pod.owner_references()
         .iter()
         .find_map(|owner| match owner.kind.as_str() {
             "DaemonSet" => Some((None, qualified(pod, &owner.name))),
             "StatefulSet" => Some((Some(Replicated::StatefulSet), qualified(pod, &owner.name))),
-            // The name of the Deployment, and the hash of its pod template.
+            // A Deployment's ReplicaSets are named `DEPLOYMENT-HASH`.
             "ReplicaSet" => {
                 let hash = pod.labels().get("pod-template-hash")?;
                 let name = owner.name.strip_suffix(hash.as_str())?.strip_suffix('-')?;
@@ -371,17 +373,20 @@ pub fn workload(pod: &Pod) -> Option<(Option<Replicated>, String)> {
 /// The status of each container of a pod, including init containers and sidecars.
 pub fn containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
     let status = pod.status.iter();
-    let lists = status.flat_map(|it| [&it.init_container_statuses, &it.container_statuses]);
+    let lists =
+        status.flat_map(|status| [&status.init_container_statuses, &status.container_statuses]);
     lists.flatten().flatten()
 }
 
 /// When each of the pod's running containers started.
 pub fn starts(pod: &Pod) -> impl Iterator<Item = jiff::Timestamp> {
-    let running = containers(pod).filter_map(|it| it.state.as_ref()?.running.as_ref());
-    running.filter_map(|it| Some(it.started_at.as_ref()?.0))
+    let running =
+        containers(pod).filter_map(|container| container.state.as_ref()?.running.as_ref());
+    running.filter_map(|state| Some(state.started_at.as_ref()?.0))
 }
 
-/// The application of a pod, unless the pod is meant to end or is a static pod.
+/// The application that a pod belongs to. `None` for static pods and pods that are expected to
+/// exit.
 pub fn application(pod: &Pod) -> Option<String> {
     let pod = pod_event(pod, false)?;
     (!pod.is_expected_to_exit() && !pod.owner.starts_with(STATIC_POD)).then_some(pod.owner)
@@ -394,7 +399,7 @@ fn reports_readiness(pod: &Pod) -> bool {
             || spec
                 .containers
                 .iter()
-                .all(|it| it.readiness_probe.is_some())
+                .all(|container| container.readiness_probe.is_some())
     })
 }
 
@@ -402,7 +407,7 @@ pub(super) fn restart_policy(pod: &Pod) -> RestartPolicy {
     match pod
         .spec
         .as_ref()
-        .and_then(|it| it.restart_policy.as_deref())
+        .and_then(|spec| spec.restart_policy.as_deref())
     {
         Some("Never") => RestartPolicy::Never,
         Some("OnFailure") => RestartPolicy::OnFailure,
@@ -410,7 +415,8 @@ pub(super) fn restart_policy(pod: &Pod) -> RestartPolicy {
     }
 }
 
-/// What a pod belongs to, unless it is a static pod of the control plane. Those have their own observers.
+/// The name of a pod's owner in events. `None` for control plane static pods, which have their own
+/// observers.
 fn owner(pod: &Pod) -> Option<String> {
     if let Some((kind, name)) = workload(pod) {
         return Some(kind.map_or_else(|| name.clone(), |kind| kind.owner(&name)));
@@ -418,7 +424,7 @@ fn owner(pod: &Pod) -> Option<String> {
     match pod.owner_references().first() {
         Some(owner) if owner.kind == "Node" => {
             let tier = pod.labels().get("tier");
-            tier.is_none_or(|it| it != "control-plane")
+            tier.is_none_or(|tier| tier != "control-plane")
                 .then(|| format!("{STATIC_POD}{}", key(pod)))
         }
         Some(owner) => Some(format!(
@@ -477,7 +483,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pod_that_is_never_restarted_is_an_application_only_if_it_is_a_server_of_an_operator() {
+    fn application_includes_never_restarted_pods_only_if_they_are_servers() {
         for (kind, probes, expected) in [
             ("EtcdCluster", [true, true], Some("etcdcluster/a")),
             ("Workflow", [false, true], None),
@@ -497,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn a_daemon_set_declares_its_pods_on_lost_nodes_unless_it_is_excluded() {
+    fn daemon_set_counts_pods_on_lost_nodes_unless_excluded() {
         for (excluded, replicas) in [("false", 3), ("true", 0)] {
             let described = serde_json::from_value(serde_json::json!({
                 "metadata": { "name": "agent", "annotations": { IGNORE_REPLICAS: excluded } },
@@ -564,7 +570,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_disconnected_watch_reports_when_it_works_again() {
+    async fn watch_reports_reconnection() {
         let (_sender, refresh) = tokio::sync::watch::channel(0);
         let recorder = Recorder::unwritten();
         let cancel = CancellationToken::new();
@@ -594,7 +600,7 @@ mod tests {
     }
 
     #[test]
-    fn pods_of_two_namespaces_have_different_names() {
+    fn pod_names_include_non_default_namespaces() {
         let name_in = |namespace: &str| {
             let owner = serde_json::json!({ "apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "1" });
             let metadata = serde_json::json!({ "name": "db-0", "namespace": namespace, "ownerReferences": [owner] });
@@ -610,7 +616,7 @@ mod tests {
     }
 
     #[test]
-    fn pods_belong_to_workloads() {
+    fn owner_names_the_workload() {
         assert_eq!(
             owner_of("DaemonSet", "sh-cgi", None).as_deref(),
             Some("sh-cgi")
@@ -633,7 +639,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_was_replaced_between_two_lists_is_reported_as_deleted() {
+    fn apply_reports_a_replaced_pod_as_deleted() {
         let recorder = Recorder::unwritten();
         let mut events = recorder.follow();
         let mut pods = WatchedObjects {
@@ -646,15 +652,13 @@ mod tests {
             pods.apply(serde_json::from_value(pod).unwrap());
         }
         let mut events = std::iter::from_fn(|| events.try_recv().ok());
-        assert!(
-            events.any(
-                |it| matches!(it.what, EventKind::Pod(pod) if pod.is_gone() && pod.uid == "old")
-            )
-        );
+        assert!(events.any(
+            |event| matches!(event.what, EventKind::Pod(pod) if pod.is_gone() && pod.uid == "old")
+        ));
     }
 
     #[test]
-    fn a_static_pod_is_recorded_unless_it_belongs_to_the_control_plane() {
+    fn owner_excludes_only_control_plane_static_pods() {
         for (tier, expected) in [("edge", Some("static-pod/a")), ("control-plane", None)] {
             let pod = serde_json::json!({ "metadata": {
                 "name": "a", "namespace": "default", "labels": { "tier": tier }, "ownerReferences": [{ "kind": "Node" }],

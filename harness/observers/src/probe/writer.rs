@@ -1,7 +1,8 @@
-//! Writes objects through the balancer, one after the other, and remembers the acknowledged writes.
+//! The API writer: writes ConfigMaps sequentially through the load balancer, and stores the
+//! acknowledged writes.
 //!
-//! An acknowledged write must never be lost, which [`super::audit`] checks. A write without an
-//! acknowledgement may or may not have happened, so it proves nothing.
+//! [`super::audit`] checks that no acknowledged write is lost. An unacknowledged write may or may
+//! not have been applied, so it is not checked.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,11 +20,11 @@ use tokio_util::sync::CancellationToken;
 use super::answer::{NoAnswer, NoAnswerCause, within};
 use super::{ANSWER_TIMEOUT, ObserverContext};
 
-/// How often a write to the API is due.
+/// The interval between API writes.
 pub const WRITE_INTERVAL: Duration = Duration::from_millis(250);
 /// The namespace of all objects that observers create.
 pub const NAMESPACE: &str = "quorate-writes";
-/// The object that every second write changes. All other writes create an object.
+/// The object that even-numbered writes update. Odd-numbered writes each create a new object.
 pub(super) const REGISTER: &str = "register";
 /// The key in an object's data that holds the number of the write.
 pub(super) const KEY: &str = "write";
@@ -32,12 +33,12 @@ pub(super) const KEY: &str = "write";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Write {
     pub(super) seq: u64,
-    /// The revision that etcd gave it.
+    /// The write's etcd revision.
     pub(super) revision: u64,
-    /// When it was acknowledged.
+    /// When the write was acknowledged.
     pub(super) at: Instant,
-    /// Whether it must still exist. `None` if it was under way while a snapshot of etcd was saved,
-    /// or acknowledged while one was restored.
+    /// Whether the write must exist (`true`) or must be gone after a snapshot restore (`false`).
+    /// `None` if it overlapped the save or the restore, so that either result is valid.
     pub(super) kept: Option<bool>,
 }
 
@@ -52,8 +53,7 @@ impl Writes {
 
     /// See [`super::Observers::restored`].
     pub(super) fn restored(&self, saved: (usize, usize), restored: (usize, usize)) -> bool {
-        // The first write that was acknowledged after the snapshot was saved may have been sent
-        // before.
+        // The first write acknowledged after the save may have been sent before the snapshot.
         let dropped = saved.1 + 1..restored.0;
         let mut is_provable = false;
         for (index, write) in self
@@ -88,7 +88,7 @@ pub(super) struct Writer {
     client: Client,
     writes: Writes,
     context: ObserverContext,
-    /// The current revision of the register. None after a write to it that was not acknowledged.
+    /// The register's current resource version, or `None` if it is unknown after a failed write.
     register: Option<String>,
 }
 
@@ -102,7 +102,7 @@ impl Writer {
         }
     }
 
-    /// Writes until stopped. Each write waits for the one before it, so their order is known.
+    /// Writes until stopped. Writes are sequential, so their order is known.
     pub(super) async fn run(mut self, stop: &CancellationToken) {
         let timeout = ANSWER_TIMEOUT * slowness();
         let mut ticks = self.context.ticks(WRITE_INTERVAL);
@@ -128,7 +128,7 @@ impl Writer {
 
     async fn write(&mut self, seq: u64, timeout: Duration) {
         let started = Instant::now();
-        let result = within(timeout, "acknowledgement", self.send(seq)).await;
+        let result = within(timeout, "acknowledgment", self.send(seq)).await;
         let latency_ms = milliseconds(started.elapsed());
         let (revision, error) = match result {
             Ok(revision) => {
@@ -177,8 +177,8 @@ impl Writer {
             ..ConfigMap::default()
         };
         let written = if name == REGISTER {
-            // The API server refuses the write if the revision is outdated. So a write that we gave
-            // up on cannot overwrite a later one.
+            // The API server rejects an outdated resource version, so a write that timed out cannot
+            // overwrite a later one.
             new.metadata.resource_version = match self.register.take() {
                 known @ Some(_) => known,
                 None => objects.get(REGISTER).await?.resource_version(),
@@ -225,8 +225,8 @@ impl Writer {
     }
 }
 
-/// The result of creating an object that may exist already, e.g. because the answer to an earlier
-/// attempt was lost.
+/// Treats "already exists" as success, because the response to an earlier attempt may have been
+/// lost.
 pub(super) fn created<T>(result: Result<T, kube::Error>) -> Result<(), kube::Error> {
     match result {
         Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(()),

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Starts relay.pl with the network and the DNS settings of this machine or of one of its pods:
+# Starts relay.pl with the network namespace and DNS settings of this machine or a pod. Usage:
 #   enter.sh RELAY.PL machine RESOLV_CONF
 #   enter.sh RELAY.PL observer
 #   enter.sh RELAY.PL pod ADDRESS
@@ -14,19 +14,20 @@ find_observer() {
   local file
   while read -r file; do
     process=${file%/environ}
-    # The first process of a container has the id 1 there. Its children may end at any time.
+    # Use the container's init process (PID 1 in its namespace), because its children may exit.
     if grep -qs '^NSpid:.*[[:space:]]1$' "$process/status" && exec 9< "$process/ns/net"; then return; fi
   done < <(grep -lsxz QUORATE_OBSERVER=1 /proc/[0-9]*/environ)
-  no_pod 'no pod of the DaemonSet quorate-observer runs here'
+  no_pod 'no pod of the DaemonSet quorate-observer is running on this node'
 }
 
-# Only the pod's own network namespace has its address as a local one. A process may end at any time, but an open namespace stays.
+# Only the pod's network namespace has the address as a local one. Holding the namespace open keeps
+# it valid even if the process exits.
 find_pod() {
   local file
   while read -r file; do
     if exec 9< "${file%/net/fib_trie}/ns/net"; then return; fi
   done < <(grep -lszE -- "-- ${1//./\\.}[[:space:]]+/32 host LOCAL" /proc/[0-9]*/net/fib_trie)
-  no_pod "no pod here has the address $1"
+  no_pod "no pod on this node has the address $1"
 }
 
 for program in grep nsenter perl; do command -v "$program" > /dev/null || fail "the program $program is missing"; done
@@ -35,8 +36,8 @@ machine) resolv_conf=$3 && exec 9< /proc/self/ns/net ;;
 pod) find_pod "$3" ;;
 observer)
   find_observer
-  # Names are looked up as in a pod of the namespace `default`.
-  resolv_conf=$(sed 's/^search [^. ]*\.svc\./search default.svc./' "$process/root/etc/resolv.conf") || no_pod 'no pod is there any more'
+  # Resolve names as a pod in the `default` namespace would.
+  resolv_conf=$(sed 's/^search [^. ]*\.svc\./search default.svc./' "$process/root/etc/resolv.conf") || no_pod 'the pod no longer exists'
   ;;
 esac
 relay=(nsenter --net=/proc/self/fd/9 perl -e "$1" "$process")

@@ -1,4 +1,5 @@
-//! Whether a relay has worked. While it does not, a request says nothing about its server.
+//! Tracks the health of a relay. A request that overlaps a relay problem says nothing about its
+//! server.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -6,11 +7,11 @@ use std::time::{Duration, Instant};
 use quorate_model::slowness::slowness;
 use quorate_model::{Obstacle, Unknown};
 
-/// A relay that sends no heartbeat for this long is frozen, or cut off from this host.
+/// A relay that sends no heartbeat for this long is considered frozen or disconnected.
 const MAX_SILENCE: Duration = Duration::from_millis(1250);
 
 fn silent() -> Unknown {
-    Unknown::new(Obstacle::Quorate, "the machine does not answer")
+    Unknown::new(Obstacle::Quorate, "the machine is not responding")
 }
 
 #[derive(Default)]
@@ -18,50 +19,55 @@ pub(super) struct Health(Mutex<Activity>);
 
 #[derive(Default)]
 struct Activity {
-    /// When the last frame arrived, if the relay runs.
-    heard: Option<Instant>,
+    /// When the last frame arrived, or `None` if the relay is not running.
+    last_frame: Option<Instant>,
     /// The latest problem, and when it was last seen.
     problem: Option<(Instant, Unknown)>,
 }
 
 impl Health {
-    /// Notes that a frame has arrived.
+    /// Records that a frame has arrived.
     pub(super) fn record_frame(&self) {
-        self.signs().heard = Some(Instant::now());
+        self.activity().last_frame = Some(Instant::now());
     }
 
     pub(super) fn end(&self, reason: Unknown) {
-        *self.signs() = Activity {
-            heard: None,
+        *self.activity() = Activity {
+            last_frame: None,
             problem: Some((Instant::now(), reason)),
         };
     }
 
-    /// Notes a problem, unless the end of the relay explains it.
+    /// Records a problem, unless the relay has already exited with a more relevant one.
     pub(super) fn note(&self, problem: String) {
-        let mut signs = self.signs();
-        if signs.heard.is_some() {
-            signs.problem = Some((Instant::now(), Unknown::new(Obstacle::Quorate, problem)));
+        let mut activity = self.activity();
+        if activity.last_frame.is_some() {
+            activity.problem = Some((Instant::now(), Unknown::new(Obstacle::Quorate, problem)));
         }
     }
 
     pub(super) fn problem_since(&self, start: Instant) -> Option<Unknown> {
-        let Activity { heard, problem } = &*self.signs();
+        let Activity {
+            last_frame,
+            problem,
+        } = &*self.activity();
         match problem {
-            Some((seen, problem)) => (heard.is_none() || *seen >= start).then(|| problem.clone()),
-            None => heard.is_none().then(silent),
+            Some((seen, problem)) => {
+                (last_frame.is_none() || *seen >= start).then(|| problem.clone())
+            }
+            None => last_frame.is_none().then(silent),
         }
     }
 
-    fn signs(&self) -> MutexGuard<'_, Activity> {
-        let mut signs = lock(&self.0);
-        if signs
-            .heard
-            .is_some_and(|it| it.elapsed() > MAX_SILENCE * slowness())
+    fn activity(&self) -> MutexGuard<'_, Activity> {
+        let mut activity = lock(&self.0);
+        if activity
+            .last_frame
+            .is_some_and(|received| received.elapsed() > MAX_SILENCE * slowness())
         {
-            signs.problem = Some((Instant::now(), silent()));
+            activity.problem = Some((Instant::now(), silent()));
         }
-        signs
+        activity
     }
 }
 
@@ -74,10 +80,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_silence_spoils_the_requests_that_were_under_way_but_no_later_ones() {
+    fn silence_invalidates_only_requests_in_flight() {
         let before = Instant::now() - 2 * MAX_SILENCE * slowness();
         let health = Health(Mutex::new(Activity {
-            heard: Some(before),
+            last_frame: Some(before),
             problem: None,
         }));
         assert_eq!(health.problem_since(before), Some(silent()));

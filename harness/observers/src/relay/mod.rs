@@ -1,5 +1,7 @@
-//! Lets connections of this host come from a machine or from a pod. They go there over ssh, which
-//! network faults leave alone, and then meet whatever the connections of that place meet.
+//! Relays make the host's connections originate from a machine or pod.
+//!
+//! Traffic is tunneled over ssh, which network faults do not block, to `relay.pl` on the machine.
+//! From there, a connection is subject to the same faults as any other from that machine or pod.
 
 mod health;
 mod session;
@@ -20,14 +22,14 @@ use self::health::{Health, lock};
 use self::session::{Channel, Session};
 
 const PROGRAM: &str = include_str!("relay.pl");
-/// The pause between two attempts to start it.
+/// The minimum interval between attempts to start the relay process.
 const RESTART: Duration = Duration::from_secs(1);
 
-/// A place from which connections can come. Its program starts when it is needed, and again after it
-/// has ended. Clones share that program.
+/// A machine or pod from which connections can originate. The relay process starts on demand,
+/// restarts after it exits, and is shared between clones.
 #[derive(Clone)]
 pub struct Relay {
-    /// The place in words.
+    /// A description of the machine or pod, for messages.
     place: Arc<str>,
     command: Arc<dyn Fn() -> io::Result<Command> + Send + Sync>,
     session: Arc<Mutex<Option<Arc<Session>>>>,
@@ -35,17 +37,18 @@ pub struct Relay {
 }
 
 impl Relay {
-    /// A machine. `resolv_conf` says how to look up names. If it is empty, the machine's own file applies.
+    /// Creates a relay on a machine. `resolv_conf` replaces the contents of `/etc/resolv.conf` for
+    /// the relay, unless it is empty.
     pub fn on_machine(fleet: &Arc<Fleet>, machine: &MachineName, resolv_conf: &str) -> Self {
         Self::over_ssh(fleet, machine, machine.as_str(), ["machine", resolv_conf])
     }
 
-    /// Quorate's own pod on a node, with its DNS settings and its token.
+    /// Creates a relay in Quorate's observer pod on a node, with the pod's DNS settings and token.
     pub fn in_observer_pod(fleet: &Arc<Fleet>, node: &MachineName) -> Self {
         Self::over_ssh(fleet, node, &format!("a pod on {node}"), ["observer", ""])
     }
 
-    /// The network of the pod with this address.
+    /// Creates a relay in the network namespace of the pod with this IP address.
     pub fn in_pod(fleet: &Arc<Fleet>, node: &MachineName, address: &str) -> Self {
         Self::over_ssh(fleet, node, &format!("a pod on {node}"), ["pod", address])
     }
@@ -57,14 +60,14 @@ impl Relay {
         arguments: [&str; 2],
     ) -> Self {
         let script = ["bash", "-c", include_str!("enter.sh"), "enter.sh", PROGRAM];
-        let words = Vec::from_iter(script.into_iter().chain(arguments).map(str::to_owned));
+        let argv = Vec::from_iter(script.into_iter().chain(arguments).map(str::to_owned));
         let fleet = Arc::clone(fleet);
         let machine = machine.clone();
         Self::new(place, move || {
             Ok(fleet
                 .ssh(&machine)
                 .map_err(io::Error::other)?
-                .command(&words))
+                .command(&argv))
         })
     }
 
@@ -77,7 +80,8 @@ impl Relay {
         }
     }
 
-    /// Starts the program unless it runs, so that its start does not count as the latency of a request.
+    /// Starts the relay process if necessary. Call this before a request, so that the startup time
+    /// does not count as latency.
     pub(crate) async fn start(&self) {
         self.session().starting.cancelled().await;
     }
@@ -86,15 +90,16 @@ impl Relay {
         let mut session = lock(&self.session);
         if let Some(last) = session
             .as_ref()
-            .filter(|it| !it.has_ended() || it.started.elapsed() < RESTART)
+            .filter(|last| !last.has_ended() || last.started.elapsed() < RESTART)
         {
             return Arc::clone(last);
         }
-        let command = (self.command)().map(|it| it.label("relay.pl").deadline(Duration::MAX));
+        let command =
+            (self.command)().map(|command| command.label("relay.pl").deadline(Duration::MAX));
         Arc::clone(session.insert(Session::start(command, Arc::clone(&self.health))))
     }
 
-    /// Why a request that began at this time says nothing about its server, if the relay is the reason.
+    /// Returns the relay problem that invalidates a request sent at `start`, if there is one.
     pub(crate) fn unknown_since(&self, start: Instant) -> Option<Unknown> {
         let unknown = self.health.problem_since(start)?;
         let reason = format!(
@@ -104,18 +109,18 @@ impl Relay {
         Some(Unknown { reason, ..unknown })
     }
 
-    /// Notes that the requests that are under way say nothing about their servers.
+    /// Records a problem that invalidates the requests in flight.
     pub(crate) fn note_problem(&self, problem: String) {
         self.health.note(problem);
     }
 
-    /// Opens a TCP connection. This has no time limit.
+    /// Opens a TCP connection, without a timeout.
     pub(crate) async fn connect(&self, host: &str, port: u16) -> io::Result<Channel> {
         self.open(format!("connect {} {port}", host.trim_matches(['[', ']'])))
             .await
     }
 
-    /// The same connector, but its connections come from here.
+    /// Returns a copy of `connector` whose connections go through this relay.
     pub(crate) fn carry(&self, connector: &Connector) -> Connector {
         let relay = self.clone();
         connector.through(move |host, port| {
@@ -127,12 +132,12 @@ impl Relay {
         })
     }
 
-    /// Fails unless a name has an address.
+    /// Looks up a host name, and fails if it does not resolve.
     pub(crate) async fn resolve(&self, name: &str) -> io::Result<()> {
         self.open(format!("resolve {name}")).await.map(drop)
     }
 
-    /// Reads the first of these files that exists in `/proc/PID` of Quorate's own pod.
+    /// Reads the first of `paths` that exists, relative to `/proc/PID` of the observer pod.
     pub(crate) async fn read(&self, paths: &[&str]) -> io::Result<String> {
         let mut text = String::new();
         self.open(format!("read {}", paths.join(" ")))

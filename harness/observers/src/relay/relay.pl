@@ -1,19 +1,22 @@
 #!/usr/bin/env perl
-# Carries many connections over standard input and output, for as long as a process exists: relay.pl /proc/PID
-# session.rs describes the frames. Each channel has a process of its own, so that one that hangs delays no other.
+# Multiplexes connections over standard input and output for as long as process PID exists.
+# Usage: relay.pl /proc/PID
+#
+# session.rs describes the frame format. Each channel runs in its own process, so that a hung
+# channel cannot delay the others.
 use strict;
 use warnings;
 use Socket qw(:DEFAULT :addrinfo MSG_DONTWAIT MSG_ERRQUEUE TCP_NODELAY IPPROTO_TCP);
 
 my $HEADER = 7;
-# Shorter writes than 4096 bytes are atomic, so the frames of several processes do not mix.
-my $MOST_BYTES = 4000;
+# Writes under 4096 bytes are atomic, so frames from different processes do not interleave.
+my $MAX_PAYLOAD = 4000;
 my $HEARTBEAT_SECONDS = 0.25;
 my $WNOHANG = 1;
 
 my ($process) = @ARGV;
 my $own_channel = 0;
-# The open channels by their numbers, and the number of the channel of each running process.
+# Open channels by number, and channel numbers by the PID of their process.
 my (%channels, %children);
 my %tasks = (connect => \&carry, resolve => \&resolve, read => \&read_file);
 
@@ -21,11 +24,11 @@ $SIG{PIPE} = 'IGNORE';
 END { kill 'KILL', keys %children }
 serve();
 
-# A pod that has ended has lost its network, so its errors say nothing about a server.
-# session.rs recognizes the exit status.
+# Exits if the pod is gone. Its network is gone too, so connection errors would say nothing about
+# the server. session.rs recognizes the exit status.
 sub require_pod {
     return if -e "$process/root";
-    warn "no pod is there any more\n";
+    warn "the pod no longer exists\n";
     exit 66;
 }
 
@@ -37,7 +40,7 @@ sub send_frame {
 
 sub fail { send_frame('!', @_); exit }
 
-# Returns those of the handles that can be read within a number of seconds.
+# Returns the handles that become readable within the given number of seconds.
 sub readable {
     my ($seconds, @handles) = @_;
     my $set = '';
@@ -67,12 +70,13 @@ sub serve {
     }
 }
 
-# A channel whose process has died would look like a server that hangs.
+# Reaps child processes. Dies if an open channel lost its process, which would look like a hung
+# server.
 sub reap {
     while ((my $pid = waitpid -1, $WNOHANG) > 0) {
         my $channel = delete $children{$pid} // next;
         require_pod();
-        die "a process of the relay has died\n" if $? && $channels{$channel};
+        die "a relay process died\n" if $? && $channels{$channel};
     }
 }
 
@@ -108,7 +112,7 @@ sub resolve {
     return @addresses;
 }
 
-# Tries the addresses of a server in a random order, so that new clients meet all of them.
+# Tries the server's addresses in random order, so that new clients reach all of them.
 sub connect_to {
     my @addresses = resolve(@_);
     my $error;
@@ -120,7 +124,8 @@ sub connect_to {
     fail($error);
 }
 
-# If a packet filter has rejected the first SYN, Linux keeps that ICMP error. `select` would call the socket readable for ever.
+# Drains the socket's error queue. If a packet filter rejected the first SYN, Linux keeps the ICMP
+# error, and `select` would report the socket as readable forever.
 sub without_old_errors {
     my ($socket) = @_;
     1 while defined recv $socket, my $ignored, 1, MSG_ERRQUEUE;
@@ -130,13 +135,13 @@ sub without_old_errors {
 sub carry {
     my $socket = connect_to(@_);
     setsockopt $socket, IPPROTO_TCP, TCP_NODELAY, 1;
-    # From now on it ends with its input, so that it still passes on the last bytes of the client.
+    # From here on, exit only when the input closes, so that the client's last bytes are forwarded.
     $SIG{TERM} = 'IGNORE';
     send_frame('+');
     my $unsent = '';
     while (1) {
         for my $handle (readable(length $unsent ? 0.01 : undef, $socket, \*STDIN)) {
-            my $length = sysread($handle, my $data, $MOST_BYTES) // fail($! + 0);
+            my $length = sysread($handle, my $data, $MAX_PAYLOAD) // fail($! + 0);
             return if !$length;
             if ($handle == $socket) { send_frame('=', $data) } else { $unsent .= $data }
         }
@@ -145,8 +150,8 @@ sub carry {
 }
 
 sub read_file {
-    my ($path) = grep { -e } map { "$process/$_" } @_ or fail('there is no such file');
+    my ($path) = grep { -e } map { "$process/$_" } @_ or fail('no such file');
     open my $file, '<', $path or fail($! + 0);
     send_frame('+');
-    while (sysread $file, my $data, $MOST_BYTES) { send_frame('=', $data) }
+    while (sysread $file, my $data, $MAX_PAYLOAD) { send_frame('=', $data) }
 }

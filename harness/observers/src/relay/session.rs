@@ -1,7 +1,7 @@
-//! One run of `relay.pl`, and the channels that share its input and output.
+//! One `relay.pl` process, and the channels that are multiplexed over its input and output.
 //!
-//! A frame has the number of its channel (4 bytes), its kind (1), the length of its data (2), and the
-//! data. Channel 0 has only a heartbeat, four times a second.
+//! A frame consists of the channel number (4 bytes), the kind (1 byte), the payload length (2
+//! bytes) and the payload. Channel 0 carries only a heartbeat, four times a second.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -31,15 +31,15 @@ const ERROR: u8 = b'!';
 /// The exit status of enter.sh and relay.pl if their pod does not exist.
 const NO_POD: i32 = 66;
 
-/// The kind and the data of a frame.
+/// The kind and payload of a frame.
 type Frame = (u8, Bytes);
 
-/// The relay ends when this and all its channels are dropped.
+/// A running relay process. It exits when the session and all of its channels are dropped.
 pub(super) struct Session {
     pub(super) started: Instant,
     outgoing: UnboundedSender<(u32, Frame)>,
     channels: Arc<Mutex<Channels>>,
-    /// Cancelled at the first heartbeat, or if the relay ends before it.
+    /// Canceled at the first heartbeat, or if the relay exits before sending one.
     pub(super) starting: CancellationToken,
     _task: AbortOnDropHandle<()>,
 }
@@ -70,7 +70,7 @@ impl Session {
         let shared = Arc::clone(&channels);
         let task = AbortOnDropHandle::new(tokio::spawn(async move {
             let reason = run(command, frames, &shared, &health).await;
-            // Nobody must see the end of a channel before its reason is known.
+            // Record the reason first, so that it is available when a channel sees the close.
             health.end(reason);
             *lock(&shared) = Channels {
                 has_ended: true,
@@ -118,7 +118,7 @@ impl Session {
     }
 }
 
-/// Passes frames in both directions. Returns why the relay has ended.
+/// Forwards frames in both directions until the relay exits, and returns the reason.
 async fn run(
     command: io::Result<Command>,
     frames: UnboundedReceiver<(u32, Frame)>,
@@ -131,7 +131,7 @@ async fn run(
     };
     let (reader, writer) = socket.into_split();
     let passing = async {
-        // The program has the better explanation for any error here.
+        // Ignore I/O errors: the process's exit status and output explain them better.
         let _ = tokio::join!(
             read_frames(reader, channels, health),
             write_frames(writer, frames)
@@ -188,12 +188,12 @@ async fn write_frames(
 }
 
 fn ended() -> io::Error {
-    io::Error::other("the connection to the machine has ended")
+    io::Error::other("the connection to the machine was closed")
 }
 
 impl Channel {
     fn send(&self, kind: u8, data: Bytes) {
-        // If the relay has ended, the next read says so.
+        // If the relay has exited, the next read reports the error.
         let _ = self.session.outgoing.send((self.number, (kind, data)));
     }
 

@@ -29,7 +29,7 @@ async fn rest(mut stream: impl Stream) -> io::Result<Vec<u8>> {
 }
 
 #[tokio::test]
-async fn all_that_one_side_has_sent_arrives_before_its_end() {
+async fn relay_delivers_all_data_before_closing() {
     let relay = on_host();
     let bytes = Vec::from_iter((0..=255).cycle().take(20_000));
     let (mut client, server) = connection(&relay).await;
@@ -44,7 +44,7 @@ async fn all_that_one_side_has_sent_arrives_before_its_end() {
 }
 
 #[tokio::test]
-async fn a_server_that_reads_nothing_delays_no_other_and_its_reset_is_an_error() {
+async fn relay_isolates_stalled_channels_and_reports_resets() {
     let relay = on_host();
     let (mut stuck, deaf) = connection(&relay).await;
     stuck.write_all(&vec![0; 8 << 20]).await.unwrap();
@@ -61,7 +61,7 @@ async fn a_server_that_reads_nothing_delays_no_other_and_its_reset_is_an_error()
 }
 
 #[tokio::test]
-async fn only_a_relay_that_works_can_report_that_nothing_listens() {
+async fn connection_errors_count_only_if_the_relay_is_healthy() {
     let failing = |script: &'static str| {
         Relay::new("here", move || Ok(Command::new("sh").args(["-c", script])))
     };
@@ -80,14 +80,16 @@ async fn only_a_relay_that_works_can_report_that_nothing_listens() {
     ] {
         assert_eq!(relay.connect(LOOPBACK, 1).await.err().unwrap().kind(), kind);
         assert_eq!(
-            relay.unknown_since(Instant::now()).map(|it| it.obstacle),
+            relay
+                .unknown_since(Instant::now())
+                .map(|unknown| unknown.obstacle),
             obstacle
         );
     }
 }
 
 #[tokio::test]
-async fn a_connection_that_ends_with_its_pod_is_not_blamed_on_the_server() {
+async fn pod_exit_is_not_blamed_on_the_server() {
     let process = tempfile::tempdir().unwrap();
     std::fs::write(process.path().join("root"), "files").unwrap();
     let command = Command::new("perl")

@@ -10,8 +10,8 @@ use quorate_model::{Effect, FaultAction, MachineName};
 
 use super::error::FaultError;
 
-/// Active faults, in the order in which they were injected. Plans, which may not know the machines
-/// yet, have other names for them.
+/// Active faults, in injection order. `Name` identifies a machine. It is generic because the
+/// planner uses placeholders for machines that are selected at run time.
 #[derive(Debug, Clone)]
 pub struct ActiveFaults<Name>(pub Vec<(Name, FaultAction)>);
 
@@ -22,35 +22,35 @@ impl<Name> Default for ActiveFaults<Name> {
 }
 
 impl<Name: PartialEq> ActiveFaults<Name> {
-    /// Adds the fault that a step injects. Returns whether it lasts.
-    pub fn add(&mut self, machine: Name, verb: &FaultAction) -> bool {
-        let lasts = verb.lasts();
+    /// Adds a fault if it is lasting, and returns whether it was added.
+    pub fn add(&mut self, machine: Name, action: &FaultAction) -> bool {
+        let lasts = action.lasts();
         if lasts {
-            self.0.push((machine, verb.clone()));
+            self.0.push((machine, action.clone()));
         }
         lasts
     }
 
     /// Removes the faults that a step reverts, and returns them.
-    pub fn revert(&mut self, machine: &Name, verb: &FaultAction) -> Vec<FaultAction> {
+    pub fn revert(&mut self, machine: &Name, action: &FaultAction) -> Vec<FaultAction> {
         let reverted = self
             .0
-            .extract_if(.., |(on, fault)| on == machine && verb.ends(fault));
+            .extract_if(.., |(on, fault)| on == machine && action.ends(fault));
         reverted.map(|(_, fault)| fault).collect()
     }
 
-    /// Removes one fault. If a plan has it twice, that is the later one.
+    /// Removes one fault. If a plan contains the fault twice, removes the later entry.
     pub fn remove(&mut self, machine: &Name, fault: &FaultAction) {
         if let Some(index) = self
             .0
             .iter()
-            .rposition(|(on, it)| on == machine && it == fault)
+            .rposition(|(on, active)| on == machine && active == fault)
         {
             self.0.remove(index);
         }
     }
 
-    /// The faults of a machine.
+    /// The active faults of a machine.
     pub fn on(&self, machine: &Name) -> impl DoubleEndedIterator<Item = &FaultAction> {
         self.0
             .iter()
@@ -58,9 +58,9 @@ impl<Name: PartialEq> ActiveFaults<Name> {
             .map(|(_, fault)| fault)
     }
 
-    /// The faults that `restore` ends, the latest first. Each comes with the machines on which it
-    /// ends at the same time. Wiped members come last, because etcd accepts a new member only if
-    /// all others are running.
+    /// The faults that `restore` reverts, newest first, each with the machines on which it is
+    /// reverted together. `wipe` comes last, because etcd accepts a new member only if all other
+    /// members are running.
     pub fn restored_by(&self, on: &[Name], only: Option<&str>) -> Vec<(FaultAction, Vec<Name>)>
     where
         Name: Clone,
@@ -75,37 +75,37 @@ impl<Name: PartialEq> ActiveFaults<Name> {
         faults.sort_by_key(|(_, fault)| fault.has(&Effect::EtcdDataLost));
         faults
             .chunk_by(|(_, one), (_, other)| one == other)
-            .map(|same| {
-                let machines = same.iter().rev().map(|(machine, _)| machine.clone());
-                (same[0].1.clone(), machines.collect())
+            .map(|group| {
+                let machines = group.iter().rev().map(|(machine, _)| machine.clone());
+                (group[0].1.clone(), machines.collect())
             })
             .collect()
     }
 
     /// Whether a machine has this fault.
     pub fn has(&self, machine: &Name, fault: &FaultAction) -> bool {
-        self.on(machine).any(|it| it == fault)
+        self.on(machine).any(|active| active == fault)
     }
 }
 
-/// Saves the active faults outside of Quorate, so that they can be reverted even if it is killed.
+/// Persists the active faults, so that they can be reverted even if Quorate is killed.
 type Save = Box<dyn Fn(&[(MachineName, FaultAction)]) -> Result<(), String> + Send + Sync>;
 
 /// The active faults of a run.
 #[derive(Default)]
 pub struct FaultTracker {
-    known: Mutex<Known>,
+    state: Mutex<TrackerState>,
     save: Option<Save>,
 }
 
 #[derive(Default)]
-struct Known {
+struct TrackerState {
     faults: ActiveFaults<MachineName>,
-    /// When a step last acted on a machine, and whether it still does.
+    /// When a step last acted on each machine, and whether that action is still in progress.
     touched: BTreeMap<MachineName, (Instant, bool)>,
-    /// What each step has injected, the latest last.
+    /// The fault that each step injected, oldest first.
     steps: Vec<StepFault>,
-    /// The pods that each fault in pods has hit, the latest fault last.
+    /// The pods that each pod fault affected, oldest fault first.
     hit: Vec<(MachineName, FaultAction, Vec<Pod>)>,
     /// The machines whose container runtime did not respond when Quorate last checked.
     unresponsive_runtimes: BTreeSet<MachineName>,
@@ -114,130 +114,132 @@ struct Known {
 /// The fault of one step.
 struct StepFault {
     fault: FaultAction,
-    /// The machines on which it has not been reverted.
+    /// The machines on which the fault has not been reverted yet.
     machines: Vec<MachineName>,
-    /// Whether it had an effect on one of the others.
+    /// Whether the fault had an effect on any machine where it has been reverted.
     had_effect: bool,
 }
 
 impl FaultTracker {
-    /// Saves the active faults whenever they change. `faults` are active already.
+    /// Creates a tracker that starts with `faults` and calls `save` after every change.
     pub fn saved(
         faults: Vec<(MachineName, FaultAction)>,
         save: impl Fn(&[(MachineName, FaultAction)]) -> Result<(), String> + Send + Sync + 'static,
     ) -> Self {
-        let known = Known {
+        let state = TrackerState {
             faults: ActiveFaults(faults),
-            ..Known::default()
+            ..TrackerState::default()
         };
         Self {
-            known: Mutex::new(known),
+            state: Mutex::new(state),
             save: Some(Box::new(save)),
         }
     }
 
-    /// Something other than a fault starts or stops changing these machines.
-    pub fn touch<'a>(&self, machines: impl Iterator<Item = &'a MachineName>, acts: bool) {
-        self.known()
+    /// Records that a step starts (`in_progress` is true) or stops changing these machines.
+    pub fn touch<'a>(&self, machines: impl Iterator<Item = &'a MachineName>, in_progress: bool) {
+        self.state()
             .touched
-            .extend(machines.map(|machine| (machine.clone(), (Instant::now(), acts))));
+            .extend(machines.map(|machine| (machine.clone(), (Instant::now(), in_progress))));
     }
 
-    /// A step has given up before it changed a machine.
-    pub(super) fn give_up(&self, machine: &MachineName, verb: &FaultAction) {
+    /// Drops a fault that was refused before it changed the machine.
+    pub(super) fn give_up(&self, machine: &MachineName, action: &FaultAction) {
         self.touch([machine].into_iter(), false);
-        self.forget(machine, verb);
+        self.forget(machine, action);
     }
 
-    fn save(&self, known: &Known) -> Result<(), String> {
+    fn save(&self, state: &TrackerState) -> Result<(), String> {
         self.save
             .as_ref()
-            .map_or(Ok(()), |save| save(&known.faults.0))
+            .map_or(Ok(()), |save| save(&state.faults.0))
     }
 
-    /// Saves that faults were reverted. If that fails, they are only reverted once more.
-    fn save_reverted(&self, known: &Known) {
-        if let Err(error) = self.save(known) {
+    /// Persists a revert. A failure is harmless: at worst, the fault is reverted a second time.
+    fn save_reverted(&self, state: &TrackerState) {
+        if let Err(error) = self.save(state) {
             tracing::warn!(%error, "cannot record that a fault was reverted");
         }
     }
 
-    /// A step has acted on a machine. Returns the faults that it reverted.
-    pub(super) fn end(&self, machine: &MachineName, verb: &FaultAction) -> Vec<FaultAction> {
-        let mut known = self.known();
-        known
+    /// Records that an action has completed on a machine. Returns the faults that it reverted.
+    pub(super) fn end(&self, machine: &MachineName, action: &FaultAction) -> Vec<FaultAction> {
+        let mut state = self.state();
+        state
             .touched
             .insert(machine.clone(), (Instant::now(), false));
-        let reverted = known.faults.revert(machine, verb);
-        self.save_reverted(&known);
+        let reverted = state.faults.revert(machine, action);
+        self.save_reverted(&state);
         reverted
     }
 
-    /// A step is about to inject a fault into these machines.
+    /// Records that a step is about to inject a fault into these machines.
     pub(super) fn begin_step(&self, machines: &[MachineName], fault: &FaultAction) {
-        self.known().steps.push(StepFault {
+        self.state().steps.push(StepFault {
             fault: fault.clone(),
             machines: machines.to_vec(),
             had_effect: false,
         });
     }
 
-    /// Notes whether a fault that was just reverted on a machine had no effect there. Returns whether
-    /// that was the last machine of its step, and it had none on any.
+    /// Records whether a fault that was just reverted on `machine` had no effect there. Returns
+    /// true if this was the step's last machine and the fault had no effect on any of them.
     pub(super) fn has_missed_everywhere(
         &self,
         machine: &MachineName,
         fault: &FaultAction,
         has_missed: bool,
     ) -> bool {
-        let Known { steps, faults, .. } = &mut *self.known();
-        let is_meant = |it: &&mut StepFault| it.fault == *fault && it.machines.contains(machine);
-        let Some(step) = steps.iter_mut().rfind(is_meant) else {
+        let TrackerState { steps, faults, .. } = &mut *self.state();
+        let is_injected_here =
+            |step: &&mut StepFault| step.fault == *fault && step.machines.contains(machine);
+        let Some(step) = steps.iter_mut().rfind(is_injected_here) else {
             return has_missed;
         };
-        step.machines.retain(|it| faults.has(it, fault));
+        step.machines
+            .retain(|remaining| faults.has(remaining, fault));
         step.had_effect |= !has_missed;
         step.machines.is_empty() && !step.had_effect
     }
 
-    /// The active faults in words, in the order in which they were injected.
+    /// Describes the active faults, in injection order.
     #[cfg(test)]
     pub(super) fn described(&self) -> Vec<String> {
-        self.known()
+        self.state()
             .faults
             .0
             .iter()
-            .map(|(machine, verb)| format!("`{}`", verb.describe(machine)))
+            .map(|(machine, action)| format!("`{}`", action.describe(machine)))
             .collect()
     }
 
-    /// Whether a step is acting on a machine, or has done so in the last `within`.
+    /// Whether a step is acting on the machine, or finished less than `within` ago.
     pub fn touched(&self, machine: &MachineName, within: Duration) -> bool {
-        self.known()
+        self.state()
             .touched
             .get(machine)
-            .is_some_and(|(at, acts)| *acts || at.elapsed() < within)
+            .is_some_and(|(at, in_progress)| *in_progress || at.elapsed() < within)
     }
 
-    /// Whether a step switched a machine off, or may be doing so.
+    /// Whether a step has powered off the machine, or may be doing so now.
     pub fn switched_off(&self, machine: &MachineName) -> bool {
         self.touched(machine, Duration::ZERO)
             || self.any(machine, |fault| fault.has(&Effect::PoweredOff))
     }
 
-    /// Whether a step paused a machine, or may be doing so.
+    /// Whether a step has paused the machine, or may be doing so now.
     pub fn paused(&self, machine: &MachineName) -> bool {
         self.touched(machine, Duration::ZERO)
             || self.any(machine, |fault| fault.has(&Effect::Paused))
     }
 
     pub(super) fn unresponsive_runtimes(&self) -> BTreeSet<MachineName> {
-        self.known().unresponsive_runtimes.clone()
+        self.state().unresponsive_runtimes.clone()
     }
 
-    /// Notes whether the container runtime of a machine responds. Returns true if that is a change.
+    /// Records whether a machine's container runtime responds. Returns true if the state changed.
     pub(super) fn set_runtime(&self, machine: &MachineName, responds: bool) -> bool {
-        let unresponsive = &mut self.known().unresponsive_runtimes;
+        let unresponsive = &mut self.state().unresponsive_runtimes;
         if responds {
             unresponsive.remove(machine)
         } else {
@@ -247,22 +249,23 @@ impl FaultTracker {
 
     /// The faults that are active now.
     pub(super) fn faults(&self) -> ActiveFaults<MachineName> {
-        self.known().faults.clone()
+        self.state().faults.clone()
     }
 
-    /// The machines with an active fault that have power.
+    /// The machines whose fault leases need renewal: those with an active fault that are neither
+    /// off nor paused.
     pub(super) fn leased(&self) -> BTreeSet<MachineName> {
-        let known = self.known();
-        let machines = known.faults.0.iter().map(|(machine, _)| machine);
+        let state = self.state();
+        let machines = state.faults.0.iter().map(|(machine, _)| machine);
         machines
-            .filter(|machine| !known.faults.on(machine).any(FaultAction::halts))
+            .filter(|machine| !state.faults.on(machine).any(FaultAction::halts))
             .cloned()
             .collect()
     }
 
-    /// All active faults in the order in which the end of a run reverts them: the latest first.
-    /// Machines with a wiped member come last, because etcd accepts a new member only if all others
-    /// are running.
+    /// All active faults in the order in which the end of a run reverts them: newest first.
+    /// Machines with a wiped etcd member come last, because etcd accepts a new member only if all
+    /// other members are running.
     pub(super) fn in_revert_order(&self) -> Vec<(MachineName, FaultAction)> {
         let mut faults = self.faults().0;
         faults.reverse();
@@ -285,63 +288,70 @@ impl FaultTracker {
         self.any(machine, |fault| fault.has(&Effect::EtcdDataLost))
     }
 
-    /// Remembers the pods that a fault hits. Their labels may change afterwards.
-    pub(super) fn remember_hit(&self, machine: &MachineName, verb: &FaultAction, pods: Vec<Pod>) {
-        self.known().hit.push((machine.clone(), verb.clone(), pods));
+    /// Stores the pods that a fault affects, because their labels may change later.
+    pub(super) fn remember_hit(&self, machine: &MachineName, action: &FaultAction, pods: Vec<Pod>) {
+        self.state()
+            .hit
+            .push((machine.clone(), action.clone(), pods));
     }
 
-    /// The pods that a fault hit when it was last injected.
-    pub(super) fn hit_by(&self, machine: &MachineName, verb: &FaultAction) -> Vec<Pod> {
-        let hit = &self.known().hit;
-        let last = hit.iter().rfind(|(on, it, _)| on == machine && it == verb);
+    /// The pods that a fault affected when it was last injected.
+    pub(super) fn hit_by(&self, machine: &MachineName, action: &FaultAction) -> Vec<Pod> {
+        let hit = &self.state().hit;
+        let last = hit
+            .iter()
+            .rfind(|(on, fault, _)| on == machine && fault == action);
         last.map(|(_, _, pods)| pods.clone()).unwrap_or_default()
     }
 
-    /// Whether an earlier step has hit this pod with the same fault, which is still active.
-    pub(super) fn has_already(&self, pod: &Pod, verb: &FaultAction) -> bool {
-        let known = self.known();
-        known.hit.iter().any(|(machine, fault, pods)| {
-            fault.repeats(verb)
-                && known.faults.has(machine, fault)
-                && pods.iter().any(|it| it.metadata.uid == pod.metadata.uid)
+    /// Whether the same fault is still active in this pod from an earlier step.
+    pub(super) fn has_already(&self, pod: &Pod, action: &FaultAction) -> bool {
+        let state = self.state();
+        state.hit.iter().any(|(machine, fault, pods)| {
+            fault.repeats(action)
+                && state.faults.has(machine, fault)
+                && pods
+                    .iter()
+                    .any(|affected| affected.metadata.uid == pod.metadata.uid)
         })
     }
 
-    /// A step is about to act on a machine.
+    /// Records that an action is about to start on a machine. Fails if a lasting fault cannot be
+    /// persisted.
     pub(super) fn begin(
         &self,
         machine: &MachineName,
-        verb: &FaultAction,
+        action: &FaultAction,
     ) -> Result<(), FaultError> {
-        let mut known = self.known();
-        // Nobody could revert it if Quorate were killed now.
-        if known.faults.add(machine.clone(), verb)
-            && let Err(error) = self.save(&known)
+        let mut state = self.state();
+        // Persist first: an unrecorded fault could not be reverted if Quorate were killed.
+        if state.faults.add(machine.clone(), action)
+            && let Err(error) = self.save(&state)
         {
-            known.faults.0.pop();
+            state.faults.0.pop();
             return Err(FaultError::Refused(format!(
                 "cannot record the fault before it is injected: {error}"
             )));
         }
-        known
+        state
             .touched
             .insert(machine.clone(), (Instant::now(), true));
         Ok(())
     }
 
-    /// One fault of a machine was reverted.
-    pub(super) fn forget(&self, machine: &MachineName, verb: &FaultAction) {
-        let mut known = self.known();
-        known.faults.remove(machine, verb);
-        self.save_reverted(&known);
+    /// Removes one fault from a machine after it was reverted.
+    pub(super) fn forget(&self, machine: &MachineName, action: &FaultAction) {
+        let mut state = self.state();
+        state.faults.remove(machine, action);
+        self.save_reverted(&state);
     }
 
-    fn any(&self, machine: &MachineName, is_meant: impl Fn(&FaultAction) -> bool) -> bool {
-        self.known().faults.on(machine).any(is_meant)
+    fn any(&self, machine: &MachineName, predicate: impl Fn(&FaultAction) -> bool) -> bool {
+        self.state().faults.on(machine).any(predicate)
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, TrackerState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -351,10 +361,10 @@ mod tests {
     use crate::fault::testing::action;
 
     #[test]
-    fn a_fault_has_missed_only_if_it_had_no_effect_on_any_machine_of_its_step() {
+    fn has_missed_everywhere_requires_no_effect_on_any_machine() {
         let active = FaultTracker::default();
         let fault = &action("isolate");
-        let machines = ["a", "b"].map(|it| MachineName(it.to_owned()));
+        let machines = ["a", "b"].map(|name| MachineName(name.to_owned()));
         let revert = |index: usize, has_missed| {
             active.forget(&machines[index], fault);
             active.has_missed_everywhere(&machines[index], fault, has_missed)
@@ -367,7 +377,8 @@ mod tests {
         ] {
             for step in machines.chunks(per_step) {
                 active.begin_step(step, fault);
-                step.iter().for_each(|it| active.begin(it, fault).unwrap());
+                step.iter()
+                    .for_each(|machine| active.begin(machine, fault).unwrap());
             }
             assert_eq!([revert(0, missed_first), revert(1, true)], expected);
         }
@@ -395,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wiped_member_is_replaced_after_the_other_members_are_back() {
+    fn in_revert_order_puts_wiped_members_last() {
         let active = FaultTracker::default();
         let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
         let [kill, wipe] = ["kill", "wipe"].map(action);
@@ -405,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_has_a_fault_from_its_hit_until_the_revert() {
+    fn has_already_is_true_from_injection_until_revert() {
         let active = FaultTracker::default();
         let node = MachineName("worker1".to_owned());
         let isolate = action("isolate: { pods: role=primary }");
@@ -424,7 +435,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_that_cannot_be_recorded_is_not_active() {
+    fn begin_rejects_a_fault_that_cannot_be_persisted() {
         let active = FaultTracker::saved(Vec::new(), |_| Err("the disk is full".to_owned()));
         active
             .begin(&MachineName("master1".to_owned()), &action("kill"))
@@ -433,15 +444,15 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_that_is_reverted_alone_leaves_all_others_active() {
+    fn forget_keeps_other_faults_active() {
         let active = FaultTracker::default();
         let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
-        for (machine, verb) in [
+        for (machine, fault) in [
             (&one, &action("isolate")),
             (&one, &action("fill-etcd")),
             (&two, &action("isolate")),
         ] {
-            active.begin(machine, verb).unwrap();
+            active.begin(machine, fault).unwrap();
         }
         active.forget(&one, &action("isolate"));
         assert_eq!(
@@ -451,22 +462,22 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_boots_starts_its_units_but_not_its_stopped_static_pods() {
+    fn boot_reverts_stopped_units_but_not_stopped_static_pods() {
         for starts in ["start", "reboot"].map(action) {
             let active = FaultTracker::default();
             let one = MachineName("master1".to_owned());
             let [kubelet, etcd] = ["kubelet", "etcd"]
                 .map(|service| action(&format!("stop-service: {{ service: {service} }}")));
-            for verb in [&etcd, &kubelet, &starts] {
-                active.begin(&one, verb).unwrap();
-                active.end(&one, verb);
+            for fault in [&etcd, &kubelet, &starts] {
+                active.begin(&one, fault).unwrap();
+                active.end(&one, fault);
             }
             assert_eq!(active.in_revert_order(), [(one, etcd)]);
         }
     }
 
     #[test]
-    fn a_machine_is_expected_to_be_off_only_if_a_step_did_it() {
+    fn power_changes_are_expected_only_if_a_step_caused_them() {
         let active = FaultTracker::default();
         let one = MachineName("master1".to_owned());
         assert!(
@@ -477,7 +488,7 @@ mod tests {
         active.begin(&one, &action("reboot")).unwrap();
         assert!(
             active.switched_off(&one) && active.paused(&one),
-            "a reboot is under way"
+            "a reboot is in progress"
         );
         active.end(&one, &action("reboot"));
         assert!(!active.switched_off(&one) && active.touched(&one, Duration::MAX));

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Prints the global addresses at which others reach this machine, on the network of this IPv4 address: addresses.sh ADDRESS
+# Prints this machine's reachable global addresses on the network of an IPv4 address.
+# Usage: addresses.sh ADDRESS
 set -euo pipefail
-read -r _ interface _ network _ < <(ip -o -4 address show to "$1") || exit 0 # its cable is unplugged
+read -r _ interface _ network _ < <(ip -o -4 address show to "$1") || exit 0 # the machine is isolated
 {
   ip -o address show dev "$interface" scope global
   # Addresses on lo are reachable too, unless arp_ignore is set.

@@ -1,4 +1,5 @@
-//! What the faults that act through the API have in common.
+//! Helpers for faults that act through the Kubernetes API: retries, client selection and pod
+//! predicates.
 
 use std::time::Duration;
 
@@ -13,20 +14,21 @@ use tokio::time::Instant;
 use super::error::{FaultError, Result};
 use super::tools::FaultTools;
 
-/// The annotation with the uid of the static pod that a pod in the API stands for.
+/// The annotation on a mirror pod that holds the UID of its static pod.
 pub(super) const MIRROR_OF: &str = "kubernetes.io/config.mirror";
-/// How long pods may take to leave. Their grace period is a part of that.
+/// How long pods may take to terminate, including their grace period.
 pub(super) const EVICTION_TIMEOUT: Duration = Duration::from_secs(300);
-/// The pause before the API is asked again.
-pub(super) const PAUSE: Duration = Duration::from_secs(1);
-/// How long the API may be away, for example because another fault has just ended.
+/// The interval between API retries and polls.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long to retry while the API is unavailable, for example just after another fault.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(40);
-/// The time limit of a request.
+/// The timeout of a single request.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl FaultTools<'_> {
-    /// Repeats a request until an API server answers it, or until it is clear that none will.
-    pub(super) async fn ask<T>(
+    /// Retries a request until it succeeds or [`RETRY_TIMEOUT`] expires. `what` completes the error
+    /// message "cannot …".
+    pub(super) async fn call_api<T>(
         &self,
         what: &str,
         request: impl AsyncFn(Client) -> kube::Result<T>,
@@ -34,25 +36,25 @@ impl FaultTools<'_> {
         let deadline = Instant::now() + self.fleet.timeout(RETRY_TIMEOUT);
         loop {
             let answer = async {
-                let client = match self.answering.take() {
+                let client = match self.last_client.take() {
                     Some(client) => client,
                     None => self.client().await?,
                 };
                 let limit = self.fleet.timeout(ANSWER_TIMEOUT);
                 let answer = within(limit, "answer", request(client.clone())).await;
-                answer.inspect(|_| self.answering.set(Some(client)))
+                answer.inspect(|_| self.last_client.set(Some(client)))
             };
             match self.unless_cancelled(answer).await? {
                 Ok(answer) => return Ok(answer),
                 Err(error) if Instant::now() >= deadline => {
                     return Err(FaultError::Other(format!("cannot {what}: {error}")));
                 }
-                Err(_) => tokio::time::sleep(PAUSE).await,
+                Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
             }
         }
     }
 
-    /// The same for a function of `locate` that lists pods.
+    /// Like [`Self::call_api`], for a `locate` function that lists pods. Every error is a refusal.
     pub(super) async fn list_pods<T>(
         &self,
         list: impl AsyncFn(&Client) -> Result<T, Unknown>,
@@ -64,7 +66,7 @@ impl FaultTools<'_> {
             answer => Ok(answer),
         };
         let answer = self
-            .ask("list the pods", request)
+            .call_api("list the pods", request)
             .await
             .map_err(FaultError::refused)?;
         answer.map_err(|unknown| FaultError::Refused(unknown.reason))
@@ -75,12 +77,16 @@ impl FaultTools<'_> {
         done.ok_or_else(|| FaultError::Other("the run was interrupted".to_owned()))
     }
 
-    /// A client for the API server that answers first. Another fault may affect any of them, and
-    /// `quorate clean` may have no balancer.
+    /// Returns a client for whichever API endpoint responds first. Another fault may affect any API
+    /// server, and the load balancer may be down during `quorate clean`.
     pub async fn client(&self) -> Result<Client, NoAnswer> {
         let balanced = self.access.through_balancer().await;
         let mut clients = vec![balanced.map_err(|error| NoAnswer::own(&error))?];
-        for master in self.fleet.machines().filter(|it| it.role == Role::Master) {
+        for master in self
+            .fleet
+            .machines()
+            .filter(|machine| machine.role == Role::Master)
+        {
             clients.extend(self.access.directly(master.ip).await.ok());
         }
         let working = clients.into_iter().map(|client| {
@@ -99,9 +105,10 @@ impl FaultTools<'_> {
         first.map(|(client, _)| client)
     }
 
-    /// These pods as they are now, without those that are gone. A new pod may have an old name.
+    /// Fetches the current state of these pods, omitting deleted ones. Compares UIDs, because a
+    /// replacement pod may reuse a name.
     pub(super) async fn remaining(&self, pods: &[Pod]) -> Result<Vec<Pod>> {
-        let look = async |client: Client| {
+        let fetch = async |client: Client| {
             let mut remaining = Vec::new();
             for pod in pods {
                 let now = pods_in_namespace_of(pod, &client)
@@ -111,35 +118,38 @@ impl FaultTools<'_> {
             }
             Ok(remaining)
         };
-        self.ask("look at the pods", look).await
+        self.call_api("get the status of the pods", fetch).await
     }
 }
 
-/// The pods in the namespace of this one.
+/// The Pod API for the namespace of `pod`.
 pub(super) fn pods_in_namespace_of(pod: &Pod, client: &Client) -> Api<Pod> {
     Api::namespaced(client.clone(), &pod.namespace().unwrap_or_default())
 }
 
-/// Keeps a request from hitting a new pod with the same name.
-pub(super) fn only(pod: &Pod) -> Preconditions {
+/// Prevents a request from affecting a replacement pod with the same name.
+pub(super) fn uid_precondition(pod: &Pod) -> Preconditions {
     Preconditions {
         uid: pod.uid(),
         resource_version: None,
     }
 }
 
-/// Whether the pod has ended for good. It stays in the API until somebody deletes it.
+/// Whether the pod is in a terminal phase. Such a pod stays in the API until it is deleted.
 pub(super) fn has_ended(pod: &Pod) -> bool {
-    let phase = pod.status.as_ref().and_then(|it| it.phase.as_deref());
+    let phase = pod
+        .status
+        .as_ref()
+        .and_then(|status| status.phase.as_deref());
     matches!(phase, Some("Succeeded" | "Failed"))
 }
 
-/// Whether kubelet runs the pod from a file, so that the API has only a copy.
+/// Whether the pod is the mirror of a static pod.
 pub(super) fn is_static(pod: &Pod) -> bool {
     pod.annotations().contains_key(MIRROR_OF)
 }
 
-/// The names of pods for messages: `shop/db-1, shop/db-2`.
+/// Formats pod names for messages: `shop/db-1, shop/db-2`.
 pub(super) fn names<'a>(pods: impl IntoIterator<Item = &'a Pod>) -> String {
     let name = |pod: &Pod| format!("{}/{}", pod.namespace().unwrap_or_default(), pod.name_any());
     pods.into_iter().map(name).collect::<Vec<_>>().join(", ")

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Waits until the interface with this address has a carrier (1) or has none (0), and prints the proof: carrier.sh ADDRESS 1|0
+# Waits until the interface with ADDRESS has a carrier (1) or has lost it (0).
+# Usage: carrier.sh ADDRESS 1|0
 address=$1 wanted=$2
 for _ in $(seq 50); do
   if interface=$(interface_of "$address" 2> /dev/null); then

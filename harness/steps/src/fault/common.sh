@@ -1,28 +1,30 @@
 #!/usr/bin/env bash
-# Functions for the scripts of faults. This text comes before each of them.
+# Helper functions that are prepended to every fault script. tools.rs maps their exit codes to
+# `FaultError` variants.
 set -euo pipefail
 
-# The fault cannot be injected, and nothing was changed.
+# Exits because the fault cannot be injected. Call this only while the machine is unchanged.
 refuse() {
   echo "$1" >&2
   exit 4
 }
-# Between `looking` and `changing`, every error is a refusal, so that Quorate reverts nothing.
+# Between `looking` and `changing`, every error counts as a refusal, so Quorate does not try to
+# revert the fault.
 looking() { trap '[ "$?" = 0 ] || exit 4' EXIT; }
 changing() { trap - EXIT; }
-# Something else had ended the fault before it was reverted. Now the machine is as it was.
+# Exits from a revert because the fault had already ended. The machine is in its original state.
 gone() {
-  echo "the fault did not last: $1" >&2
+  echo "the fault ended early: $1" >&2
   exit 3
 }
-# The same, but a part of the fault was still active.
+# Like `gone`, but part of the fault was still active.
 partly_gone() {
-  echo "the fault did not last: $1" >&2
+  echo "the fault ended early: $1" >&2
   exit 6
 }
-# The machine is as it was, but nobody knows whether the fault was still active.
+# Exits from a successful revert that could not determine whether the fault was still active.
 unverified() {
-  echo "cannot check that the fault has lasted: $1" >&2
+  echo "cannot verify that the fault stayed active: $1" >&2
   exit 7
 }
 fail() {
@@ -30,7 +32,7 @@ fail() {
   exit 1
 }
 
-# Reports a result of a revert, which `RevertResults` in inject.rs reads. All other output is only for people.
+# Reports a machine-readable result of a revert, for `RevertResults` in inject.rs.
 result() { echo "@result $1=$2"; } # KEY VALUE
 
 interface_of() { # ADDRESS
@@ -40,7 +42,8 @@ interface_of() { # ADDRESS
   echo "$interface"
 }
 
-# Prints the value of an option of etcd, even if static-pod.sh has moved its manifest: etcd_option MANIFESTS OPTION
+# etcd_option MANIFESTS OPTION
+# Prints the value of an etcd flag, even if static-pod.sh has moved the manifest.
 etcd_option() {
   local manifest value
   for manifest in "$1/etcd.yaml" /etc/kubernetes/quorate-stopped/etcd.yaml; do
@@ -53,7 +56,8 @@ etcd_option() {
   fail "$1/etcd.yaml does not exist"
 }
 
-# Prints the directories of the volumes that Quorate has created for these pods, and fails if one of them has none: volumes_of UID...
+# volumes_of UID...
+# Prints the directories of the pods' Quorate-provisioned volumes. Fails if a pod has none.
 volumes_of() {
   local pod mounted directory found
   for pod; do

@@ -1,7 +1,7 @@
-//! `fault`: three commands of the user's that inject, verify and revert a fault.
+//! `fault`: a custom fault, defined by user commands that inject, verify and revert it.
 //!
-//! They are copied to the machine with the files that they name. So the timer and `quorate clean`
-//! revert the fault as it was injected, whatever happens to the scenario.
+//! The commands and the files that they reference are copied to the machine. The lease timer and
+//! `quorate clean` can therefore revert the fault even if the scenario file changes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,9 +15,9 @@ use super::definition::{FaultSpec, Script, args};
 use super::key::{FaultYaml, Key, Shape};
 use crate::constructors;
 
-/// The time limit of `inject` and of `revert`.
+/// The timeout of the `inject` and `revert` commands.
 const LIMIT: Duration = Duration::from_secs(120);
-/// How long after them `verify` may still give the old answer.
+/// How long `verify` is retried until it reports the new state.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 const SCRIPT: &str = include_str!("custom.sh");
@@ -25,24 +25,24 @@ const SCRIPT: &str = include_str!("custom.sh");
 pub(super) static KEY: Key = Key {
     field: Field::required(
         "fault: { name: flag, on: master2, inject: touch /x, verify: test -e /x, revert: rm /x }",
-        "Inject a custom fault, with commands that inject, verify and revert it",
+        "Inject a custom fault, defined by your own commands",
         || KEY.schema(),
     ),
     doc: "\
-        See [Write a custom fault](../how-to/write-a-custom-fault.md). Custom faults with \
-        different names can be active on the same machine.\n\n\
-        `verify` must exit with 1 before `inject`, with 0 within 30 s after `inject`, with 0 \
-        before `revert`, and with 1 within 30 s after `revert`. Otherwise the run is `error`. \
-        Any other exit status, or a `kubectl` error about an unreachable API, means that the \
-        state is unknown. Once `inject` has started, Quorate always runs `revert`, and repeats \
-        it at the end of the run if the fault is still active.\n\n\
-        `inject` and `verify` run with `bash -euo pipefail`, like [`run`](#run). `revert` \
-        continues after an error, and must exit with 0. `inject` and `revert` each have a time \
-        limit of two minutes.\n\n\
-        The commands get the [variables of `run`](#run), with their values at the time of the \
-        injection. They run in a directory that exists until the fault is reverted. Each file \
-        that a command refers to as `./NAME` is copied there from the scenario's directory. The \
-        files of a command must be text, at most 64 KiB in total.",
+        You provide three Bash commands. `inject` causes the fault, `revert` undoes it, and \
+        `verify` exits with 0 while the fault is active and with 1 otherwise. Custom faults \
+        with different names can be active on the same machine.\n\n\
+        Quorate runs `verify` before and after each of the other commands, and allows 30 s for \
+        a change to show. An unexpected result ends the run with the verdict `error`. Any other \
+        exit status, or a `kubectl` error about an unreachable API, means that the state is \
+        unknown. Once `inject` has started, Quorate always runs `revert`, and retries at the \
+        end of the run if the fault is still active.\n\n\
+        `inject` and `verify` run with `bash -euo pipefail`. `revert` continues after errors, \
+        but must exit with 0. `inject` and `revert` each time out after two minutes.\n\n\
+        The commands get the same environment variables as a `run` step, with the values from \
+        the time of injection. They share a working directory that exists until the fault is \
+        reverted. Files that a command references as `./NAME` are copied there from the \
+        scenario's directory. They must be text files, at most 64 KiB in total per command.",
     what: "`fault`",
     fields: &[
         Field::required(
@@ -52,22 +52,22 @@ pub(super) static KEY: Key = Key {
         ),
         Field::required(
             "on: master2",
-            "Machines on which the commands run as root. For `kubectl`, name a master",
+            "Machines to run the commands on, as root. Use a master if they need `kubectl`",
             target::schema,
         ),
         Field::required(
             "inject: touch /x",
-            "Bash commands that inject it. They stop at the first error",
+            "Bash commands that inject the fault. Execution stops at the first error",
             text_schema,
         ),
         Field::required(
             "verify: test -e /x",
-            "Bash commands that exit with 0 if it is active, and with 1 if it is not",
+            "Bash commands that exit with 0 if the fault is active, and with 1 otherwise",
             text_schema,
         ),
         Field::required(
             "revert: rm /x",
-            "Bash commands that revert it. They go on after an error",
+            "Bash commands that revert the fault. Execution continues after errors",
             text_schema,
         ),
     ],
@@ -75,7 +75,7 @@ pub(super) static KEY: Key = Key {
     spec,
 };
 
-/// Bash that sets what `custom.sh` needs to inject the fault.
+/// Builds the Bash preamble that passes the commands, files and variables to `custom.sh`.
 fn input(custom: &CustomCommands, exports: &str) -> String {
     let commands = [
         ("inject", command::strict(&custom.inject)),
@@ -91,13 +91,13 @@ fn input(custom: &CustomCommands, exports: &str) -> String {
     format!("exports={exports}\nfiles=({})\n", words.join(" "))
 }
 
-fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let name = given.fields.read("name", problems, |node, problems| {
+fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let name = yaml.fields.read("name", problems, |node, problems| {
         name::decode_label(node, "a fault", problems)
     });
     let mut files = BTreeMap::new();
     let [inject, verify, revert] = ["inject", "verify", "revert"].map(|key| {
-        let node = given.fields.get(key)?;
+        let node = yaml.fields.get(key)?;
         let text = command::decode(node, CommandLocation::OnMachines, problems)?;
         // `command::decode` has already reported files that cannot be copied.
         if !problems.is_incomplete() {
@@ -113,26 +113,26 @@ fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction>
     };
     Some(FaultAction {
         commands: Some(Box::new(commands)),
-        ..given.fault(json!({ "name": name? }))
+        ..yaml.fault(json!({ "name": name? }))
     })
 }
 
 fn spec(fault: &FaultAction) -> Option<FaultSpec> {
     let name: String = fault.parameter("name")?;
-    // A fault from a ledger has no commands, and its revert needs none.
+    // A fault read from a ledger has no commands. The revert uses the copies on the machine.
     let commands = fault.commands.clone();
     Some(FaultSpec {
         subject: Some(name.clone()),
         programs: &["timeout"],
-        // `verify` finds out whether it did.
+        // `verify` detects whether the fault survived a reboot.
         outlasts_boot: true,
         script: Some(Box::new(move |tools, _| {
-            let [limit, patience] =
-                [LIMIT, RETRY_TIMEOUT].map(|it| tools.fleet.timeout(it).as_secs());
+            let [limit, retry_timeout] =
+                [LIMIT, RETRY_TIMEOUT].map(|duration| tools.fleet.timeout(duration).as_secs());
             Script {
                 text: SCRIPT,
-                inject: args(&[&"inject", &name, &limit, &patience]),
-                undo: args(&[&"revert", &name, &limit, &patience]),
+                inject: args(&[&"inject", &name, &limit, &retry_timeout]),
+                undo: args(&[&"revert", &name, &limit, &retry_timeout]),
             }
         })),
         input: Some(Box::new(move |exports| {
@@ -142,7 +142,7 @@ fn spec(fault: &FaultAction) -> Option<FaultSpec> {
                 .unwrap_or_default()
         })),
         ..FaultSpec::on_machine(
-            "runs your commands, and keeps them in `/var/lib/quorate-fault-NAME`",
+            "runs your commands, and stores them in `/var/lib/quorate-fault-NAME`",
         )
     })
 }
@@ -183,7 +183,7 @@ mod tests {
     const VERIFY: &str = "test -e $FLAG";
     const REVERT: &str = "rm $FLAG";
 
-    /// A directory that stands in for a machine.
+    /// A temporary directory that acts as a machine's root file system.
     struct Machine(TempDir);
 
     impl Machine {
@@ -199,7 +199,7 @@ mod tests {
             self.0.path().join("flag")
         }
 
-        /// Whether the machine has the commands of a fault, or their output.
+        /// Whether any staged commands or output files remain.
         fn has_traces(&self) -> bool {
             let entries = |directory| self.0.path().join(directory).read_dir().unwrap().count();
             entries("run") + entries("var/lib") > 0
@@ -221,7 +221,7 @@ mod tests {
             self.run("", "revert")
         }
 
-        /// The exit code of the script, and its last line.
+        /// Runs the script, and returns its exit code and its output (the last line, if it fails).
         fn run(&self, input: &str, verb: &str) -> (i32, String) {
             let script = with_functions(&format!("{COMMON}{input}{SCRIPT}"));
             let bash = Command::new("bash")
@@ -238,12 +238,15 @@ mod tests {
     }
 
     #[track_caller]
-    fn assert_ends((code, said): (i32, String), expected: i32, words: &str) {
-        assert!(code == expected && said.contains(words), "{code}: {said}");
+    fn assert_exit((code, output): (i32, String), expected: i32, message: &str) {
+        assert!(
+            code == expected && output.contains(message),
+            "{code}: {output}"
+        );
     }
 
     #[test]
-    fn a_fault_is_injected_and_reverted_without_traces() {
+    fn inject_and_revert_leave_no_files() {
         for commands in [
             [INJECT, VERIFY, REVERT],
             ["./in/script.sh", VERIFY, "false; rm $FLAG"],
@@ -252,74 +255,77 @@ mod tests {
             [INJECT, "test -e $FLAG\necho y | grep y", REVERT],
         ] {
             let machine = Machine::new();
-            assert_ends(machine.inject(commands), 0, "it is active");
+            assert_exit(machine.inject(commands), 0, "reports the fault as active");
             assert!(machine.flag().exists());
-            assert_ends(machine.revert(), 0, "it is not active");
+            assert_exit(machine.revert(), 0, "reports the fault as inactive");
             assert!(!machine.flag().exists() && !machine.has_traces());
         }
     }
 
     #[test]
-    fn an_injection_that_is_not_proven_is_refused_and_leaves_nothing() {
+    fn inject_rolls_back_an_unverified_fault() {
         let no_api = "echo Unable to connect to the server; false";
-        for (inject, verify, words) in [
-            (INJECT, "true", "before `inject`, `verify` says that it is"),
-            (INJECT, "exit 2", "could not look"),
+        for (inject, verify, message) in [
+            (INJECT, "true", "before `inject`, `verify` reports"),
+            (INJECT, "exit 2", "was inconclusive"),
             (INJECT, "no-such-program", "command not found"),
-            (INJECT, no_api, "could not look"),
-            ("true", VERIFY, "after `inject`, `verify` says that it is"),
+            (INJECT, no_api, "was inconclusive"),
+            ("true", VERIFY, "after `inject`, `verify` reports"),
             ("touch $FLAG; echo no; false; true", VERIFY, "with 1: no"),
         ] {
             let machine = Machine::new();
-            assert_ends(machine.inject([inject, verify, REVERT]), REFUSED, words);
-            assert!(!machine.flag().exists() && !machine.has_traces(), "{words}");
+            assert_exit(machine.inject([inject, verify, REVERT]), REFUSED, message);
+            assert!(
+                !machine.flag().exists() && !machine.has_traces(),
+                "{message}"
+            );
         }
     }
 
     #[test]
-    fn a_fault_that_was_there_before_is_not_reverted() {
+    fn revert_leaves_a_preexisting_fault_alone() {
         let machine = Machine::new();
         std::fs::write(machine.flag(), "").unwrap();
-        assert_ends(machine.inject([INJECT, VERIFY, REVERT]), REFUSED, "before");
-        assert_ends(machine.revert(), GONE, "reverted before");
+        assert_exit(machine.inject([INJECT, VERIFY, REVERT]), REFUSED, "before");
+        assert_exit(machine.revert(), GONE, "already reverted");
         assert!(machine.flag().exists());
     }
 
     #[test]
-    fn a_fault_that_has_ended_by_itself_is_noticed() {
+    fn revert_detects_a_fault_that_ended_early() {
         let machine = Machine::new();
         machine.inject([INJECT, VERIFY, REVERT]);
         std::fs::remove_file(machine.flag()).unwrap();
-        assert_ends(machine.revert(), GONE, "before `revert`");
+        assert_exit(machine.revert(), GONE, "before `revert`");
         assert!(!machine.has_traces());
     }
 
     #[test]
-    fn a_fault_has_not_ended_by_itself_if_verify_cannot_look() {
+    fn revert_is_unverified_if_verify_is_inconclusive() {
         let machine = Machine::new();
         let verify = format!("! test -e $FLAG.hidden || exit 127; {VERIFY}");
         machine.inject([INJECT, &verify, "rm $FLAG $FLAG.hidden"]);
         std::fs::write(format!("{}.hidden", machine.flag().display()), "").unwrap();
-        assert_ends(machine.revert(), UNVERIFIED, "could not look");
+        assert_exit(machine.revert(), UNVERIFIED, "was inconclusive");
         assert!(!machine.has_traces());
     }
 
     #[test]
-    fn a_revert_without_effect_is_an_error_and_can_be_repeated() {
+    fn ineffective_revert_fails_and_can_be_retried() {
         let machine = Machine::new();
         let commands = [INJECT, VERIFY, "! test -e tried || rm $FLAG; touch tried"];
         machine.inject(commands);
-        assert_ends(machine.revert(), EXPLAINED, "after `revert`");
-        assert_ends(machine.inject(commands), REFUSED, "an earlier run");
-        assert_ends(machine.revert(), 0, "it is not active");
+        assert_exit(machine.revert(), EXPLAINED, "after `revert`");
+        assert_exit(machine.inject(commands), REFUSED, "an earlier run");
+        assert_exit(machine.revert(), 0, "reports the fault as inactive");
     }
 
     #[test]
-    fn an_error_of_a_revert_that_worked_is_reported_and_it_does_not_run_again() {
+    fn effective_revert_reports_its_error_and_is_not_repeated() {
         let machine = Machine::new();
         machine.inject([INJECT, VERIFY, "rm $FLAG || touch $FLAG; false"]);
-        assert_ends(machine.revert(), EXPLAINED, "`revert` exited with 1");
-        assert_ends(machine.revert(), 0, "reverted before");
+        assert_exit(machine.revert(), EXPLAINED, "`revert` exited with 1");
+        assert_exit(machine.revert(), 0, "already reverted");
         assert!(!machine.flag().exists() && !machine.has_traces());
     }
 

@@ -1,4 +1,4 @@
-//! The behavior that the module of a fault declares.
+//! [`FaultSpec`] and its supporting types, with which each fault declares its behavior.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -25,12 +25,12 @@ pub struct FaultSpec {
     pub(super) subject: Option<String>,
     /// Becomes [`FaultAction::details`].
     pub(super) details: String,
-    /// The changes that a lasting fault makes, for the owner of the cluster.
+    /// The changes that a lasting fault makes to the cluster, for the documentation.
     pub changes: Option<Changes>,
 
-    /// Whether a fault in pods hits only one of them. Without `on`, its node is chosen at random.
+    /// Whether a pod fault affects only one matching pod. Without `on`, the node is random.
     pub(super) hits_one_pod: bool,
-    /// The time limit that the step sets for itself, if any. It is shorter than [`super::LIMIT`].
+    /// The step's own timeout, if any. Must be shorter than [`super::LIMIT`].
     pub time_limit: Option<Duration>,
 
     /// The service that the machine must have. Use kubelet for a fault that works only on nodes.
@@ -41,57 +41,59 @@ pub struct FaultSpec {
     pub needs_to_restore: &'static [Service],
     /// Whether the machine must be connected to the private network.
     pub(super) needs_network: bool,
-    /// The capability that the provider and its host must have. `SeparateDisk` also gives the
-    /// machines such a disk.
+    /// The capability that the provider and host must have. Requiring `SeparateDisk` also makes the
+    /// builder create that disk.
     pub requires: Option<Capability>,
-    /// The programs that the machine must have, beyond a shell and what kubelet needs. Other
-    /// requirements that `lacks.sh` knows can be listed too.
+    /// The programs that the machine must have, besides a shell and kubelet's dependencies. May
+    /// also name other requirements that `lacks.sh` checks.
     pub programs: &'static [&'static str],
-    /// The alternative to suggest, if the fault works only in clusters that kubeadm built.
+    /// If the fault works only on kubeadm clusters, the alternative to suggest elsewhere.
     pub(super) without_kubeadm: Option<&'static str>,
-    /// Whether the fault can stay active while its machine is switched off and on.
+    /// Whether the fault can stay active across a power cycle.
     pub(super) outlasts_boot: bool,
     /// Prevents other steps on the same machine while this fault is active. Only for conflicts that
     /// `rules::conflict` cannot derive from the other fields.
     pub(super) excludes: Option<Excludes>,
 
-    /// A capability without which the fault is milder than a real one, and a phrase that says how.
+    /// A capability without which the fault is less severe than a real one, and a phrase that
+    /// describes the difference.
     pub milder_without: Option<(Capability, &'static str)>,
-    /// A phrase that says how the fault is milder in containers that Quorate did not build.
+    /// A phrase that describes how the fault is less severe in containers that Quorate did not
+    /// build.
     pub milder_in_containers: Option<&'static str>,
-    /// The fix to suggest if the fault dropped no packet, instead of the general one.
+    /// Overrides the default fix that is suggested when the fault dropped no packets.
     pub(super) fix_if_missed: Option<&'static str>,
 
     /// The script that injects and reverts the fault on a machine.
     pub(super) script: Option<ScriptFn>,
-    /// Finds more arguments for the script, just before it injects the fault.
+    /// Computes additional script arguments just before the injection.
     pub(super) look_up: Option<LookUp>,
-    /// Bash that precedes the script when it injects the fault.
+    /// Generates Bash that is prepended to the script for the injection.
     pub(super) input: Option<Input>,
     /// Injects a fault that has no script.
     pub(super) inject: Option<ActionFn>,
     /// Reverts a fault that has no script.
     pub(super) restore: Option<ActionFn>,
-    /// Fails if the rest of the cluster lacks something that the revert needs. It runs before the
-    /// injection, and changes nothing.
+    /// A read-only check before the injection. Fails if the cluster is in a state in which the
+    /// fault could not be reverted.
     pub(super) check_preconditions: Option<PreconditionFn>,
 }
 
 /// Given the next step and its spec, returns whether that step must be refused.
 type Excludes = Box<dyn Fn(&FaultAction, &FaultSpec) -> bool + Send + Sync>;
 
-/// Acts on a machine, and reads back what it has done.
+/// Injects or reverts a fault on a machine, and verifies the result.
 type ActionFn = for<'a> fn(
     &'a FaultTools<'a>,
     &'a MachineName,
     &'a FaultAction,
 ) -> LocalBoxFuture<'a, Result<Confirmation>>;
 
-/// Looks at the cluster before a fault is injected into these machines.
+/// Checks the cluster before a fault is injected into the given machines.
 type PreconditionFn =
     for<'a> fn(&'a FaultTools<'a>, &'a [MachineName]) -> LocalBoxFuture<'a, Result<()>>;
 
-/// Finds arguments for the script on a machine.
+/// Computes script arguments for a machine.
 type LookUp = for<'a> fn(
     &'a FaultTools<'a>,
     &'a MachineName,
@@ -101,15 +103,16 @@ type LookUp = for<'a> fn(
 /// Prepares the script for a machine.
 type ScriptFn = Box<dyn Fn(&FaultTools<'_>, &MachineName) -> Script + Send + Sync>;
 
-/// Prepares the input of a script, from the Bash that sets the variables of the user's commands.
+/// Builds a script's preamble from the Bash that exports the variables for user commands.
 type Input = Box<dyn Fn(&str) -> String + Send + Sync>;
 
-/// What a fault changes in a cluster until it is reverted.
+/// The changes that a lasting fault makes to a cluster until it is reverted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Changes {
-    /// What it does, as a phrase: `drops packets …`.
+    /// A verb phrase that describes the changes, such as `drops packets …`.
     pub how: &'static str,
-    /// Whether the machine reverts it if the host that runs Quorate is gone for [`super::LEASE`].
+    /// Whether the machine reverts the fault after losing contact with Quorate for
+    /// [`super::LEASE`].
     pub ends_itself: bool,
 }
 
@@ -139,7 +142,7 @@ impl FaultSpec {
         }
     }
 
-    /// Whether the fault with this spec acts on a service, or needs it to be running.
+    /// Whether the fault acts on `service` or needs it to be running.
     pub(super) fn uses(&self, service: Service) -> bool {
         let is_target = self
             .effects
@@ -149,26 +152,25 @@ impl FaultSpec {
     }
 }
 
-/// A script for a machine, with its arguments. It exits with 3 if the fault has already ended, with
-/// 6 if a part of it has, with 4 if it refuses to inject it, and with 5 if its last line explains another
-/// error.
+/// A Bash script that injects and reverts a fault on a machine. The script prints a confirmation on
+/// success, and reports errors with the helpers in `common.sh`.
 pub(super) struct Script {
     pub(super) text: &'static str,
-    /// The arguments that inject the fault. Those of `look_up` follow.
+    /// The arguments that inject the fault. The results of [`FaultSpec::look_up`] are appended.
     pub(super) inject: Vec<String>,
-    /// The arguments that revert it.
+    /// The arguments that revert the fault.
     pub(super) undo: Vec<String>,
 }
 
-/// The arguments of a script.
+/// Formats values as script arguments.
 pub(super) fn args(args: &[&dyn Display]) -> Vec<String> {
     args.iter().map(ToString::to_string).collect()
 }
 
-/// What was done to a machine and confirmed.
+/// The result of a verified injection or revert.
 pub(super) struct Confirmation {
-    /// The wall clock just before it.
+    /// The wall-clock time just before the change.
     pub(super) begun: Timestamp,
-    /// What was read back.
+    /// A human-readable description of the state that was observed afterward.
     pub(super) proof: String,
 }

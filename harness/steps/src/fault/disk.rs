@@ -1,4 +1,5 @@
-//! `fill-disk` fills etcd's disk or the volumes of some pods. `slow-disk` limits how fast etcd can write.
+//! Disk faults. `fill-disk` fills etcd's disk or the volumes of pods, and `slow-disk` limits etcd's
+//! write throughput.
 
 use futures::FutureExt;
 use kube::ResourceExt;
@@ -19,14 +20,14 @@ use super::tools::FaultTools;
 use super::{etcd, key, pod};
 use crate::constructors;
 
-/// etcd takes two logs of 64 MB as soon as it starts, so this much is never free.
-const NEVER_FREE: u64 = ETCD_DISK / 4 * 3;
-/// The highest limit, in bytes per second. A busy member writes a few MiB.
-const FASTEST: u64 = 128 << 20;
+/// An upper bound on the free space of etcd's disk: etcd preallocates two 64 MB WAL files.
+const MAX_FREE: u64 = ETCD_DISK / 4 * 3;
+/// The maximum `rate`, in bytes per second. A busy member writes only a few MiB per second.
+const MAX_RATE: u64 = 128 << 20;
 
 const PODS: Field = Field::optional(
     "pods: app=db",
-    "Act on the volumes of the pods with these labels instead of etcd's disk",
+    "Label selector. Fills the volumes of the matching pods instead of etcd's disk",
     text_schema,
 );
 
@@ -37,22 +38,23 @@ pub(super) static FILL: Key = Key {
         || FILL.schema(),
     ),
     doc: "\
-        Without `pods`, the fault fills the disk of the etcd member. If Quorate builds the \
-        cluster, etcd gets a file system of 512 MiB for this purpose. In an existing cluster, \
-        etcd's data must already be on a separate file system.\n\n\
-        With `pods`, it fills all volumes of these pods. Each pod must have a \
-        [volume](topology.md#volumes) of the class `standard`, so this works only in clusters \
-        that Quorate builds.\n\n\
-        The disk stays full: Quorate takes the space of a deleted file within half a second. If \
-        etcd has stopped, `restore` restarts kubelet to skip its back-off, unless kubelet uses \
-        the API server on its own machine.",
+        By default, the fault fills the disk of the machine's etcd member. When Quorate builds \
+        the cluster, it gives etcd a separate 512 MiB file system for this purpose. On an \
+        existing cluster, etcd's data must already be on a separate file system.\n\n\
+        With `pods`, the fault fills the volumes of the matching pods instead. Each pod must \
+        have a volume of Quorate's storage class `standard`, so this form works only on \
+        clusters that Quorate builds.\n\n\
+        The disk stays full, because Quorate claims any freed space within half a second. If \
+        etcd has crashed, `restore` restarts kubelet to skip the restart back-off. The \
+        exception is a kubelet that uses its own machine's API server: in that case, etcd \
+        restarts after the back-off.",
     what: "`fill-disk`",
     fields: &[
         ON,
         PODS,
         Field::optional(
             "leave: 1MiB",
-            "Space to leave free, for etcd less than 384MiB. Default: none",
+            "Space to leave free. Must be less than 384MiB for etcd's disk. Default: none",
             size::schema,
         ),
     ],
@@ -62,16 +64,19 @@ pub(super) static FILL: Key = Key {
 pub(super) static SLOW: Key = Key {
     field: Field::required(
         "slow-disk: { on: master2, rate: 1MiB }",
-        "Limit how fast etcd can write to its disk",
+        "Limit etcd's disk write throughput",
         || SLOW.schema(),
     ),
-    doc: "If etcd's pod is replaced while the fault is active, the run is `error`.",
+    doc: "\
+        Quorate throttles writes through the cgroups of the etcd pod, and verifies the limit \
+        with a test write. If the pod is replaced while the fault is active, the limit is lost \
+        and the verdict is `error`.",
     what: "`slow-disk`",
     fields: &[
         key::ON,
         Field::required(
             "rate: 1MiB",
-            "Bytes per second, at most 128MiB",
+            "Write limit in bytes per second, at most 128MiB",
             size::schema,
         ),
     ],
@@ -79,15 +84,15 @@ pub(super) static SLOW: Key = Key {
     spec: slow,
 };
 
-/// Reads whose volumes are meant. Without pods, the step must clearly mean etcd.
-fn decode_pods(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<PodSelector> {
-    if given.fields.get("pods").is_some() {
-        return given.pods(problems);
+/// Decodes `pods`. If the key is absent, checks that the step unambiguously targets etcd's disk.
+fn decode_pods(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<PodSelector> {
+    if yaml.fields.get("pods").is_some() {
+        return yaml.pods(problems);
     }
-    match (given.fields.get("on"), &given.on) {
+    match (yaml.fields.get("on"), &yaml.on) {
         (None, _) => {
             problems
-                .error(&given.node.place, "this step does not say which disk it means")
+                .error(&yaml.node.place, "this step does not specify a disk")
                 .fix("add `on: MACHINE` for etcd's disk, or `pods: LABEL=VALUE` for the volumes of pods");
         }
         (
@@ -100,7 +105,7 @@ fn decode_pods(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<PodSele
             problems
                 .error(
                     &on.place,
-                    "this would act on etcd's disk, not on the volumes of these pods",
+                    "this step would fill etcd's disk, not the volumes of these pods",
                 )
                 .fix(format!("add `pods: \"{pods}\"`"));
         }
@@ -109,7 +114,7 @@ fn decode_pods(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<PodSele
     None
 }
 
-/// Turns the fault of etcd's disk into one of volumes if the step names pods.
+/// Adapts the spec for etcd's disk to pod volumes if the step has `pods`.
 fn on_disk_of(fault: &FaultAction, of_etcd: FaultSpec) -> FaultSpec {
     if !fault.hits_only_pods() {
         return of_etcd;
@@ -118,7 +123,7 @@ fn on_disk_of(fault: &FaultAction, of_etcd: FaultSpec) -> FaultSpec {
         effects: Vec::new(),
         acts_on: Some(Service::Kubelet),
         requires: Some(Capability::Volumes),
-        look_up: Some(|tools, machine, verb| pod_ids(tools, machine, verb).boxed_local()),
+        look_up: Some(|tools, machine, action| pod_ids(tools, machine, action).boxed_local()),
         needs_to_restore: &[],
         ..of_etcd
     }
@@ -127,48 +132,48 @@ fn on_disk_of(fault: &FaultAction, of_etcd: FaultSpec) -> FaultSpec {
 async fn pod_ids(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    verb: &FaultAction,
+    action: &FaultAction,
 ) -> Result<Vec<String>> {
-    let pods = pod::find(tools, machine, verb).await?;
+    let pods = pod::find(tools, machine, action).await?;
     let ids = pods.iter().filter_map(ResourceExt::uid).collect();
-    tools.active.remember_hit(machine, verb, pods);
+    tools.active.remember_hit(machine, action, pods);
     Ok(ids)
 }
 
-fn decode_fill(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let pods = decode_pods(given, problems);
-    let leave = given
+fn decode_fill(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let pods = decode_pods(yaml, problems);
+    let leave = yaml
         .fields
         .read("leave", problems, size::decode)
         .unwrap_or(0);
     let problem = format!(
-        "etcd's disk never has {} free, so this would do nothing",
+        "etcd's disk never has {} free, so this step would have no effect",
         format_size(leave)
     );
-    given.check(
+    yaml.check(
         "leave",
-        leave < NEVER_FREE || pods.is_some(),
+        leave < MAX_FREE || pods.is_some(),
         problem,
         "write less than `leave: 384MiB`",
         problems,
     )?;
     Some(FaultAction {
         pods,
-        ..given.fault(json!({ "leave": leave }))
+        ..yaml.fault(json!({ "leave": leave }))
     })
 }
 
-fn decode_slow(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let rate = given.fields.read("rate", problems, size::decode)?;
-    let problem = format!("{}/s is too fast to slow anything down", format_size(rate));
-    given.check(
+fn decode_slow(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let rate = yaml.fields.read("rate", problems, size::decode)?;
+    let problem = format!("{}/s is too high to slow down etcd", format_size(rate));
+    yaml.check(
         "rate",
-        rate <= FASTEST,
+        rate <= MAX_RATE,
         problem,
         "write at most `rate: 128MiB`",
         problems,
     )?;
-    Some(given.fault(json!({ "rate": rate })))
+    Some(yaml.fault(json!({ "rate": rate })))
 }
 
 fn fill(leave: u64) -> FaultSpec {
@@ -180,7 +185,7 @@ fn fill(leave: u64) -> FaultSpec {
         },
         effects: vec![Effect::EtcdImpaired],
         acts_on: Some(Service::Etcd),
-        // kubelet is restarted if etcd has ended.
+        // The revert may restart kubelet if etcd has crashed.
         needs_to_restore: &[Service::Kubelet, Service::Containerd],
         requires: Some(Capability::SeparateDisk),
         programs: &["ps", "fallocate"],
@@ -190,12 +195,14 @@ fn fill(leave: u64) -> FaultSpec {
             inject: args(&[&tools.layout.manifests, &"fill", &leave]),
             undo: args(&[&tools.layout.manifests, &"free"]),
         })),
-        // A machine remembers one such fault, and `slow-disk` measures the disk with a file.
+        // The script keeps state for only one `fill-disk`, and `slow-disk` needs free space for its
+        // test write.
         excludes: Some(Box::new(|next, _| {
             next.name == FILL.name() || next.name == SLOW.name()
         })),
         ..FaultSpec::on_machine(
-            "creates the file `quorate-fill` beside etcd's data, and a systemd unit that keeps the disk full",
+            "creates the file `quorate-fill` next to etcd's data, and a systemd unit that keeps \
+             the disk full",
         )
     }
 }
@@ -214,11 +221,11 @@ fn slow(fault: &FaultAction) -> Option<FaultSpec> {
             inject: args(&[&tools.layout.manifests, &"add", &rate]),
             undo: args(&[&tools.layout.manifests, &"remove"]),
         })),
-        // A machine remembers one such fault, and a member that starts again has no limit.
+        // The script keeps state for only one `slow-disk`, and a new etcd pod would have no limit.
         excludes: Some(Box::new(|next, spec| {
             next.name == SLOW.name() || spec.uses(Service::Etcd)
         })),
-        ..FaultSpec::on_machine("limits the control groups of etcd's pod")
+        ..FaultSpec::on_machine("sets a write limit on the cgroups of the etcd pod")
     })
 }
 
@@ -230,8 +237,8 @@ impl constructors::Fault {
         Self(json!({ "fill-disk": { "on": on.into() } }))
     }
 
-    /// Like [`fill_disk`](Self::fill_disk), but leaves some space free, from 1 KiB to less than 384
-    /// MiB.
+    /// Like [`fill_disk`](Self::fill_disk), but leaves `size` free (at least 1 KiB, and less than
+    /// 384 MiB).
     ///
     /// YAML: `fill-disk: { on: master2, leave: 1MiB }`
     pub fn fill_disk_leaving(
@@ -241,7 +248,7 @@ impl constructors::Fault {
         Self(json!({ "fill-disk": { "on": on.into(), "leave": size } }))
     }
 
-    /// Limits how fast etcd can write to its disk. The rate is from 1 KiB/s to 128 MiB/s.
+    /// Limits etcd's disk write throughput, to between 1 KiB/s and 128 MiB/s.
     /// [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `slow-disk: { on: master2, rate: 1MiB }`

@@ -15,7 +15,8 @@ use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
 use super::api::{
-    EVICTION_TIMEOUT, PAUSE, has_ended, is_static, names, only, pods_in_namespace_of,
+    EVICTION_TIMEOUT, POLL_INTERVAL, has_ended, is_static, names, pods_in_namespace_of,
+    uid_precondition,
 };
 use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
@@ -23,34 +24,35 @@ use super::key::{FaultYaml, Key, Shape};
 use super::tools::FaultTools;
 use crate::constructors;
 
-/// The annotation of a node that Quorate has cordoned. It outlives a run that is killed.
+/// Marks a node that Quorate cordoned, so that the cordon can be reverted after a killed run.
 const CORDONED: &str = "quorate/cordoned";
-/// How long a refusal must last by default. A budget also delays many drains that succeed.
+/// The default `within` for `expect-refusal`. Budgets also briefly delay drains that succeed.
 const REFUSAL_TIME: Duration = Duration::from_secs(30);
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
         "drain: master2",
-        "Cordon a node and evict its pods. Fails if they do not leave",
+        "Cordon nodes and evict their pods",
         || json!({ "anyOf": [target::schema(), KEY.schema()] }),
     ),
     doc: "\
-        Evictions respect PodDisruptionBudgets. If a budget, a webhook or a pod that does not \
-        stop prevents the drain, the run fails and names the pod.\n\n\
-        With `expect-refusal`, the step passes only if a PodDisruptionBudget still refuses an \
-        eviction from each node when `within` has passed. Other pods are evicted as usual, and the \
-        node stays cordoned until `restore`.\n\n\
-        As with `kubectl drain --ignore-daemonsets --delete-emptydir-data`, static pods and the \
-        pods of DaemonSets remain. Quorate refuses to drain a node that has a pod without a \
-        controller, because that pod would be lost.\n\n\
-        `restore` uncordons the node, unless it was already cordoned before the drain. You can \
-        `reboot` the node in between.",
+        The step behaves like `kubectl drain --ignore-daemonsets --delete-emptydir-data`: \
+        evictions respect PodDisruptionBudgets, and static pods and DaemonSet pods stay. \
+        Quorate refuses to drain a node that runs a pod without a controller, because that pod \
+        would be lost.\n\n\
+        If a PodDisruptionBudget, a webhook or a stuck pod blocks the drain, the run fails and \
+        the report names the pod.\n\n\
+        To test that a budget protects an application, set `expect-refusal: true`. The step \
+        then passes only if, on each node, a PodDisruptionBudget still refuses an eviction when \
+        `within` expires. Other pods are evicted as usual.\n\n\
+        The node stays cordoned until `restore`, even across a `reboot`. A node that was \
+        already cordoned before the drain is not uncordoned.",
     what: "`drain`",
     fields: &[
         Field::required("on: worker1", "Nodes to drain", target::schema),
         Field::optional(
             "within: 2m",
-            "Time until the pods must be gone, at most 5m. Default: 5m, or 30s with `expect-refusal`",
+            "Timeout for evicting all pods, at most 5m. Default: 5m, or 30s with `expect-refusal`",
             duration::schema,
         ),
         Field::optional(
@@ -63,9 +65,9 @@ pub(super) static KEY: Key = Key {
     spec,
 };
 
-fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let within = given.fields.read("within", problems, duration::decode);
-    let expects_refusal = given
+fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let within = yaml.fields.read("within", problems, duration::decode);
+    let expects_refusal = yaml
         .fields
         .read("expect-refusal", problems, boolean)
         .unwrap_or_default();
@@ -75,10 +77,10 @@ fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction>
         EVICTION_TIMEOUT
     };
     let within = within.unwrap_or(default);
-    let problem = "a drain may take at most 5m";
+    let problem = "the timeout of a drain must be at most 5m";
     let fix = "write `within: 5m` or less";
-    given.check("within", within <= EVICTION_TIMEOUT, problem, fix, problems)?;
-    Some(given.fault(json!({ "within": within, "expect-refusal": expects_refusal })))
+    yaml.check("within", within <= EVICTION_TIMEOUT, problem, fix, problems)?;
+    Some(yaml.fault(json!({ "within": within, "expect-refusal": expects_refusal })))
 }
 
 fn spec(fault: &FaultAction) -> Option<FaultSpec> {
@@ -92,18 +94,18 @@ fn spec(fault: &FaultAction) -> Option<FaultSpec> {
         time_limit: Some(fault.parameter("within")?),
         acts_on: Some(Service::Kubelet),
         outlasts_boot: true,
-        inject: Some(|tools, machine, verb| drain(tools, machine, verb).boxed_local()),
+        inject: Some(|tools, machine, action| drain(tools, machine, action).boxed_local()),
         restore: Some(|tools, machine, _| uncordon(tools, machine).boxed_local()),
-        ..FaultSpec::from_outside("cordons the node, and evicts its pods")
+        ..FaultSpec::from_outside("cordons the node and evicts its pods")
     })
 }
 
 async fn drain(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    verb: &FaultAction,
+    action: &FaultAction,
 ) -> Result<Confirmation> {
-    let within = verb.parameter("within").unwrap_or(EVICTION_TIMEOUT);
+    let within = action.parameter("within").unwrap_or(EVICTION_TIMEOUT);
     let within = tools.fleet.timeout(within);
     let node = drainable(tools, machine).await;
     let node = node.map_err(FaultError::refused)?;
@@ -123,10 +125,10 @@ async fn drain(
         if obstacles.is_empty() || Instant::now() >= deadline {
             break obstacles;
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     };
     let outcome = if pods.is_empty() {
-        format!("{machine} was cordoned; there was no pod to evict")
+        format!("{machine} was cordoned; there were no pods to evict")
     } else if obstacles.is_empty() {
         format!("{machine} was cordoned; evicted {}", names(&pods))
     } else {
@@ -137,7 +139,7 @@ async fn drain(
             reasons.join("; ")
         )
     };
-    let expects_refusal = verb.parameter("expect-refusal").unwrap_or_default();
+    let expects_refusal = action.parameter("expect-refusal").unwrap_or_default();
     match symptom(&obstacles, expects_refusal) {
         None => Ok(Confirmation {
             begun,
@@ -173,7 +175,8 @@ fn symptom(obstacles: &[Obstacle], expects_refusal: bool) -> Option<SymptomKind>
     }
 }
 
-/// The node of a machine, unless a drain would destroy a pod for good.
+/// Returns the machine's Node. Fails if a drain would permanently delete a pod that has no
+/// controller.
 async fn drainable(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Node> {
     let node = find(tools, machine).await?;
     let node = node.ok_or_else(|| FaultError::Other(format!("{machine} is not a node")))?;
@@ -183,14 +186,15 @@ async fn drainable(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Node
         return Ok(node);
     }
     Err(FaultError::Other(format!(
-        "nothing would replace {} on {machine}, so `kubectl drain` refuses too: give it a controller, or use `delete-pod` first",
+        "cannot drain {machine}, because no controller would replace {}: add a controller, or use \
+         `delete-pod` first",
         names(&pods)
     )))
 }
 
 async fn find(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Option<Node>> {
     let list = async |client| Api::<Node>::all(client).list(&ListParams::default()).await;
-    let mut nodes = tools.ask("list the nodes", list).await?.into_iter();
+    let mut nodes = tools.call_api("list the nodes", list).await?.into_iter();
     Ok(nodes.find(|node| probe::machine(&node.name_any()) == machine.as_str()))
 }
 
@@ -210,13 +214,13 @@ async fn patch(tools: &FaultTools<'_>, node: &Node, mark: Json, cordoned: Json) 
         let nodes: Api<Node> = Api::all(client);
         nodes.patch(&name, &PatchParams::default(), &patch).await
     };
-    tools.ask("change the node", request).await
+    tools.call_api("patch the node", request).await
 }
 
 async fn pods_to_evict(tools: &FaultTools<'_>, node: &Node) -> Result<Vec<Pod>> {
     let on_node = ListParams::default().fields(&format!("spec.nodeName={}", node.name_any()));
     let list = async |client| Api::<Pod>::all(client).list(&on_node).await;
-    let pods = tools.ask("list the pods", list).await?;
+    let pods = tools.call_api("list the pods", list).await?;
     Ok(pods.into_iter().filter(is_evictable).collect())
 }
 
@@ -228,14 +232,15 @@ fn is_evictable(pod: &Pod) -> bool {
         && pod.namespace().as_deref() != Some(probe::NAMESPACE)
 }
 
-/// The kind of the object that would replace a pod.
+/// The kind of the pod's controller, such as `ReplicaSet`.
 fn controller(pod: &Pod) -> Option<&str> {
     let mut owners = pod.owner_references().iter();
     let owner = owners.find(|owner| owner.controller == Some(true))?;
     Some(&owner.kind)
 }
 
-/// Evicts a pod unless it is on its way out. Returns why it may still be there.
+/// Requests an eviction unless the pod is already terminating. Returns the reason why the pod may
+/// still be on the node.
 async fn evict(tools: &FaultTools<'_>, pod: &Pod) -> Result<Obstacle> {
     let terminating = || Obstacle {
         reason: format!("{} is still terminating", names([pod])),
@@ -249,7 +254,7 @@ async fn evict(tools: &FaultTools<'_>, pod: &Pod) -> Result<Obstacle> {
         "apiVersion": "policy/v1",
         "kind": "Eviction",
         "metadata": { "name": name },
-        "deleteOptions": { "preconditions": only(pod) },
+        "deleteOptions": { "preconditions": uid_precondition(pod) },
     });
     let request = async |client: Client| {
         let pods = pods_in_namespace_of(pod, &client);
@@ -257,7 +262,7 @@ async fn evict(tools: &FaultTools<'_>, pod: &Pod) -> Result<Obstacle> {
         let answer = pods.create_subresource::<_, Json>("eviction", &name, &params, &eviction);
         match answer.await {
             Ok(_) => Ok(terminating()),
-            // A budget or a webhook says no. Missing rights are not the cluster's fault.
+            // A budget or webhook refused. Authorization errors are not the cluster's fault.
             Err(kube::Error::Api(status))
                 if status.code != 401 && !status.message.contains("forbidden: User") =>
             {
@@ -276,12 +281,12 @@ async fn evict(tools: &FaultTools<'_>, pod: &Pod) -> Result<Obstacle> {
             Err(error) => Err(error),
         }
     };
-    tools.ask("evict a pod", request).await
+    tools.call_api("evict a pod", request).await
 }
 
 async fn uncordon(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confirmation> {
     let begun = Timestamp::now();
-    let gone = |reason| FaultError::Gone(format!("the fault did not last: {reason}"));
+    let gone = |reason| FaultError::Gone(format!("the fault ended early: {reason}"));
     let node = find(tools, machine).await?;
     let node = node.ok_or_else(|| gone("the node was deleted"))?;
     let is_ours = node.annotations().contains_key(CORDONED);
@@ -289,32 +294,33 @@ async fn uncordon(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confi
         return Err(FaultError::Other(format!("{machine} is still cordoned")));
     }
     let proof = match (is_cordoned(&node), is_ours) {
-        (false, _) => return Err(gone("the node was not cordoned")),
+        (false, _) => return Err(gone("the node was no longer cordoned")),
         (true, true) => "uncordoned",
-        (true, false) => "it stays cordoned, as it was before",
+        (true, false) => "the node stays cordoned, as it was before the drain",
     };
     let proof = proof.to_owned();
     Ok(Confirmation { begun, proof })
 }
 
 impl constructors::Fault {
-    /// Cordons nodes and evicts their pods. It fails if the pods are not gone after five minutes,
-    /// for example because of a PodDisruptionBudget. [`restore`](Self::restore) uncordons them.
+    /// Cordons nodes and evicts their pods. The step fails if pods remain after five minutes, for
+    /// example because of a PodDisruptionBudget. [`restore`](Self::restore) uncordons the nodes.
     ///
     /// YAML: `drain: worker1`
     pub fn drain(on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "drain": on.into() }))
     }
 
-    /// Like [`drain`](Self::drain), with a shorter time limit.
+    /// Like [`drain`](Self::drain), with a shorter timeout.
     ///
     /// YAML: `drain: { on: worker1, within: 2m }`
     pub fn drain_within(on: impl Into<constructors::Target>, limit: Duration) -> Self {
         Self(json!({ "drain": { "on": on.into(), "within": format_duration(limit) } }))
     }
 
-    /// Tries to drain nodes for the given time, and fails unless a PodDisruptionBudget still refuses
-    /// an eviction from each node by then. [`restore`](Self::restore) uncordons them.
+    /// Tries to drain nodes for the given time. The step passes only if, on each node, a
+    /// PodDisruptionBudget still refuses an eviction at the end. [`restore`](Self::restore)
+    /// uncordons the nodes.
     ///
     /// YAML: `drain: { on: worker1, within: 30s, expect-refusal: true }`
     pub fn drain_refused(on: impl Into<constructors::Target>, time: Duration) -> Self {
@@ -334,7 +340,7 @@ mod tests {
     use crate::constructors::tests::assert_documented;
 
     #[test]
-    fn a_drain_leaves_the_pods_that_belong_to_the_node() {
+    fn is_evictable_excludes_node_bound_and_finished_pods() {
         let owned_by = |kind| {
             let owner = json!({ "apiVersion": "", "kind": kind, "name": "", "uid": "", "controller": true });
             json!({ "ownerReferences": [owner] })

@@ -1,44 +1,46 @@
-//! Why work on a fault failed.
+//! The error type for injecting and reverting faults.
 
 use jiff::Timestamp;
 use quorate_model::SymptomKind;
 use quorate_remote::error::MachineError;
 
-/// Why a fault could not be injected or reverted. All but [`Self::Blocked`] break a run: nothing is
-/// known about the cluster.
+/// An error while injecting or reverting a fault.
+///
+/// [`Self::Blocked`] is the cluster's fault and fails the run. The other variants say nothing about
+/// the cluster, so they lead to the verdict `error`.
 #[derive(Debug, thiserror::Error)]
 pub enum FaultError {
-    /// The machine or its provider refused.
+    /// An operation on the machine or its provider failed.
     #[error(transparent)]
     Machine(#[from] MachineError),
     /// The fault was refused before it changed anything.
     #[error("{0}")]
     Refused(String),
-    /// The fault was no longer there when it was reverted: something else has ended it. The machine
-    /// is as it was.
+    /// The fault had already ended when Quorate tried to revert it. The machine is in its original
+    /// state.
     #[error("{0}")]
     Gone(String),
-    /// Something else had ended a part of it, and Quorate has reverted the rest.
+    /// Part of the fault had already ended, and Quorate reverted the rest.
     #[error("{0}")]
     PartlyGone(String),
-    /// It has ended, but nobody knows whether Quorate or something else has ended it.
+    /// The fault is no longer active, but it is unknown whether it lasted until the revert.
     #[error("{0}")]
     Unverified(String),
-    /// It was reverted, but its effect is not proven.
+    /// The fault was reverted, but had no observable effect. For example, it dropped no packets.
     #[error("{0}")]
     Missed(String),
-    /// The fault has begun, but the cluster does not react as the step expects. For example, pods
-    /// do not leave. The run has failed.
+    /// The fault started, but the cluster did not react as the step requires. For example, pods
+    /// were not evicted.
     #[error("{reason}")]
     Blocked {
-        /// The wall clock just before it began.
+        /// The wall-clock time just before the fault started.
         begun: Timestamp,
         /// The kind of failure, for the diagnosis.
         symptom: SymptomKind,
         /// The description of the failure.
         reason: String,
     },
-    /// Any other reason.
+    /// Any other error. The fault may be partially applied.
     #[error("{0}")]
     Other(String),
 }
@@ -57,5 +59,5 @@ impl FaultError {
     }
 }
 
-/// The result of work on a fault.
+/// The result of injecting or reverting a fault.
 pub(super) type Result<T, E = FaultError> = std::result::Result<T, E>;

@@ -1,5 +1,7 @@
-//! What an administrator of etcd does, for the faults that act on its data. Requests go to the JSON
-//! gateway of the members: <https://etcd.io/docs/v3.4/dev-guide/api_grpc_gateway/>. It writes 64-bit numbers as strings, and keys and values in Base64.
+//! etcd administration for the faults that act on etcd's data.
+//!
+//! Requests use the members' JSON gateway, which encodes 64-bit integers as strings, and keys and
+//! values as Base64: <https://etcd.io/docs/v3.4/dev-guide/api_grpc_gateway/>.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -15,18 +17,17 @@ use super::error::{FaultError, Result};
 use super::service::STATIC_POD;
 use super::tools::FaultTools;
 
-/// The time limit for one request. Defragmenting a large database takes the longest.
-const REQUEST: Duration = Duration::from_secs(60);
-/// How long a member may take to serve requests after its start, or to accept a change of the
-/// members.
+/// The timeout of one request. Defragmenting a large database takes the longest.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a member may take to serve requests after starting, or to accept a membership change.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(270);
-/// How long a healthy member may fail to answer, for example during an election.
-const ELECTION: Duration = Duration::from_secs(15);
-const PAUSE: Duration = Duration::from_millis(500);
-/// What to do instead of the faults that act on etcd's data.
-pub(super) const CUT_OFF: &str = "cut the member off with `partition` or `block`";
+/// How long a healthy member may be unresponsive, for example during a leader election.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(15);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// The alternative to suggest for etcd faults on clusters that kubeadm did not build.
+pub(super) const CUT_OFF: &str = "disconnect the member with `partition` or `block`";
 
-/// The value of an option of a member.
+/// Reads the value of an etcd flag from the member's manifest. `name` has no leading dashes.
 pub(super) async fn option(
     tools: &FaultTools<'_>,
     machine: &MachineName,
@@ -42,34 +43,35 @@ pub(super) async fn option(
         .await
 }
 
-/// Starts or stops a member, or starts it with a manifest that `sed` changes.
+/// Runs a `static-pod.sh` command for a member. `change` holds the `sed` arguments for the `change`
+/// command.
 pub(super) async fn control(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    verb: &str,
+    command: &str,
     change: &[&dyn Display],
 ) -> Result<String> {
     let args = [
-        args(&[&verb, &Service::Etcd, &tools.layout.manifests]),
+        args(&[&command, &Service::Etcd, &tools.layout.manifests]),
         args(change),
     ]
     .concat();
     tools.script(machine, "static pod", STATIC_POD, &args).await
 }
 
-/// Starts a member with its original manifest, unless something else has done so, and waits until
-/// it serves. Returns the proof.
+/// Starts a member with its original manifest, unless it is already running that way, and waits
+/// until it serves requests. Returns the script's confirmation.
 pub(super) async fn start_again(tools: &FaultTools<'_>, machine: &MachineName) -> Result<String> {
     match control(tools, machine, "start", &[]).await {
         Ok(started) | Err(FaultError::Gone(started)) => {
-            serves(tools, machine).await.map(|()| started)
+            wait_until_serving(tools, machine).await.map(|()| started)
         }
         Err(error) => Err(error),
     }
 }
 
 /// Sends a request to the member on a machine.
-pub(super) async fn ask(
+pub(super) async fn post(
     tools: &FaultTools<'_>,
     machine: &MachineName,
     path: &str,
@@ -89,30 +91,33 @@ pub(super) async fn ask(
     };
     let answered: Result<Json, Error> = match tools
         .cancel
-        .run_until_cancelled(tokio::time::timeout(REQUEST, request))
+        .run_until_cancelled(tokio::time::timeout(REQUEST_TIMEOUT, request))
         .await
     {
         Some(Ok(answered)) => answered,
-        Some(Err(_)) => Err(format!("no answer within {REQUEST:?}").into()),
+        Some(Err(_)) => Err(format!("no answer within {REQUEST_TIMEOUT:?}").into()),
         None => Err("interrupted".into()),
     };
-    answered
-        .map_err(|reason| FaultError::Other(format!("etcd on {machine} rejects {path}: {reason}")))
+    answered.map_err(|reason| {
+        FaultError::Other(format!(
+            "the request {path} to etcd on {machine} failed: {reason}"
+        ))
+    })
 }
 
-/// The size of a value that fills a database. etcd accepts requests of up to 1.5 MiB.
-pub(super) const VALUE: usize = 1 << 20;
+/// The size in bytes of each value that `fill-etcd` writes. etcd accepts requests up to 1.5 MiB.
+pub(super) const VALUE_SIZE: usize = 1 << 20;
 
 /// The size of a member's database in bytes.
 pub(super) async fn size(tools: &FaultTools<'_>, machine: &MachineName) -> Result<u64> {
-    let status = ask(tools, machine, "maintenance/status", json!({})).await?;
+    let status = post(tools, machine, "maintenance/status", json!({})).await?;
     Ok(status["dbSize"]
         .as_str()
         .and_then(|size| size.parse().ok())
         .unwrap_or_default())
 }
 
-/// Repeats an attempt until it has a result.
+/// Retries `attempt` until it returns `Some`. Returns the last error on timeout or cancellation.
 pub(super) async fn retry<T, F: Future<Output = Result<Option<T>>>>(
     tools: &FaultTools<'_>,
     attempt: impl Fn() -> F,
@@ -121,55 +126,60 @@ pub(super) async fn retry<T, F: Future<Output = Result<Option<T>>>>(
     loop {
         let problem = match attempt().await {
             Ok(Some(result)) => return Ok(result),
-            Ok(None) => FaultError::Other("etcd does not reach the expected state".into()),
+            Ok(None) => FaultError::Other("etcd did not reach the expected state".into()),
             Err(error) => error,
         };
         if tools.cancel.is_cancelled() || Instant::now() > end {
             return Err(problem);
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 
-/// Waits until a member answers reads that need a quorum.
-pub(super) async fn serves(tools: &FaultTools<'_>, machine: &MachineName) -> Result<()> {
+/// Waits until a member serves linearizable reads, which need a quorum.
+pub(super) async fn wait_until_serving(
+    tools: &FaultTools<'_>,
+    machine: &MachineName,
+) -> Result<()> {
     let key = json!({ "key": base64("health") });
     retry(tools, || async {
-        ask(tools, machine, "kv/range", key.clone())
+        post(tools, machine, "kv/range", key.clone())
             .await
             .map(|_| Some(()))
     })
     .await
 }
 
-/// Fails unless the members on these machines answer reads that need a quorum right now. `fault` is
-/// the one that needs them.
+/// Refuses the fault named `fault` unless the members on these machines serve linearizable reads.
 pub(super) async fn expect_serving(
     tools: &FaultTools<'_>,
     machines: &[&MachineName],
     fault: &str,
 ) -> Result<()> {
     let is_serving = async |machine| {
-        let served =
-            tokio::time::timeout(tools.fleet.timeout(ELECTION), serves(tools, machine)).await;
+        let served = tokio::time::timeout(
+            tools.fleet.timeout(ELECTION_TIMEOUT),
+            wait_until_serving(tools, machine),
+        )
+        .await;
         served.is_ok_and(|served| served.is_ok())
     };
     let answers = join_all(machines.iter().copied().map(is_serving)).await;
-    let silent = machines
+    let unhealthy = machines
         .iter()
         .zip(answers)
         .filter(|(_, is_serving)| !is_serving);
-    let silent: Vec<MachineName> = silent.map(|(&machine, _)| machine.clone()).collect();
-    if silent.is_empty() {
+    let unhealthy: Vec<MachineName> = unhealthy.map(|(&machine, _)| machine.clone()).collect();
+    if unhealthy.is_empty() {
         return Ok(());
     }
-    let silent = MachineName::list(&silent);
+    let unhealthy = MachineName::list(&unhealthy);
     Err(FaultError::Refused(format!(
-        "refusing `{fault}`, which could not be reverted: etcd is not healthy on {silent}"
+        "refusing `{fault}` because it could not be reverted: etcd is not healthy on {unhealthy}"
     )))
 }
 
-/// The machines whose members no active fault has taken away.
+/// The machines whose etcd members are not made unavailable by an active fault.
 pub(super) fn unaffected_members<'a>(tools: &FaultTools<'a>) -> Vec<&'a MachineName> {
     let members = tools.fleet.members().map(|machine| &machine.name);
     members
@@ -177,9 +187,9 @@ pub(super) fn unaffected_members<'a>(tools: &FaultTools<'a>) -> Vec<&'a MachineN
         .collect()
 }
 
-/// The alarms that members have raised, as etcd lists them.
+/// The active alarms, in etcd's JSON format.
 pub(super) async fn alarms(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Vec<Json>> {
-    let mut answer = ask(
+    let mut answer = post(
         tools,
         machine,
         "maintenance/alarm",

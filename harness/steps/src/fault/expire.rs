@@ -1,4 +1,4 @@
-//! `expire`: a certificate of the control plane has expired.
+//! `expire`: replaces a control plane certificate with an expired copy.
 
 use quorate_model::{Effect, FaultAction, MachineName, Role, Service};
 use quorate_syntax::Problems;
@@ -20,22 +20,24 @@ static CERTIFICATE: Keywords<Certificate> = Keywords {
 pub(super) static KEY: Key = Key {
     field: Field::required(
         "expire: { on: master2, certificate: apiserver }",
-        "Replace a certificate of the control plane with one that has expired",
+        "Replace a control plane certificate with an expired one",
         || KEY.schema(),
     ),
     doc: "\
-        The new certificate has the same key and names, but expired in 2020. Quorate restarts \
-        the program that uses it, and waits until clients see the new certificate.\n\n\
-        The fault needs a kubeadm master with OpenSSL 3 and the keys of the certificate \
-        authorities. Quorate refuses to expire a certificate of an API server whose etcd is \
-        unhealthy, because that server could not start again.",
+        The replacement has the same key and subject names as the original, but expired in \
+        2020. Quorate restarts the component that uses the certificate. For serving \
+        certificates, it also waits until the component presents the expired one.\n\n\
+        The fault needs a kubeadm master with OpenSSL 3 and the CA keys. Quorate refuses to \
+        expire an API server certificate while etcd is unhealthy, because the API server could \
+        not restart.",
     what: "`expire`",
     fields: &[
         ON,
         Field::required(
             "certificate: apiserver",
-            "`apiserver` and `etcd-server`: for clients. `etcd-peer`: between etcd members. `apiserver-etcd-client`: of the API server \
-             for etcd. `apiserver-kubelet-client`: of the API server for kubelets",
+            "Certificate to expire. `apiserver` and `etcd-server` are serving certificates, and \
+             `etcd-peer` is used between etcd members. `apiserver-etcd-client` and \
+             `apiserver-kubelet-client` are the API server's client certificates",
             || CERTIFICATE.schema(),
         ),
     ],
@@ -43,32 +45,34 @@ pub(super) static KEY: Key = Key {
     spec: |fault| fault.parameter("certificate").map(spec),
 };
 
-fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let certificate = given
+fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let certificate = yaml
         .fields
-        .read("certificate", problems, |n, p| CERTIFICATE.decode(n, p))?;
+        .read("certificate", problems, |node, problems| {
+            CERTIFICATE.decode(node, problems)
+        })?;
     let is_possible =
-        given.scope.roles().etcd == Role::Master || user(certificate) != Service::Etcd;
-    let problem = "the etcd machines do not have the key of their authority";
-    given.check(
+        yaml.scope.roles().etcd == Role::Master || service_using(certificate) != Service::Etcd;
+    let problem = "external etcd machines do not have the key of the etcd CA";
+    yaml.check(
         "certificate",
         is_possible,
         problem,
-        "let a certificate of the API servers expire",
+        "expire an API server certificate instead, such as `apiserver-etcd-client`",
         problems,
     )?;
-    Some(given.fault(json!({ "certificate": certificate })))
+    Some(yaml.fault(json!({ "certificate": certificate })))
 }
 
 /// The service that uses a certificate.
-fn user(certificate: Certificate) -> Service {
+fn service_using(certificate: Certificate) -> Service {
     match certificate {
         Certificate::EtcdServer | Certificate::EtcdPeer => Service::Etcd,
         _ => Service::KubeApiserver,
     }
 }
 
-/// Checks that the API servers can start again, which they do only if their etcd works.
+/// Checks that etcd is healthy, because an API server cannot restart without it.
 async fn check_preconditions(tools: &FaultTools<'_>, on: &[MachineName]) -> Result<()> {
     let is_stacked = tools
         .fleet
@@ -83,13 +87,13 @@ async fn check_preconditions(tools: &FaultTools<'_>, on: &[MachineName]) -> Resu
 }
 
 fn spec(certificate: Certificate) -> FaultSpec {
-    let user = user(certificate);
+    let service = service_using(certificate);
     FaultSpec {
         subject: Some(certificate.to_string()),
-        effects: Vec::from_iter((user == Service::Etcd).then_some(Effect::EtcdImpaired)),
-        acts_on: Some(user),
-        // kubelet restarts the program that uses the certificate.
-        needs: match user {
+        effects: Vec::from_iter((service == Service::Etcd).then_some(Effect::EtcdImpaired)),
+        acts_on: Some(service),
+        // kubelet restarts the component that uses the certificate.
+        needs: match service {
             Service::Etcd => &[Service::Kubelet, Service::Containerd, Service::Etcd],
             _ => &[
                 Service::Kubelet,
@@ -100,28 +104,28 @@ fn spec(certificate: Certificate) -> FaultSpec {
         needs_to_restore: &[Service::Kubelet, Service::Containerd],
         programs: &["openssl"],
         // Only an API server needs etcd to start again.
-        check_preconditions: match user {
+        check_preconditions: match service {
             Service::Etcd => None,
             _ => Some(|tools, on| Box::pin(check_preconditions(tools, on))),
         },
         without_kubeadm: Some("replace the certificate in a `run` step"),
         script: Some(Box::new(move |tools, machine| {
-            let own = tools.address(machine);
+            let address = tools.address(machine);
             Script {
                 text: include_str!("expire.sh"),
-                inject: args(&[&"expire", &certificate, &own]),
-                undo: args(&[&"renew", &certificate, &own]),
+                inject: args(&[&"expire", &certificate, &address]),
+                undo: args(&[&"renew", &certificate, &address]),
             }
         })),
-        // The program could not start with two certificates that have expired.
+        // The component could not start with two expired certificates.
         excludes: Some(Box::new(|next, _| next.name == KEY.name())),
-        ..FaultSpec::on_machine("replaces the certificate, and restarts the program that uses it")
+        ..FaultSpec::on_machine("replaces the certificate and restarts the component that uses it")
     }
 }
 
 impl constructors::Fault {
-    /// Replaces a certificate of the control plane with one that has expired, and restarts the
-    /// program that uses it. [`restore`](Self::restore) reverts it.
+    /// Replaces a control plane certificate with an expired one, and restarts the component that
+    /// uses it. [`restore`](Self::restore) reverts the fault.
     ///
     /// YAML: `expire: { certificate: apiserver, on: master2 }`
     pub fn expire(certificate: Certificate, on: impl Into<constructors::Target>) -> Self {

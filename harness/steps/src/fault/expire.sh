@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# Replaces a certificate of the control plane with one that has expired, or puts the original back, and restarts the program that uses
-# it: expire.sh expire|renew CERTIFICATE ADDRESS
+# Replaces a control plane certificate with an expired copy (`expire`) or with the original
+# (`renew`), and restarts the component that uses it.
+# Usage: expire.sh expire|renew CERTIFICATE ADDRESS
 verb=$1 name=$2 address=$3
 pki=/etc/kubernetes/pki
 program=kube-apiserver ca=$pki/ca port=
 pid() { static_pod_pid "$program"; }
 case $name in
 apiserver)
-  # After a crash, there is no process.
+  # The process does not exist after a crash.
   port=$(xargs -0 -n 1 < "/proc/$(pid)/cmdline" 2> /dev/null | sed -n 's/^--secure-port=//p' || true)
   port=${port:-6443}
   ;;
@@ -22,7 +23,7 @@ end_of() { openssl x509 -noout -enddate | cut -d = -f 2; }
 served() { timeout 5 openssl s_client -connect "$address:$port" < /dev/null 2> /dev/null | end_of 2> /dev/null || true; }
 is_used() { [ -z "$port" ] || [ "$(served)" = "$(end_of < "$file.crt")" ]; }
 
-# The same certificate, but for its time.
+# Prints a copy of the certificate whose validity period is in the past.
 expired() {
   local work status=0
   work=$(mktemp -d)
@@ -54,7 +55,7 @@ END
 case $verb in
 expire)
   looking
-  [ ! -e "$original" ] || refuse "$original is left from an earlier fault: compare it with $file.crt, and remove it"
+  [ ! -e "$original" ] || refuse "$original is left over from an earlier fault: compare it with $file.crt, and remove it"
   is_used || refuse "$program does not use $file.crt"
   new=$(expired) || refuse "cannot sign an expired copy of $file.crt"
   changing
@@ -64,7 +65,7 @@ expire)
   ;;
 renew)
   [ -s "$original" ] || gone "$file.crt was replaced"
-  # Somebody may have renewed it.
+  # Keep a certificate that was renewed while the fault was active.
   if openssl x509 -noout -checkend 0 -in "$file.crt" > /dev/null; then
     rm "$original"
     gone "$file.crt was renewed"
@@ -75,7 +76,7 @@ esac
 echo "$new" > "$file.crt"
 before=$(pid)
 [ -z "$before" ] || kill -KILL "$before" || true
-# kubelet waits for up to five minutes before it restarts a program that has often ended.
+# kubelet's crash loop back-off lasts up to five minutes.
 end=$((SECONDS + 310))
 while [ "$SECONDS" -lt "$end" ]; do
   now=$(pid)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Replaces programs in the test of stress-memory.sh, which follows this text. The files of the machine are in the directory $FAKE_ROOT. What
-# `head` writes counts as used memory, unless there is a file `uncounted`.
+# Test stubs that are prepended to stress-memory.sh. $FAKE_ROOT is the machine's root directory.
+# Data written by `head` counts as used memory, unless the file `uncounted` exists.
 readlink() { cat "$FAKE_ROOT/namespace"; }
 mount() { touch "$FAKE_ROOT/mounted"; }
 mountpoint() { [ -e "$FAKE_ROOT/mounted" ]; }

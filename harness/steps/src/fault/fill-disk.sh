@@ -1,24 +1,26 @@
 #!/usr/bin/env bash
-# Fills the volumes of some pods, or else etcd's disk, except for LEAVE bytes, or frees them again, and prints the proof:
-# fill-disk.sh MANIFESTS fill LEAVE [POD_UID...] | free
-# A unit keeps them full, like a program that goes on writing.
+# Fills the volumes of the given pods, or etcd's disk if no pods are given, leaving LEAVE bytes
+# free. A systemd unit keeps them full until `free` is called.
+# Usage: fill-disk.sh MANIFESTS fill LEAVE [POD_UID...]
+#        fill-disk.sh MANIFESTS free
 verb=$2 leave=${3:-0}
 state=/run/quorate/fill-disk # after a reboot, only the manifest says where etcd's data is
 free() { df --output=avail --block-size=1 "$1" | tail -n 1 | tr -d ' '; }
 # is_full DIRECTORY LEAVE
 is_full() { [ "$(free "$1")" -le "$(($2 + 1048576))" ]; }
-# Whether etcd has been running for a minute. If it started later, the full disk may be about to stop it.
-runs() { [ "$(ps -o etimes= -p "$(static_pod_pid etcd)" 2> /dev/null || echo 0)" -ge 60 ]; }
+# Whether etcd has been up for a minute. A younger process may be about to crash on the full disk.
+etcd_is_stable() { [ "$(ps -o etimes= -p "$(static_pod_pid etcd)" 2> /dev/null || echo 0)" -ge 60 ]; }
 
-# Whether kubelet uses the API server of this machine, as it does from Kubernetes 1.33 on. That API server needs the etcd that
-# kubelet has to start.
-asks_itself() {
+# Whether kubelet uses the local API server, as it does since Kubernetes 1.33. That API server
+# depends on the etcd member that kubelet has to start.
+uses_local_api_server() {
   local server
   server=$(sed -n 's|^ *server: https://\(.*\):[0-9]*$|\1|p' /etc/kubernetes/kubelet.conf 2> /dev/null) || return 1
   [ -n "$server" ] && [ -n "$(ip -o address show to "$server" 2> /dev/null)" ]
 }
 
-# Takes the free space of a directory's file system, unless somebody has deleted Quorate's file: top_up DIRECTORY LEAVE
+# top_up DIRECTORY LEAVE
+# Claims the free space of a file system, unless the fill file has been deleted.
 top_up() {
   # Write through the descriptor, so that a deleted file is not created again.
   local fill=/dev/fd/3 extra=$(($(free "$1") - $2))
@@ -35,7 +37,7 @@ keep_full() {
 }
 
 fill() {
-  local data=$1 fill=$1/quorate-fill size before now told said
+  local data=$1 fill=$1/quorate-fill size before now message error
   size=$(df --output=size --block-size=1M "$data" | tail -n 1 | tr -d ' ')
   before=$(free "$data")
   touch "$fill"
@@ -43,18 +45,18 @@ fill() {
   sync "$fill"
   now=$(free "$data")
   is_full "$data" "$leave" || fail "$now bytes are still free instead of $leave"
-  told="free space on the $size MiB file system went from $before to $now bytes"
+  message="free space on the $size MiB file system went from $before to $now bytes"
   if [ "$leave" = 0 ]; then
-    if said=$(LC_ALL=C dd if=/dev/zero of="$data/quorate-probe" bs=64k count=1 conv=fsync status=none 2>&1); then
+    if error=$(LC_ALL=C dd if=/dev/zero of="$data/quorate-probe" bs=64k count=1 conv=fsync status=none 2>&1); then
       rm -f "$data/quorate-probe"
       fail "the disk is not full: 64 KiB could still be written"
     fi
     rm -f "$data/quorate-probe"
     # Deleting the probe may have freed a block.
     top_up "$data" 0 || true
-    told="$told; writes fail with: ${said##*: }"
+    message="$message; writes fail with: ${error##*: }"
   fi
-  echo "$told"
+  echo "$message"
 }
 
 case $verb in
@@ -62,7 +64,7 @@ fill)
   looking
   if [ $# -gt 3 ]; then directories=$(volumes_of "${@:4}"); else directories=$(etcd_option "$1" data-dir); fi
   while read -r data; do
-    # Otherwise, this could fill the host's disk.
+    # Filling a shared file system could fill the host's disk.
     mountpoint -q "$data" || refuse "refusing to fill the disk: $data is not a separate file system"
     [ ! -e "$data/quorate-fill" ] || refuse "$data/quorate-fill already exists"
     [ "$(free "$data")" -gt "$leave" ] || refuse "only $(free "$data") bytes are free, so there is nothing to fill"
@@ -79,35 +81,35 @@ free)
   if [ -e "$state" ]; then directories=$(cat "$state"); else directories=$(etcd_option "$1" data-dir); fi
   systemctl stop quorate-fill-disk 2> /dev/null || true
   leave=$(cat "$state.leave" 2> /dev/null || echo 0)
-  ran=yes missing='' told='' was_full=no
-  [[ $directories == /var/lib/quorate/volumes/* ]] || runs || ran=no
+  ran=yes missing='' message='' was_full=no
+  [[ $directories == /var/lib/quorate/volumes/* ]] || etcd_is_stable || ran=no
   while read -r data; do
     if [ ! -e "$data/quorate-fill" ]; then
       missing=$data/quorate-fill
       if is_full "$data" "$leave" 2> /dev/null; then was_full=yes; fi
-      # It may only have been moved.
+      # The file may have been moved rather than deleted.
       find "$data" -xdev -type f -name quorate-fill -delete 2> /dev/null || true
       continue
     fi
     was_full=yes
     rm "$data/quorate-fill"
     sync "$data"
-    told="${told:+$told; }$(free "$data") bytes are free again"
+    message="${message:+$message; }$(free "$data") bytes are free again"
   done <<< "$directories"
   rm -f "$state" "$state.sh" "$state.leave"
   [ -z "$missing" ] || [ "$was_full" = no ] || partly_gone "$missing does not exist"
   [ -z "$missing" ] || gone "$missing does not exist"
   if [ "$ran" = no ] && systemctl is-active --quiet kubelet; then
-    told="$told; etcd was not running or had just started"
+    message="$message; etcd was not running or had just started"
     # kubelet waits up to five minutes before it restarts a container that keeps failing. Restarting kubelet resets this delay, but
     # takes two minutes if kubelet uses this machine's API server.
-    if asks_itself; then
-      told="$told, and kubelet will restart it after its back-off delay"
+    if uses_local_api_server; then
+      message="$message, and kubelet will restart it after its back-off delay"
     else
       systemctl restart kubelet
-      told="$told, so kubelet was restarted to start it at once"
+      message="$message, so kubelet was restarted to start it immediately"
     fi
   fi
-  echo "$told"
+  echo "$message"
   ;;
 esac

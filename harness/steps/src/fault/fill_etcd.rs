@@ -1,4 +1,5 @@
-//! `fill-etcd`: the quota of etcd's database is used up. It is reverted as an operator would.
+//! `fill-etcd`: exhausts etcd's storage quota. The revert follows etcd's documented recovery
+//! procedure.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,21 +16,22 @@ use crate::constructors;
 
 pub(super) static KEY: Key = Key::machines(
     "fill-etcd: master2",
-    "Fill etcd's database to its quota, which raises the alarm `NOSPACE`",
+    "Fill etcd's database to its quota, which raises the `NOSPACE` alarm",
     "\
-    The alarm stops writes to the API in the whole cluster. Quorate restarts the member to lower \
-    its quota, and again to reset it. `restore` follows the usual recovery procedure: delete the \
-    keys, compact, defragment and disarm the alarm.\n\n\
-    The fault is refused if etcd already has an alarm, or if a member is unhealthy for a reason \
-    other than an active fault.",
+    The alarm blocks API writes in the whole cluster. Quorate restarts the member with a lower \
+    quota, and writes keys until the quota is exceeded. `restore` restarts the member with its \
+    original quota, and then follows the usual recovery procedure: delete the keys, compact, \
+    defragment and disarm the alarm.\n\n\
+    Quorate refuses the fault if etcd already has an alarm, or if a member is unhealthy for a \
+    reason other than an active fault.",
     |_| Some(spec()),
 );
 
-/// The keys that use up the quota.
+/// The prefix of the filler keys.
 const KEYS: &str = "/quorate/fill/";
-/// The end of the range of these keys.
+/// The exclusive end of the filler key range.
 const KEYS_END: &str = "/quorate/fill0";
-/// How much space is left above the size of the database.
+/// The difference between the lowered quota and the current database size, in bytes.
 const HEADROOM: u64 = 4 << 20;
 
 fn spec() -> FaultSpec {
@@ -39,7 +41,7 @@ fn spec() -> FaultSpec {
         needs,
         needs_to_restore: needs,
         needs_network: true,
-        // The member's manifest is set aside, so no other fault can do that. Killing works without.
+        // Only one fault can replace the member's manifest. `kill-service` does not touch it.
         excludes: Some(Box::new(|next, spec| {
             spec.uses(Service::Etcd) && !next.has(&Effect::ServiceKilled(Service::Etcd))
         })),
@@ -48,7 +50,7 @@ fn spec() -> FaultSpec {
         inject: Some(|tools, machine, _| Box::pin(inject(tools, machine))),
         restore: Some(|tools, machine, _| Box::pin(restore(tools, machine))),
         ..FaultSpec::from_outside(
-            "gives the member a lower quota, and writes keys below `/quorate/fill/`",
+            "lowers the etcd member's quota and writes keys under `/quorate/fill/`",
         )
     }
 }
@@ -91,12 +93,12 @@ async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confirm
         &[&"-e", &"/--quota-backend-bytes=/d", &"-e", &add],
     )
     .await?;
-    etcd::serves(tools, machine).await?;
+    etcd::wait_until_serving(tools, machine).await?;
     let count = AtomicU64::new(0);
-    let value = etcd::base64(vec![0; etcd::VALUE]);
+    let value = etcd::base64(vec![0; etcd::VALUE_SIZE]);
     let full = etcd::retry(tools, || async {
         let key = etcd::base64(format!("{KEYS}{}", count.fetch_add(1, Ordering::Relaxed)));
-        match etcd::ask(
+        match etcd::post(
             tools,
             machine,
             "kv/put",
@@ -124,45 +126,46 @@ async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confirm
     })
 }
 
-/// Puts the member's own quota back, and frees space as an operator would.
+/// Restores the member's original quota, frees the space and disarms the alarm.
 async fn restore(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confirmation> {
     let begun = Timestamp::now();
     let started = etcd::start_again(tools, machine).await?;
     let keys = json!({ "key": etcd::base64(KEYS), "range_end": etcd::base64(KEYS_END) });
-    let deleted = etcd::ask(tools, machine, "kv/deleterange", keys).await?;
+    let deleted = etcd::post(tools, machine, "kv/deleterange", keys).await?;
     let mut raised = etcd::alarms(tools, machine).await?;
     raised.retain(|alarm| alarm["alarm"] == "NOSPACE");
     if raised.is_empty() {
         return Err(FaultError::Gone(
-            "the fault did not last: etcd no longer had an alarm".into(),
+            "the fault ended early: etcd no longer had an alarm".into(),
         ));
     }
     let revision = &deleted["header"]["revision"];
     let compact = json!({ "revision": revision, "physical": true });
-    match etcd::ask(tools, machine, "kv/compaction", compact).await {
-        // By an earlier attempt.
+    match etcd::post(tools, machine, "kv/compaction", compact).await {
+        // An earlier attempt to revert may already have compacted this revision.
         Err(error) if !error.to_string().contains("has been compacted") => return Err(error),
         _ => {}
     }
-    etcd::ask(tools, machine, "maintenance/defragment", json!({})).await?;
+    etcd::post(tools, machine, "maintenance/defragment", json!({})).await?;
     for alarm in raised {
         // Like etcdctl, disarm the alarm of each member by its id.
         let disarm = json!({ "action": "DEACTIVATE", "memberID": alarm["memberID"], "alarm": alarm["alarm"] });
-        etcd::ask(tools, machine, "maintenance/alarm", disarm).await?;
+        etcd::post(tools, machine, "maintenance/alarm", disarm).await?;
     }
     etcd::retry(tools, || async {
         Ok(etcd::alarms(tools, machine).await?.is_empty().then_some(()))
     })
     .await?;
     let proof = format!(
-        "{started}; deleted the keys, compacted and defragmented the database, and disarmed the alarm"
+        "{started}; deleted the keys, compacted and defragmented the database, and disarmed the \
+         alarm"
     );
     Ok(Confirmation { begun, proof })
 }
 
 impl constructors::Fault {
-    /// Fills etcd's database to its quota. This raises the alarm `NOSPACE`, which stops writes in
-    /// the whole cluster. [`restore`](Self::restore) reverts it.
+    /// Fills etcd's database to its quota. This raises the `NOSPACE` alarm, which blocks writes in
+    /// the whole cluster. [`restore`](Self::restore) reverts the fault.
     ///
     /// YAML: `fill-etcd: master2`
     pub fn fill_etcd(on: impl Into<constructors::Target>) -> Self {

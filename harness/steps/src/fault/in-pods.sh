@@ -1,13 +1,12 @@
 #!/usr/bin/env bash
-# Injects a fault into some pods of this machine, and prints the proof:
+# Injects or reverts a fault in pods on this machine. Usage:
 #   in-pods.sh ID pause -- POD...
 #   in-pods.sh ID isolate -- POD...
 #   in-pods.sh ID block both|in|out PORTS -- POD...
 #   in-pods.sh ID slow RATE DELAY LOSS MACHINE... -- POD...
 #   in-pods.sh ID restore
-# A POD is NAME/UID/ADDRESS.
-# Lists have commas. The function `slow` is slow.sh.
-# Before each change, the command that undoes it goes into the file of this ID.
+# POD is NAME/UID/ADDRESS, and PORTS is comma-separated. in_pods.rs prepends slow.sh as the function
+# `slow`. Undo commands are appended to a log named after ID, which `restore` runs in reverse.
 undo=/run/quorate/in-pods-$1 id=$1 fault=$2
 shift 2
 parameters=()
@@ -24,7 +23,7 @@ inside() {
 }
 # Kubernetes may replace a pod that has a fault. The fault then ends with the pod.
 exists() { [ -e "/run/netns/$1" ] || { replaced=yes && false; }; }
-# The same pod gets a new network namespace if its sandbox dies.
+# A pod gets a new network namespace if its sandbox dies, which ends the fault early.
 keeps_namespace() { # NAMESPACE UID
   if exists "$1"; then has_pods=yes; else [ -z "$(quorate_processes "$2")" ]; fi
 }
@@ -34,10 +33,10 @@ checksum() { inside "$1" nft --stateless list table netdev "$2" | cksum | cut -d
 is_unchanged() { # NAMESPACE TABLE UID CHECKSUM
   [ "$(checksum "$1" "$2")" = "$4" ] || [ -z "$(quorate_processes "$3")" ]
 }
-# Also adds the packets that the table has dropped to $dropped.
+# Deletes a table, and adds the number of packets that it dropped to $dropped.
 remove_table() { # NAMESPACE TABLE
   local tables rules
-  # If nft does not work, the rules must not seem to be gone.
+  # A failure of nft must not be mistaken for a missing table.
   tables=$(inside "$1" nft list tables) || fail "cannot list the nftables tables"
   [[ $tables == *"$2"* ]] || return 0
   rules=$(inside "$1" nft list table netdev "$2")
@@ -45,7 +44,8 @@ remove_table() { # NAMESPACE TABLE
   dropped=$((dropped + $(count_packets <<< "$rules")))
   [[ $rules != *'jump lose'* ]] || was_active=yes
 }
-# Each pod has its own table, named `$table`. The counters would end with the pod, so this keeps its namespace until the revert.
+# Loads `$table` into the pod's network namespace. A bind mount keeps the namespace alive until the
+# revert, so that the packet counters survive the pod.
 add_table_in_pod() { # RULES
   local kept=$undo-$namespace
   touch "$kept" && remember rm "$kept"
@@ -62,9 +62,9 @@ slow_inside() {
   SLOW_STATE=$undo-$1 inside "$1" bash -euo pipefail -c "$(declare -f); slow \"\$@\"" slow "${@:2}" && was_active=yes
 }
 
-# Whether each thread of a process has stopped or ended. A zombie never stops.
+# Whether all threads of a process have stopped or exited. Zombies never enter the stopped state.
 is_stopped() { ! grep -qs '^State:.[^TtZX]' "/proc/$1/task/"*/status; }
-# Parents come first, so that they do not see their children stop. A process may start another one meanwhile.
+# Stops parents first, so that they do not see their children stop. Repeats to catch new forks.
 pause() {
   local started pid running
   for _ in $(seq 300); do
@@ -89,7 +89,8 @@ resume() { # START_TIME PID UID
     return 0
   fi
   is_stopped "$2" && kill -CONT "$2" || return
-  # The sandbox does no work, and no restart of a container replaces it. Only containers mount something from this directory.
+  # Ignore the sandbox process, which does no work and survives container restarts. Only containers
+  # have mounts from this directory.
   if grep -qsF "/$3/containers/" "/proc/$2/mountinfo"; then was_active=yes has_pods=yes; fi
 }
 
@@ -119,24 +120,24 @@ inject() {
 }
 
 if [ "$fault" = restore ]; then
-  [ -e "$undo" ] || gone "the machine no longer knows it"
+  [ -e "$undo" ] || gone "the machine has no record of the fault"
   replaced='' lapsed='' dropped='' was_active='' has_pods=''
-  while read -r -a command; do "${command[@]}" > /dev/null || lapsed='something else has ended it in one of the pods'; done < <(tac "$undo")
+  while read -r -a command; do "${command[@]}" > /dev/null || lapsed='it was removed from one of the pods'; done < <(tac "$undo")
   rm "$undo"
   if [[ -n $lapsed && -n $was_active && -n $has_pods ]]; then partly_gone "$lapsed"; fi
   [ -z "$lapsed" ] || gone "$lapsed"
-  ended=${replaced:+; some of them or their processes had ended meanwhile}
+  ended=${replaced:+; some pods or processes had already exited}
   if [ -z "$has_pods" ]; then
-    ended='; all of them had ended or restarted meanwhile'
+    ended='; all pods had already exited or restarted'
     result pods-remaining 0
   fi
   [ -z "$dropped" ] || result dropped-packets "$dropped"
-  echo "ended the fault in the pods${dropped:+, which dropped $dropped packets}$ended"
+  echo "reverted the fault in the pods${dropped:+, which dropped $dropped packets}$ended"
   exit
 fi
 
 looking
-[ ! -e "$undo" ] || refuse "these pods still have an earlier $fault"
+[ ! -e "$undo" ] || refuse "an earlier $fault is still active in these pods"
 if [[ $fault != pause && $fault != slow ]]; then nft list tables > /dev/null || refuse "\`$fault\` needs nft: install the package nftables"; fi
 found=()
 for pod in "${pods[@]}"; do
@@ -145,9 +146,9 @@ for pod in "${pods[@]}"; do
   [ -n "$pid" ] || refuse "no container of $name is running: wait until the pod is ready"
   namespace=$(ip netns identify "$pid" | head -n 1)
   if [ "$fault" = pause ]; then
-    ! is_stopped "$pid" || refuse "$name is paused already"
+    ! is_stopped "$pid" || refuse "$name is already paused"
   elif [ -z "$namespace" ]; then
-    refuse "$name has no network of its own: remove \`pods\`, and write \`on: node-of LABELS\`"
+    refuse "$name has no network namespace of its own: remove \`pods\`, and write \`on: node-of LABELS\`"
   fi
   found+=("$pod/$namespace")
 done

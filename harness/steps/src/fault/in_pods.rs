@@ -1,5 +1,5 @@
-//! `pods` in `pause`, `isolate`, `block` and `slow`: the fault hits some pods, and
-//! spares the rest of their nodes.
+//! Support for the `pods` parameter of `pause`, `isolate`, `block` and `slow`, which confines a
+//! fault to the matching pods instead of whole machines.
 
 use futures::FutureExt;
 use k8s_openapi::api::core::v1::Pod;
@@ -26,31 +26,32 @@ const SCRIPT: &str = concat!(
 
 pub(super) const ON: Field = Field::optional(
     "on: master2",
-    "Machines to act on. Default with `pods`: all nodes with such a pod",
+    "Machines to act on. With `pods`, defaults to all nodes that run a matching pod",
     target::schema,
 );
 pub(super) const PODS: Field = Field::optional(
     "pods: app=db",
-    "Act only on [the pods with these labels](#faults-in-pods)",
+    "Label selector. Applies the fault to the matching pods instead of whole machines",
     text_schema,
 );
 
-/// Confines a fault to the pods of its step, if that names any.
+/// Adds the step's `pods` selector to `fault`. Reports an error if the step has neither `pods` nor
+/// `on`.
 pub(super) fn decode(
     fault: FaultAction,
-    given: &FaultYaml<'_>,
+    yaml: &FaultYaml<'_>,
     problems: &mut Problems,
 ) -> Option<FaultAction> {
-    if given.fields.get("pods").is_some() {
+    if yaml.fields.get("pods").is_some() {
         return Some(FaultAction {
-            pods: Some(given.pods(problems)?),
+            pods: Some(yaml.pods(problems)?),
             ..fault
         });
     }
-    given.check(
+    yaml.check(
         "on",
-        given.fields.get("on").is_some(),
-        "this step does not say what it acts on",
+        yaml.fields.get("on").is_some(),
+        "this step has no target",
         "add `on: MACHINE`, or `pods: LABEL=VALUE`",
         problems,
     )?;
@@ -76,7 +77,7 @@ pub(super) fn spec(
             inject: [args(&[&id, &name]), arguments(tools, machine)].concat(),
             undo: args(&[&id, &"restore"]),
         })),
-        look_up: Some(|tools, machine, verb| look_up(tools, machine, verb).boxed_local()),
+        look_up: Some(|tools, machine, action| look_up(tools, machine, action).boxed_local()),
         ..FaultSpec::on_machine(how)
     }
 }
@@ -91,39 +92,42 @@ pub(super) fn firewall(fault: &FaultAction, arguments: Vec<String>) -> FaultSpec
     }
 }
 
-/// The pods, as arguments of the script.
+/// Finds the matching pods on a machine, and formats them as script arguments.
 async fn look_up(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    verb: &FaultAction,
+    action: &FaultAction,
 ) -> Result<Vec<String>> {
     let mut arguments = vec!["--".to_owned()];
-    let here = pod::find(tools, machine, verb).await?;
-    for pod in &here {
-        if tools.active.has_already(pod, verb) {
+    let pods = pod::find(tools, machine, action).await?;
+    for pod in &pods {
+        if tools.active.has_already(pod, action) {
             return Err(FaultError::Refused(format!(
-                "{} still has this fault from an earlier step: end that with `restore` first",
+                "{} still has this fault from an earlier step: revert it with `restore` first",
                 pod.name_any()
             )));
         }
-        arguments.push(argument(pod, !verb.has(&Effect::PodsFrozen))?);
+        arguments.push(argument(pod, !action.has(&Effect::PodsFrozen))?);
     }
-    tools.active.remember_hit(machine, verb, here);
+    tools.active.remember_hit(machine, action, pods);
     Ok(arguments)
 }
 
-fn argument(pod: &Pod, is_about_network: bool) -> Result<String> {
+fn argument(pod: &Pod, is_network_fault: bool) -> Result<String> {
     let name = pod.name_any();
     if is_static(pod) {
         return Err(FaultError::Refused(format!(
-            "{name} is a static pod: use a fault of its machine or its service"
+            "{name} is a static pod: target its machine or service instead"
         )));
     }
-    let addresses = pod.status.iter().flat_map(|it| it.pod_ips.iter().flatten());
-    let addresses = Vec::from_iter(addresses.map(|it| it.ip.as_str()));
-    if is_about_network && addresses.iter().any(|it| it.contains(':')) {
+    let addresses = pod
+        .status
+        .iter()
+        .flat_map(|status| status.pod_ips.iter().flatten());
+    let addresses = Vec::from_iter(addresses.map(|address| address.ip.as_str()));
+    if is_network_fault && addresses.iter().any(|address| address.contains(':')) {
         return Err(FaultError::Refused(format!(
-            "{name} has an IPv6 address, and this fault covers only IPv4"
+            "{name} has an IPv6 address, and this fault supports only IPv4"
         )));
     }
     Ok(format!(

@@ -1,4 +1,4 @@
-//! Injects and reverts faults.
+//! Injects and reverts faults according to their specs, and records each change as an event.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -28,12 +28,12 @@ use super::tools::{FaultTools, LIMIT};
 use super::{inverse, restore, spec};
 
 const RUNTIME_INTERVAL: Duration = Duration::from_secs(1);
-/// The time limit of runtime.sh, which gives the runtime 10 s.
+/// The timeout of runtime.sh, which itself waits up to 10 s for the runtime.
 const RUNTIME_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Separates what was done from a problem that does not change that: something else had ended the
-/// fault before, its effect is not proven, or the cluster did not let it finish.
-fn or_problem(result: Result<Confirmation>) -> Result<(Confirmation, Result<()>)> {
+/// Splits off the errors for which the action must still be recorded: the fault ended early, had no
+/// effect, or was blocked by the cluster. Other errors are returned in the outer `Result`.
+fn split_problem(result: Result<Confirmation>) -> Result<(Confirmation, Result<()>)> {
     let (begun, error) = match result {
         Err(
             error @ (FaultError::Gone(_)
@@ -51,14 +51,14 @@ fn or_problem(result: Result<Confirmation>) -> Result<(Confirmation, Result<()>)
 /// The results that a revert script reports with `result KEY VALUE` from common.sh.
 #[derive(Debug, Default, PartialEq)]
 struct RevertResults {
-    /// A network fault has had no effect.
+    /// A network fault dropped no packets.
     dropped_nothing: bool,
-    /// A fault in pods had already ended with those pods.
+    /// A pod fault had already ended, because all of its pods had exited or restarted.
     pods_ended: bool,
 }
 
 impl RevertResults {
-    /// Splits the output of a script into its results and the text for people.
+    /// Splits a script's output into results and human-readable text.
     fn parse(output: &str) -> (Self, String) {
         let mut results = Self::default();
         let mut text = Vec::new();
@@ -76,12 +76,12 @@ impl RevertResults {
     }
 }
 
-/// What has become of a fault that `restore` has ended.
+/// The outcome of reverting one fault.
 #[derive(Default)]
 struct Restored {
-    /// Whether Kubernetes had ended it before, by replacing its pods or restarting their containers.
+    /// Whether Kubernetes had already ended the fault by replacing or restarting its pods.
     had_healed: bool,
-    /// Why it has tested nothing, if that is so.
+    /// An error message if the fault had no effect.
     missed: Option<String>,
 }
 
@@ -91,64 +91,63 @@ impl Restored {
     }
 }
 
-/// What it takes to inject and revert faults.
+/// The dependencies needed to inject and revert faults.
 pub struct FaultContext<'a> {
-    /// The machines.
+    /// The cluster's machines.
     pub fleet: &'a Fleet,
-    /// The credentials of etcd.
+    /// Credentials and clients for the API and etcd.
     pub access: &'a Access,
-    /// The run's log.
+    /// The run's event log.
     pub recorder: &'a Recorder,
     /// Cancels the work in progress.
     pub cancel: &'a CancellationToken,
-    /// The step of the scenario; none at the end of a run.
+    /// The index of the current step, or `None` during the cleanup at the end of a run.
     pub step: Option<usize>,
     /// The faults that are active now.
     pub active: &'a FaultTracker,
-    /// Where Kubernetes keeps its services.
+    /// The paths and services of the cluster's Kubernetes distribution.
     pub layout: &'static Layout,
-    /// For each machine, Bash that sets the variables of the user's commands. Reverts need none.
+    /// For each machine, Bash that exports the variables for user commands. Not used by reverts.
     pub exports: BTreeMap<MachineName, String>,
 }
 
-/// What happened to each active fault at the end, in sentences.
+/// The outcome of [`FaultContext::end_all`], as messages for the user.
 #[derive(Debug, Default)]
 pub struct RevertedFaults {
-    /// Quorate reverted these.
+    /// Faults that Quorate reverted.
     pub reverted: Vec<String>,
-    /// Why some faults have not tested what the scenario says.
+    /// Explanations for faults that had no effect, partly ended early, or could not be verified.
     pub missed: Vec<String>,
-    /// Something else had ended these.
+    /// Faults that had already ended.
     pub gone: Vec<String>,
-    /// These may still be active.
+    /// Faults that could not be reverted and may still be active.
     pub failed: Vec<String>,
 }
 
 impl FaultContext<'_> {
-    /// Does what a step other than `restore` says, to all of its machines at once.
-    pub async fn inject(&self, verb: &FaultAction, on: &[MachineName]) -> Result<()> {
-        let verb = &verb.with_named_peers(self.fleet.machines(), on);
+    /// Performs an action other than `restore` on all of the given machines concurrently.
+    pub async fn inject(&self, action: &FaultAction, on: &[MachineName]) -> Result<()> {
+        let action = &action.with_named_peers(self.fleet.machines(), on);
         let faults = self.active.faults();
         for machine in on {
-            if let Some(active) = faults.on(machine).find(|active| conflict(active, verb)) {
+            if let Some(active) = faults.on(machine).find(|active| conflict(active, action)) {
                 return Err(FaultError::Other(format!(
                     "cannot `{}` {machine} while `{}` is active there",
-                    verb.name, active.name
+                    action.name, active.name
                 )));
             }
         }
-        if let Some(check_preconditions) = spec(verb).check_preconditions {
+        if let Some(check_preconditions) = spec(action).check_preconditions {
             check_preconditions(&self.tools(), on)
                 .await
                 .map_err(FaultError::refused)?;
         }
-        self.active.begin_step(on, verb);
-        // Every machine finishes, even if another one refuses. Otherwise nobody would know whether
-        // it was changed.
+        self.active.begin_step(on, action);
+        // Let every machine finish even if another fails. Canceling would leave its state unknown.
         let each = on
             .iter()
             .zip(vec![PowerCutBarrier::default(); on.len()])
-            .map(|(machine, together)| self.inject_into(machine, verb, together));
+            .map(|(machine, barrier)| self.inject_into(machine, action, barrier));
         let results = join_all(each).await;
         results.into_iter().collect()
     }
@@ -156,32 +155,32 @@ impl FaultContext<'_> {
     async fn inject_into(
         &self,
         machine: &MachineName,
-        verb: &FaultAction,
-        together: PowerCutBarrier,
+        action: &FaultAction,
+        barrier: PowerCutBarrier,
     ) -> Result<()> {
-        // Before anything changes on the machine: what fails or is killed halfway may have
-        // happened.
-        self.active.begin(machine, verb)?;
+        // Record the fault before changing the machine, because an injection that fails or is
+        // killed may be partially applied.
+        self.active.begin(machine, action)?;
         let tools = FaultTools {
-            together: Cell::new(together),
+            barrier: Cell::new(barrier),
             ..self.tools()
         };
-        let result = self.act(tools, machine, verb, false).boxed_local().await;
+        let result = self.act(tools, machine, action, false).boxed_local().await;
         if let Err(FaultError::Refused(_)) = result {
-            // Otherwise the revert would change a machine that was not changed.
-            self.active.give_up(machine, verb);
-            self.end_lease(machine, verb).await;
+            // The machine is unchanged, so there is nothing to revert.
+            self.active.give_up(machine, action);
+            self.end_lease(machine, action).await;
         }
-        let (done, problem) = or_problem(result)?;
-        let reverted = self.active.end(machine, verb);
+        let (done, problem) = split_problem(result)?;
+        let reverted = self.active.end(machine, action);
         for fault in &reverted {
             self.end_lease(machine, fault).await;
         }
-        self.record(machine, verb, reverted, done);
-        let hit = self.active.hit_by(machine, verb);
+        self.record(machine, action, reverted, done);
+        let hit = self.active.hit_by(machine, action);
         let pods = BTreeMap::from_iter(
             hit.iter()
-                .map(|it| (watch::key(it), it.uid().unwrap_or_default())),
+                .map(|pod| (watch::key(pod), pod.uid().unwrap_or_default())),
         );
         if !pods.is_empty() {
             self.recorder.record(EventKind::PodsHit {
@@ -189,15 +188,16 @@ impl FaultContext<'_> {
                 pods,
             });
         }
-        if verb.commands.is_some() {
+        if action.commands.is_some() {
             self.check_runtime(machine).await;
         }
         problem
     }
 
-    /// Records whether the container runtime of a machine responds, if that has changed. Call this
-    /// after a command of the user's: without its runtime, a kubelet repeats the last status of its
-    /// pods, and the node stays Ready for 30 s or more.
+    /// Records an event if the machine's container runtime has started or stopped responding.
+    ///
+    /// Call this after a user command. Without its runtime, kubelet keeps reporting the last status
+    /// of its pods, and the node stays Ready for 30 s or more.
     pub async fn check_runtime(&self, machine: &MachineName) {
         if let Some(responds) = self.runtime_responds(machine).await
             && self.active.set_runtime(machine, responds)
@@ -208,7 +208,7 @@ impl FaultContext<'_> {
         }
     }
 
-    /// Keeps checking the container runtimes that do not respond, until this future is dropped.
+    /// Polls unresponsive container runtimes until this future is dropped.
     pub async fn await_runtimes(&self) -> Infallible {
         loop {
             tokio::time::sleep(RUNTIME_INTERVAL).await;
@@ -235,8 +235,8 @@ impl FaultContext<'_> {
         }
     }
 
-    /// Ends the faults on these machines, or `only` the one with this name. Those that are `spared`
-    /// stay. It goes on after an error.
+    /// Reverts the faults on these machines, or `only` the fault with that name, except for those
+    /// in `spared`. Continues after errors, and returns the most important one.
     pub async fn restore(
         &self,
         on: &[MachineName],
@@ -247,12 +247,13 @@ impl FaultContext<'_> {
         faults.retain(|(fault, _)| !spared.contains(fault));
         if faults.is_empty() {
             let on = MachineName::list(on);
-            let problem = format!("`restore` would do nothing to {on}: it has no such fault");
+            let problem =
+                format!("`restore` would have no effect on {on}: no matching fault is active");
             return Err(FaultError::Refused(problem));
         }
         let mut results = Vec::new();
         for (fault, mut machines) in faults {
-            // A machine that was started has also started its units.
+            // Starting a machine may already have reverted this fault, because units start at boot.
             machines.retain(|machine| self.active.faults().has(machine, &fault));
             let reverts = machines
                 .iter()
@@ -260,17 +261,18 @@ impl FaultContext<'_> {
             if let Some(start) = inverse(&fault).filter(FaultAction::boots) {
                 results.push(self.inject(&start, &machines).boxed_local().await);
             } else if fault.stops_machine_or_service() {
-                // They may need each other to come back, as the members of etcd do.
+                // Revert concurrently, because services such as etcd members need each other to
+                // start.
                 let reverted = join_all(reverts).await.into_iter();
                 results.extend(reverted.map(|result| result.and_then(Restored::into_result)));
             } else {
-                // One after the other, because etcd accepts only one new member at a time.
+                // Revert sequentially, because etcd accepts only one new member at a time.
                 for revert in reverts {
                     results.push(revert.await.and_then(Restored::into_result));
                 }
             }
         }
-        // A fault that may still be active matters more than one that had ended too early.
+        // A fault that may still be active matters more than one that ended early.
         results.sort_by_key(|result| match result {
             Err(FaultError::Missed(_)) => 2,
             Err(FaultError::Gone(_) | FaultError::PartlyGone(_) | FaultError::Unverified(_)) => 1,
@@ -279,10 +281,11 @@ impl FaultContext<'_> {
         results.into_iter().collect()
     }
 
-    /// Reverts a fault that `start` does not revert. After an error, the end of the run tries again.
+    /// Reverts a fault that does not need `start`. On failure, the fault stays in the tracker, so
+    /// the cleanup at the end of the run retries it.
     async fn restore_one(&self, machine: &MachineName, fault: &FaultAction) -> Result<Restored> {
         self.active.touch([machine].into_iter(), true);
-        let (done, problem) = or_problem(self.act(self.tools(), machine, fault, true).await)?;
+        let (done, problem) = split_problem(self.act(self.tools(), machine, fault, true).await)?;
         self.active.forget(machine, fault);
         self.end_lease(machine, fault).await;
         let (results, proof) = RevertResults::parse(&done.proof);
@@ -302,36 +305,38 @@ impl FaultContext<'_> {
             let name = &fault.name;
             let fix = spec(fault)
                 .fix_if_missed
-                .unwrap_or("Let it last longer, or send traffic while it is active");
-            format!("`{name}` dropped no packet, so it has tested nothing. {fix}")
+                .unwrap_or("Keep the fault active for longer, or send traffic while it is active");
+            format!("`{name}` dropped no packets, so the fault had no effect. {fix}")
         });
         Ok(Restored { had_healed, missed })
     }
 
-    /// Injects a fault into a machine, or reverts it as a part of `restore`.
+    /// Injects a fault into a machine, or reverts it if `restores` is true.
     async fn act(
         &self,
         tools: FaultTools<'_>,
         machine: &MachineName,
-        verb: &FaultAction,
+        action: &FaultAction,
         restores: bool,
     ) -> Result<Confirmation> {
-        let spec = spec(verb);
-        let name = &verb.name;
+        let spec = spec(action);
+        let name = &action.name;
         let Some(prepare) = spec.script else {
             let function = if restores { spec.restore } else { spec.inject };
             let function = function.ok_or_else(|| {
-                FaultError::Refused(format!("`{name}` has no script, and no function here"))
+                FaultError::Refused(format!(
+                    "this version of Quorate has no implementation of `{name}`"
+                ))
             })?;
-            return function(&tools, machine, verb).await;
+            return function(&tools, machine, action).await;
         };
         let mut script = prepare(&tools, machine);
         if let Some(look_up) = spec.look_up.filter(|_| !restores) {
-            let found = look_up(&tools, machine, verb).await;
+            let found = look_up(&tools, machine, action).await;
             script.inject.extend(found.map_err(FaultError::refused)?);
         }
         if !restores && spec.changes.is_some_and(|changes| changes.ends_itself) {
-            self.take_lease(machine, verb, &script)
+            self.take_lease(machine, action, &script)
                 .await
                 .map_err(FaultError::refused)?;
         }
@@ -348,7 +353,7 @@ impl FaultContext<'_> {
         Ok(Confirmation { begun, proof })
     }
 
-    /// What the modules of the faults can use.
+    /// Creates the tools that fault implementations use.
     pub fn tools(&self) -> FaultTools<'_> {
         FaultTools {
             fleet: self.fleet,
@@ -357,20 +362,20 @@ impl FaultContext<'_> {
             step: self.step,
             active: self.active,
             layout: self.layout,
-            answering: Cell::default(),
-            together: Cell::default(),
+            last_client: Cell::default(),
+            barrier: Cell::default(),
         }
     }
 
-    /// Brings machines back to what they were, whatever has happened to their faults, the latest
-    /// fault first. Each may take as long as a step. `chosen` gets each fault with its machine.
+    /// Reverts all active faults for which `chosen` returns true, newest first. Continues after
+    /// errors. Each revert has the same timeout as a step.
     pub async fn end_all(
         &self,
         chosen: impl Fn(&MachineName, &FaultAction) -> bool,
     ) -> RevertedFaults {
         let mut ended = RevertedFaults::default();
         for (machine, fault) in self.active.in_revert_order() {
-            // A machine that was started has also started its units.
+            // Starting a machine may already have reverted this fault, because units start at boot.
             if !chosen(&machine, &fault) || !self.active.faults().has(&machine, &fault) {
                 continue;
             }
@@ -410,13 +415,13 @@ impl FaultContext<'_> {
     fn record(
         &self,
         machine: &MachineName,
-        verb: &FaultAction,
+        action: &FaultAction,
         reverted: Vec<FaultAction>,
         done: Confirmation,
     ) {
         let Confirmation { begun, proof } = done;
         let machine = machine.to_string();
-        let verb = Box::new(verb.clone());
+        let verb = Box::new(action.clone());
         self.recorder.record(EventKind::Fault {
             step: self.step,
             machine,

@@ -1,4 +1,5 @@
-//! `isolate`: the provider unplugs the machine's cable to the private network.
+//! `isolate`: disconnects a machine from the private network through its provider, or drops all
+//! traffic of pods.
 
 use jiff::Timestamp;
 use quorate_model::{Effect, FaultAction, MachineName};
@@ -16,14 +17,18 @@ use crate::constructors;
 pub(super) static KEY: Key = Key {
     field: Field::required(
         "isolate: master2",
-        "Unplug machines or pods from the network",
+        "Disconnect machines or pods from the network",
         || KEY.short_schema(),
     ),
-    doc: "See also [faults in pods](#faults-in-pods).",
+    doc: "\
+        For a machine, the provider takes down the link to the private network, like an \
+        unplugged cable. The machine keeps running.\n\n\
+        With `pods`, the matching pods can neither send nor receive packets, so kubelet's HTTP \
+        and TCP probes fail too. The rest of the node is unaffected.",
     what: "`isolate`",
     fields: &[in_pods::ON, in_pods::PODS],
-    value: Shape::Short("on", |given, problems| {
-        in_pods::decode(given.fault(Json::Null), given, problems)
+    value: Shape::Short("on", |yaml, problems| {
+        in_pods::decode(yaml.fault(Json::Null), yaml, problems)
     }),
     spec: |fault| Some(spec(fault)),
 };
@@ -35,14 +40,17 @@ fn spec(fault: &FaultAction) -> FaultSpec {
     FaultSpec {
         effects: vec![Effect::Unplugged],
         requires: Some(Capability::Cable),
-        inject: Some(|tools, machine, _| Box::pin(plug(tools, machine, false))),
-        restore: Some(|tools, machine, _| Box::pin(plug(tools, machine, true))),
-        ..FaultSpec::from_outside("unplugs the private network through the machine's provider")
+        inject: Some(|tools, machine, _| Box::pin(set_link(tools, machine, false))),
+        restore: Some(|tools, machine, _| Box::pin(set_link(tools, machine, true))),
+        ..FaultSpec::from_outside(
+            "disconnects the machine from the private network through its provider",
+        )
     }
 }
 
-/// Unplugs the cable, or plugs it in again.
-async fn plug(tools: &FaultTools<'_>, machine: &MachineName, up: bool) -> Result<Confirmation> {
+/// Sets the machine's link up or down, and verifies the change with the provider and in the
+/// machine.
+async fn set_link(tools: &FaultTools<'_>, machine: &MachineName, up: bool) -> Result<Confirmation> {
     let begun = Timestamp::now();
     let before = tools
         .fleet
@@ -51,9 +59,9 @@ async fn plug(tools: &FaultTools<'_>, machine: &MachineName, up: bool) -> Result
         .map_err(|error| FaultError::from(error).refused())?;
     if before.up == up {
         return Err(match up {
-            true => FaultError::Gone(format!("the fault did not last: {}", before.proof)),
+            true => FaultError::Gone(format!("the fault ended early: {}", before.proof)),
             false => FaultError::Refused(format!(
-                "`isolate` would do nothing to {machine}: {}",
+                "`isolate` would have no effect on {machine}: {}",
                 before.proof
             )),
         });
@@ -73,12 +81,12 @@ async fn plug(tools: &FaultTools<'_>, machine: &MachineName, up: bool) -> Result
         .map_err(FaultError::partially_applied)?;
     Ok(Confirmation {
         begun,
-        proof: format!("{}; in the machine {carrier}", link.proof),
+        proof: format!("{}; inside the machine, {carrier}", link.proof),
     })
 }
 
 impl constructors::Fault {
-    /// Unplugs machines or pods from the network. [`restore`](Self::restore) reverts it.
+    /// Disconnects machines or pods from the network. [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `isolate: master2`
     pub fn isolate(on: impl Into<constructors::MachinesOrPods>) -> Self {

@@ -1,4 +1,4 @@
-//! The declaration of a fault, and the decoding that all faults share.
+//! [`Key`], the declaration of a fault step, and the YAML decoding that all faults share.
 
 use quorate_model::source::Place;
 use quorate_model::{
@@ -20,11 +20,11 @@ pub struct Key {
     /// An example that works on the topology `stacked-3` and begins with the name of the step, a
     /// one-line summary, and the schema of the value.
     pub field: Field,
-    /// The text of the fault's section in `docs/reference/steps.md`, as Markdown. May be empty.
+    /// The Markdown body of the fault's section in `docs/reference/faults.md`. May be empty.
     pub doc: &'static str,
-    /// The name of the mapping of parameters in error messages.
+    /// How error messages refer to the parameter mapping.
     pub(super) what: &'static str,
-    /// The keys of that mapping.
+    /// The keys of the parameter mapping.
     pub(super) fields: &'static [Field],
     /// The form of the value, with the function that decodes it.
     pub(super) value: Shape,
@@ -38,7 +38,7 @@ pub(super) enum Shape {
     Machines,
     /// A mapping with `on` and parameters: `slow-disk: { on: master2, rate: 1MiB }`.
     Mapping(Decode),
-    /// Such a mapping, or only the value of this key: `drain: worker1`.
+    /// Like `Mapping`, but a bare value is shorthand for the named key: `drain: worker1`.
     Short(&'static str, Decode),
 }
 
@@ -48,7 +48,7 @@ pub(super) type SpecFn = fn(&FaultAction) -> Option<FaultSpec>;
 /// Validates the parameters of a fault, and returns them through [`FaultYaml::fault`].
 pub(super) type Decode = fn(&FaultYaml<'_>, &mut Problems) -> Option<FaultAction>;
 
-/// The mapping of a step, whose key `on` is already decoded.
+/// The parameter mapping of a fault step, with `on` already decoded.
 pub(super) struct FaultYaml<'a> {
     name: &'static str,
     pub(super) node: &'a Node,
@@ -58,7 +58,7 @@ pub(super) struct FaultYaml<'a> {
 }
 
 impl Key {
-    /// A step without parameters.
+    /// Declares a step whose only value is a target, such as `kill: master2`.
     pub(super) const fn machines(
         example: &'static str,
         summary: &'static str,
@@ -75,12 +75,12 @@ impl Key {
         }
     }
 
-    /// Its word in a scenario.
+    /// The name of the step in a scenario, such as `kill`.
     pub fn name(&self) -> &'static str {
         self.field.name
     }
 
-    /// The table of the step, with this key alone.
+    /// A table that contains only this step's key.
     pub fn table(&'static self) -> Table {
         Table {
             what: "a step",
@@ -88,12 +88,12 @@ impl Key {
         }
     }
 
-    /// The JSON Schema of its parameters.
+    /// The JSON Schema of the parameter mapping.
     pub(super) fn schema(&self) -> Json {
         self.parameters().schema()
     }
 
-    /// The same if machines alone are enough.
+    /// The JSON Schema of a step that accepts either a bare target or the parameter mapping.
     pub(super) fn short_schema(&self) -> Json {
         json!({ "anyOf": [target::schema(), self.schema()] })
     }
@@ -128,7 +128,7 @@ impl Key {
         (fault, spec)
     }
 
-    /// Reads the value of the key.
+    /// Decodes the step's value into an action and its target.
     pub(super) fn decode(
         &self,
         node: &Node,
@@ -139,7 +139,7 @@ impl Key {
             Shape::Short(key, _) => &node.or_value_of(key),
             _ => node,
         };
-        let (verb, on, place) = match &self.value {
+        let (action, on, place) = match &self.value {
             Shape::Machines => (
                 Some(self.action()),
                 target::decode(node, scope, problems),
@@ -147,23 +147,21 @@ impl Key {
             ),
             Shape::Mapping(decode) | Shape::Short(_, decode) => {
                 let fields = self.parameters().open(node, problems)?;
-                let on = fields.read("on", problems, |n, p| target::decode(n, scope, p));
-                let given = FaultYaml {
+                let on = fields.read("on", problems, |node, problems| {
+                    target::decode(node, scope, problems)
+                });
+                let yaml = FaultYaml {
                     name: self.name(),
                     node,
                     fields,
                     on,
                     scope,
                 };
-                (
-                    decode(&given, problems),
-                    given.on.clone(),
-                    given.place("on"),
-                )
+                (decode(&yaml, problems), yaml.on.clone(), yaml.place("on"))
             }
         };
-        let (verb, spec) = self.declare(verb?);
-        let on = on.or_else(|| Some(nodes_of(verb.pods.clone()?, &spec)))?;
+        let (action, spec) = self.declare(action?);
+        let on = on.or_else(|| Some(nodes_of(action.pods.clone()?, &spec)))?;
         if matches!(
             spec.requires,
             Some(Capability::Power | Capability::Restart | Capability::Pause)
@@ -172,14 +170,14 @@ impl Key {
         }
         let service = spec.acts_on;
         service
-            .is_none_or(|service| runs(service, &on, scope, place, problems))
-            .then_some((verb, on))
+            .is_none_or(|service| check_service_runs(service, &on, scope, place, problems))
+            .then_some((action, on))
     }
 }
 
 impl<'a> FaultYaml<'a> {
-    /// The fault of this step. `parameters` is a JSON object or null, which the [`SpecFn`] reads
-    /// back with [`FaultAction::parameter`].
+    /// Builds the step's action. `parameters` is a JSON object or null, which the [`SpecFn`] reads
+    /// with [`FaultAction::parameter`].
     pub(super) fn fault(&self, parameters: Json) -> FaultAction {
         FaultAction {
             name: self.name.to_owned(),
@@ -188,7 +186,7 @@ impl<'a> FaultYaml<'a> {
         }
     }
 
-    /// The place of a parameter, or else of all parameters.
+    /// The source location of a parameter, or of the whole mapping if the parameter is absent.
     fn place(&self, name: &'static str) -> &'a Place {
         &self.fields.get(name).unwrap_or(self.node).place
     }
@@ -200,19 +198,19 @@ impl<'a> FaultYaml<'a> {
         })
     }
 
-    /// Reports a problem with a parameter unless its value is good.
+    /// Reports `problem` at the parameter `name` and returns `None`, unless `is_valid` is true.
     pub(super) fn check(
         &self,
         name: &'static str,
-        is_good: bool,
+        is_valid: bool,
         problem: impl Into<String>,
         fix: &str,
         problems: &mut Problems,
     ) -> Option<()> {
-        if !is_good {
+        if !is_valid {
             problems.error(self.place(name), problem).fix(fix);
         }
-        is_good.then_some(())
+        is_valid.then_some(())
     }
 }
 
@@ -243,7 +241,7 @@ fn reject_stacked_etcd(
     None
 }
 
-/// The target of a fault in these pods that does not say `on`.
+/// The default target of a pod fault without `on`: the nodes that run the pods.
 pub(super) fn nodes_of(pods: PodSelector, spec: &FaultSpec) -> Target {
     let argument = if spec.hits_one_pod {
         SelectorArgument::OnePod(pods)
@@ -257,11 +255,11 @@ pub(super) fn nodes_of(pods: PodSelector, spec: &FaultSpec) -> Target {
     }
 }
 
-/// The key that names the machines.
+/// The required `on` parameter.
 pub(super) const ON: Field = Field::required("on: master2", "Machines to act on", target::schema);
 
-/// Whether all of the machines run a service.
-fn runs(
+/// Checks that `service` runs on every target machine, and reports a problem otherwise.
+fn check_service_runs(
     service: Service,
     on: &Target,
     scope: &Scope,
@@ -279,12 +277,15 @@ fn runs(
             let runs = |machine: &&MachineName| {
                 scope.role(machine).is_none_or(|role| roles.contains(&role))
             };
-            let able = scope.machines.keys().filter(runs).map(MachineName::as_str);
+            let capable = scope.machines.keys().filter(runs).map(MachineName::as_str);
             let wrong = machines
                 .iter()
                 .filter(|machine| !runs(machine))
                 .map(MachineName::as_str);
-            (listed(wrong), format!("it runs on {}", listed(able)))
+            (
+                listed(wrong),
+                format!("{service} runs on {}", listed(capable)),
+            )
         }
         Target::Selector { rule, .. } => {
             let among = rule.roles(scope.roles());
@@ -296,12 +297,12 @@ fn runs(
             (
                 wrong,
                 format!(
-                    "choose among the {}",
+                    "select one of the {}",
                     listed(roles.iter().map(|role| role.plural()))
                 ),
             )
         }
-        // The plan knows which machines an earlier step chose from.
+        // The planner validates this case, because it knows the candidates of earlier selections.
         Target::Chosen(_) => return true,
     };
     if !wrong.is_empty() {

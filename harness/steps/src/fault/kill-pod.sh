@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Kills all processes in the containers of some pods, and prints their ids: kill-pod.sh UID...
+# Kills all processes in the containers of the given pods, and prints their PIDs.
+# Usage: kill-pod.sh UID...
 
-# The API may be out of date, but kubelet names a link to each container's log after its id.
+# Container IDs come from the names of kubelet's log symlinks, because the API may be out of date.
 processes() { # UID
   find /var/log/containers -lname "*_$1/*" | grep -oP '[0-9a-f]{64}(?=\.log$)' | while read -r container; do
-    # With every runtime, the control group of a container has its id. That of CRI-O's monitor has it too.
+    # Every runtime puts the container ID in the cgroup path. Exclude CRI-O's monitor, conmon.
     grep -lsP "(?<!conmon-)$container" /proc/[0-9]*/cgroup | cut -d / -f 3 || true
   done
 }
@@ -14,7 +15,7 @@ until mapfile -t pids < <(for uid; do processes "$uid" || true; done) && [ "${#p
   [ "$SECONDS" -lt 15 ] || refuse "no container of these pods is running: wait until one is ready"
   sleep 0.5
 done
-# The end of a container's first process ends the others, maybe before they get the signal.
+# Killing a container's init process ends the others, possibly before they get the signal.
 kill -KILL "${pids[@]}" 2> /dev/null || true
 for _ in $(seq 300); do
   # A killed process may stay as a zombie until its parent reads its exit status.

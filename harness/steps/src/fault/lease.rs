@@ -1,5 +1,7 @@
-//! Faults in somebody else's cluster end by themselves if Quorate is gone: a timer on the machine
-//! reverts them.
+//! Fault leases, which protect existing clusters if Quorate dies.
+//!
+//! Before injecting a scripted fault, Quorate starts a timer on the machine that reverts the fault.
+//! Quorate keeps resetting the timer while the run is alive.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -12,26 +14,26 @@ use super::error::{FaultError, Result};
 use super::inject::FaultContext;
 use super::tools::COMMON;
 
-/// How long a fault goes on without Quorate.
+/// How long a fault stays active after the last renewal.
 pub const LEASE: Duration = Duration::from_secs(300);
 
-/// The pause between two renewals.
+/// The interval between renewals.
 const RENEWAL: Duration = Duration::from_secs(30);
-/// The time limit for a renewal.
+/// The timeout of one call to `lease.sh`.
 const DEADLINE: Duration = Duration::from_secs(20);
 
 const SCRIPT: &str = include_str!("lease.sh");
 
 impl FaultContext<'_> {
-    /// Prepares the end of a fault before it is injected.
+    /// Installs the fault's revert script and starts the timer. Call this before the injection.
     pub(super) async fn take_lease(
         &self,
         machine: &MachineName,
-        verb: &FaultAction,
+        action: &FaultAction,
         script: &Script,
     ) -> Result<()> {
         let seconds = LEASE.as_secs().to_string();
-        let name = name(verb);
+        let name = name(action);
         let text = format!("{COMMON}{}", script.text);
         let args = ["take", &seconds, &name, &text]
             .into_iter()
@@ -39,14 +41,14 @@ impl FaultContext<'_> {
         self.lease(machine, &args.collect::<Vec<_>>()).await
     }
 
-    /// The fault was reverted.
-    pub(super) async fn end_lease(&self, machine: &MachineName, verb: &FaultAction) {
-        if let Err(error) = self.lease(machine, &["end", &name(verb)]).await {
-            tracing::debug!(%error, "the lease of a fault did not end");
+    /// Removes the lease of a fault that was reverted or refused.
+    pub(super) async fn end_lease(&self, machine: &MachineName, action: &FaultAction) {
+        if let Err(error) = self.lease(machine, &["end", &name(action)]).await {
+            tracing::debug!(%error, "failed to end a fault lease");
         }
     }
 
-    /// Keeps all faults active until this is dropped.
+    /// Renews all leases periodically until this future is dropped.
     pub async fn renew_leases(&self) -> Infallible {
         loop {
             tokio::time::sleep(RENEWAL).await;
@@ -58,13 +60,13 @@ impl FaultContext<'_> {
             )
             .await;
             for error in renewed.into_iter().filter_map(Result::err) {
-                tracing::debug!(%error, "leases were not renewed");
+                tracing::debug!(%error, "failed to renew fault leases");
             }
         }
     }
 
-    /// Does nothing in a cluster that Quorate built. Unlike other scripts, this one never waits for
-    /// another.
+    /// Runs `lease.sh`, except on disposable clusters. Unlike fault scripts, `lease.sh` does not
+    /// take the machine's lock, so a slow script cannot delay a renewal.
     async fn lease(&self, machine: &MachineName, args: &[&str]) -> Result<()> {
         if self.fleet.cluster().disposable {
             return Ok(());
@@ -82,12 +84,12 @@ impl FaultContext<'_> {
     }
 }
 
-/// One word for each fault that can be active on a machine at the same time.
-fn name(verb: &FaultAction) -> String {
-    let subject = verb.subject.as_deref().unwrap_or_default();
-    let step = verb
+/// The lease's file name, which is unique among the faults that can be active on one machine.
+fn name(action: &FaultAction) -> String {
+    let subject = action.subject.as_deref().unwrap_or_default();
+    let step = action
         .injected_by
         .map(|step| format!("-{step}"))
         .unwrap_or_default();
-    format!("{}-{subject}{step}", verb.name).replace(['/', ' '], "_")
+    format!("{}-{subject}{step}", action.name).replace(['/', ' '], "_")
 }

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Lets a fault end by itself if nobody renews its lease:
-#   lease.sh take SECONDS NAME SCRIPT ARGUMENT...   before the fault: SCRIPT reverts it
+# Manages a timer that reverts faults unless Quorate keeps renewing it. Usage:
+#   lease.sh take SECONDS NAME SCRIPT ARGUMENT...   before the injection; SCRIPT reverts the fault
 #   lease.sh renew
-#   lease.sh end NAME                               after it was reverted
+#   lease.sh end NAME                               after the revert
 set -euo pipefail
 verb=$1
 shift
@@ -14,7 +14,7 @@ take)
   seconds=$1 name=$2 script=$3
   shift 3
   mkdir -p "$directory"
-  # The names sort by time, so the latest fault ends first.
+  # File names start with a timestamp, so that the timer can revert the newest fault first.
   {
     declare -f static_pod_pid pod_pid quorate_processes quorate_oldest
     printf 'set --'
@@ -22,7 +22,7 @@ take)
     printf '\n%s\n' "$script"
   } > "$directory/$(date +%s%N) $name"
   if ! systemctl is-active --quiet "$unit.timer"; then
-    # shellcheck disable=SC2016 # expands when the time is over
+    # shellcheck disable=SC2016 # expands when the timer fires
     systemd-run --quiet --collect --unit "$unit" --on-active "$seconds" --timer-property AccuracySec=1s \
       bash -c 'ls -r "$0" | while read -r lease; do flock /run bash "$0/$lease" < /dev/null; rm -f "$0/$lease"; done' "$directory"
   fi

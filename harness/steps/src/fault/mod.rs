@@ -4,9 +4,10 @@
 //! [`FaultSpec`]. Similar faults share a module. To add a fault, write such a module and register it
 //! in this file. `CONTRIBUTING.md` has the details.
 //!
-//! `inject` injects and reverts faults, `active` tracks them, and `rules` finds conflicts.
+//! `inject` injects and reverts faults, `active` tracks the active ones, and `rules` detects
+//! conflicts between them.
 
-// The declarations of the faults.
+// Fault declarations.
 mod custom;
 mod disk;
 mod drain;
@@ -49,7 +50,7 @@ pub use self::step::{Fault, SparedFaults, decode};
 pub use self::tools::LIMIT;
 use quorate_model::{Effect, FaultAction};
 
-/// The registry: all steps that inject or revert faults, in the order of the reference.
+/// The registry of all steps that inject or revert faults, in the order of the reference page.
 pub static KEYS: &[&Key] = &[
     &power::KILL,
     &power::STOP,
@@ -79,13 +80,13 @@ pub static KEYS: &[&Key] = &[
     &restore::KEY,
 ];
 
-/// A script that exits with 1 if the container runtime of a machine does not answer.
+/// A script that exits with 1 if the machine's container runtime does not respond.
 pub const CHECK_RUNTIME: &str = include_str!("runtime.sh");
 
-/// Looks up the declaration of a fault.
+/// Returns the spec of a fault.
 ///
-/// The ledger of another version of Quorate may contain an unknown fault. Its spec is empty, so an
-/// attempt to revert it fails with an error.
+/// A ledger written by another version of Quorate may contain an unknown fault. Such a fault gets
+/// an empty spec, so an attempt to revert it fails with an error.
 pub fn spec(fault: &FaultAction) -> FaultSpec {
     let key = KEYS.iter().find(|key| key.name() == fault.name);
     key.and_then(|key| (key.spec)(fault)).unwrap_or_default()
@@ -96,7 +97,8 @@ pub fn restore() -> FaultAction {
     restore::KEY.action()
 }
 
-/// The action that reverts a fault: `start` or `restore`. `None` if the fault does not last.
+/// The action that reverts a fault: `start` or `restore`. Returns `None` unless the fault is
+/// lasting.
 pub fn inverse(fault: &FaultAction) -> Option<FaultAction> {
     if fault.has(&Effect::PoweredOff) {
         return Some(power::START.action());

@@ -1,5 +1,5 @@
-//! `partition` and `block`: the kernel drops packets between machines, all of them or those to some
-//! ports.
+//! Packet filter faults. `partition` drops all packets between two sets of machines, and `block`
+//! drops packets to specific ports.
 
 use std::net::IpAddr;
 
@@ -17,15 +17,15 @@ use super::key::{FaultYaml, Key, ON, Shape};
 use super::tools::FaultTools;
 use crate::constructors;
 
-/// Drops packets in the machine.
+/// The script for both faults on whole machines.
 pub(super) const SCRIPT: &str = concat!(include_str!("nft.sh"), include_str!("network.sh"));
-/// What it changes.
+/// The description of both faults' changes.
 const DROPS: &str = "drops packets with the nftables table `quorate-partition` or `quorate-block`";
 
 /// The maximum number of ports in a `block` step.
-const PORTS: usize = 15;
-/// The port on which etcd members talk to each other.
-const ETCD_PEERS: u16 = 2380;
+const MAX_PORTS: usize = 15;
+/// etcd's peer port.
+const ETCD_PEER_PORT: u16 = 2380;
 
 static DIRECTION: Keywords<Direction> = Keywords {
     what: "a direction",
@@ -39,29 +39,32 @@ pub(super) static PARTITION: Key = Key {
         || PARTITION.schema(),
     ),
     doc: "\
-        The machines in `on` drop packets with nftables. This affects new and established \
-        connections, including those of their pods. As on a real network, the sender gets no \
-        error. Firewall rules cannot override the fault. TCP needs both directions, so a \
-        partition in one `direction` is enough to prevent new connections.\n\n\
-        `partition`, `block`, and `isolate` with `pods` need `nft` 1.0.1 and Linux 5.16 or newer \
-        on the machines, which Quorate checks before the run. Machines that are containers use \
-        the kernel of the host.\n\n\
-        Quorate recognizes a machine in `from` by its IP address, its pods and its MAC address. \
-        The MAC address covers additional, virtual and link-local addresses, unless there is a \
-        router in between. Outgoing IPv4 multicast, such as VRRP, does not reach the machines in \
-        `from`. If a machine in `on` has a global IPv6 address on the private network, all \
-        machines in `from` must be running, because Quorate asks them for their addresses.",
+        The machines in `on` use nftables to drop traffic to and from the machines in `from`. \
+        This affects new and established connections, including those of pods, and the \
+        machines' own firewall rules cannot override it. As on a real network, the sender gets \
+        no error. Because TCP needs both directions, a one-way partition also prevents new \
+        connections.\n\n\
+        `partition`, `block`, and `isolate` with `pods` need at least `nft` 1.0.1 and Linux \
+        5.16, which Quorate checks before the run. Machines that are containers use the host's \
+        kernel.\n\n\
+        Quorate matches a machine in `from` by its IP address, its pod network and its MAC \
+        address. The MAC address covers secondary, virtual and link-local addresses, unless \
+        there is a router in between. Outgoing IPv4 multicast, such as VRRP, does not reach the \
+        machines in `from`.\n\n\
+        If a machine in `on` has a global IPv6 address on the private network, all machines in \
+        `from` must be running, so that Quorate can query their addresses.",
     what: "`partition`",
     fields: &[
         ON,
         Field::optional(
             "from: others",
-            "The machines to cut them off from. Default: `others`",
+            "Machines on the other side of the partition. Default: `others`",
             target::peers_schema,
         ),
         Field::optional(
             "direction: both",
-            "`in` drops packets from the others, `out` packets to them. Default: `both`",
+            "`in` drops packets from the other side, and `out` drops packets to it. Default: \
+             `both`",
             || DIRECTION.schema(),
         ),
     ],
@@ -72,12 +75,15 @@ pub(super) static PARTITION: Key = Key {
 pub(super) static BLOCK: Key = Key {
     field: Field::required(
         "block: { on: master2, ports: [2379, 2380] }",
-        "Drop packets to some TCP and UDP ports",
+        "Drop packets to specific TCP and UDP ports",
         || BLOCK.schema(),
     ),
     doc: "\
-        Packets are dropped silently, on established connections too. Connections within the \
-        machine are not affected.",
+        Packets are dropped silently, including those of established connections. Connections \
+        within the machine are not affected.\n\n\
+        With `pods`, the rules apply inside the matching pods. For traffic through a Service, \
+        list its `targetPort` to block incoming packets, and its `port` to block outgoing \
+        packets.",
     what: "`block`",
     fields: &[
         in_pods::ON,
@@ -85,11 +91,12 @@ pub(super) static BLOCK: Key = Key {
         Field::required(
             "ports: [2379, 2380]",
             "TCP and UDP ports, at most 15",
-            || json!({ "type": "array", "items": number_schema(1, u16::MAX.into()), "minItems": 1, "maxItems": PORTS }),
+            || json!({ "type": "array", "items": number_schema(1, u16::MAX.into()), "minItems": 1, "maxItems": MAX_PORTS }),
         ),
         Field::optional(
             "direction: both",
-            "`in`: packets to these ports of the machine. `out`: packets from it to these ports on other machines. Default: `both`",
+            "`in` drops incoming packets to these ports, and `out` drops outgoing packets to \
+             these ports on other hosts. Default: `both`",
             || DIRECTION.schema(),
         ),
     ],
@@ -97,38 +104,44 @@ pub(super) static BLOCK: Key = Key {
     spec: block,
 };
 
-fn decode_partition(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let FaultYaml { fields, scope, .. } = given;
+fn decode_partition(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let FaultYaml { fields, scope, .. } = yaml;
     let from = fields
-        .read("from", problems, |n, p| target::decode_peers(n, scope, p))
+        .read("from", problems, |node, problems| {
+            target::decode_peers(node, scope, problems)
+        })
         .unwrap_or(Peers::Others);
     let direction = fields
-        .read("direction", problems, |n, p| DIRECTION.decode(n, p))
+        .read("direction", problems, |node, problems| {
+            DIRECTION.decode(node, problems)
+        })
         .unwrap_or(Direction::Both);
-    given.check(
+    yaml.check(
         "from",
-        has_peers(given, &from),
-        "no machine is left to be cut off from",
+        has_peers(yaml, &from),
+        "the other side of the partition has no machines",
         "name fewer machines in `on`, or other machines in `from`",
         problems,
     )?;
     Some(FaultAction {
         from: Some(from),
-        ..given.fault(json!({ "direction": direction }))
+        ..yaml.fault(json!({ "direction": direction }))
     })
 }
 
-fn decode_block(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let direction = given
+fn decode_block(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let direction = yaml
         .fields
-        .read("direction", problems, |n, p| DIRECTION.decode(n, p))
+        .read("direction", problems, |node, problems| {
+            DIRECTION.decode(node, problems)
+        })
         .unwrap_or(Direction::Both);
-    let items = given.fields.read("ports", problems, list)?;
-    let problem = format!("`ports` takes 1 to {PORTS} ports, not {}", items.len());
-    let is_good = (1..=PORTS).contains(&items.len());
-    given.check(
+    let items = yaml.fields.read("ports", problems, list)?;
+    let problem = format!("`ports` takes 1 to {MAX_PORTS} ports, not {}", items.len());
+    let is_valid = (1..=MAX_PORTS).contains(&items.len());
+    yaml.check(
         "ports",
-        is_good,
+        is_valid,
         problem,
         "for example, write `ports: [2379, 2380]`",
         problems,
@@ -138,21 +151,21 @@ fn decode_block(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultA
         .map(|item| number(item, 1, u16::MAX.into(), problems))
         .collect();
     let ports: Vec<u16> = ports.into_iter().collect::<Option<_>>()?;
-    let fault = given.fault(json!({ "ports": ports, "direction": direction }));
-    in_pods::decode(fault, given, problems)
+    let fault = yaml.fault(json!({ "ports": ports, "direction": direction }));
+    in_pods::decode(fault, yaml, problems)
 }
 
-/// Whether there is another machine to be cut off from, as far as this is known.
-fn has_peers(given: &FaultYaml<'_>, from: &Peers) -> bool {
-    let Some(Target::Machines(on)) = &given.on else {
+/// Whether the other side of the partition has a machine. Returns true if that is not known yet.
+fn has_peers(yaml: &FaultYaml<'_>, from: &Peers) -> bool {
+    let Some(Target::Machines(on)) = &yaml.on else {
         return true;
     };
-    let mut others = given
+    let mut others = yaml
         .scope
         .machines
         .iter()
         .filter(|(machine, _)| !on.contains(machine));
-    !given.scope.complete
+    !yaml.scope.complete
         || others.any(|(machine, role)| from.include(machine, role.unwrap_or(Role::Master)))
 }
 
@@ -167,7 +180,7 @@ fn describe(direction: Direction) -> &'static str {
 fn partition(fault: &FaultAction) -> Option<FaultSpec> {
     let direction: Direction = fault.parameter("direction")?;
     let details = describe(direction).to_owned();
-    // The peers are listed by name before the script runs.
+    // `FaultContext::inject` resolves the peers to machine names before the script runs.
     let named = match &fault.from {
         Some(Peers::Machines(machines)) => machines.clone(),
         _ => Vec::new(),
@@ -182,9 +195,9 @@ fn partition(fault: &FaultAction) -> Option<FaultSpec> {
             let addresses = named.iter().map(|peer| tools.address(peer));
             let peers = addresses.chain(tools.fleet.virtual_ip_of(&named));
             let peers: Vec<String> = peers.map(|address| address.to_string()).collect();
-            let own = tools.address(machine);
+            let address = tools.address(machine);
             let mut bystanders = Vec::from_iter(tools.others(machine));
-            bystanders.retain(|it| !peers.contains(it));
+            bystanders.retain(|other| !peers.contains(other));
             let bystanders = if bystanders.is_empty() {
                 "-".to_owned()
             } else {
@@ -193,38 +206,39 @@ fn partition(fault: &FaultAction) -> Option<FaultSpec> {
             Script {
                 text: SCRIPT,
                 inject: [
-                    args(&[&"partition", &own, &direction, &bystanders]),
+                    args(&[&"partition", &address, &direction, &bystanders]),
                     peers.clone(),
                 ]
                 .concat(),
-                undo: [args(&[&"restore", &own, &"partition"]), peers].concat(),
+                undo: [args(&[&"restore", &address, &"partition"]), peers].concat(),
             }
         })),
-        look_up: Some(|tools, machine, verb| ipv6_of_peers(tools, machine, verb).boxed_local()),
+        look_up: Some(|tools, machine, action| ipv6_of_peers(tools, machine, action).boxed_local()),
         ..FaultSpec::on_machine(DROPS)
     })
 }
 
-/// The IPv6 addresses that the peers of a partition have on the private network. Topologies list only
+/// Queries the IPv6 addresses of a partition's peers on the private network. Topologies list only
 /// IPv4 addresses.
 async fn ipv6_of_peers(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    verb: &FaultAction,
+    action: &FaultAction,
 ) -> Result<Vec<String>> {
-    let Some(from) = &verb.from else {
-        unreachable!("only partitions get here");
+    let Some(from) = &action.from else {
+        unreachable!("a partition always has `from`");
     };
     let mut all = Vec::new();
     if ipv6_of(tools, machine).await?.is_empty() {
         return Ok(all);
     }
     let machines = tools.fleet.machines();
-    let peers = machines.filter(|it| from.include(&it.name, it.role));
-    for name in peers.map(|it| &it.name) {
+    let peers = machines.filter(|peer| from.include(&peer.name, peer.role));
+    for name in peers.map(|peer| &peer.name) {
         all.extend(ipv6_of(tools, name).await.map_err(|error| {
             FaultError::Refused(format!(
-                "{machine} uses IPv6, and Quorate cannot ask {name} for its addresses: {error}. Begin the partition while {name} runs"
+                "{machine} uses IPv6, and Quorate cannot query the addresses of {name}: {error}. \
+                 Start the partition while {name} is running"
             ))
         })?);
     }
@@ -235,28 +249,29 @@ async fn ipv6_of(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Vec<St
     let all = tools.current_addresses(machine).await?.into_iter();
     Ok(all
         .filter(IpAddr::is_ipv6)
-        .map(|it| it.to_string())
+        .map(|address| address.to_string())
         .collect())
 }
 
 fn block(fault: &FaultAction) -> Option<FaultSpec> {
     let ports: Vec<u16> = fault.parameter("ports")?;
     let direction: Direction = fault.parameter("direction")?;
-    let words: Vec<String> = ports.iter().map(ToString::to_string).collect();
+    let port_list: Vec<String> = ports.iter().map(ToString::to_string).collect();
     let noun = if ports.len() == 1 { "port" } else { "ports" };
-    let details = format!("on {noun} {} {}", words.join(", "), describe(direction));
+    let details = format!("on {noun} {} {}", port_list.join(", "), describe(direction));
     let details = details.trim_end().to_owned();
     let fix_if_missed = Some(
-        "Check its ports: a pod receives at the `targetPort` of a Service, and sends to its `port`",
+        "Check the ports: a pod receives traffic on a Service's `targetPort`, and sends traffic \
+         to the Service's `port`",
     );
     if fault.hits_only_pods() {
         return Some(FaultSpec {
             details,
             fix_if_missed,
-            ..in_pods::firewall(fault, args(&[&direction, &words.join(",")]))
+            ..in_pods::firewall(fault, args(&[&direction, &port_list.join(",")]))
         });
     }
-    let impairs_etcd = ports.contains(&ETCD_PEERS);
+    let impairs_etcd = ports.contains(&ETCD_PEER_PORT);
     let mut effects = vec![Effect::PortsBlocked { ports, direction }];
     effects.extend(impairs_etcd.then_some(Effect::EtcdImpaired));
     Some(FaultSpec {
@@ -267,11 +282,11 @@ fn block(fault: &FaultAction) -> Option<FaultSpec> {
         requires: Some(Capability::EgressFilter),
         programs: &["nft"],
         script: Some(Box::new(move |tools, machine| {
-            let own = tools.address(machine);
+            let address = tools.address(machine);
             Script {
                 text: SCRIPT,
-                inject: [args(&[&"block", &own, &direction]), words.clone()].concat(),
-                undo: args(&[&"restore", &own, &"block"]),
+                inject: [args(&[&"block", &address, &direction]), port_list.clone()].concat(),
+                undo: args(&[&"restore", &address, &"block"]),
             }
         })),
         ..FaultSpec::on_machine(DROPS)
@@ -310,7 +325,7 @@ impl constructors::Fault {
         Self::partition(on, from).only(Direction::Out)
     }
 
-    /// Drops packets to 1 to 15 TCP and UDP ports, both to the machines and from them.
+    /// Drops incoming and outgoing packets to the given TCP and UDP ports (1 to 15 of them).
     /// [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `block: { on: master2, ports: [2379, 2380] }`

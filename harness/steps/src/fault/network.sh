@@ -1,26 +1,27 @@
 #!/usr/bin/env bash
-# Drops packets between a machine and the private network, and prints the proof:
+# Drops packets between this machine and the private network. Usage:
 #   network.sh partition ADDRESS both|in|out BYSTANDER,...|- PEER...
 #   network.sh block ADDRESS both|in|out PORT...
 #   network.sh restore ADDRESS partition|block PEER...
-# ADDRESS is the machine's own address on the private network. Only the interface with this address is affected, so SSH still works.
-# The rules see packets to and from pods too, on new and established connections. A PEER is an IPv4 or IPv6 address.
-# A BYSTANDER is a machine that stays reachable.
+# ADDRESS is this machine's private address. The management interface that ssh uses is unaffected.
+# The rules also apply to pod traffic and to established connections. PEER is an IPv4 or IPv6
+# address on the other side of the partition. BYSTANDER is a machine that stays reachable.
 verb=$1 address=$2
 [ "$verb" = restore ] || looking
 kind=$([ "$verb" = restore ] && echo "$3" || echo "$verb")
 table=quorate-$kind
-# The rules as they were injected. The revert compares them to find out whether the fault has lasted.
+# A copy of the injected rules, with which the revert detects outside changes.
 injected=/run/quorate/$kind
 
-# Prints the families that have a table of this fault. Fails if nft does not work, so that its rules never seem to be gone.
+# Prints the families that contain this fault's table. Fails if nft fails, so that an error is not
+# mistaken for missing rules.
 families() { nft list tables | awk -v table="$table" '$3 == table { print $2 }'; }
 rules() { # [OPTION...]
   families | while read -r family; do nft "$@" list table "$family" "$table" || exit; done
 }
 rules_without_state() { rules --stateless --terse; }
 
-# The pings that prove a partition have an unusual size, so that `lose_chain` can leave them out of its count.
+# Verification pings have an unusual size, so that `lose_chain` can exclude them from its counter.
 answers_ping() { ping -n -q -c 1 -W 1 -s 33 "$1" > /dev/null 2>&1; } # ADDRESS
 
 # Prints the networks that are routed through an address: routed ADDRESS
@@ -35,7 +36,8 @@ answering() { # PEER...
   done | sort | paste -s -d ' '
 }
 
-# Network plugins wrap the packets of pods in these, which hides their ports from the private interface.
+# Prints the overlay devices of network plugins. Encapsulation hides the ports of pod traffic from
+# the private interface.
 tunnels() {
   local type
   for type in vxlan geneve ipip wireguard; do
@@ -47,15 +49,16 @@ macs_of() { # ADDRESS...
   local neighbour
   for neighbour; do ip neighbour show to "$neighbour" dev "$interface"; done | awk '$2 == "lladdr" { print $3 }' | sort --unique
 }
-# Prints the MAC addresses that lead to other machines than the peers. In some networks, a router answers for all machines.
+# Prints the MAC addresses that also lead to machines other than the peers. On some networks, a
+# router answers ARP requests for all machines.
 shared_macs() {
   local gateways
   mapfile -t gateways < <(ip route show default | awk '$2 == "via" { print $3 }')
   macs_of "${gateways[@]}" "${bystanders[@]}"
 }
 
-# Prints rules that match the peers by their addresses, the networks that are routed through them, and their network cards.
-# The card covers additional addresses, and virtual ones that move to a peer.
+# Prints rules that match the peers by IP address, routed networks and MAC address. The MAC address
+# covers secondary addresses, and virtual IPs that move to a peer.
 peer_rules() { # saddr|daddr CHAIN PEER...
   local peer network
   for peer in "${@:3}"; do
@@ -71,7 +74,7 @@ partition_tables() { # both|in|out PEER...
   ipv4=$(printf '%s\n' "${peers[@]}" | sed /:/d | commas)
   known=$(comm -23 <(macs_of "${peers[@]}") <(shared_macs) | commas)
   shared=$(shared_macs | commas)
-  # The card of a peer that is off now is learned when the peer starts.
+  # Learn MAC addresses from ARP, for peers that are powered off now and start later.
   incoming="arp saddr ip { $ipv4 } ${shared:+ether saddr != { $shared \}} add @peers { ether saddr }"
   [ "$1" = out ] || incoming+=$'\n'$(peer_rules saddr lose_incoming "${peers[@]}")
   if [ "$1" != in ]; then
@@ -83,7 +86,8 @@ partition_tables() { # both|in|out PEER...
     "set peers { type ether_addr; flags dynamic; ${known:+elements = { $known \};} }"
 }
 
-# Multicast and broadcast frames, such as those of VRRP, would reach the peers, so they are dropped. Each bystander gets a unicast copy.
+# Multicast and broadcast frames, such as VRRP, are dropped because they would reach the peers. This
+# table sends each bystander a unicast copy instead.
 multicast_table() {
   echo "table ip $table {
     chain copy_multicast {

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Functions for faults that drop packets. This text comes before network.sh and in-pods.sh.
+# nftables helpers for faults that drop packets. Prepended to network.sh and in-pods.sh.
 
-# Joins the lines of its input with commas, for a set of nftables.
+# Joins input lines with commas, for an nftables set.
 commas() { paste -s -d ,; }
 
 # Prints a chain that counts packets and discards them: lose_chain NAME STATEMENT
@@ -13,12 +13,14 @@ lose_chain() {
   }"
 }
 
-# Prints a table that filters packets on network devices: device_table NAME DEVICES INCOMING_RULES OUTGOING_RULES [DECLARATIONS]
-# DEVICES has one name per line. The rules select packets with `jump lose_incoming` and `jump lose_outgoing`.
+# device_table NAME DEVICES INCOMING_RULES OUTGOING_RULES [DECLARATIONS]
+# Prints a table that filters packets on network devices. DEVICES has one name per line. The rules
+# select packets with `jump lose_incoming` and `jump lose_outgoing`.
 #
-# These hooks see incoming packets before any firewall, and outgoing packets after it, so no other rule can let a packet skip them.
-# A sender must not notice the loss, but `drop` would return ENOBUFS to it. Outgoing frames are therefore forwarded to lo, which
-# discards frames for other MAC addresses. ARP and neighbor discovery pass, or the sender would get "No route to host".
+# These hooks run before any firewall on ingress and after it on egress, so no other rule can bypass
+# them. The sender must not notice the loss, but `drop` on egress would return ENOBUFS. Outgoing
+# frames are therefore forwarded to lo, which discards frames for other MAC addresses. ARP and
+# neighbor discovery are allowed, because the sender would otherwise get "No route to host".
 device_table() {
   local devices spared='ether type vlan return
     icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } return'

@@ -1,4 +1,4 @@
-//! `delete-pod` and `kill-pod`: pods end, with or without time to shut down.
+//! `delete-pod` and `kill-pod`: terminate pods gracefully through the API, or with SIGKILL.
 
 use futures::FutureExt;
 use jiff::Timestamp;
@@ -13,7 +13,8 @@ use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
 use super::api::{
-    EVICTION_TIMEOUT, MIRROR_OF, PAUSE, is_static, names, only, pods_in_namespace_of,
+    EVICTION_TIMEOUT, MIRROR_OF, POLL_INTERVAL, is_static, names, pods_in_namespace_of,
+    uid_precondition,
 };
 use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
@@ -21,7 +22,7 @@ use super::key::{FaultYaml, Key, Shape};
 use super::tools::FaultTools;
 use crate::constructors;
 
-/// Whether the step hits only one pod.
+/// The values of `mode`, mapped to whether the step affects only one pod.
 static MODE: Keywords<bool> = Keywords {
     what: "`all` or `one`",
     keywords: &[("all", false), ("one", true)],
@@ -30,17 +31,18 @@ static MODE: Keywords<bool> = Keywords {
 const FIELDS: &[Field] = &[
     Field::required(
         "pods: app=db",
-        "Labels of the pods: `app=db`, or `app=db in shop`",
+        "Label selector with an optional namespace, such as `app=db` or `app=db in shop`",
         text_schema,
     ),
     Field::optional(
         "on: worker1",
-        "Only the pods on these nodes. Each must run one. Default: all nodes with such a pod",
+        "Nodes to act on. Each must run a matching pod. Default: all nodes that run one",
         target::schema,
     ),
     Field::optional(
         "mode: one",
-        "`one`: only one pod, on a node that is chosen at random, or on each node in `on`. Default: `all`",
+        "`one` affects a single pod on a random node, or one pod on each node in `on`. Default: \
+         `all`",
         || MODE.schema(),
     ),
 ];
@@ -48,21 +50,22 @@ const FIELDS: &[Field] = &[
 pub(super) static DELETE: Key = Key {
     field: Field::required(
         "delete-pod: app=db",
-        "Delete the pods with these labels, and wait until they are gone",
+        "Delete the pods that match a label selector, and wait until they are gone",
         || schema(&DELETE),
     ),
     doc: "\
-        Deletes the running pods as `kubectl delete` does. The run fails if a pod is still \
-        terminating after five minutes, or is `error` if the pod's grace period is longer than \
-        that. Static pods are refused, because they would keep running.\n\n\
-        The step does not wait for replacements. Without `on`, it chooses machines as \
-        [`node-of`](targets.md#targets) does, so `chosen` then refers to the nodes of the pods.",
+        Pods are deleted gracefully, as with `kubectl delete`. The step does not wait for their \
+        replacements. If a pod is still terminating after five minutes, the run fails. If the \
+        pod's grace period has not expired by then, the verdict is `error` instead. Static pods \
+        cannot be deleted through the API; use `kill-pod` for them.\n\n\
+        Without `on`, the step selects the nodes that run the pods. Later steps can refer to \
+        these nodes as `chosen`.",
     what: "`delete-pod`",
     fields: FIELDS,
     value: Shape::Short("pods", decode),
     spec: |fault| {
         Some(FaultSpec {
-            inject: Some(|tools, machine, verb| delete(tools, machine, verb).boxed_local()),
+            inject: Some(|tools, machine, action| delete(tools, machine, action).boxed_local()),
             ..spec(fault)
         })
     },
@@ -71,13 +74,13 @@ pub(super) static DELETE: Key = Key {
 pub(super) static KILL: Key = Key {
     field: Field::required(
         "kill-pod: app=db",
-        "Kill the processes of the pods with these labels",
+        "Kill the processes of the pods that match a label selector",
         || schema(&KILL),
     ),
     doc: "\
-        Sends SIGKILL to every process in the containers of the pods, and waits until the \
-        processes are gone. The pods remain, and kubelet restarts their containers. Machines are \
-        chosen as for [`delete-pod`](#delete-pod).",
+        Quorate sends SIGKILL to every process in the pods' containers, and waits until the \
+        processes have exited. The Pod objects remain, and kubelet restarts their containers. \
+        As with `delete-pod`, later steps can refer to the selected nodes as `chosen`.",
     what: "`kill-pod`",
     fields: FIELDS,
     value: Shape::Short("pods", decode),
@@ -85,7 +88,7 @@ pub(super) static KILL: Key = Key {
         Some(FaultSpec {
             effects: vec![Effect::PodsKilled],
             programs: &["ps"],
-            inject: Some(|tools, machine, verb| kill(tools, machine, verb).boxed_local()),
+            inject: Some(|tools, machine, action| kill(tools, machine, action).boxed_local()),
             ..spec(fault)
         })
     },
@@ -95,13 +98,13 @@ fn schema(key: &Key) -> Json {
     json!({ "anyOf": [text_schema(), key.schema()] })
 }
 
-fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let is_one = given.fields.read("mode", problems, |node, problems| {
+fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let is_one = yaml.fields.read("mode", problems, |node, problems| {
         MODE.decode(node, problems)
     });
     Some(FaultAction {
-        pods: Some(given.pods(problems)?),
-        ..given.fault(json!({ "one": is_one.unwrap_or_default() }))
+        pods: Some(yaml.pods(problems)?),
+        ..yaml.fault(json!({ "one": is_one.unwrap_or_default() }))
     })
 }
 
@@ -119,7 +122,7 @@ fn hits_one_pod(fault: &FaultAction) -> bool {
     fault.parameter("one").unwrap_or_default()
 }
 
-/// The running pods of a step on one machine. There is at least one.
+/// Finds the running pods that the fault targets on one machine. Fails if there are none.
 pub(super) async fn find(
     tools: &FaultTools<'_>,
     machine: &MachineName,
@@ -128,7 +131,7 @@ pub(super) async fn find(
     let selector = fault
         .pods
         .as_ref()
-        .ok_or_else(|| FaultError::Refused("no pods are named".to_owned()))?;
+        .ok_or_else(|| FaultError::Refused("the fault has no pod selector".to_owned()))?;
     let mut located = locate(tools, selector).await?;
     located.retain(|pod| pod.machine == machine.as_str());
     if hits_one_pod(fault) {
@@ -144,16 +147,16 @@ pub(super) async fn find(
         }
         Ok(pods)
     };
-    let pods = tools.ask("read the pods", get).await?;
+    let pods = tools.call_api("read the pods", get).await?;
     if pods.is_empty() {
         return Err(FaultError::Refused(format!(
-            "{machine} runs no pod with `{selector}`"
+            "{machine} runs no pod that matches `{selector}`"
         )));
     }
     Ok(pods)
 }
 
-/// The running pods with some labels, on all machines.
+/// Lists the running pods that match a selector, on all machines.
 async fn locate(tools: &FaultTools<'_>, selector: &PodSelector) -> Result<Vec<locate::RunningPod>> {
     tools
         .list_pods(async |client| locate::pods(client, selector).await)
@@ -163,29 +166,30 @@ async fn locate(tools: &FaultTools<'_>, selector: &PodSelector) -> Result<Vec<lo
 async fn delete(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    verb: &FaultAction,
+    action: &FaultAction,
 ) -> Result<Confirmation> {
-    let pods = find(tools, machine, verb).await?;
+    let pods = find(tools, machine, action).await?;
     if let Some(pod) = pods.iter().find(|pod| is_static(pod)) {
         return Err(FaultError::Refused(format!(
-            "{} is a static pod, which keeps running if it is deleted: use `kill-pod` or `restart-service`",
+            "{} is a static pod, which keeps running if it is deleted: use `kill-pod` or \
+             `restart-service`",
             names([pod])
         )));
     }
     let begun = Timestamp::now();
     for pod in &pods {
-        let params = DeleteParams::default().preconditions(only(pod));
+        let params = DeleteParams::default().preconditions(uid_precondition(pod));
         let request = async |client| {
             match pods_in_namespace_of(pod, &client)
                 .delete(&pod.name_any(), &params)
                 .await
             {
-                // It is gone already, or another pod has its name.
+                // The pod is already gone, or has been replaced by one with the same name.
                 Err(kube::Error::Api(status)) if [404, 409].contains(&status.code) => Ok(()),
                 answer => answer.map(drop),
             }
         };
-        tools.ask("delete a pod", request).await?;
+        tools.call_api("delete a pod", request).await?;
     }
     let limit = tools.fleet.timeout(EVICTION_TIMEOUT);
     let deadline = Instant::now() + limit;
@@ -212,26 +216,26 @@ async fn delete(
                 false => FaultError::Other(reason),
             });
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 async fn kill(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    verb: &FaultAction,
+    action: &FaultAction,
 ) -> Result<Confirmation> {
-    let pods = find(tools, machine, verb).await?;
+    let pods = find(tools, machine, action).await?;
     let uids = Vec::from_iter(pods.iter().map(uid_on_node));
     let begun = Timestamp::now();
     let script = include_str!("kill-pod.sh");
     let killed = tools.script(machine, KILL.name(), script, &uids);
     let proof = format!("killed {} ({})", names(&pods), killed.await?);
-    tools.active.remember_hit(machine, verb, pods);
+    tools.active.remember_hit(machine, action, pods);
     Ok(Confirmation { begun, proof })
 }
 
-/// The API has only a copy of a static pod, with another uid.
+/// The pod's UID as kubelet knows it. A static pod's UID differs from that of its mirror pod.
 fn uid_on_node(pod: &Pod) -> String {
     let original = pod.annotations().get(MIRROR_OF).cloned();
     original.or_else(|| pod.uid()).unwrap_or_default()
@@ -290,7 +294,7 @@ mod tests {
     use crate::constructors::tests::assert_documented;
 
     #[test]
-    fn a_static_pod_has_another_uid_on_its_node() {
+    fn uid_on_node_resolves_mirror_pods() {
         for (annotations, uid) in [(json!({}), "api"), (json!({ MIRROR_OF: "node" }), "node")] {
             let pod = json!({ "metadata": { "uid": "api", "annotations": annotations } });
             assert_eq!(uid_on_node(&serde_json::from_value(pod).unwrap()), uid);

@@ -1,6 +1,7 @@
-//! `kill`, `stop`, `start`, `reboot`, `crash` and `pause`: the power of machines,
-//! switched by their provider. Machines that nobody can switch from outside can still restart
-//! themselves.
+//! Power faults: `kill`, `stop`, `start`, `reboot`, `crash` and `pause`.
+//!
+//! These go through the machine's provider. If a machine has no external power control, `reboot`
+//! and `crash` run a command on the machine instead.
 
 use std::time::{Duration, Instant};
 
@@ -25,21 +26,21 @@ use crate::constructors;
 pub(super) static KILL: Key = Key::machines(
     "kill: master2",
     "Cut the power to machines",
-    "Revert it with `start` or `restore`.",
+    "The machines get no chance to shut down. Power them on again with `start` or `restore`.",
     |_| Some(kill()),
 );
 pub(super) static STOP: Key = Key::machines(
     "stop: master2",
     "Shut machines down cleanly",
-    "Revert it with `start` or `restore`.",
+    "Power the machines on again with `start` or `restore`.",
     |_| Some(stop()),
 );
 pub(super) static START: Key = Key::machines(
     "start: master2",
     "Power machines on after `kill` or `stop`",
     "\
-    Unlike `restore`, this step leaves the machine's other faults active, except that stopped \
-    systemd units start at boot.",
+    Unlike `restore`, this step leaves the machine's other faults active. The exception is a \
+    systemd unit stopped by `stop-service`, which starts again at boot.",
     |_| Some(start()),
 );
 pub(super) static REBOOT: Key = Key::machines(
@@ -50,21 +51,23 @@ pub(super) static REBOOT: Key = Key::machines(
 );
 pub(super) static CRASH: Key = Key::machines(
     "crash: master2",
-    "Restart machines at once, as after a crash: nothing is shut down, and files may be incomplete",
-    "",
+    "Reset machines without shutting them down",
+    "The machines boot again immediately. As after a real crash, unsynced data may be lost.",
     |_| Some(crash()),
 );
 pub(super) static PAUSE: Key = Key {
-    field: Field::required(
-        "pause: master2",
-        "Freeze machines or pods: nothing in them runs",
-        || PAUSE.short_schema(),
-    ),
-    doc: "See also [faults in pods](#faults-in-pods).",
+    field: Field::required("pause: master2", "Freeze machines or pods", || {
+        PAUSE.short_schema()
+    }),
+    doc: "\
+        A paused machine keeps its memory but runs nothing. `restore` resumes the machine and \
+        corrects its clock.\n\n\
+        With `pods`, the processes of the matching pods get SIGSTOP. The kernel still accepts \
+        connections for them, but Quorate's checks do not count these pods as ready.",
     what: "`pause`",
     fields: &[in_pods::ON, in_pods::PODS],
-    value: Shape::Short("on", |given, problems| {
-        in_pods::decode(given.fault(Json::Null), given, problems)
+    value: Shape::Short("on", |yaml, problems| {
+        in_pods::decode(yaml.fault(Json::Null), yaml, problems)
     }),
     spec: |fault| match fault.pods {
         None => Some(pause()),
@@ -79,11 +82,11 @@ pub(super) static PAUSE: Key = Key {
     },
 };
 
-/// How long a machine may take to change its state after it was switched.
-const SETTLE: Duration = Duration::from_secs(30);
-/// How long to wait for an answer from a machine that restarts itself.
-const GONE_AFTER: Duration = Duration::from_secs(5);
-const POLL: Duration = Duration::from_millis(250);
+/// How long a machine may take to reach its new power state.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout of the reboot command, whose connection may hang when the machine goes down.
+const REBOOT_COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 named! {
     /// A change of a machine's power state, named after the step that causes it.
@@ -111,7 +114,7 @@ fn stop() -> FaultSpec {
         requires: Some(Capability::Power),
         inject: Some(|tools, machine, _| Box::pin(switch(tools, machine, Operation::Stop))),
         ..FaultSpec::from_outside(
-            "switches the machine off through its provider or your own commands",
+            "powers the machine off through its provider or your `power` commands",
         )
     }
 }
@@ -147,7 +150,7 @@ fn pause() -> FaultSpec {
     FaultSpec {
         effects: vec![Effect::Paused],
         requires: Some(Capability::Pause),
-        milder_in_containers: Some("lets them go on accepting connections"),
+        milder_in_containers: Some("does not stop them from accepting connections"),
         inject: Some(|tools, machine, _| Box::pin(switch(tools, machine, Operation::Pause))),
         restore: Some(|tools, machine, _| Box::pin(switch(tools, machine, Operation::Resume))),
         ..FaultSpec::from_outside(
@@ -156,7 +159,7 @@ fn pause() -> FaultSpec {
     }
 }
 
-/// Adds the ways in which a simulated power cut can be milder than a real one.
+/// Adds the ways in which a simulated power cut can be less severe than a real one.
 fn power_cut(spec: FaultSpec) -> FaultSpec {
     FaultSpec {
         milder_without: Some((Capability::PowerLoss, "keeps data that was never synced")),
@@ -199,26 +202,26 @@ async fn switch(
     if before.state != from {
         let proof = before.proof;
         return Err(FaultError::Refused(format!(
-            "`{operation}` would do nothing to {machine}: {proof}"
+            "`{operation}` would have no effect on {machine}: {proof}"
         )));
     }
     let begun = Timestamp::now();
     if restarts {
-        // If this ends halfway, the machine is off.
+        // Track the machine as killed, because an interrupted restart leaves it powered off.
         tools.active.begin(machine, &KILL.action())?;
     }
     let switched = apply_power_action(tools, machine, operation).await;
     if restarts && switched.is_ok() {
         tools.active.forget(machine, &KILL.action());
     }
-    // What failed or was interrupted may have happened halfway.
+    // A failed or interrupted operation may have partly succeeded, so read the state regardless.
     let uncancelled = CancellationToken::new();
     let cancel = if switched.is_ok() {
         tools.cancel
     } else {
         &uncancelled
     };
-    let observed = settled(tools, machine, to, cancel).await;
+    let observed = wait_for_state(tools, machine, to, cancel).await;
     if let Some(observed) = observed
         .as_ref()
         .ok()
@@ -228,7 +231,7 @@ async fn switch(
     }
     let cut = switched?;
     let PowerReport { state, proof, .. } = observed?;
-    // Every boot has its own time in the proof, so a reboot that changed nothing did not happen.
+    // The proof differs between boots, so an unchanged proof means that no reboot happened.
     if state != to || proof == before.proof {
         return Err(FaultError::Other(format!(
             "`{operation}` had no effect on {machine}: {proof}"
@@ -242,7 +245,7 @@ async fn switch(
     Ok(Confirmation { begun, proof })
 }
 
-/// Returns the proof of a power cut, if there is more than the new state of the machine.
+/// Performs the operation. Returns the provider's details about a power cut, if there are any.
 async fn apply_power_action(
     tools: &FaultTools<'_>,
     machine: &MachineName,
@@ -253,14 +256,14 @@ async fn apply_power_action(
     let mut proof = None;
     match operation {
         Operation::Kill | Operation::Crash => {
-            proof = fleet.kill(machine, tools.together.take(), cancel).await?;
+            proof = fleet.kill(machine, tools.barrier.take(), cancel).await?;
         }
         Operation::Stop | Operation::Reboot => fleet.halt(machine, cancel).await?,
         Operation::Pause => fleet.pause(machine, cancel).await?,
         Operation::Resume => fleet.resume(machine, cancel).await?,
         _ => {}
     }
-    // Checks must know that the machine is off while the step is still under way.
+    // Checks need to know that the machine is off while the step is still in progress.
     if matches!(operation, Operation::Reboot | Operation::Crash)
         && let Ok(off) = fleet.state(machine, cancel).await
     {
@@ -275,47 +278,48 @@ async fn apply_power_action(
     Ok(proof)
 }
 
-/// The state of a machine that a killed run may have told to shut down. It may still be doing so.
+/// Reads the machine's power state, after waiting out any shutdown that a killed run started.
 async fn state_after_shutdown(
     tools: &FaultTools<'_>,
     machine: &MachineName,
 ) -> Result<PowerReport> {
     loop {
         let observed = tools.fleet.state(machine, tools.cancel).await?;
-        let stays = async {
+        let stays_up = async {
             // On a running machine, this only connects.
             tools.fleet.start(machine, tools.cancel).await.is_ok()
                 && tools
                     .script(
                         machine,
-                        "is it shutting down",
+                        "check for a shutdown",
                         "systemctl is-system-running || true",
                         &[],
                     )
                     .await
-                    .is_ok_and(|doing| doing != "stopping")
+                    .is_ok_and(|status| status != "stopping")
         };
-        if observed.state != State::Running || stays.await {
+        if observed.state != State::Running || stays_up.await {
             return Ok(observed);
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// The state of a machine, once it is the wanted one. The user's own commands may return before.
-async fn settled(
+/// Polls the power state until it is `wanted` or the timeout expires, and returns the last state. A
+/// user's power command may return before the change is complete.
+async fn wait_for_state(
     tools: &FaultTools<'_>,
     machine: &MachineName,
     wanted: State,
     cancel: &CancellationToken,
 ) -> Result<PowerReport, MachineError> {
-    let end = Instant::now() + SETTLE;
+    let end = Instant::now() + SETTLE_TIMEOUT;
     loop {
         let observed = tools.fleet.state(machine, cancel).await?;
         if observed.state == wanted || Instant::now() > end {
             return Ok(observed);
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -324,22 +328,22 @@ async fn restart_from_inside(
     machine: &MachineName,
     operation: Operation,
 ) -> Result<Confirmation> {
-    // In a container, only the first process is new.
+    // A container shares the host's boot ID, so also read the start time of PID 1.
     let read = r#"echo "boot $(cat /proc/sys/kernel/random/boot_id), first process $(cut -d ' ' -f 22 /proc/1/stat)""#;
-    let before = tools.script(machine, "look at the boot", read, &[]).await?;
+    let before = tools.script(machine, "read the boot ID", read, &[]).await?;
     let restart: &[&str] = match operation {
         Operation::Crash => &["reboot", "--force", "--force", "--no-sync"],
         _ => &["systemctl", "reboot"],
     };
-    tools.together.take().ready().await;
+    tools.barrier.take().ready().await;
     let begun = Timestamp::now();
     let restart = tools
         .fleet
         .ssh(machine)?
         .command(restart)
-        .deadline(GONE_AFTER);
+        .deadline(REBOOT_COMMAND_TIMEOUT);
     match restart.run_async(tools.cancel).await {
-        // ssh returns 255 if the connection ends, which may happen before the command does.
+        // ssh exits with 255 if the connection drops, which is expected during a reboot.
         Err(error @ ProcessError::Status { status, .. })
             if status.code().is_some_and(|code| code != 255) =>
         {
@@ -347,20 +351,20 @@ async fn restart_from_inside(
         }
         _ => {}
     }
-    // The step has a time limit.
+    // The step's timeout bounds this loop.
     while !tools.cancel.is_cancelled() {
-        // This only connects again. The machine may still be shutting down, or need minutes to
+        // `start` only reconnects here. The machine may still be shutting down, or take minutes to
         // boot.
         if tools.fleet.start(machine, tools.cancel).await.is_ok()
-            && let Ok(proof) = tools.script(machine, "look at the boot", read, &[]).await
+            && let Ok(proof) = tools.script(machine, "read the boot ID", read, &[]).await
             && proof != before
         {
             return Ok(Confirmation { begun, proof });
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Err(FaultError::Other(format!(
-        "interrupted before {machine} was back"
+        "interrupted before {machine} finished rebooting"
     )))
 }
 
@@ -393,15 +397,15 @@ impl constructors::Fault {
         Self(json!({ "reboot": on.into() }))
     }
 
-    /// Restarts machines at once, as after a crash. Nothing is shut down, and files may be
-    /// incomplete.
+    /// Resets machines without shutting them down. As after a real crash, unsynced data may be
+    /// lost.
     ///
     /// YAML: `crash: master2`
     pub fn crash(on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "crash": on.into() }))
     }
 
-    /// Freezes machines or pods: nothing in them runs. [`restore`](Self::restore) reverts it.
+    /// Freezes machines or pods. [`restore`](Self::restore) resumes them.
     ///
     /// YAML: `pause: master2`
     pub fn pause(on: impl Into<constructors::MachinesOrPods>) -> Self {

@@ -1,4 +1,4 @@
-//! `restore`: the step that ends any fault.
+//! `restore`: the step that reverts active faults. The logic is in `FaultContext::restore`.
 
 use quorate_model::FaultMode;
 use quorate_syntax::{Field, text_schema};
@@ -11,27 +11,28 @@ use crate::constructors;
 pub(super) static KEY: Key = Key {
     field: Field::required(
         "restore: master2",
-        "End all faults on these machines, the latest first",
+        "Revert all faults on machines, newest first",
         || KEY.short_schema(),
     ),
     doc: "\
-        At least one of the machines must have a fault. If a fault has disappeared in the \
-        meantime, the run is `error`. If one of your commands ends a fault, declare that with \
-        [`repairs`](#run).\n\n\
-        Two choices, such as `first` and `second`, may share a node. In that case, `restore: \
-        first` leaves the pod faults of `second` active. If `first` has only pod faults itself, \
+        At least one of the machines must have an active fault. If a fault ended before \
+        `restore`, the verdict is `error`, because the scenario did not test what it describes. \
+        If a `run` step is meant to end a fault, declare that with the step's `repairs` key.\n\n\
+        Two named selections, such as `first` and `second`, can share a node. `restore: first` \
+        then leaves the pod faults of `second` active. If `first` has only pod faults itself, \
         all faults of `second` stay active. If no step has injected a fault into `first`, all \
-        faults on its machines end. `repairs: first` covers the same faults as `restore: first`.",
+        faults on its machines are reverted. `repairs` follows the same rules.",
     what: "`restore`",
     fields: &[
         ON,
         Field::optional(
             "only: pause",
-            "End only this fault: the name of its step, of the stopped service, or of a custom fault",
+            "Revert only one fault, identified by its step name, stopped service, expired \
+             certificate or custom fault name",
             text_schema,
         ),
     ],
-    value: Shape::Short("on", |given, _| Some(given.fault(Json::Null))),
+    value: Shape::Short("on", |yaml, _| Some(yaml.fault(Json::Null))),
     spec: |_| {
         Some(FaultSpec {
             mode: FaultMode::Revert,
@@ -41,15 +42,15 @@ pub(super) static KEY: Key = Key {
 };
 
 impl constructors::Fault {
-    /// Ends all faults on these machines, the latest first.
+    /// Reverts all faults on these machines, newest first.
     ///
     /// YAML: `restore: master2`
     pub fn restore(on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "restore": on.into() }))
     }
 
-    /// Ends one fault on these machines. `fault` is the name of its step, of the stopped service,
-    /// or of a custom fault.
+    /// Reverts one fault on these machines. `fault` is the name of a step (such as `pause`), a
+    /// stopped service, an expired certificate or a custom fault.
     ///
     /// YAML: `restore: { on: master2, only: pause }`
     pub fn restore_only(on: impl Into<constructors::Target>, fault: &str) -> Self {

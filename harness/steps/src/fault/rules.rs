@@ -1,5 +1,5 @@
-//! Finds faults that cannot be combined, or cannot work in a cluster. The rules match on effects and
-//! on the requirements in a [`FaultSpec`].
+//! Detects faults that conflict with each other or cannot work on a cluster. The rules use only
+//! effects and the requirements in a [`FaultSpec`], not fault names.
 
 use quorate_model::problem::Problem;
 use quorate_model::{Effect, FaultAction, Layout, Service, Supervisor};
@@ -7,16 +7,16 @@ use quorate_model::{Effect, FaultAction, Layout, Service, Supervisor};
 use super::definition::FaultSpec;
 use super::spec;
 
-/// Whether the step `next` cannot act on a machine while the fault `active` is active there,
-/// because it would do nothing, fail, or end that fault unnoticed.
+/// Whether `next` must be refused on a machine where `active` is in effect, because it would have
+/// no effect, fail, or silently end the active fault.
 pub fn conflict(active: &FaultAction, next: &FaultAction) -> bool {
     let active_spec = spec(active);
     let next_spec = spec(next);
-    // The same labels may select other pods by now, so the injection checks faults in pods.
+    // The same labels may select other pods by now, so pod faults are checked at injection time.
     if active.repeats(next) && !active.hits_only_pods() {
         return true;
     }
-    // A boot would revert the fault, or a part of it.
+    // A power cycle would fully or partly revert the fault.
     if next.powers_off() {
         return !active_spec.outlasts_boot;
     }
@@ -43,33 +43,36 @@ fn may_cause_oom_kill(fault: &FaultAction, other: &FaultSpec) -> bool {
         && (other.needs.contains(&Service::Etcd) || other.needs.contains(&Service::KubeApiserver))
 }
 
-/// Why a fault cannot be injected into a cluster with this layout, and what to do instead.
-pub fn impossible(verb: &FaultAction, layout: &Layout) -> Option<Problem> {
+/// Returns a problem with a suggested alternative if the fault cannot work with this cluster
+/// layout.
+pub fn impossible(action: &FaultAction, layout: &Layout) -> Option<Problem> {
     let name = layout.name;
-    if let Some(service) = verb.service()
+    if let Some(service) = action.service()
         && let Supervisor::Part(unit) = layout.supervisor(service)
     {
         let fix = match service {
             Service::Etcd => {
-                "write `block: { on: MACHINE, ports: [2380] }`, which cuts the member off"
+                "write `block: { on: MACHINE, ports: [2380] }`, which disconnects the member from \
+                 its peers"
                     .to_owned()
             }
             _ => format!(
-                "write `kill-process: {{ on: MACHINE, name: {name} }}`, which kills all of them"
+                "write `kill-process: {{ on: MACHINE, name: {name} }}`, which kills all \
+                 components of {name}"
             ),
         };
         return Some(Problem::new(
             format!(
-                "{name} runs {service} as a part of `{unit}`, so it cannot be controlled alone"
+                "{name} runs {service} as part of `{unit}`, so it cannot be controlled separately"
             ),
             fix,
         ));
     }
-    let instead = spec(verb)
+    let instead = spec(action)
         .without_kubeadm
         .filter(|_| *layout != *Layout::KUBEADM)?;
     Some(Problem::new(
-        format!("`{}` works only with kubeadm, not with {name}", verb.name),
+        format!("`{}` works only with kubeadm, not with {name}", action.name),
         instead,
     ))
 }

@@ -1,5 +1,5 @@
-//! `stop-service`, `kill-service` and `restart-service`: static pods by their manifests, units by
-//! systemd. `kill-process` is for programs that are neither.
+//! Service faults. `stop-service`, `kill-service` and `restart-service` act on static pods and
+//! systemd units. `kill-process` kills any other program by name.
 
 use quorate_model::text::quoted;
 use quorate_model::{Effect, FaultAction, Service, Supervisor};
@@ -21,16 +21,23 @@ pub(super) static STOP: Key = on_service(
     "stop-service: { service: etcd, on: master2 }",
     "Stop a service and keep it down",
     "\
-    Quorate finds a service by its systemd unit, or by its container in the static pod in \
-    `kube-system`, so other processes and pods with the same name are not affected. For static \
-    pods, kubelet must keep its logs in `/var/log/pods`, which is the default.",
+    Quorate stops a systemd unit with `systemctl`, and a static pod by moving its manifest out \
+    of the manifest directory. After a reboot, a stopped unit runs again, but a stopped static \
+    pod stays down until `restore`. Stopping kubelet or containerd leaves the machine's \
+    containers running.\n\n\
+    Other processes and pods with the same name as the service are not affected. For static \
+    pods, kubelet must write pod logs to the default location, `/var/log/pods`.",
     decode_stop,
     stop,
 );
 pub(super) static KILL: Key = on_service(
     "kill-service: { service: etcd, on: master2 }",
     "Kill the processes of a service; kubelet or systemd restarts them",
-    "[Services](services.md) lists which services come back by themselves, and how soon.",
+    "\
+    kubelet backs off before it restarts a static pod that is killed repeatedly, from 10 s up \
+    to five minutes.\n\n\
+    Killing `containerd` also kills the shims that supervise containers, so every pod on the \
+    machine restarts. To interrupt only containerd, use `restart-service` or `stop-service`.",
     decode,
     kill,
 );
@@ -45,13 +52,13 @@ pub(super) static RESTART: Key = on_service(
 pub(super) static KILL_PROCESS: Key = Key {
     field: Field::required(
         "kill-process: { on: master2, name: calico-node }",
-        "Kill all processes of a program, for example one of your own",
+        "Kill all processes with a given name",
         || KILL_PROCESS.schema(),
     ),
     doc: "\
-        Use it for a program that is not a service, such as your own agent. Processes are \
-        matched by name, in containers too, so any other program with that name is also killed. \
-        The run is `error` if no such process is running.",
+        Use this step for a program that is neither a systemd unit nor a control plane \
+        component, such as a node agent. Every process with that name is killed, including \
+        those in containers. If no such process is running, the verdict is `error`.",
     what: "`kill-process`",
     fields: &[
         ON,
@@ -76,7 +83,7 @@ const fn on_service(
         Field::required(
             "service: etcd",
             "`etcd`, `kube-apiserver`, `kube-controller-manager`, `kube-scheduler`, `kubelet`, `containerd`, `haproxy`, `nginx`, \
-             or any other systemd unit, such as `keepalived`. If Quorate builds a cluster with nginx, `haproxy` means nginx",
+             or any other systemd unit, such as `keepalived`. On a cluster that Quorate builds with nginx, `haproxy` is an alias for `nginx`",
             || json!({ "type": "string", "pattern": "^[A-Za-z0-9:_.@-]+$", "examples": Service::all() }),
         ),
         ON,
@@ -94,57 +101,57 @@ const fn on_service(
 
 /// Stores the parameter `service` for a service whose role Quorate knows, and `unit` for any other
 /// systemd unit.
-fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let name = given.fields.read("service", problems, text)?;
+fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let name = yaml.fields.read("service", problems, text)?;
     let Some(&(_, service)) = Service::KEYWORDS.iter().find(|(word, _)| *word == name) else {
-        let unit = unit(name, given, problems)?;
-        return Some(given.fault(json!({ "unit": unit })));
+        let unit = unit(name, yaml, problems)?;
+        return Some(yaml.fault(json!({ "unit": unit })));
     };
-    // So that scenarios for HAProxy work with nginx too.
-    let balancer = given.scope.balancer.filter(|_| service.is_balancer());
+    // Map `haproxy` to the actual load balancer, so that scenarios for HAProxy work with nginx too.
+    let balancer = yaml.scope.balancer.filter(|_| service.is_balancer());
     let problem = "this cluster has HAProxy, not nginx".to_owned();
     let is_known = service != Service::Nginx || balancer != Some(Service::Haproxy);
-    given.check("service", is_known, problem, "write `haproxy`", problems)?;
-    Some(given.fault(json!({ "service": balancer.unwrap_or(service) })))
+    yaml.check("service", is_known, problem, "write `haproxy`", problems)?;
+    Some(yaml.fault(json!({ "service": balancer.unwrap_or(service) })))
 }
 
-fn decode_stop(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let fault = decode(given, problems)?;
+fn decode_stop(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let fault = decode(yaml, problems)?;
     let unit: String = fault.parameter("unit").unwrap_or_default();
     let is_ssh = matches!(unit.trim_end_matches(".socket"), "ssh" | "sshd");
-    let problem = "without ssh, Quorate could not end this fault";
-    let fix = "write `isolate` to cut the machine off";
-    given.check("service", !is_ssh, problem, fix, problems)?;
+    let problem = "cannot stop ssh, because Quorate needs it to revert the fault";
+    let fix = "write `isolate` to disconnect the machine";
+    yaml.check("service", !is_ssh, problem, fix, problems)?;
     Some(fault)
 }
 
-fn unit(name: &str, given: &FaultYaml<'_>, problems: &mut Problems) -> Option<String> {
+fn unit(name: &str, yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<String> {
     let known = Service::KEYWORDS.iter().map(|(word, _)| *word);
     let similar = nearest(name, known.clone()).or_else(|| nearest(&format!("kube-{name}"), known));
     if let Some(similar) = similar.filter(|_| !name.contains('.')) {
         let problem = format!("{} looks like a typo", quoted(name));
         let fix = format!("write `{similar}`, or `{name}.service` if you mean a systemd unit");
-        given.check("service", false, problem, &fix, problems)?;
+        yaml.check("service", false, problem, &fix, problems)?;
     }
-    let is_good = !name.starts_with('-')
+    let is_valid = !name.starts_with('-')
         && name
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || ":_.@-".contains(c));
     let problem = format!("{} is not the name of a systemd unit", quoted(name));
     let fix = "write it as `systemctl` lists it, for example `service: keepalived`";
-    given.check("service", is_good, problem, fix, problems)?;
+    yaml.check("service", is_valid, problem, fix, problems)?;
     Some(name.strip_suffix(".service").unwrap_or(name).to_owned())
 }
 
-fn decode_process(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let name = given.fields.read("name", problems, text)?.to_owned();
-    let is_good = name
+fn decode_process(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let name = yaml.fields.read("name", problems, text)?.to_owned();
+    let is_valid = name
         .chars()
         .all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
     let problem = format!("{} is not the file name of a program", quoted(&name));
     let fix = "write it without its directory and arguments: `name: calico-node`";
-    given.check("name", is_good, problem, fix, problems)?;
-    Some(given.fault(json!({ "name": name })))
+    yaml.check("name", is_valid, problem, fix, problems)?;
+    Some(yaml.fault(json!({ "name": name })))
 }
 
 fn stop(fault: &FaultAction) -> Option<FaultSpec> {
@@ -166,7 +173,7 @@ fn stop(fault: &FaultAction) -> Option<FaultSpec> {
 
 fn kill(fault: &FaultAction) -> Option<FaultSpec> {
     Some(FaultSpec {
-        // Killing a process needs no kubelet.
+        // Unlike stopping or restarting a static pod, killing it works without kubelet.
         needs: &[],
         ..control(fault, "kill", Effect::ServiceKilled, FaultSpec::default())?
     })
@@ -232,8 +239,8 @@ fn kill_process(fault: &FaultAction) -> Option<FaultSpec> {
 }
 
 impl constructors::Fault {
-    /// Stops a service and keeps it down: a [`Service`], or the name of any systemd unit.
-    /// [`restore`](Self::restore) reverts it.
+    /// Stops a service and keeps it down. `service` is a [`Service`] or the name of any systemd
+    /// unit. [`restore`](Self::restore) starts the service again.
     ///
     /// YAML: `stop-service: { service: etcd, on: master2 }`
     pub fn stop_service(service: impl Into<String>, on: impl Into<constructors::Target>) -> Self {
@@ -257,8 +264,8 @@ impl constructors::Fault {
         Self(json!({ "restart-service": { "service": service.into(), "on": on.into() } }))
     }
 
-    /// Kills all processes of a program, in containers too. `name` is its file name, without the
-    /// directory.
+    /// Kills all processes of a program, including those in containers. `name` is the program's
+    /// file name, without the directory.
     ///
     /// YAML: `kill-process: { name: calico-node, on: master2 }`
     pub fn kill_process(name: impl Into<String>, on: impl Into<constructors::Target>) -> Self {

@@ -1,4 +1,4 @@
-//! `skew-clock`: the machine's clock is wrong. It needs a machine with its own clock.
+//! `skew-clock`: sets a machine's clock forward or back.
 
 use std::time::Duration;
 
@@ -21,20 +21,20 @@ pub(super) static KEY: Key = Key {
         || KEY.schema(),
     ),
     doc: "\
-        Needs virtual machines, because containers share the clock of the host. Time \
-        synchronization is off while the fault is active.",
+        The fault needs virtual machines, because containers share the host's clock. Time \
+        synchronization is stopped while the fault is active.",
     what: "`skew-clock`",
     fields: &[
         ON,
         Field::required(
             "by: 5m",
-            "How far to set the clock forward; a negative duration sets it back",
+            "Offset to add to the clock. A negative duration sets the clock back",
             || json!({ "type": "string", "examples": ["5m", "-5m"] }),
         ),
     ],
-    value: Shape::Mapping(|given, problems| {
-        let by = given.fields.read("by", problems, duration::decode_signed)?;
-        Some(given.fault(json!({ "by": by })))
+    value: Shape::Mapping(|yaml, problems| {
+        let by = yaml.fields.read("by", problems, duration::decode_signed)?;
+        Some(yaml.fault(json!({ "by": by })))
     }),
     spec: |fault| fault.parameter("by").map(spec),
 };
@@ -48,11 +48,11 @@ fn spec(by: SignedDuration) -> FaultSpec {
         script: Some(Box::new(move |_, _| Script {
             text: include_str!("clock.sh"),
             inject: args(&[&"skew", &by.as_millis()]),
-            undo: args(&[&"right"]),
+            undo: args(&[&"restore"]),
         })),
         // Resuming a paused machine would correct its clock.
         excludes: Some(Box::new(|next, _| next.has(&Effect::Paused))),
-        ..FaultSpec::on_machine("sets the clock and stops the service that corrects it")
+        ..FaultSpec::on_machine("sets the clock and stops time synchronization")
     }
 }
 

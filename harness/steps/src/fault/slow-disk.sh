@@ -1,12 +1,16 @@
 #!/usr/bin/env bash
-# Limits how fast etcd can write to its disk, and prints the proof:
-# slow-disk.sh MANIFESTS add BYTES_PER_SECOND | remove
-# cgroup v1 does not inherit limits, so a unit keeps setting the limit on each new container of etcd's pod.
+# Limits etcd's disk write throughput.
+# Usage: slow-disk.sh MANIFESTS add BYTES_PER_SECOND
+#        slow-disk.sh MANIFESTS remove
+#
+# cgroup v1 limits are not inherited, so a systemd unit applies the limit to each new container of
+# the etcd pod.
 verb=$2
 state=/run/quorate/slow-disk
 
 limit() { grep -h "^$device " "$@" 2> /dev/null || true; }
-# measure RATE: writes as much as RATE allows in two seconds, in the control group, and prints the actual bytes per second.
+# measure RATE
+# Writes two seconds' worth of data at RATE from etcd's cgroup, and prints the bytes per second.
 measure() {
   local count=$((2 * $1 / 65536)) room from to
   # The disk may be almost full.
@@ -21,12 +25,13 @@ measure() {
   echo $((count * 65536 * 1000 / ((to - from) / 1000000 + 1)))
 }
 
-# Prints the device of etcd's data, the file with the limits of its container, and its data directory: target MANIFESTS
+# target MANIFESTS
+# Prints etcd's block device, the cgroup limit file of its container, and its data directory.
 target() {
   local data pid device path
   data=$(etcd_option "$1" data-dir)
   pid=$(static_pod_pid etcd)
-  [ -n "$pid" ] || fail "the static pod etcd is not running here"
+  [ -n "$pid" ] || fail "the static pod etcd is not running on this machine"
   # Limits apply to whole disks, not to partitions.
   device=$(findmnt --noheadings --first-only --output MAJ:MIN --target "$data" | tr -d ' ')
   if [ -e "/sys/dev/block/$device/partition" ]; then device=$(cat "/sys/dev/block/$device/../dev"); fi
@@ -43,7 +48,7 @@ set_limits() {
   local device path file
   read -r device path _ < "$2"
   for file in "${path%/*/*}"{,/*}/"${path##*/}"; do
-    # Setting a limit again would make the writes that wait for it start over.
+    # Setting a limit again would restart the wait of throttled writes.
     if [[ $1 != 0 && $'\n'$(< "$file") == *$'\n'"$device "* ]]; then continue; fi
     case $file in
     */io.max) echo "$device wbps=${1/#0/max}" ;;
@@ -59,7 +64,7 @@ add)
   rate=$3
   found=$(target "$1")
   read -r device path data <<< "$found"
-  [ -e "$path" ] || refuse "the control groups of this machine cannot limit disk writes"
+  [ -e "$path" ] || refuse "the cgroups of this machine cannot limit disk writes"
   [ -z "$(limits_of_pod "$path")" ] || refuse "the disk of $data already has a limit: $(limits_of_pod "$path")"
   before=$(measure "$rate")
   changing
@@ -68,9 +73,9 @@ add)
   set_limits "$rate" "$state"
   { declare -f set_limits && echo "while sleep 0.1; do set_limits $rate $state; done"; } > "$state.sh"
   systemd-run --quiet --collect --unit quorate-slow-disk bash "$state.sh"
-  [ -n "$(limit "${path%/*/*}/${path##*/}")" ] || fail "the disk of $data has not taken the limit"
+  [ -n "$(limit "${path%/*/*}/${path##*/}")" ] || fail "the limit was not applied to the disk of $data"
   now=$(measure "$rate")
-  [ "$now" -le "$((rate * 3 / 2))" ] || fail "$data still takes $now bytes per second"
+  [ "$now" -le "$((rate * 3 / 2))" ] || fail "$data still accepts $now bytes per second"
   echo "writes to $data on disk $device slowed down from $before to $now bytes per second"
   ;;
 remove)
@@ -83,7 +88,7 @@ remove)
   [ -d "${path%/*/*}" ] || lasted=no
   [ -z "$(limits_of_pod "$path")" ] || fail "the limit is still active: $(limits_of_pod "$path")"
   rm -f "$state" "$state.sh"
-  [ "$lasted" = yes ] || [ -z "$limits" ] || partly_gone "the unit that keeps the limit was stopped"
+  [ "$lasted" = yes ] || [ -z "$limits" ] || partly_gone "the unit that maintains the limit was stopped"
   [ "$lasted" = yes ] || gone "etcd's pod was replaced, or its limit was removed"
   echo "removed the limit from the disk of $data"
   ;;

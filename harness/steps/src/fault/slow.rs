@@ -1,4 +1,4 @@
-//! `slow`: what a machine sends to the private network is limited, delayed or dropped at random.
+//! `slow`: limits the bandwidth of outgoing traffic, delays it, or drops packets at random.
 
 use std::time::Duration;
 
@@ -15,18 +15,19 @@ use super::in_pods;
 use super::key::{FaultYaml, Key, Shape};
 use crate::constructors;
 
-/// The proof waits this long for an answer.
-const LONGEST: Duration = Duration::from_secs(2);
+/// The exclusive upper bound of `delay`. Slower responses count as timeouts.
+const MAX_DELAY: Duration = Duration::from_secs(2);
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
         "slow: { on: master2, rate: 1mbit }",
-        "Limit, delay or drop what machines or pods send",
+        "Throttle, delay or drop the outgoing traffic of machines or pods",
         schema,
     ),
     doc: "\
         Set at least one of `rate`, `delay` and `loss`. `delay` and `loss` need a kernel with \
-        netem.",
+        netem. On a machine, the fault affects traffic to the private network. With `pods`, it \
+        affects all traffic that the matching pods send.",
     what: "`slow`",
     fields: &[
         in_pods::ON,
@@ -39,7 +40,7 @@ pub(super) static KEY: Key = Key {
         ),
         Field::optional(
             "loss: 5%",
-            "Share of packets to drop at random",
+            "Percentage of packets to drop at random",
             percentage::whole_schema,
         ),
     ],
@@ -54,37 +55,37 @@ fn schema() -> Json {
     schema
 }
 
-fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let FaultYaml { node, fields, .. } = given;
+fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let FaultYaml { node, fields, .. } = yaml;
     let rate = fields.read("rate", problems, rate::decode);
     let delay = fields.read("delay", problems, duration::decode);
     let loss = fields.read("loss", problems, percentage::decode_whole);
     let fix =
-        "write a shorter `delay`, or use `isolate`: an answer that takes 2s counts as no answer";
-    let is_short = delay.is_none_or(|delay| delay < LONGEST);
-    given.check(
+        "write a shorter `delay`, or use `isolate`: a response that takes 2s counts as a timeout";
+    let is_short = delay.is_none_or(|delay| delay < MAX_DELAY);
+    yaml.check(
         "delay",
         is_short,
         "a delay must be less than 2s",
         fix,
         problems,
     )?;
-    // Any other key is a misspelled one of these, and was reported already.
+    // Any other key is probably a misspelled parameter, and has already been reported.
     let has_limit = node.entries().is_none_or(|entries| {
         entries
             .iter()
             .any(|entry| !["on", "pods"].contains(&entry.key.as_str()))
     });
-    let fix = "add for example `rate: 1mbit`, `delay: 100ms` or `loss: 5%`";
-    given.check(
+    let fix = "add a parameter such as `rate: 1mbit`, `delay: 100ms` or `loss: 5%`";
+    yaml.check(
         "rate",
         has_limit,
-        "a slow network needs `rate`, `delay` or `loss`",
+        "`slow` needs `rate`, `delay` or `loss`",
         fix,
         problems,
     )?;
-    let fault = given.fault(json!({ "rate": rate, "delay": delay, "loss": loss }));
-    in_pods::decode(fault, given, problems)
+    let fault = yaml.fault(json!({ "rate": rate, "delay": delay, "loss": loss }));
+    in_pods::decode(fault, yaml, problems)
 }
 
 fn spec(fault: &FaultAction) -> Option<FaultSpec> {
@@ -96,7 +97,7 @@ fn spec(fault: &FaultAction) -> Option<FaultSpec> {
         delay.map(|delay| format!("by {}", format_duration(delay))),
         loss.map(|loss| format!("dropping {loss}%")),
     ];
-    let is_limited_only = delay.is_none() && loss.is_none();
+    let is_rate_only = delay.is_none() && loss.is_none();
     let limits = [
         rate.map(u128::from),
         delay.map(|delay| delay.as_millis()),
@@ -112,16 +113,16 @@ fn spec(fault: &FaultAction) -> Option<FaultSpec> {
         FaultSpec {
             needs_network: true,
             script: Some(Box::new(move |tools, machine| {
-                let own = tools.address(machine);
+                let address = tools.address(machine);
                 Script {
                     text: include_str!("slow.sh"),
                     inject: [
-                        args(&[&"add", &own]),
+                        args(&[&"add", &address]),
                         limits.to_vec(),
                         tools.others(machine),
                     ]
                     .concat(),
-                    undo: args(&[&"remove", &own]),
+                    undo: args(&[&"remove", &address]),
                 }
             })),
             ..FaultSpec::on_machine(
@@ -131,7 +132,7 @@ fn spec(fault: &FaultAction) -> Option<FaultSpec> {
     };
     Some(FaultSpec {
         details: Vec::from_iter(parts.into_iter().flatten()).join(" "),
-        requires: Some(if is_limited_only {
+        requires: Some(if is_rate_only {
             Capability::NetworkRate
         } else {
             Capability::NetworkDelay
@@ -142,7 +143,7 @@ fn spec(fault: &FaultAction) -> Option<FaultSpec> {
 }
 
 impl constructors::Fault {
-    /// Limits, delays or drops what machines or pods send.
+    /// Throttles, delays or drops the outgoing traffic of machines or pods.
     /// [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `slow: { on: master2, delay: 50ms }`
@@ -173,11 +174,11 @@ impl constructors::Slowdown {
     /// Drops a whole percentage of the packets at random. This needs a kernel with netem.
     ///
     /// YAML: `slow: { on: master2, loss: 5% }`
-    pub fn loss(share: constructors::Percentage) -> Self {
-        Self(json!({ "loss": share }))
+    pub fn loss(percentage: constructors::Percentage) -> Self {
+        Self(json!({ "loss": percentage }))
     }
 
-    /// Combines two slowdowns. If both set the same thing, the second one counts.
+    /// Combines two slowdowns. If both set the same parameter, `other` takes precedence.
     ///
     /// YAML: `slow: { on: master2, rate: 1mbit, loss: 5% }`
     pub fn and(self, other: Self) -> Self {

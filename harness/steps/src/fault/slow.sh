@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
-# Limits, delays or drops what a machine sends to the private network, and prints the proof:
+# Throttles, delays or drops this machine's traffic to the private network. Usage:
 #   slow.sh add ADDRESS RATE_IN_BITS|- DELAY_IN_MS|- LOSS_IN_PERCENT|- PEER...
 #   slow.sh remove ADDRESS
 # A rate alone needs only the kernel's token bucket filter (tbf). Delay and loss need netem.
 verb=$1 address=$2
 [ "$verb" = remove ] || looking
-# in-pods.sh runs this in the network of each pod.
+# in-pods.sh runs this script in each pod's network namespace, with a separate state file.
 state=${SLOW_STATE:-/run/quorate/slow}
 interface=$(interface_of "$address")
 
 shaped() { tc qdisc show dev "$interface" | awk '/ root / && ($2 == "tbf" || $2 == "netem")'; }
-# Prints the average round-trip time to the first peer that answers, in milliseconds, and that peer.
+# Prints the average round-trip time in milliseconds and the address of the first responding peer.
 measure() {
   local peer times
   for peer in "$@"; do
@@ -30,7 +30,7 @@ add)
   before=$(measure "$@")
   read -r time_before _ <<< "$before"
   changing
-  # From here on, traffic shaping on this interface is Quorate's.
+  # Mark the qdisc as Quorate's first, so that an interrupted injection can be reverted.
   mkdir -p "$(dirname "$state")"
   echo incomplete > "$state"
   if [ "$delay$loss" = -- ]; then
@@ -42,21 +42,22 @@ add)
     options=()
     if [ "$delay" != - ]; then options+=(delay "${delay}ms"); fi
     if [ "$loss" != - ]; then options+=(loss "$loss%"); fi
-    # By default, netem drops packets while it delays 1000 others.
+    # By default, netem drops packets once 1000 are queued.
     if [ "$rate" != - ]; then options+=(rate "${rate}bit"); else options+=(limit 100000); fi
     tc qdisc add dev "$interface" root netem "${options[@]}"
   fi
   shaped > "$state"
   [ -s "$state" ] || fail "$interface still has no traffic shaping"
   if ! after=$(measure "$@"); then
-    # Any loss can hit all three pings, and so can a queue that other traffic has filled.
+    # All three pings may be lost to random loss, or to a queue that other traffic has filled.
     held=$(tc -statistics qdisc show dev "$interface" | awk '$1 == "Sent" { sum += $7 } $1 == "backlog" { sum += $3 } END { print sum + 0 }')
     if [ "$rate$loss" = -- ] || [ "$held" = 0 ]; then exit 1; fi
     echo "$(cat "$state"): dropped or queued $held packets, and no ping was answered"
     exit
   fi
   read -r time peer <<< "$after"
-  # Measuring the rate would fill the link, and slow down the clients more than the step says.
+  # Check the packet counter only. Measuring the rate would saturate the link and disturb the
+  # clients.
   sent=$(tc -statistics qdisc show dev "$interface" | awk '$1 == "Sent" && !seen++ { print $4 }')
   [ "${sent:-0}" -gt 0 ] || fail "the packets to $peer bypass the traffic shaping of $interface"
   if [ "$delay" != - ] && [ "${time%.*}" -lt "$((delay * 9 / 10))" ]; then
@@ -66,7 +67,7 @@ add)
   ;;
 remove)
   now=$(shaped) was=$(cat "$state" 2> /dev/null || true)
-  # Never remove what somebody else has set up.
+  # Never remove a qdisc that Quorate did not add.
   if [ -n "$now" ] && { [ "$now" = "$was" ] || [ "$was" = incomplete ]; }; then tc qdisc del dev "$interface" root; fi
   rm -f "$state"
   [ -n "$now" ] || gone "the traffic shaping of $interface was removed"

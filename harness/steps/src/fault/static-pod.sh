@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Stops, kills, starts or restarts a static pod, or changes its manifest with sed, and prints the proof:
+# Stops, kills, starts or restarts a static pod, or edits its manifest with sed. Usage:
 #   static-pod.sh stop|kill|start|restart NAME MANIFESTS
 #   static-pod.sh change NAME MANIFESTS SED_ARGUMENT...
-# `stop` and `change` keep the original manifest, and `start` puts it back.
+# `stop` and `change` save the original manifest, and `start` restores it.
 verb=$1 name=$2 manifests=$3
 shift 3
 manifest=$manifests/$name.yaml
@@ -10,12 +10,13 @@ original=/etc/kubernetes/quorate-stopped/$name.yaml
 mark="# Changed by Quorate for a test. The original is $original"
 
 pid() { static_pod_pid "$name"; }
-# From Kubernetes 1.33 on, kubelet uses only the API server of its own master. If that or its etcd is down, kubelet waits for an
-# answer for 34 s at a time before it starts them.
+# Starting has a long timeout. Since Kubernetes 1.33, kubelet uses only its own master's API server.
+# While that server or its etcd is down, each of kubelet's requests blocks for 34 s before it starts
+# the pod.
 await() { # gone PID | there
-  local patience=80
-  [ "$1" = gone ] || patience=270
-  local end=$((SECONDS + patience))
+  local seconds=80
+  [ "$1" = gone ] || seconds=270
+  local end=$((SECONDS + seconds))
   while [ "$SECONDS" -lt "$end" ]; do
     case $1 in
     gone) kill -0 "$2" 2>/dev/null || return 0 ;;
@@ -23,19 +24,19 @@ await() { # gone PID | there
     esac
     sleep 0.1
   done
-  echo "timed out after $patience s waiting for $name ($*)" >&2
+  echo "timed out after $seconds s waiting for $name ($*)" >&2
   return 1
 }
-# If the process stopped earlier, kubelet may wait before it restarts it.
+# Sets `before` to the pod's PID. Waits first, because kubelet may be in a restart back-off.
 running() {
   [ -n "$(pid)" ] || await there || true
   before=$(pid)
-  [ -n "$before" ] || refuse "the static pod $name is not running here, so $verb would do nothing"
+  [ -n "$before" ] || refuse "the static pod $name is not running on this machine, so $verb would have no effect"
 }
 can_set_aside() {
   # Never overwrite the only copy of the original.
   if [ -e "$original" ]; then
-    refuse "$original is left from an earlier fault: compare it with $manifest, and remove it"
+    refuse "$original is left over from an earlier fault: compare it with $manifest, and remove it"
   fi
   [ -e "$manifest" ] || refuse "$manifest does not exist"
 }
@@ -73,7 +74,7 @@ start)
   if is_changed; then
     remove_changed
   elif [ -e "$manifest" ]; then
-    # Never overwrite what somebody else has put there.
+    # Never overwrite a manifest that was put there while the fault was active.
     if [ -e "$original" ] && cmp --silent "$original" "$manifest"; then rm "$original"; fi
     await there
     gone "$manifest was put back"
@@ -84,7 +85,7 @@ start)
 restart)
   running
   can_set_aside
-  # Nothing else would put it back.
+  # A restart is not tracked as an active fault, so restore the manifest here on failure.
   trap '[ -e "$manifest" ] || mv "$original" "$manifest"' EXIT
   set_aside
   put_back

@@ -1,4 +1,4 @@
-//! A fault with its machines, as a step of a scenario.
+//! [`Fault`], the scenario step that combines a fault action with its target machines.
 
 use std::fmt;
 
@@ -13,30 +13,31 @@ use super::{KEYS, inverse, spec};
 /// A step that injects or reverts a fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
-    /// What it does.
+    /// The action to perform.
     pub verb: FaultAction,
-    /// On which machines.
+    /// The target machines.
     pub on: Target,
-    /// The [`Target::Chosen`] that the step names, if any. In the console and in Rust, `on` has only
-    /// its machines.
+    /// The [`Target::Chosen`] that the step refers to, if any. Stored separately because the
+    /// console and the Rust API resolve `on` to machine names.
     pub earlier_selection: Option<Target>,
-    /// For `restore`: the name of the fault to end, unless it ends all.
+    /// For `restore`: the name of the fault to revert, or `None` to revert all faults.
     pub only: Option<String>,
-    /// For `restore`: the faults that stay.
+    /// For `restore`: the faults to leave active.
     pub spared: SparedFaults,
 }
 
-/// The faults that a `restore` leaves alone on its machines.
+/// The faults that a `restore` step leaves active on its machines.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SparedFaults {
-    /// These, which may be none.
+    /// The listed faults. The list may be empty.
     These(Vec<FaultAction>),
-    /// All but this one: for `revert` in Rust.
+    /// Every fault except this one. Used by `revert` in the Rust API.
     AllBut(Box<FaultAction>),
 }
 
 impl Fault {
-    /// The step that ends just the fault that `step` has injected into these machines, unless it ends by itself.
+    /// Builds a step that reverts, on the machines `on`, only the fault that step number `step`
+    /// injected. Returns `None` unless the fault is lasting.
     pub fn revert_on(&self, step: usize, on: Target) -> Option<Self> {
         let verb = inverse(&self.verb)?;
         let only = verb.is_restore().then(|| self.verb.short_name().to_owned());
@@ -49,7 +50,7 @@ impl Fault {
         })
     }
 
-    /// Whether this step leaves an active fault alone.
+    /// Whether this step leaves the fault `active` in place.
     pub fn spares(&self, active: &FaultAction) -> bool {
         match &self.spared {
             SparedFaults::These(faults) => faults.contains(active),
@@ -66,7 +67,7 @@ impl fmt::Display for Fault {
             return write!(f, "restore {} (only {only})", self.on);
         }
         match &self.verb.pods {
-            // Their nodes go without saying.
+            // Omit the target if it is the default: the nodes of the pods.
             Some(pods) if self.on == nodes_of(pods.clone(), &spec(&self.verb)) => {
                 write!(f, "{}{}", self.verb, self.verb.suffix())
             }
@@ -75,7 +76,8 @@ impl fmt::Display for Fault {
     }
 }
 
-/// Reads the value of a step that injects or reverts a fault.
+/// Decodes the value of the fault step named `key`. Returns `None` if there is no such fault or the
+/// value is invalid.
 pub fn decode(key: &str, value: &Node, scope: &Scope, problems: &mut Problems) -> Option<Fault> {
     let key = KEYS.iter().find(|known| known.name() == key)?;
     let (verb, on) = key.decode(value, scope, problems)?;

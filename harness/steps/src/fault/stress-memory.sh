@@ -1,20 +1,23 @@
 #!/usr/bin/env bash
-# Uses up the machine's memory until only LEAVE bytes are available, or frees it again, and prints the proof:
-# stress-memory.sh fill LEAVE | free
-# A file in a ramfs holds the memory. The kernel cannot kill it like a process, nor swap it out like a tmpfs.
+# Allocates memory until only LEAVE bytes are available, or frees it again.
+# Usage: stress-memory.sh fill LEAVE | free
+#
+# A file in a ramfs holds the memory. Unlike a process, it cannot be OOM-killed, and unlike a tmpfs,
+# it cannot be swapped out.
 verb=$1 leave=${2:-0}
 root=${FAKE_ROOT-} # only tests set this
 place=$root/run/quorate/memory
 file=$place/fill
-# Other processes take and free memory all the time.
+# Other processes allocate and free memory all the time.
 tolerance=$((8 << 20))
-# Several containers may fill up at once, and their host must go on working.
+# Allocate in steps and keep a reserve for the host, because several containers may fill up at once.
 step=$((256 << 20)) for_host=$((1 << 30))
 
 mib() { echo "$(($1 >> 20)) MiB"; }
 meminfo() { awk -v key="$1:" '$1 == key { printf "%.0f\n", $2 * 1024 }' "$root/proc/meminfo"; }
 
-# The first process namespace has a fixed number. All others belong to containers, where /proc/meminfo is about the host.
+# The initial PID namespace has a fixed inode number. Any other namespace means a container, where
+# /proc/meminfo describes the host.
 group='' total=$(meminfo MemTotal) limited=yes
 if [ "$(readlink /proc/self/ns/pid)" != 'pid:[4026531836]' ]; then
   if [ -e "$root/sys/fs/cgroup/cgroup.controllers" ]; then
@@ -53,12 +56,12 @@ case $verb in
 fill)
   looking
   if [ "$limited" = no ]; then
-    refuse "refusing to use up the host's memory: this container has no memory limit of its own"
+    refuse "refusing to exhaust the host's memory: this container has no memory limit of its own"
   fi
   if [ -e "$place" ]; then refuse "$place already exists"; fi
   before=$(available) now=$before filled=0
   if [ "$before" -le "$((leave + tolerance))" ]; then
-    refuse "only $(mib "$before") are available, so there is nothing to use up"
+    refuse "only $(mib "$before") are available, so there is nothing to allocate"
   fi
   changing
   mkdir -p "$place"
@@ -66,13 +69,13 @@ fill)
   while [ "$now" -gt "$((leave + tolerance))" ]; do
     size=$((now - leave))
     if [ -n "$group" ] && [ "$(meminfo MemAvailable)" -lt "$((size + for_host))" ]; then
-      give_up "refusing to use up the host's memory: it has only $(mib "$(meminfo MemAvailable)") left, and this needs $(mib "$size")"
+      give_up "refusing to exhaust the host's memory: the host has only $(mib "$(meminfo MemAvailable)") left, and the fault needs $(mib "$size")"
     fi
     if [ "$size" -gt "$step" ]; then size=$step; fi
     if [ "$((filled + size))" -gt "$total" ]; then
-      give_up "$(mib "$now") are still available after $(mib "$filled") were used up"
+      give_up "$(mib "$now") are still available after $(mib "$filled") were allocated"
     fi
-    head -c "$size" /dev/zero >> "$file" || give_up "cannot use up more than $(mib "$filled")"
+    head -c "$size" /dev/zero >> "$file" || give_up "cannot allocate more than $(mib "$filled")"
     filled=$((filled + size))
     now=$(available)
   done
@@ -82,7 +85,7 @@ free)
   held=$(stat --format %s "$file" 2> /dev/null || echo 0)
   release
   if [ "$held" = 0 ]; then
-    gone "the machine was rebooted, or its memory was never used up"
+    gone "the machine was rebooted, or the memory was never allocated"
   fi
   echo "freed $(mib "$held"); $(mib "$(available)") are available again"
   ;;

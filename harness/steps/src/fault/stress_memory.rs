@@ -1,4 +1,4 @@
-//! `stress-memory`: the machine has hardly any memory left.
+//! `stress-memory`: allocates a machine's memory until only a given amount is available.
 
 use quorate_model::text::format_size;
 use quorate_model::{Effect, FaultAction};
@@ -16,16 +16,17 @@ const MIN_AVAILABLE_MEMORY: u64 = 64 << 20;
 pub(super) static KEY: Key = Key {
     field: Field::required(
         "stress-memory: { on: master2, leave: 100MiB }",
-        "Use up the memory of machines",
+        "Exhaust the memory of machines",
         || KEY.schema(),
     ),
     doc: "\
-        kubelet may evict pods, and the kernel may kill processes. Quorate allocates the memory \
-        only once, so memory that evicted pods and killed processes release becomes available \
-        again. After `restore`, kubelet may wait up to five minutes before it restarts a \
-        container that was killed repeatedly.\n\n\
-        If the machine is a container, the fault applies to its memory limit. It is refused if \
-        the container has no limit, or if the host would have less than 1 GiB left.",
+        Under memory pressure, kubelet may evict pods and the kernel may kill processes. \
+        Quorate allocates the memory only once, so memory released by those pods and processes \
+        becomes available again. After `restore`, kubelet may back off for up to five minutes \
+        before it restarts a container that was killed repeatedly.\n\n\
+        If the machine is a container, the fault fills the container's memory limit. Quorate \
+        refuses the fault if the container has no limit, or if the host would have less than 1 \
+        GiB left.",
     what: "`stress-memory`",
     fields: &[
         ON,
@@ -39,20 +40,20 @@ pub(super) static KEY: Key = Key {
     spec: |fault| fault.parameter("leave").map(spec),
 };
 
-fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let leave = given.fields.read("leave", problems, size::decode)?;
+fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let leave = yaml.fields.read("leave", problems, size::decode)?;
     let problem = format!(
-        "Quorate may be unable to revert this with only {} of memory",
+        "Quorate may be unable to revert this fault with only {} of memory",
         format_size(leave)
     );
-    given.check(
+    yaml.check(
         "leave",
         leave >= MIN_AVAILABLE_MEMORY,
         problem,
         "write at least `leave: 64MiB`",
         problems,
     )?;
-    Some(given.fault(json!({ "leave": leave })))
+    Some(yaml.fault(json!({ "leave": leave })))
 }
 
 fn spec(leave: u64) -> FaultSpec {
@@ -70,8 +71,8 @@ fn spec(leave: u64) -> FaultSpec {
 }
 
 impl constructors::Fault {
-    /// Uses up the memory of machines until only `leave` is available. That must be at least
-    /// 64 MiB. [`restore`](Self::restore) reverts it.
+    /// Allocates the memory of machines until only `leave` (at least 64 MiB) is available.
+    /// [`restore`](Self::restore) frees the memory.
     ///
     /// YAML: `stress-memory: { on: master2, leave: 100MiB }`
     pub fn stress_memory(on: impl Into<constructors::Target>, leave: constructors::Size) -> Self {
@@ -164,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_used_up_and_freed_once_on_every_kind_of_machine() {
+    fn script_fills_and_frees_memory_on_vms_and_in_cgroups() {
         for files in [VIRTUAL, CGROUP_V1, CGROUP_V2] {
             let machine = machine(files);
             let filled = "available memory went from 600 MiB to 100 MiB of 1000 MiB".to_owned();
@@ -179,15 +180,15 @@ mod tests {
             assert_nothing_is_left(&machine);
             let (code, gone) = run(&machine, &["free"]);
             assert!(
-                code == Some(3) && gone.starts_with("the fault did not last"),
+                code == Some(3) && gone.starts_with("the fault ended early"),
                 "{gone}"
             );
         }
     }
 
     #[test]
-    fn the_memory_of_the_host_is_never_used_up() {
-        let no_limit = "refusing to use up the host's memory: this container has no memory limit";
+    fn script_refuses_unsafe_or_ineffective_allocations() {
+        let no_limit = "refusing to exhaust the host's memory: this container has no memory limit";
         for (files, name, text, expected) in [
             (CGROUP_V2, "sys/fs/cgroup/memory.max", "max\n", no_limit),
             (
@@ -202,13 +203,14 @@ mod tests {
                 CGROUP_V2,
                 "proc/meminfo",
                 "MemTotal: 8192000 kB\nMemAvailable: 1536000 kB\n",
-                "refusing to use up the host's memory: it has only 1500 MiB left, and this needs 500 MiB",
+                "refusing to exhaust the host's memory: the host has only 1500 MiB left, and the \
+                 fault needs 500 MiB",
             ),
             (
                 CGROUP_V1,
                 "uncounted",
                 "",
-                "600 MiB are still available after 768 MiB were used up",
+                "600 MiB are still available after 768 MiB were allocated",
             ),
             (
                 VIRTUAL,

@@ -6,8 +6,9 @@ use quorate_model::source::Source;
 use quorate_model::{FaultAction, MachineName, Role};
 use quorate_syntax::{Rendering, Scope, finish, yaml};
 
-/// The action of a step without its target: `kill`, or `stop-service: { service: etcd }`.
-/// Parameters can refer to the machines `master1` to `master3`, `worker1`, `worker2` and `balancer`.
+/// Decodes a step written without its target, such as `kill` or `stop-service: { service: etcd }`.
+/// Parameters can refer to the machines `master1` to `master3`, `worker1`, `worker2` and
+/// `balancer`.
 ///
 /// # Panics
 /// If the step is invalid.
@@ -16,7 +17,7 @@ pub fn action(step: &str) -> FaultAction {
         Some((key, parameters)) => (key, format!("{{ on: master4, {parameters}")),
         None => (step, "master4".to_owned()),
     };
-    // The target is a machine of its own, so that a partition can have any other as its peer.
+    // The target is an extra machine, so that a partition can name any documented one as its peer.
     let machines = [
         ("master1", Role::Master),
         ("master2", Role::Master),

@@ -1,4 +1,4 @@
-//! Properties of all registered faults, and the rules for conflicts.
+//! Tests for properties of all registered faults, and for the conflict rules.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use serde_json::json;
 use super::testing::action;
 use super::*;
 
-/// The actions of the examples of all steps, in the order of the registry.
+/// The action of each step's example, in registry order.
 pub(super) fn all() -> Vec<FaultAction> {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("scenario.yaml");
@@ -38,7 +38,7 @@ fn registry_has_no_duplicate_names() {
 }
 
 #[test]
-fn every_fault_can_be_injected_and_every_lasting_fault_reverted() {
+fn registered_faults_implement_inject_and_revert() {
     for fault in all().into_iter().filter(|fault| !fault.reverts()) {
         let spec = spec(&fault);
         assert!(spec.script.is_some() || spec.inject.is_some(), "{fault}");
@@ -83,7 +83,7 @@ fn recorded_fault_without_a_mode_is_rejected() {
 }
 
 #[test]
-fn unknown_fault_has_nothing_to_run() {
+fn spec_of_unknown_fault_is_empty() {
     for name in ["from-another-version", "stop-service"] {
         let spec = spec(&FaultAction {
             name: name.to_owned(),

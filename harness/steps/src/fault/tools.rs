@@ -1,4 +1,4 @@
-//! What the module of a fault can use to inject and revert it.
+//! [`FaultTools`], through which fault implementations access the cluster and run scripts.
 
 use std::cell::Cell;
 use std::net::{IpAddr, Ipv4Addr};
@@ -18,54 +18,55 @@ use super::error::{FaultError, Result};
 /// server may take more than two minutes to start the etcd member that this API server needs.
 pub const LIMIT: Duration = Duration::from_secs(360);
 
-/// How long a fault's script may run, so that its own error is seen.
-const SCRIPT: Duration = Duration::from_secs(LIMIT.as_secs() - 30);
+/// The timeout of a fault script. Shorter than [`LIMIT`], so that the script's error is reported
+/// instead of a step timeout.
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(LIMIT.as_secs() - 30);
 
-/// How long a machine gets to list its addresses. It may be paused.
+/// The timeout for listing a machine's addresses. The machine may be paused.
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Functions for all scripts.
+/// Helper functions that are prepended to every script.
 pub(super) const COMMON: &str = include_str!("common.sh");
 
-/// What happens before and after each script.
+/// Locking and syncing around every script.
 const WRAPPER: &str = include_str!("wrapper.sh");
 
-/// The exit code of a script that has reverted a fault, or had nothing to revert, because the fault
-/// was gone.
+/// Script exit code: the fault had already ended before the revert.
 pub(super) const GONE: i32 = 3;
 
-/// The exit code of a script that has changed nothing, because it cannot inject the fault.
+/// Script exit code: the fault cannot be injected, and nothing was changed.
 pub(super) const REFUSED: i32 = 4;
 
-/// The exit code of a script that has failed, and has explained that in its last line.
+/// Script exit code: the script failed, and its last line is a complete error message.
 pub(super) const EXPLAINED: i32 = 5;
-/// The exit code of a script that has reverted a fault after something else had ended a part of it.
+/// Script exit code: the fault was reverted, but part of it had already ended.
 const PARTLY_GONE: i32 = 6;
-/// The exit code of a script that has reverted a fault, but could not see whether it was still active.
+/// Script exit code: the fault was reverted, but it is unknown whether it was still active.
 pub(super) const UNVERIFIED: i32 = 7;
 
-/// The cluster, as a fault sees it.
+/// A fault implementation's access to the cluster.
 pub struct FaultTools<'a> {
-    /// The machines.
+    /// The cluster's machines.
     pub(super) fleet: &'a Fleet,
-    /// The credentials of etcd.
+    /// Credentials and clients for the API and etcd.
     pub(super) access: &'a Access,
     /// Cancels the work in progress.
     pub(super) cancel: &'a CancellationToken,
-    /// The step of the scenario; none at the end of a run.
+    /// The index of the current step, or `None` during the cleanup at the end of a run.
     pub(super) step: Option<usize>,
     /// The faults that are active now.
     pub(super) active: &'a FaultTracker,
-    /// Where Kubernetes keeps its services.
+    /// The paths and services of the cluster's Kubernetes distribution.
     pub(super) layout: &'static Layout,
-    /// The client whose last request to the API was answered.
-    pub(super) answering: Cell<Option<kube::Client>>,
-    /// Waits for the other machines of the step.
-    pub(super) together: Cell<PowerCutBarrier>,
+    /// The API client whose last request succeeded, which the next request tries first.
+    pub(super) last_client: Cell<Option<kube::Client>>,
+    /// Synchronizes a power cut across all machines of the step.
+    pub(super) barrier: Cell<PowerCutBarrier>,
 }
 
 impl FaultTools<'_> {
-    /// Runs a script on a machine and returns its output, which proves the fault.
+    /// Runs a script on a machine, with the helpers from `common.sh`. Returns its trimmed output,
+    /// or the [`FaultError`] that corresponds to its exit code.
     pub(super) async fn script(
         &self,
         machine: &MachineName,
@@ -83,7 +84,7 @@ impl FaultTools<'_> {
         let command = ssh
             .script(&script, &args)
             .label(label)
-            .deadline(self.fleet.timeout(SCRIPT));
+            .deadline(self.fleet.timeout(SCRIPT_TIMEOUT));
         let output = command.run_async(self.cancel).await.map_err(|error| {
             let (code, reason) = match &error {
                 ProcessError::Status { status, tail, .. } => {
@@ -112,11 +113,11 @@ impl FaultTools<'_> {
         found.map_or(Ipv4Addr::UNSPECIFIED, |machine| machine.ip)
     }
 
-    /// Asks a machine for all its global addresses on the private network, including virtual ones.
+    /// Queries a machine's global addresses on the private network, including virtual IPs.
     pub(super) async fn current_addresses(&self, machine: &MachineName) -> Result<Vec<IpAddr>> {
-        let own = self.address(machine).to_string();
+        let address = self.address(machine).to_string();
         let ssh = self.fleet.ssh(machine)?;
-        let script = ssh.script(include_str!("addresses.sh"), &[&own]);
+        let script = ssh.script(include_str!("addresses.sh"), &[&address]);
         let script = script.deadline(self.fleet.timeout(LIST_TIMEOUT));
         let output = script.run_async(self.cancel).await;
         let output = output.map_err(|error| FaultError::Other(error.to_string()))?;

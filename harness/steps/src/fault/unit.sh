@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Stops, kills, starts or restarts a systemd unit, and prints the proof: unit.sh stop|kill|start|restart UNIT
+# Stops, kills, starts or restarts a systemd unit.
+# Usage: unit.sh stop|kill|start|restart UNIT
 verb=$1 unit=$2
 show() { systemctl show --property "$1" --value "$unit"; }
 describe() { echo "$(show ActiveState) (pid $(show MainPID))"; }
@@ -11,14 +12,14 @@ before=$(describe) pid=$(show MainPID) invocation=$(show InvocationID)
 case $verb-$before in
 stop-active* | kill-active* | restart-active* | start-inactive* | start-failed* | start-deactivating*) ;;
 start-*)
-  [ "$(show SubState)" != auto-restart ] || partly_gone "unit $unit was started, but has ended again"
+  [ "$(show SubState)" != auto-restart ] || partly_gone "unit $unit was started, but has exited again"
   gone "unit $unit is $before"
   ;;
-*) refuse "unit $unit is $before, so $verb would do nothing" ;;
+*) refuse "unit $unit is $before, so $verb would have no effect" ;;
 esac
 if [ "$verb" = kill ] && [ "${pid:-0}" = 0 ]; then refuse "unit $unit has no process to kill"; fi
 if [ "$verb" = stop ]; then
-  # Starting it again would not start those.
+  # Stopping the unit would stop its dependents, but the revert would not start them again.
   for other in $(show RequiredBy) $(show BoundBy) $(show ConsistsOf); do
     if systemctl is-active --quiet "$other"; then
       refuse "stopping unit $unit would also stop $other"

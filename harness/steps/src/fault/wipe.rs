@@ -1,5 +1,5 @@
-//! `wipe`: an etcd member loses its data. It is reverted as an operator would, by replacing the
-//! member.
+//! `wipe`: deletes the data of an etcd member. The revert replaces the member, as an operator
+//! would.
 
 use jiff::Timestamp;
 use quorate_model::{Effect, MachineName, Service};
@@ -17,17 +17,17 @@ pub(super) static KEY: Key = Key::machines(
     "wipe: master2",
     "Stop etcd members and delete their data",
     "\
-    `restore` removes the dead member from the cluster and adds a new one. You cannot wipe so \
-    many members that etcd loses its quorum.\n\n\
-    etcd accepts a new member only if all others are running, so Quorate checks every member \
-    before it deletes anything. If a member is unhealthy for a reason other than an active \
-    fault, the fault is refused and the run is `error`. If another fault has taken a member \
-    down, revert that fault first.",
+    `restore` removes the wiped member from the etcd cluster and adds a new one in its place.\n\n\
+    etcd accepts a new member only if it has a quorum and all other members are running. \
+    Quorate therefore checks every member before it deletes anything. It refuses the fault, \
+    with the verdict `error`, if etcd would lose its quorum or a member is unhealthy for a \
+    reason other than an active fault. If another fault has taken a member down, revert that \
+    fault before you restore the wiped member.",
     |_| Some(spec()),
 );
 
-/// Another machine with a healthy member, which can change the members.
-fn helper<'a>(tools: &FaultTools<'a>, machine: &MachineName) -> Result<&'a MachineName> {
+/// Finds another machine whose etcd member is available to process membership changes.
+fn find_healthy_peer<'a>(tools: &FaultTools<'a>, machine: &MachineName) -> Result<&'a MachineName> {
     let others = tools.fleet.members().filter(|other| other.name != *machine);
     others
         .map(|other| &other.name)
@@ -38,29 +38,28 @@ fn helper<'a>(tools: &FaultTools<'a>, machine: &MachineName) -> Result<&'a Machi
         })
 }
 
-async fn list(tools: &FaultTools<'_>, helper: &MachineName) -> Result<Vec<ListedMember>> {
-    let mut answer = etcd::ask(tools, helper, "cluster/member/list", json!({})).await?;
+async fn list(tools: &FaultTools<'_>, peer: &MachineName) -> Result<Vec<ListedMember>> {
+    let mut answer = etcd::post(tools, peer, "cluster/member/list", json!({})).await?;
     let members = serde_json::from_value(answer["members"].take());
-    members.map_err(|error| FaultError::Other(format!("cannot read the members of etcd: {error}")))
+    members.map_err(|error| FaultError::Other(format!("cannot parse etcd's member list: {error}")))
 }
 
-/// Replaces the dead member of a machine, and returns all members as the option `--initial-cluster`
-/// wants them. etcd rejects changes until it is connected to all remaining members, which may take
-/// a few seconds.
+/// Replaces the machine's dead member, and returns the new value for `--initial-cluster`. Retries,
+/// because etcd rejects membership changes until it is connected to all remaining members.
 async fn replace(
     tools: &FaultTools<'_>,
-    helper: &MachineName,
+    peer: &MachineName,
     machine: &MachineName,
 ) -> Result<String> {
     let name = etcd::option(tools, machine, "name").await?;
     let url = etcd::option(tools, machine, "initial-advertise-peer-urls").await?;
     etcd::retry(tools, || async {
-        let members = list(tools, helper).await?;
+        let members = list(tools, peer).await?;
         match members.iter().find(|member| member.urls.contains(&url)) {
             Some(dead) if !dead.name.is_empty() => {
-                etcd::ask(
+                etcd::post(
                     tools,
-                    helper,
+                    peer,
                     "cluster/member/remove",
                     json!({ "ID": dead.id }),
                 )
@@ -68,9 +67,9 @@ async fn replace(
                 Ok(None)
             }
             None => {
-                etcd::ask(
+                etcd::post(
                     tools,
-                    helper,
+                    peer,
                     "cluster/member/add",
                     json!({ "peerURLs": [url] }),
                 )
@@ -98,7 +97,7 @@ async fn replace(
     .await
 }
 
-/// A member as etcd lists it.
+/// An entry in etcd's member list.
 #[derive(Debug, Deserialize)]
 struct ListedMember {
     #[serde(rename = "ID")]
@@ -128,42 +127,42 @@ fn spec() -> FaultSpec {
     }
 }
 
-/// Checks that the revert will have all that it needs. etcd accepts a new member only if it has a
-/// quorum and all other members are running.
+/// Checks that the fault can be reverted. etcd accepts a new member only if it has a quorum and all
+/// other members are running.
 async fn check_preconditions(tools: &FaultTools<'_>, on: &[MachineName]) -> Result<()> {
     let mut healthy = etcd::unaffected_members(tools);
     etcd::expect_serving(tools, &healthy, KEY.name()).await?;
     healthy.retain(|machine| !on.contains(machine));
     let voters = match healthy.first() {
-        Some(helper) => list(tools, helper)
+        Some(peer) => list(tools, peer)
             .await?
             .iter()
             .filter(|member| !member.is_learner)
             .count(),
         None => tools.fleet.members().count(),
     };
-    if let Some(reason) = obstacle(voters, tools.fleet.members().count(), healthy.len()) {
+    if let Some(reason) = rejoin_obstacle(voters, tools.fleet.members().count(), healthy.len()) {
         return Err(FaultError::Refused(format!(
-            "refusing `wipe`, which could not be reverted: {reason}"
+            "refusing `wipe` because it could not be reverted: {reason}"
         )));
     }
     for machine in on {
         for option in ["name", "initial-cluster", "initial-advertise-peer-urls"] {
             etcd::option(tools, machine, option).await?;
         }
-        // The revert would replace a member that still has its data elsewhere.
+        // Without a WAL here, the data is elsewhere, and the revert would replace an intact member.
         if !has_data(tools, machine).await? {
             return Err(FaultError::Refused(format!(
-                "refusing `wipe`: etcd on {machine} has no log in its `--data-dir`"
+                "refusing `wipe`: etcd on {machine} has no write-ahead log in its `--data-dir`"
             )));
         }
     }
     Ok(())
 }
 
-/// Why no wiped member could join again, if etcd has this many `voters` on `machines`, and only the
-/// `healthy` ones remain.
-fn obstacle(voters: usize, machines: usize, healthy: usize) -> Option<String> {
+/// Returns the reason why a wiped member could not rejoin, if there is one. etcd has `voters`
+/// voting members, Quorate knows `machines` of them, and `healthy` would remain after the wipe.
+fn rejoin_obstacle(voters: usize, machines: usize, healthy: usize) -> Option<String> {
     if voters > machines {
         return Some(format!(
             "etcd has {voters} members, but Quorate knows only {machines}"
@@ -173,7 +172,7 @@ fn obstacle(voters: usize, machines: usize, healthy: usize) -> Option<String> {
         .then(|| format!("etcd would lose its quorum with {healthy} of {voters} members left"))
 }
 
-/// Whether a member has a write-ahead log. One that could not join has none yet.
+/// Whether a member has a write-ahead log. A member that failed to join has none yet.
 async fn has_data(tools: &FaultTools<'_>, machine: &MachineName) -> Result<bool> {
     let data = etcd::option(tools, machine, "data-dir").await?;
     let test = r#"if ls "$1"/member/wal/*.wal > /dev/null 2>&1; then echo yes; fi"#;
@@ -203,7 +202,7 @@ async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confirm
 /// while one is dead.
 async fn remove_other_wiped(
     tools: &FaultTools<'_>,
-    helper: &MachineName,
+    peer: &MachineName,
     machine: &MachineName,
 ) -> Result<()> {
     let others = tools
@@ -217,13 +216,13 @@ async fn remove_other_wiped(
         }
         let url = etcd::option(tools, other, "initial-advertise-peer-urls").await?;
         let remove = || async {
-            let members = list(tools, helper).await?;
+            let members = list(tools, peer).await?;
             let Some(dead) = members.iter().find(|member| member.urls.contains(&url)) else {
                 return Ok(Some(()));
             };
-            etcd::ask(
+            etcd::post(
                 tools,
-                helper,
+                peer,
                 "cluster/member/remove",
                 json!({ "ID": dead.id }),
             )
@@ -235,8 +234,8 @@ async fn remove_other_wiped(
     Ok(())
 }
 
-/// Removes the dead member from the cluster and adds a new one. Quorum is safe: with the dead
-/// member gone, fewer have to agree.
+/// Removes the dead member from the cluster and adds a new one. Removing first keeps the quorum
+/// safe, because the dead member no longer counts toward the cluster size.
 async fn restore(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confirmation> {
     let begun = Timestamp::now();
     let data = etcd::option(tools, machine, "data-dir").await?;
@@ -251,12 +250,12 @@ async fn restore(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confir
     if has_data(tools, machine).await? {
         etcd::start_again(tools, machine).await?;
         return Err(FaultError::Gone(
-            "the fault did not last: etcd has data again".into(),
+            "the fault ended early: etcd has data again".into(),
         ));
     }
-    let helper = helper(tools, machine)?;
-    remove_other_wiped(tools, helper, machine).await?;
-    let cluster = replace(tools, helper, machine).await?;
+    let peer = find_healthy_peer(tools, machine)?;
+    remove_other_wiped(tools, peer, machine).await?;
+    let cluster = replace(tools, peer, machine).await?;
     let add = format!(
         r"s|^\( *- \)--initial-cluster=.*|\1--initial-cluster={cluster}\n\1--initial-cluster-state=existing|"
     );
@@ -267,13 +266,13 @@ async fn restore(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confir
         &[&"-e", &"/--initial-cluster-state=/d", &"-e", &add],
     )
     .await?;
-    etcd::serves(tools, machine).await?;
-    // A member with data ignores these options, so the original manifest can come back.
+    etcd::wait_until_serving(tools, machine).await?;
+    // A member with data ignores the bootstrap flags, so the original manifest works again.
     let started = etcd::control(tools, machine, "start", &[]).await?;
-    etcd::serves(tools, machine).await?;
+    etcd::wait_until_serving(tools, machine).await?;
     Ok(Confirmation {
         begun,
-        proof: format!("{helper} replaced the dead member with a new one: {cluster}; {started}"),
+        proof: format!("{peer} replaced the dead member with a new one: {cluster}; {started}"),
     })
 }
 
@@ -291,7 +290,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_are_wiped_only_if_a_quorum_remains_and_all_members_are_known() {
+    fn rejoin_requires_a_quorum_and_no_unknown_members() {
         for (voters, machines, healthy, is_allowed) in [
             (3, 3, 2, true),
             (5, 5, 3, true),
@@ -301,7 +300,7 @@ mod tests {
             (1, 1, 0, false),
             (4, 3, 3, false),
         ] {
-            let obstacle = obstacle(voters, machines, healthy);
+            let obstacle = rejoin_obstacle(voters, machines, healthy);
             assert_eq!(
                 obstacle.is_none(),
                 is_allowed,

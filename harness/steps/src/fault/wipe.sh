@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Deletes the data of an etcd member that is not running, and prints the proof: wipe.sh DATA
+# Deletes the data of a stopped etcd member.
+# Usage: wipe.sh DATA_DIRECTORY
 data=$1/member
 [ -d "$data" ] || fail "cannot delete $data: it does not exist"
 size=$(du -sm "$data" | cut -f 1)
-# If this is interrupted, no member starts with a part of its data.
+# Rename first, so that an interrupted deletion cannot leave the member with partial data.
 mv "$data" "$data.wiped"
 rm -rf "$data.wiped"
 [ ! -e "$data" ] || fail "$data still exists"

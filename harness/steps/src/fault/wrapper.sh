@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# This text comes before the script of each fault, which runs in a subshell.
+# Prepended to every fault script, which then runs in a subshell.
 
-# A script goes on after its connection has ended, so the next one waits for it.
+# Serialize scripts, because a script keeps running after its ssh connection drops.
 exec 9< /run && flock 9
 
-# A power cut must neither undo a fault nor leave an empty manifest behind. So the settings and programs that have just
-# changed are synced, but never the data of an application.
+# A later power cut must not undo the fault or leave an empty manifest. Sync the configuration files
+# and binaries that the script changed, but never application data.
 started=$(($(date +%s) - 1))
 sync_changes() {
   find /etc /usr/{,local/}{bin,sbin} /var/lib/{kubelet/*.{yaml,env},quorate-fault-*} -xdev -type f,d -newerct "@$started" -exec sync {} +

@@ -12,7 +12,7 @@ use crate::fault::network;
 use crate::fault::testing::action;
 use crate::fault::tools::{COMMON, REFUSED};
 
-/// Machines that are off and cannot be changed.
+/// A provider whose machines are always off, and whose operations all fail.
 #[derive(Debug)]
 struct PoweredOff;
 
@@ -75,9 +75,9 @@ impl Power for PoweredOff {
     }
 }
 
-/// Injects a fault into two machines that are off, and returns the faults that the end of the run
-/// would revert. The second machine takes longer to say so.
-async fn active_after(verb: FaultAction, cancel: &CancellationToken) -> Vec<String> {
+/// Injects a fault into two powered-off machines, and returns the faults that remain tracked. The
+/// second machine reports its state more slowly than the first.
+async fn active_after(fault: FaultAction, cancel: &CancellationToken) -> Vec<String> {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
     let file = path.join("cluster.yaml");
@@ -113,14 +113,17 @@ machines:
         exports: BTreeMap::new(),
     };
     let on: Vec<MachineName> = cluster.machines.keys().cloned().collect();
-    let error = context.inject(&verb, &on).await.unwrap_err();
-    assert!(matches!(error, FaultError::Refused(_)), "{verb:?}: {error}");
+    let error = context.inject(&fault, &on).await.unwrap_err();
+    assert!(
+        matches!(error, FaultError::Refused(_)),
+        "{fault:?}: {error}"
+    );
     context.active.described()
 }
 
-/// Otherwise the end of the run would switch on a machine that Quorate has not switched off.
+/// Otherwise the cleanup would power on a machine that Quorate did not power off.
 #[tokio::test]
-async fn a_machine_that_refuses_after_another_one_is_not_reverted() {
+async fn inject_untracks_the_fault_on_every_machine_that_refuses() {
     assert_eq!(
         active_after(action("kill"), &CancellationToken::new()).await,
         [""; 0]
@@ -128,27 +131,30 @@ async fn a_machine_that_refuses_after_another_one_is_not_reverted() {
 }
 
 #[tokio::test]
-async fn a_fault_whose_lease_cannot_be_taken_is_not_reverted() {
-    let verb = action("stop-service: { service: kubelet }");
-    assert_eq!(active_after(verb, &CancellationToken::new()).await, [""; 0]);
+async fn inject_untracks_a_fault_whose_lease_fails() {
+    let fault = action("stop-service: { service: kubelet }");
+    assert_eq!(
+        active_after(fault, &CancellationToken::new()).await,
+        [""; 0]
+    );
 }
 
 /// Reverting `fill-etcd`, for example, would compact the database and disarm alarms that Quorate
 /// has not raised.
 #[tokio::test]
-async fn no_fault_is_reverted_if_it_gives_up_before_its_first_change() {
+async fn inject_untracks_faults_that_fail_before_their_first_change() {
     let cancel = CancellationToken::new();
     cancel.cancel();
-    for verb in crate::fault::tests::all()
+    for fault in crate::fault::tests::all()
         .into_iter()
         .filter(FaultAction::lasts)
     {
-        assert_eq!(active_after(verb, &cancel).await, [""; 0]);
+        assert_eq!(active_after(fault, &cancel).await, [""; 0]);
     }
 }
 
 #[test]
-fn an_error_of_a_script_is_a_refusal_only_before_its_first_change() {
+fn script_errors_are_refusals_only_before_the_first_change() {
     for (script, args, code) in [
         ("looking; false", "", REFUSED),
         ("looking; changing; false", "", 1),
