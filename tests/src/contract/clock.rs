@@ -61,8 +61,8 @@ async fn observe(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     findings.add(
         Point::ClockChangeReported,
         match faults.restore(&on, None, &[]).await {
-            Err(error) if error.to_string().contains("the fault did not last") => {
-                Ok("the fault did not last")
+            Err(error) if error.to_string().contains("the fault ended early") => {
+                Ok("the fault ended early")
             }
             Err(error) => Err(error.to_string()),
             Ok(()) => {

@@ -79,7 +79,7 @@ fn faults_in_pods_hit_only_those_pods(bench: Bench) {
     bench
         .run(&fixture("clients/in-pods.yaml"), &[])
         .assert(Verdict::Error)
-        .assert_reason(&["step 18", "the fault did not last"]);
+        .assert_reason(&["step 18", "the fault ended early"]);
 }
 
 fn each_kind_of_client_survives_its_node_and_one_lost_write_is_found(bench: Bench) {

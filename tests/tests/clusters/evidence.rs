@@ -75,7 +75,7 @@ fn quorate_looks_past_its_faults_and_an_error_of_its_script_is_no_proof(bench: B
         &bench,
         "past-the-faults",
         Error,
-        &["step 8", "nobody could tell", "nsenter"],
+        &["step 8", "the result was unknown", "nsenter"],
     );
 }
 
@@ -95,7 +95,7 @@ fn nodes_are_not_known_to_be_ready_without_masters(bench: Bench) {
         &bench,
         "nodes-ready-without-masters",
         Failed,
-        &["cannot evaluate", "nobody could tell for 30s"],
+        &["cannot evaluate", "the result was unknown for 30s"],
     );
 }
 
@@ -121,7 +121,7 @@ fn a_stopped_container_runtime_does_not_pass_the_gate(bench: Bench) {
         &bench,
         "runtime-stopped",
         Failed,
-        &["after the last step", "containerd does not run"],
+        &["after the last step", "containerd is not running"],
     );
 }
 
@@ -190,7 +190,7 @@ fn the_same_labels_can_mean_another_pod_in_a_later_fault(bench: Bench) {
 }
 
 fn a_fault_does_not_last_if_its_pod_gets_a_new_network(bench: Bench) {
-    assert_verdict(&bench, "new-sandbox", Error, &["did not last"]);
+    assert_verdict(&bench, "new-sandbox", Error, &["ended early"]);
 }
 
 fn a_pod_stays_paused_if_only_its_sidecar_restarts(bench: Bench) {

@@ -24,7 +24,10 @@ fn a_process_that_does_not_exist_cannot_be_killed(bench: Bench) {
     bench
         .run(&fixture("no-such-process.yaml"), &[])
         .assert(Error)
-        .assert_reason(&["step 1", "no calico-node process is running here"]);
+        .assert_reason(&[
+            "step 1",
+            "no calico-node process is running on this machine",
+        ]);
 }
 
 fn a_command_that_fails_is_quoted(bench: Bench) {
@@ -38,7 +41,7 @@ fn a_fault_that_ends_too_early_breaks_the_run(bench: Bench) {
     bench
         .run(&fixture("fault-ends-too-early.yaml"), &[])
         .assert(Error)
-        .assert_reason(&["step 4", "the fault did not last: unit haproxy is active"]);
+        .assert_reason(&["step 4", "the fault ended early: unit haproxy is active"]);
 }
 
 fn a_watch_that_is_cut_for_too_long_fails_the_run(bench: Bench) {

@@ -55,11 +55,11 @@ fn faults_that_cannot_be_injected_or_do_not_last_break_the_run(bench: Bench) {
     for master in ["master1", "master3"] {
         let reported = run.events.iter().any(|event| {
             matches!(&event.what, EventKind::Fault { machine, proof, .. }
-                if machine == master && proof.contains("the fault did not last"))
+                if machine == master && proof.contains("the fault ended early"))
         });
         assert!(
             reported,
-            "no event says that the fault of {master} did not last{}",
+            "no event says that the fault of {master} ended early{}",
             run.details()
         );
     }

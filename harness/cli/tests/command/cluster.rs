@@ -83,7 +83,7 @@ fn what_a_cluster_cannot_do_is_refused_with_line_reason_and_alternative() {
             "k3s",
             "stacked-3",
             "stop-service: { service: etcd, on: m2 }",
-            "k3s runs etcd as a part of `k3s`",
+            "k3s runs etcd as part of `k3s`",
             "ports: [2380]",
         ),
         (
@@ -104,14 +104,14 @@ fn what_a_cluster_cannot_do_is_refused_with_line_reason_and_alternative() {
             "kubeadm",
             "stacked-3",
             "kill: m2",
-            "cannot switch a machine off and on (m2)",
-            "add commands",
+            "without `power` commands (m2)",
+            "add `power` commands",
         ),
         (
             "kubeadm",
             "stacked-3",
             "isolate: m1",
-            "Quorate cannot take this machine off its network",
+            "Quorate cannot unplug this machine",
             "`partition`",
         ),
         (

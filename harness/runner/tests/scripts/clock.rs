@@ -6,7 +6,7 @@ use std::process::Output;
 
 use crate::common;
 
-/// A machine with a fake clock and one service that synchronizes it.
+/// A machine with a fake clock and one time synchronization service.
 struct FakeMachine {
     directory: tempfile::TempDir,
 }
@@ -39,7 +39,7 @@ impl FakeMachine {
             .unwrap()
     }
 
-    /// The offset of the clock in milliseconds.
+    /// Returns the clock's offset in milliseconds.
     fn offset(&self) -> i64 {
         std::fs::read_to_string(self.file("clock"))
             .unwrap()
@@ -48,7 +48,7 @@ impl FakeMachine {
             .unwrap()
     }
 
-    /// The running services that synchronize the clock.
+    /// Returns the running time synchronization services.
     fn running_services(&self) -> String {
         std::fs::read_to_string(self.file("units")).unwrap()
     }
@@ -59,7 +59,7 @@ fn text(output: &Output) -> String {
 }
 
 #[test]
-fn a_clock_can_be_skewed_and_restored() {
+fn skew_is_applied_and_restored() {
     for by in [300_000_i64, -90_000] {
         let machine = FakeMachine::new();
         let skewed = machine.run_script(&["skew", &by.to_string()]);
@@ -70,7 +70,7 @@ fn a_clock_can_be_skewed_and_restored() {
         );
         assert_eq!(machine.offset(), by);
         assert_eq!(machine.running_services(), "");
-        let restored = machine.run_script(&["right"]);
+        let restored = machine.run_script(&["restore"]);
         assert!(
             restored.status.success() && text(&restored).contains("started: chrony"),
             "{}",
@@ -82,9 +82,9 @@ fn a_clock_can_be_skewed_and_restored() {
 }
 
 #[test]
-fn a_slow_command_is_not_mistaken_for_a_change_of_the_clock() {
+fn slow_commands_are_not_mistaken_for_clock_changes() {
     let machine = FakeMachine::new();
-    for args in [&["skew", "300000"][..], &["right"]] {
+    for args in [&["skew", "300000"][..], &["restore"]] {
         std::fs::write(machine.file("clock.delay"), "1.2").unwrap();
         let output = machine.run_script(args);
         assert!(output.status.success(), "{}", text(&output));
@@ -93,13 +93,13 @@ fn a_slow_command_is_not_mistaken_for_a_change_of_the_clock() {
 }
 
 #[test]
-fn restore_notices_if_something_else_changed_the_clock() {
+fn restore_detects_external_clock_changes() {
     let machine = FakeMachine::new();
     assert!(machine.run_script(&["skew", "300000"]).status.success());
     std::fs::write(machine.file("clock"), "0\n").unwrap();
-    let restored = machine.run_script(&["right"]);
+    let restored = machine.run_script(&["restore"]);
     assert!(
-        !restored.status.success() && text(&restored).contains("the fault did not last"),
+        !restored.status.success() && text(&restored).contains("the fault ended early"),
         "{}",
         text(&restored)
     );

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Tests the scripts of network faults with real packets: network.sh DIRECTORY_OF_THE_SCRIPTS TEST
-# Runs as root of a new user, network and mount namespace. Builds three machines on a bridge, and a pod on each of the first two.
+# Tests the network fault scripts with real packets. Runs as root in new user, network and mount
+# namespaces, and creates three machines on a bridge, with a pod on each of the first two.
+# Usage: network.sh SCRIPT_DIRECTORY TEST
 # shellcheck disable=SC2317,SC2329 # the second argument calls the tests
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
@@ -57,7 +58,8 @@ expect() {
     $(cat "$scripts/$3.sh")" bash "${@:4}" 2>&1) || status=$?
   [[ $status == "$1" && $output =~ $2 ]] || die "exit status $status: $output"
 }
-# Nothing listens, so a refusal shows that packets pass in both directions: reaches|hangs NAMESPACE ADDRESS [PORT]
+# Nothing listens, so a refused connection proves that packets pass in both directions.
+# Usage: reaches|hangs NAMESPACE ADDRESS [PORT]
 connect() { on "$1" timeout "$4" bash -c ": < /dev/tcp/$2/${3:-80}" 2>&1 || echo "status $?"; }
 reaches() { [[ $(connect "$1" "$2" "${3-}" 10) == *refused* ]] || die "$1 does not reach $2"; }
 hangs() { [ "$(connect "$1" "$2" "${3-}" 0.3)" = 'status 124' ] || die "the connection from $1 to $2 does not hang"; }
@@ -170,10 +172,10 @@ changed_rules() {
   expect 6 'some rules' network restore 192.0.2.1 block
   expect 0 '' network block 192.0.2.1 both 2380
   on m1 nft flush ruleset
-  expect 3 'did not last' network restore 192.0.2.1 block
+  expect 3 'ended early' network restore 192.0.2.1 block
   expect 0 '' in-pods isolate-1 isolate -- "$pod"
   on pod1 nft flush ruleset
-  expect 3 'did not last' in-pods isolate-1 restore
+  expect 3 'ended early' in-pods isolate-1 restore
   has_no_tables m1
 }
 
