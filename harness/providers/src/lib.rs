@@ -1,13 +1,14 @@
-//! Machines and their software. It knows nothing about scenarios, or how a cluster is formed.
+//! Machine providers (VirtualBox, libvirt and Docker) and the software that runs on their machines.
 //!
-//! [`artifact`] downloads and builds the software. [`machine`] creates and destroys machines, and
-//! implements [`quorate_remote::power::Power`] for them.
+//! [`artifact`] downloads Kubernetes and builds node images. [`machine`] creates and destroys
+//! machines, and implements [`quorate_remote::power::Power`] for them. Turning those machines into
+//! a cluster is the job of `quorate-builder`.
 //!
-//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
+//! This crate is internal to Quorate and has no stable API. To write tests, use `quorate`.
 
 #![allow(
     rustdoc::private_intra_doc_links,
-    reason = "maintainers read it with `--document-private-items`"
+    reason = "the documentation is built with `--document-private-items`"
 )]
 
 pub mod artifact;

@@ -1,4 +1,4 @@
-//! Runs programs as root on this host.
+//! Runs commands as root on this host.
 
 mod sudo;
 
@@ -6,11 +6,11 @@ use quorate_remote::process::Command;
 use quorate_remote::proxy;
 pub use sudo::SudoSession;
 
-/// Bash that defines `create_root_image`.
+/// A Bash snippet that defines `create_root_image`.
 pub(crate) const ROOT_IMAGE: &str = include_str!("root/root-image.sh");
 
-/// Returns a command that runs `program` as root, without input. Other users run it through Docker,
-/// or else with `sudo`, which must not need a password.
+/// Returns a command that runs `program` as root, without stdin. For non-root users, the command
+/// goes through a Docker helper container if possible, and passwordless `sudo` otherwise.
 pub(crate) fn command(program: &str) -> Command {
     if rustix::process::geteuid().is_root() {
         return Command::new(program);

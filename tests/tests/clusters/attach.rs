@@ -17,7 +17,7 @@ use quorate_providers::artifact::{ImageFormat, SoftwareRequest, node_image};
 use quorate_providers::machine::network::Reservation;
 use quorate_providers::machine::providers;
 use quorate_providers::machine::site::{MachineSite, VmBox};
-use quorate_scenarios::{Bench, block_on, fixture, free_network, host, canary, timing, workspace};
+use quorate_scenarios::{Bench, block_on, canary, fixture, free_network, host, timing, workspace};
 use quorate_steps::fault::LEASE;
 use rustix::process::Signal;
 use tempfile::TempDir;
@@ -588,7 +588,7 @@ fn machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands(bench: B
     let refused = bench.run_on(&fixture("portable-kill.yaml"), &file).finish();
     refused
         .assert(Verdict::Error)
-        .assert_reason(&["without `power`, Quorate cannot switch a machine off and on"]);
+        .assert_reason(&["cannot power machines off and on without `power` commands"]);
     let always = ["update", "--restart", "always"].map(str::to_owned);
     host::output(
         "docker",

@@ -38,7 +38,7 @@ fn without_a_docker_daemon_the_fix_is_to_start_it(bench: Bench) {
     );
     assert_run_error(
         &bench.env("DOCKER_HOST", missing_socket),
-        &["the Docker daemon does not answer", "fix: start it"],
+        &["the Docker daemon is not responding", "fix: start it"],
     );
 }
 
@@ -163,7 +163,7 @@ fn if_vagrant_fails_halfway_the_created_machines_are_removed(bench: Bench) {
     for (file, expected) in [
         (
             "events.jsonl",
-            "the logs of master1 are incomplete: the machine does not exist (Vagrant has not created it)",
+            "the logs of master1 are incomplete: the machine does not exist (not created by Vagrant)",
         ),
         ("report.html", "the logs of master1 are incomplete"),
         ("logs/removal.log", "Deleting the container"),

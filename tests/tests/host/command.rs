@@ -42,7 +42,7 @@ fn an_unknown_provider_gets_a_list_of_known_ones() {
     let output = bench.quorate(&["run", "kill-one-master", "--provider", "dokcer"]);
     let errors = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(2), "{errors}");
-    for text in ["there is no provider `dokcer`", "fix:", "docker"] {
+    for text in ["unknown provider `dokcer`", "fix:", "docker"] {
         assert!(errors.contains(text), "{errors}");
     }
     assert!(bench.ls().starts_with("nothing"), "{}", bench.ls());

@@ -78,10 +78,10 @@ async fn an_image_that_cannot_be_had_gets_an_error_with_a_fix() {
     let empty = Registry::start();
     let private = Registry::start_private();
     for (mirror, expected) in [
-        (empty.url(), "fix: check its name and tag"),
+        (empty.url(), "fix: check the image name and tag"),
         (private.url(), "run `skopeo login 127.0.0.1:"),
         ("http://127.0.0.1:1".into(), "can reach 127.0.0.1:1"),
-        ("127.0.0.1:1".into(), "fix: start it with `http://`"),
+        ("127.0.0.1:1".into(), "fix: include `http://`"),
     ] {
         let error = fetch(temp.path(), &mirror, WEB).await.unwrap_err();
         assert!(error.contains(expected), "{error}");

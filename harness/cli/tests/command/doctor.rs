@@ -239,7 +239,7 @@ async fn vagrant_must_support_the_version_of_virtualbox() {
             "virtualbox",
             "VirtualBox",
             Status::Limited,
-            "newer version of Quorate",
+            "upgrade Quorate",
         )
         .await;
     Fake::virtualbox("2.4.9", "6.0.24r139119")
@@ -266,12 +266,9 @@ async fn doctor_finds_what_virtualbox_needs() {
         ("VirtualBox", missing, "virtualbox.org", &|fake| {
             fake.remove("bin/VBoxManage");
         }),
-        (
-            "VirtualBox",
-            unusable,
-            "install VirtualBox again",
-            &|fake| fake.vboxmanage("no version at all", ""),
-        ),
+        ("VirtualBox", unusable, "reinstall VirtualBox", &|fake| {
+            fake.vboxmanage("no version at all", "")
+        }),
         ("vboxdrv", unusable, "modprobe vboxdrv`", &|fake| {
             fake.remove("dev/vboxdrv");
         }),
@@ -430,9 +427,14 @@ async fn doctor_finds_what_docker_needs() {
         ("docker", unusable, "Docker Engine", &|fake| {
             fake.tool("docker", "echo '  rootless'");
         }),
-        ("docker", unusable, "run Quorate there", &|fake| {
-            fake.tool("docker", "echo ssh://builder");
-        }),
+        (
+            "docker",
+            unusable,
+            "run Quorate on the Docker host",
+            &|fake| {
+                fake.tool("docker", "echo ssh://builder");
+            },
+        ),
         ("docker", unusable, "docker.io", &|fake| {
             fake.tool("docker", "echo Docker Root Dir: /var/snap/docker");
         }),
@@ -464,7 +466,7 @@ async fn doctor_finds_what_docker_needs() {
         ("memory", limited, "`quorate runs --machines`", &|fake| {
             fake.file("proc/meminfo", "MemAvailable: 4194304 kB\n");
         }),
-        ("fill-disk", limited, "module loop", &|fake| {
+        ("fill-disk", limited, "loop kernel module", &|fake| {
             fake.remove("dev/loop-control");
         }),
         ("slow-disk", limited, "`io`", &|fake| {
@@ -578,7 +580,10 @@ async fn a_run_says_why_it_skips_a_provider_that_is_installed() {
             .starts_with("not using virtualbox: VirtualBox's kernel module vboxdrv is not loaded"),
         "{notice}"
     );
-    assert!(notice.contains("fix: `sudo modprobe vboxdrv`"), "{notice}");
+    assert!(
+        notice.contains("fix: run `sudo modprobe vboxdrv`"),
+        "{notice}"
+    );
 }
 
 /// Runs the real command. It uses the real host, except for the PATH.
@@ -607,7 +612,7 @@ fn the_exit_code_says_whether_a_run_can_start() {
     let output = quorate(&fake, &["doctor"]);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let report = String::from_utf8_lossy(&output.stdout);
-    assert!(report.contains("no run can start"), "{report}");
+    assert!(report.contains("cannot run scenarios"), "{report}");
     assert_eq!(
         quorate(&fake, &["doctor", "--provider", "dokcer"])
             .status

@@ -1,5 +1,5 @@
-//! A private configuration of apt for one Debian release. It uses the mirrors of the host's apt,
-//! but keeps its package lists in Quorate's cache, so the host's apt does not change.
+//! A private apt configuration for building node images. It reuses the host's Debian mirrors, but
+//! keeps package lists in Quorate's cache so that the host's apt state is not modified.
 
 use std::path::{Path, PathBuf};
 
@@ -8,44 +8,45 @@ use indexmap::IndexSet;
 use super::cache::{Cache, create_directory};
 use super::error::{ArtifactError, Result};
 
-/// The Debian release of the machines.
+/// The Debian release that machines run.
 pub(super) const MACHINES: &str = "trixie";
-/// The variable that replaces the mirrors of the host.
+/// The environment variable that overrides the host's mirrors.
 const MIRROR: &str = "QUORATE_DEBIAN_MIRROR";
 
-/// The private configuration on disk.
+/// Paths of the generated apt configuration.
 #[derive(Debug, Clone)]
 pub(super) struct Apt {
-    /// The file that `APT_CONFIG` names.
+    /// The file to pass in `APT_CONFIG`.
     pub(super) config: PathBuf,
-    /// The apt sources for machines, without source packages. Empty if the host has none for this
+    /// The sources file, with binary packages only. Empty if the host has no mirror for this
     /// release.
     pub(super) sources: PathBuf,
 }
 
 impl Apt {
-    /// Reads the host's sources and writes the private configuration for a Debian release to a
-    /// directory in the cache.
+    /// Writes a configuration for the Debian release `suite` to the cache, based on the host's
+    /// sources or `QUORATE_DEBIAN_MIRROR`.
     pub(super) fn derive(cache: &Cache, suite: &str) -> Result<Self> {
         let directory = cache.directory("apt").join(suite);
         let sources = match std::env::var(MIRROR) {
-            Ok(url) if !url.is_empty() => vec![chosen_source(&url, suite, &directory)?],
+            Ok(url) if !url.is_empty() => vec![mirror_source(&url, suite, &directory)?],
             _ => debian_sources(&host_sources(), suite, host_codename().as_deref()),
         };
         write_config(&directory, &sources)
     }
 }
 
-/// The source for a mirror of the user's choice. Other distributions lack Debian's keys, so this
-/// writes them to `directory`.
-fn chosen_source(url: &str, suite: &str, directory: &Path) -> Result<String> {
+/// Builds the source entry for a user-specified mirror. Also writes Debian's archive keys to
+/// `directory`, because other distributions do not ship them.
+fn mirror_source(url: &str, suite: &str, directory: &Path) -> Result<String> {
     if !url
         .parse::<http::Uri>()
-        .is_ok_and(|it| it.scheme().is_some())
+        .is_ok_and(|uri| uri.scheme().is_some())
     {
         return Err(ArtifactError::new(
             format!("{MIRROR} is not a URL"),
-            "write the address of the directory with `dists`, such as https://mirror.example.com/debian",
+            "set it to the directory that contains `dists`, such as \
+             https://mirror.example.com/debian",
         ));
     }
     create_directory(directory)?;
@@ -57,16 +58,17 @@ fn chosen_source(url: &str, suite: &str, directory: &Path) -> Result<String> {
     ))
 }
 
-/// The mirrors of Debian among the sources of a host, for a release.
+/// Selects the Debian mirrors among the host's `sources`, and rewrites them for `suite`.
 fn debian_sources(sources: &[String], suite: &str, codename: Option<&str>) -> Vec<String> {
     let candidates = sources
         .iter()
-        .filter_map(|it| for_suite(it, suite, codename));
+        .filter_map(|source| for_suite(source, suite, codename));
     let (debian, others): (Vec<_>, Vec<_>) = candidates.partition(|source| {
         let key = field(source, "Signed-By");
         !source.to_ascii_lowercase().contains("signed-by:") || key.contains("debian-archive")
     });
-    // Sources with other keys are those of vendors, unless a company signs its own mirror.
+    // Sources signed with other keys are usually vendor repositories. Use them only as a fallback
+    // on Debian hosts, where they may be a company's re-signed mirror.
     if debian.is_empty() && codename.is_some() {
         others
     } else {
@@ -74,8 +76,8 @@ fn debian_sources(sources: &[String], suite: &str, codename: Option<&str>) -> Ve
     }
 }
 
-/// The same source for another Debian release. Debian's mirrors have all of them. A source is a
-/// paragraph of a `.sources` file.
+/// Rewrites a deb822 source paragraph for the release `wanted`, relying on Debian mirrors carrying
+/// every release. Returns `None` for sources that are disabled or do not look like Debian.
 fn for_suite(source: &str, wanted: &str, codename: Option<&str>) -> Option<String> {
     let is_off = matches!(field(source, "Enabled"), "no" | "false" | "off");
     if is_off
@@ -114,8 +116,8 @@ fn with_field(source: &str, name: &str, value: &str) -> String {
     lines.collect()
 }
 
-/// Reads a `.sources` file and joins the lines of each value, except for keys. Comments are allowed
-/// between any two lines.
+/// Splits a deb822 `.sources` file into paragraphs. Drops comments and joins continuation lines,
+/// except within inline keys.
 fn parse_deb822(text: &str) -> Vec<String> {
     let mut joined = String::new();
     let mut is_key = false;
@@ -133,7 +135,7 @@ fn parse_deb822(text: &str) -> Vec<String> {
         .collect()
 }
 
-/// Reads a `.list` file with lines like `deb [option=value ...] URI SUITE COMPONENT...`.
+/// Converts a `.list` file (`deb [option=value ...] URI SUITE COMPONENT...`) to deb822 paragraphs.
 fn parse_list(text: &str) -> Vec<String> {
     text.lines().filter_map(parse_list_line).collect()
 }
@@ -191,7 +193,7 @@ fn host_sources() -> Vec<String> {
     files.iter().flat_map(read).collect()
 }
 
-/// The host's Debian release, if it runs Debian.
+/// Returns the host's release codename, if the host runs Debian.
 fn host_codename() -> Option<String> {
     let text = std::fs::read_to_string("/etc/os-release").ok()?;
     text.lines().find(|line| *line == "ID=debian")?;
@@ -204,7 +206,7 @@ fn write_config(directory: &Path, sources: &[String]) -> Result<Apt> {
     for part in ["lists/partial", "archives/partial"] {
         create_directory(&directory.join(part))?;
     }
-    // A host often has one source for binary packages and one for source packages. They become one.
+    // Hosts often list a mirror twice, as `deb` and `deb-src`. Normalize the type and deduplicate.
     let sources: IndexSet<String> = sources
         .iter()
         .map(|source| with_field(source, "Types", "deb"))
@@ -223,7 +225,7 @@ fn write_config(directory: &Path, sources: &[String]) -> Result<Apt> {
     })
 }
 
-/// Does not rewrite a correct file: another process may be reading it.
+/// Writes a file only if its contents differ, because another process may be reading it.
 fn write(path: &Path, text: &str) -> Result<()> {
     if std::fs::read_to_string(path).is_ok_and(|old| old == text) {
         return Ok(());
@@ -281,17 +283,17 @@ nonsense
     }
 
     #[test]
-    fn disabled_sources_and_other_suites_are_skipped() {
+    fn for_suite_skips_disabled_sources_and_other_suites() {
         insta::assert_snapshot!(rendered(&parse_deb822(DEB822), None));
     }
 
     #[test]
-    fn one_line_sources_are_converted_with_their_options() {
+    fn parse_list_converts_sources_with_options() {
         insta::assert_snapshot!(rendered(&parse_list(LIST), None));
     }
 
     #[test]
-    fn sources_for_another_debian_release_are_adapted() {
+    fn for_suite_rewrites_the_host_release() {
         let sources = parse_list(
             "deb http://m.example/debian trixie main\ndeb http://m.example/debian sid main",
         );
@@ -301,7 +303,7 @@ nonsense
     }
 
     #[test]
-    fn machines_get_no_source_packages() {
+    fn write_config_excludes_source_packages() {
         let directory = tempfile::tempdir().unwrap();
         let sources = parse_deb822(DEB822);
         let sources: Vec<String> = sources
@@ -315,7 +317,7 @@ nonsense
     }
 
     #[test]
-    fn the_source_of_a_vendor_is_no_mirror_of_debian() {
+    fn debian_sources_ignores_vendor_repositories() {
         let sources = parse_list(
             "deb [signed-by=/k.gpg] https://vendor trixie main\ndeb https://mirror trixie main",
         );

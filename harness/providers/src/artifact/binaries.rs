@@ -1,5 +1,5 @@
-//! etcd, containerd, CoreDNS and crictl: projects that publish their programs in one archive for
-//! each release.
+//! Downloads etcd, containerd, CoreDNS and crictl, and selects versions that are compatible with
+//! the cluster's Kubernetes. Each of these projects publishes one archive per release.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -19,26 +19,25 @@ use super::source::{
 };
 use super::{cache, conda, download, or_default, parse_version};
 
-/// The space that a release needs while it is unpacked, rounded up.
+/// The disk space needed to download and unpack a release, in bytes.
 const SPACE: u64 = 1 << 28;
 
-/// A project, and where to get its programs.
+/// Describes a project's binaries and where to download them.
 pub(super) struct Project {
     name: &'static str,
-    /// The first one reports the version.
+    /// The required binaries. The first is run with `--version` to identify the release.
     binaries: &'static [&'static str],
-    /// Programs that older releases lack.
+    /// Binaries that older releases do not include.
     optional: &'static [&'static str],
-    /// What it prints before the version.
+    /// The text that precedes the version in `--version` output.
     prefix: &'static str,
-    /// The download site.
+    /// The base URL of the official downloads.
     pub(super) upstream: &'static str,
-    /// The archive of a release on the download site, and the file with its checksum beside it.
+    /// Returns the file names of a release's archive and of its checksum file.
     archive: fn(&Version) -> (String, String),
-    /// Debian's package, which is in every node image, and its version in Debian 13, which will no
-    /// longer change.
+    /// The Debian package that every node image includes, and its (frozen) version in Debian 13.
     debian: Option<(&'static str, Version)>,
-    /// The only version on conda-forge.
+    /// The only version available on conda-forge, if any.
     conda_forge: Option<Version>,
 }
 
@@ -89,11 +88,11 @@ static COREDNS: Project = Project {
         (name.clone(), name + ".sha256")
     },
     debian: None,
-    conda_forge: Some(ON_CONDA),
+    conda_forge: Some(CONDA_COREDNS),
 };
 
-/// It works with all supported releases of Kubernetes.
-const ON_CONDA: Version = Version::new(1, 8, 4);
+/// The CoreDNS version on conda-forge. It works with all supported Kubernetes releases.
+const CONDA_COREDNS: Version = Version::new(1, 8, 4);
 
 /// <https://github.com/kubernetes-sigs/cri-tools/releases>
 static CRICTL: Project = Project {
@@ -110,19 +109,19 @@ static CRICTL: Project = Project {
     conda_forge: None,
 };
 
-/// The version of a project that a version of Kubernetes needs.
+/// The versions of a project that are acceptable for one Kubernetes version.
 pub(super) struct RequiredVersion {
     project: &'static Project,
     kubernetes: Version,
     /// The version to download.
     preferred: Version,
     oldest: Version,
-    /// The only minor release that will do, if any: 5 for 3.5.
+    /// If set, only this minor release is accepted: for example, 5 for 3.5.
     pub(super) minor: Option<u64>,
 }
 
 impl RequiredVersion {
-    /// Downloads the etcd that kubeadm uses by default.
+    /// Prefers the etcd version that kubeadm uses by default.
     pub(super) fn etcd(kubernetes: &Kubernetes) -> Self {
         Self::new(
             &ETCD,
@@ -141,7 +140,7 @@ impl RequiredVersion {
         )
     }
 
-    /// Downloads the CoreDNS that kubeadm uses by default.
+    /// Prefers the CoreDNS version that kubeadm uses by default.
     fn coredns(kubernetes: &Kubernetes) -> Self {
         Self::new(
             &COREDNS,
@@ -151,7 +150,7 @@ impl RequiredVersion {
         )
     }
 
-    /// Downloads the crictl with the same minor release as Kubernetes.
+    /// Prefers the crictl release with the same minor version as Kubernetes.
     fn crictl(kubernetes: &Kubernetes) -> Self {
         let minor = kubernetes.binaries.version.minor;
         Self::new(
@@ -179,7 +178,7 @@ impl RequiredVersion {
         }
     }
 
-    /// Accepts only the minor release of the version to download.
+    /// Restricts the requirement to the minor release of the preferred version.
     pub(super) fn same_minor(self) -> Self {
         let first = Version::new(self.preferred.major, self.preferred.minor, 0);
         Self {
@@ -256,8 +255,8 @@ impl Component for RequiredVersion {
                     sha256: BTreeMap::new(),
                 });
             }
-            // The one from conda-forge was downloaded because the right one was not available,
-            // which may still be so.
+            // Accept a cached conda-forge build: it was downloaded because the preferred version
+            // was unavailable, which may still be the case.
             SoftwareSource::Cache => in_cache("", preferred)
                 .or_else(on_conda)
                 .ok_or_else(missing)?,
@@ -277,7 +276,7 @@ impl Component for RequiredVersion {
             }
         };
         let inspect = project.inspect(&directory, cache::origin(&directory)?, &context.cancel);
-        let binaries = cache::remembered(&directory.join("programs.json"), inspect).await?;
+        let binaries = cache::memoize(&directory.join("programs.json"), inspect).await?;
         Ok(Binaries {
             directory: Some(directory),
             ..binaries
@@ -290,7 +289,7 @@ impl Project {
         self.binaries.iter().chain(self.optional)
     }
 
-    /// Gets a version from conda-forge, and returns its directory in the cache.
+    /// Installs a version from conda-forge, and returns its cache directory.
     async fn install(&self, version: &Version, context: &Context) -> Result<PathBuf> {
         let packages = [format!("{}={version}", self.name.to_lowercase())];
         conda::install(self.name, &packages, self.binaries, context, async |_| {
@@ -299,8 +298,8 @@ impl Project {
         .await
     }
 
-    /// Downloads a release from a site with the same layout as the project's own, and returns its
-    /// directory in the cache. The archive is in `URL/vVERSION`.
+    /// Downloads a release from `URL/vVERSION/`, the layout of the official site, and returns its
+    /// cache directory.
     async fn download(&self, url: &str, version: &Version, context: &Context) -> Result<PathBuf> {
         let release = RemoteRelease {
             component: self.name,
@@ -317,7 +316,7 @@ impl Project {
             let all: Vec<&str> = self.all_binaries().copied().collect();
             let wanted = move |path: &Path| {
                 path.file_name()
-                    .filter(|name| all.iter().any(|it| it == name))
+                    .filter(|name| all.iter().any(|binary| binary == name))
                     .map(Into::into)
             };
             download::unpack(archive, context, wanted).await?;
@@ -357,11 +356,11 @@ impl Project {
         let version = versions.next().ok_or_else(|| {
             ArtifactError::new(
                 format!(
-                    "{} does not report its version: `{}`",
+                    "cannot find a version in the output of {} --version: `{}`",
                     program.display(),
                     output.trim()
                 ),
-                format!("use the programs from a release of {}", self.name),
+                format!("use the binaries from an official {} release", self.name),
             )
         })?;
         let files: Vec<PathBuf> = self
@@ -384,7 +383,8 @@ impl RequiredVersion {
         CachedMiss::of(self, &self.preferred, context)
     }
 
-    /// Gets a program that Debian lacks. The source `debian` stands for machines without it.
+    /// Fetches a component that Debian does not package. Here, the `debian` source means "continue
+    /// without it", and yields `None`.
     async fn optional(
         &self,
         sources: &[SoftwareSource],
@@ -407,7 +407,7 @@ impl RequiredVersion {
     }
 }
 
-/// Gets the etcd that kubeadm would install. If it cannot be downloaded, any etcd that works will do.
+/// Fetches the etcd that kubeadm would install, falling back to any compatible version.
 pub(super) async fn etcd(
     kubernetes: &Kubernetes,
     sources: &[SoftwareSource],
@@ -415,28 +415,28 @@ pub(super) async fn etcd(
 ) -> Result<Binaries> {
     use SoftwareSource::{Cache, Debian, Upstream};
 
-    let usual = RequiredVersion::etcd(kubernetes);
+    let required = RequiredVersion::etcd(kubernetes);
     let default: &[SoftwareSource] = match &ETCD.debian {
-        Some((_, packaged)) if *packaged == usual.preferred => &[Debian],
+        Some((_, packaged)) if *packaged == required.preferred => &[Debian],
         _ => &[Cache, Upstream],
     };
-    let miss = usual.miss(context);
-    match obtain_if_available(&usual, &miss, sources, default, context).await {
+    let miss = required.miss(context);
+    match obtain_if_available(&required, &miss, sources, default, context).await {
         Ok(Some(found)) => return Ok(found),
-        // The verdict names the substitute.
+        // Fall back silently: the verdict reports the substituted version.
         Ok(None) | Err(ArtifactError::Temporary(_)) => {}
         Err(error) => return Err(error),
     }
     obtain(
-        &usual,
+        &required,
         or_default(sources, &[Debian, Cache, Upstream]),
         context,
     )
     .await
 }
 
-/// Gets the CoreDNS for a version of Kubernetes. Unless it is required, a cluster can do without:
-/// hosts that reach only a Debian mirror cannot get it.
+/// Fetches CoreDNS for a Kubernetes version. Unless `is_required`, returns `None` if it is
+/// unavailable, as on hosts that can reach only a Debian mirror.
 pub(super) async fn coredns(
     kubernetes: &Kubernetes,
     sources: &[SoftwareSource],
@@ -458,15 +458,16 @@ pub(super) async fn coredns(
     let found = needed.optional(sources, context).await?;
     if found.is_none() {
         context.recorder.notice(
-            "the cluster has no DNS, because this host has no CoreDNS. To get it, run \
-             `quorate setup fetch --source coredns=upstream,conda-forge`",
+            "the cluster has no DNS because CoreDNS is not available on this host. To download \
+             it, run `quorate setup fetch --source coredns=upstream,conda-forge`",
         );
     }
     Ok(found)
 }
 
-/// Gets the real crictl. Without it, machines get a stand-in. Neither Debian nor conda-forge has
-/// it, so by default only hosts that got Kubernetes from upstream try to download it.
+/// Fetches crictl, or returns `None` if machines should use Quorate's shim. Neither Debian nor
+/// conda-forge packages crictl, so by default it is downloaded only if Kubernetes came from
+/// upstream.
 pub(super) async fn crictl(
     kubernetes: &Kubernetes,
     sources: &[SoftwareSource],

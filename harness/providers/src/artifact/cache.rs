@@ -1,8 +1,8 @@
-//! The cache: downloaded and built releases, and everything that node images are built from.
+//! The on-disk cache of downloaded releases, container images and node image builds.
 //!
-//! A release of Kubernetes or other software is a directory named after its origin and version, e.g.
-//! `kubernetes/mirror-1f0c9a3e-v1.36.2`. The name of an incomplete directory ends with `.part` or
-//! `.work`. The file `origin` inside records where the release came from.
+//! Each release is a directory named after its origin and version, such as
+//! `kubernetes/mirror-1f0c9a3e-v1.36.2`, with an `origin` file that records its source. Incomplete
+//! directories end in `.part` or `.work`.
 
 use std::fs::{DirBuilder, File, Permissions, TryLockError};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
@@ -21,12 +21,13 @@ use super::error::{ArtifactError, Result};
 use super::parse_version;
 
 const LOCK_RETRY: Duration = Duration::from_millis(200);
-/// The cache has the key of the boxes, a setuid `sudo`, the logins of mirrors, and private images.
+/// Owner-only, because the cache holds the boxes' ssh key, a setuid `sudo`, mirror credentials and
+/// private images.
 const PRIVATE: u32 = 0o700;
 const ORIGIN: &str = "origin";
-/// A log that is larger than this is deleted before its next use.
+/// A log larger than this many bytes is deleted before its next use.
 const LOG_SIZE: u64 = 4 << 20;
-/// The directories with releases.
+/// The subdirectories that hold releases.
 const RELEASES: [&str; 6] = [
     "kubernetes",
     "etcd",
@@ -35,38 +36,39 @@ const RELEASES: [&str; 6] = [
     "crictl",
     "calico",
 ];
-/// The directory for the Debian tree, the boxes, the bundles, and the scripts that build them.
+/// The subdirectory for the Debian tree, boxes, bundles and their build scripts.
 pub(crate) const NODE: &str = "node";
-/// The directory for container images, see [`super::images`].
+/// The subdirectory for container images. See [`super::images`].
 pub(crate) const IMAGES: &str = "images";
 
-/// The user's cache.
+/// A cache directory.
 #[derive(Debug, Clone)]
 pub(crate) struct Cache {
     root: PathBuf,
 }
 
 impl Cache {
-    /// The user's cache, which may not exist yet.
+    /// Returns the current user's cache, without creating it.
     pub(crate) fn of_user() -> Result<Self> {
         Self::in_directory(&paths::cache())
     }
 
-    /// The cache in a directory, which may not exist yet.
+    /// Returns the cache at `root`, without creating it.
     pub(crate) fn in_directory(root: &Path) -> Result<Self> {
         Ok(Self {
             root: std::path::absolute(root).map_err(ArtifactError::file("find", root))?,
         })
     }
 
-    /// Creates the directories that are missing.
+    /// Creates any missing subdirectories, and restricts them to the owner.
     pub(crate) fn create(self) -> Result<Self> {
         let created = DirBuilder::new()
             .recursive(true)
             .mode(PRIVATE)
             .create(&self.root);
         created.map_err(ArtifactError::file("create", &self.root))?;
-        // The root may have existed, with other files of the user.
+        // Restrict the subdirectories instead of the root, which may contain the user's other
+        // files.
         for name in RELEASES.iter().chain(&[NODE, IMAGES, "apt", "log"]) {
             let directory = self.directory(name);
             create_directory(&directory)?;
@@ -85,12 +87,12 @@ impl Cache {
         .unwrap()
     }
 
-    /// A directory of the cache. For releases, `name` is the name of the component.
+    /// Returns the path of a subdirectory. For releases, `name` is the component name.
     pub(crate) fn directory(&self, name: &str) -> PathBuf {
         self.root.join(name.to_lowercase())
     }
 
-    /// The log file of a script.
+    /// Returns the path of a build script's log, first deleting the log if it is too large.
     pub(super) fn log(&self, name: &str) -> PathBuf {
         let path = self.directory("log").join(format!("{name}.log"));
         if std::fs::metadata(&path).is_ok_and(|file| file.len() > LOG_SIZE) {
@@ -99,13 +101,13 @@ impl Cache {
         path
     }
 
-    /// Fails unless the disk of the cache has this many free bytes.
+    /// Fails unless the cache's file system has `need` bytes free.
     pub(super) fn require_space(&self, what: &str, need: u64) -> Result<()> {
         require_space(&self.root, what, need)
     }
 
-    /// The newest release of a component with an accepted version. `origin` is the start of its
-    /// name.
+    /// Returns the newest cached release of `component` that `accepts` allows, among those whose
+    /// directory name starts with `origin`.
     pub(super) fn newest(
         &self,
         component: &str,
@@ -121,7 +123,8 @@ impl Cache {
     }
 }
 
-/// Fails unless the disk of a directory has this many free bytes.
+/// Fails unless the file system of `directory` has `need` bytes free. `what` completes the message
+/// "not enough space to ...".
 pub(super) fn require_space(directory: &Path, what: &str, need: u64) -> Result<()> {
     let stat = rustix::fs::statvfs(directory).map_err(std::io::Error::from);
     let stat = stat.map_err(ArtifactError::file("get the free space of", directory))?;
@@ -134,7 +137,7 @@ pub(super) fn require_space(directory: &Path, what: &str, need: u64) -> Result<(
                 gib(free),
                 gib(need)
             ),
-            "free some space, or move the cache with QUORATE_CACHE",
+            "free up disk space, or set QUORATE_CACHE to a different location",
         ));
     }
     Ok(())
@@ -144,13 +147,12 @@ pub(super) fn create_directory(path: &Path) -> Result<()> {
     std::fs::create_dir_all(path).map_err(ArtifactError::file("create", path))
 }
 
-/// The prefix of the names of all releases from a download site.
+/// Returns the directory name prefix for releases downloaded from `url`.
 pub(super) fn site_name(url: &str) -> String {
     format!("mirror-{:.8x}", Sha256::digest(url))
 }
 
-/// The complete releases in a directory of the cache whose name starts with `origin`, oldest version
-/// first.
+/// Lists the complete releases in `directory` whose names start with `origin`, oldest first.
 pub(super) fn releases(directory: &Path, origin: &str) -> Vec<(Version, PathBuf)> {
     let release = |path: PathBuf| {
         let (name, version) = path.file_name()?.to_str()?.split_once("-v")?;
@@ -163,9 +165,9 @@ pub(super) fn releases(directory: &Path, origin: &str) -> Vec<(Version, PathBuf)
     releases
 }
 
-/// The result of inspecting a release in the cache. That takes long, so it is kept in a file beside the
-/// programs, which never change.
-pub(super) async fn remembered<T: Serialize + DeserializeOwned>(
+/// Returns the value stored in `file`, or awaits `inspect` and stores its result. Inspecting a
+/// release is slow, and cached binaries never change.
+pub(super) async fn memoize<T: Serialize + DeserializeOwned>(
     file: &Path,
     inspect: impl Future<Output = Result<T>>,
 ) -> Result<T> {
@@ -179,20 +181,20 @@ pub(super) async fn remembered<T: Serialize + DeserializeOwned>(
     Ok(found)
 }
 
-/// Where a release in the cache came from, as reports show it.
+/// Returns the source of a cached release, as shown in reports.
 pub(super) fn origin(release: &Path) -> Result<String> {
     let path = release.join(ORIGIN);
     std::fs::read_to_string(&path).map_err(ArtifactError::file("read", &path))
 }
 
-/// Moves a complete release to its place.
-pub(super) fn keep(part: &Path, release: &Path, origin: &str) -> Result<()> {
+/// Records the origin of a completed download, and atomically renames `part` to `release`.
+pub(super) fn commit_release(part: &Path, release: &Path, origin: &str) -> Result<()> {
     std::fs::write(part.join(ORIGIN), origin).map_err(ArtifactError::file("write to", part))?;
     std::fs::rename(part, release).map_err(ArtifactError::file("rename", part))
 }
 
-/// Locks a file until the returned handle is dropped or this process ends. Calls `wait` if another
-/// process has locked it.
+/// Takes an exclusive lock on `path`, held until the returned file is dropped or the process exits.
+/// Calls `wait` once if another process holds the lock.
 pub(crate) async fn lock(path: &Path, cancel: &CancellationToken, wait: impl Fn()) -> Result<File> {
     path.parent()
         .map_or(Ok(()), std::fs::create_dir_all)
@@ -226,7 +228,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn other_users_cannot_look_into_an_old_cache() {
+    fn create_restricts_existing_directories_to_the_owner() {
         let root = tempfile::tempdir().unwrap();
         DirBuilder::new()
             .mode(0o755)
@@ -237,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn only_complete_releases_are_found() {
+    fn releases_lists_only_complete_releases() {
         let temp = tempfile::tempdir().unwrap();
         let directory = temp.path();
         for name in [
@@ -261,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn too_little_space_is_an_error() {
+    fn require_space_fails_if_the_disk_is_too_small() {
         let directory = tempfile::tempdir().unwrap();
         require_space(directory.path(), "test", 1).unwrap();
         let error = require_space(directory.path(), "test", u64::MAX).unwrap_err();
@@ -272,7 +274,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_one_process_gets_the_lock_and_waiting_can_be_interrupted() {
+    async fn lock_is_exclusive_and_cancellable() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("lock");
         let cancel = CancellationToken::new();

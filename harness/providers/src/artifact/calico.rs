@@ -1,7 +1,10 @@
-//! Calico: the manifest and the container images of one release.
+//! Downloads the manifest and container images of a Calico release.
 //!
-//! A release is one archive, e.g. `release-v3.32.1.tgz`, with all manifests and all images (in the
-//! format of `docker save`): <https://github.com/projectcalico/calico/releases>. The cache keeps only `calico.yaml` and the images that it uses.
+//! Each [release] is a single archive, such as `release-v3.32.1.tgz`, with every manifest and every
+//! image in `docker save` format. The cache keeps only `calico.yaml` and the images that it
+//! references.
+//!
+//! [release]: https://github.com/projectcalico/calico/releases
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -19,36 +22,36 @@ use super::{cache, download, parse_version};
 
 const UPSTREAM: &str = "https://github.com/projectcalico/calico/releases/download";
 
-/// The manifest, within a release.
+/// The manifest's path within a release.
 const MANIFEST: &str = "manifests/calico.yaml";
-/// The directory with the images, within a release.
+/// The image directory within a release.
 const IMAGES: &str = "images";
-/// The file in the cache with the checksum of the archive.
+/// The file in a cached release that stores the archive's checksum.
 const CHECKSUM: &str = "sha256";
 
-/// The space that a release needs while it is unpacked, rounded up.
+/// The disk space needed to download and unpack a release, in bytes.
 const SPACE: u64 = 4 << 30;
 
-/// A release of Calico.
+/// A Calico release that is available on this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Calico {
-    /// Its version, source, directory and checksums: of the archive, or of all files if a user
-    /// unpacked it.
+    /// The release's version, source and directory. The checksums cover the archive, or the
+    /// individual files if the user unpacked the release.
     pub binaries: Binaries,
-    /// The file `calico.yaml`.
+    /// The path of `calico.yaml`.
     pub manifest: PathBuf,
     /// The images that the manifest uses.
     pub images: Vec<CalicoImage>,
 }
 
-/// A container image of Calico.
+/// One of Calico's container images.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CalicoImage {
-    /// Its name in the manifest.
+    /// The image name in the manifest.
     pub named: String,
-    /// Its name in a container runtime that has imported the archive.
+    /// The image name after a container runtime imports the archive.
     pub imported: String,
-    /// The archive, in the format of `docker save`.
+    /// The archive, in `docker save` format.
     pub archive: PathBuf,
 }
 
@@ -99,9 +102,8 @@ impl Component for CalicoRelease {
     }
 }
 
-/// Downloads a release from a site with the same layout as Calico's own:
-/// `URL/v3.32.1/release-v3.32.1.tgz` with `SHA256SUMS` beside it. Keeps the manifest and the images
-/// that it uses.
+/// Downloads a release such as `URL/v3.32.1/release-v3.32.1.tgz`, verifies it against the adjacent
+/// `SHA256SUMS`, and keeps only the manifest and its images.
 async fn download(url: &str, release: &CalicoRelease, to: &Path, context: &Context) -> Result<()> {
     let version = &release.version;
     let directory = format!("{url}/v{version}");
@@ -116,7 +118,7 @@ async fn download(url: &str, release: &CalicoRelease, to: &Path, context: &Conte
             format!(
                 "wrong checksum for Calico {version}: expected {expected}, but {directory} publishes {published}"
             ),
-            "find out which one is right, and write it after `@sha256:` in `network-plugin`",
+            "verify which checksum is correct, and set it after `@sha256:` in `network-plugin`",
         ));
     }
     let archive = to.join(&name);
@@ -128,7 +130,7 @@ async fn download(url: &str, release: &CalicoRelease, to: &Path, context: &Conte
     )
     .await?;
     let wanted = |path: &Path| {
-        // Everything is in a directory named `release-vVERSION`.
+        // Strip the top-level `release-vVERSION` directory.
         let path: PathBuf = path.components().skip(1).collect();
         let is_image =
             path.parent() == Some(Path::new(IMAGES)) && path.extension() == Some(OsStr::new("tar"));
@@ -153,7 +155,7 @@ async fn download(url: &str, release: &CalicoRelease, to: &Path, context: &Conte
     finish().map_err(ArtifactError::file("write to", to))
 }
 
-/// Uses a release that the user has unpacked, without copying it.
+/// Uses a release that the user has unpacked, in place.
 async fn in_directory(
     path: &Path,
     release: &CalicoRelease,
@@ -161,7 +163,7 @@ async fn in_directory(
 ) -> Result<Calico> {
     if release.sha256.is_some() {
         return Err(ArtifactError::Unavailable(
-            "is unpacked, so the checksum of the archive cannot be checked".into(),
+            "is unpacked, so the archive checksum cannot be verified".into(),
         ));
     }
     let (directory, source) = user_directory(path)?;
@@ -186,7 +188,8 @@ async fn in_directory(
     })
 }
 
-/// Reads a release in the cache. None if it is damaged, or comes from another archive.
+/// Reads a cached release. Returns `None` if it is incomplete or does not match the pinned
+/// checksum.
 fn in_cache(directory: &Path, release: &CalicoRelease) -> Option<Calico> {
     let checksum = std::fs::read_to_string(directory.join(CHECKSUM)).ok()?;
     if release
@@ -221,7 +224,7 @@ fn contents(directory: &Path, version: &str) -> Result<(PathBuf, Vec<CalicoImage
     let unavailable = |reason| Err(ArtifactError::Unavailable(reason));
     let manifest = directory.join(MANIFEST);
     let Ok(text) = std::fs::read_to_string(&manifest) else {
-        return unavailable(format!("lacks {MANIFEST}"));
+        return unavailable(format!("is missing {MANIFEST}"));
     };
     let names = images_in(&text);
     if let Some(other) = names
@@ -234,7 +237,7 @@ fn contents(directory: &Path, version: &str) -> Result<(PathBuf, Vec<CalicoImage
     let mut images = Vec::new();
     for name in names {
         let Some((tag, archive)) = saved.iter().find(|(tag, _)| short(tag) == short(&name)) else {
-            return unavailable(format!("lacks the image {name} in {IMAGES}/"));
+            return unavailable(format!("is missing the image {name} in {IMAGES}/"));
         };
         images.push(CalicoImage {
             named: name,
@@ -243,12 +246,12 @@ fn contents(directory: &Path, version: &str) -> Result<(PathBuf, Vec<CalicoImage
         });
     }
     if images.is_empty() {
-        return unavailable(format!("has a {MANIFEST} without an image"));
+        return unavailable(format!("has a {MANIFEST} that references no images"));
     }
     Ok((manifest, images))
 }
 
-/// The images that a manifest uses.
+/// Returns the sorted, deduplicated image names in a manifest.
 fn images_in(manifest: &str) -> Vec<String> {
     let names = manifest.lines().filter_map(|line| {
         line.trim_start()
@@ -268,12 +271,12 @@ fn images_in(manifest: &str) -> Vec<String> {
     names
 }
 
-/// The name of an image without its registry.
+/// Returns the last path component of an image name, such as `node:v3.32.1`.
 fn short(name: &str) -> &str {
     name.rsplit('/').next().unwrap_or(name)
 }
 
-/// The names of all images in a directory, each with its archive.
+/// Lists the images in a directory of archives, as (name, archive) pairs.
 fn saved_images(directory: &Path) -> Vec<(String, PathBuf)> {
     let entries = std::fs::read_dir(directory)
         .into_iter()

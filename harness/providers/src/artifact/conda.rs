@@ -1,4 +1,4 @@
-//! Gets programs from [conda-forge](https://conda-forge.org), with whichever client this host has.
+//! Downloads binaries from [conda-forge](https://conda-forge.org) with micromamba, mamba or conda.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -7,27 +7,30 @@ use quorate_remote::process::{Command, is_on_path};
 use semver::Version;
 use tokio_util::sync::CancellationToken;
 
-use super::cache::keep;
+use super::cache::commit_release;
 use super::context::Context;
 use super::error::{ArtifactError, Result};
 
-/// The channel, and the name of its releases in the cache.
+/// The channel name, which is also the prefix of its releases in the cache.
 pub(super) const CHANNEL: &str = "conda-forge";
-/// All of them have the same options.
+/// The supported clients, in order of preference. All accept the same options.
 const CLIENTS: [&str; 3] = ["micromamba", "mamba", "conda"];
 const DEADLINE: Duration = Duration::from_secs(900);
 
-/// The client on this host.
+/// Returns the first supported client on the PATH.
 pub(super) fn client() -> Result<&'static str> {
     let client = CLIENTS.into_iter().find(|client| is_on_path(client));
     client.ok_or_else(|| {
-        ArtifactError::Unavailable(format!("this host has none of {}", CLIENTS.join(", ")))
+        ArtifactError::Unavailable(format!(
+            "no conda client is installed (tried {})",
+            CLIENTS.join(", ")
+        ))
     })
 }
 
-/// Gets packages, and keeps their programs as a release in the cache. Returns its directory. The
-/// user's environments and caches stay as they are. `version` asks the programs in a directory for
-/// their version.
+/// Installs `packages` into a temporary environment, copies `binaries` into the cache, and returns
+/// the release directory. `version` reads the version from a directory of those binaries. The
+/// user's own conda environments and caches are not modified.
 pub(super) async fn install(
     component: &str,
     packages: &[String],
@@ -57,14 +60,14 @@ pub(super) async fn install(
     };
     download.copy_binaries(binaries, &kept).await?;
     let release = directory.join(format!("{CHANNEL}-v{}", version(&kept).await?));
-    match keep(&kept, &release, CHANNEL) {
+    match commit_release(&kept, &release, CHANNEL) {
         Err(error) if !release.is_dir() => Err(error),
-        // Another process may have been faster.
+        // Another process may have installed the same release first.
         _ => Ok(release),
     }
 }
 
-/// Packages that are downloaded to a temporary directory.
+/// A package download into a temporary directory.
 struct Download<'a> {
     client: &'a str,
     packages: &'a [String],
@@ -84,7 +87,7 @@ impl Download<'_> {
             .deadline(DEADLINE);
         self.run("download", create).await?;
         self.copy(binaries, &environment.join("bin"), to).await?;
-        // Clients keep a list of all environments.
+        // Unregister the environment from the client's global list.
         let remove = Command::new(self.client)
             .args(["env", "remove", "--yes", "--quiet", "--prefix"])
             .arg(&environment);
@@ -96,10 +99,10 @@ impl Download<'_> {
             .args(["-D", "-m", "755", "-t"])
             .arg(to)
             .args(binaries.iter().map(|name| from.join(name)));
-        self.run("copy the programs of", install).await
+        self.run("copy the binaries from", install).await
     }
 
-    /// If the command fails, the next source may have the packages.
+    /// Runs a command, reporting failure as `Unavailable` so that the next source is tried.
     async fn run(&self, what: &str, command: Command) -> Result<()> {
         let what = format!("{what} {}", self.packages.join(" "));
         let output = command.run_async(self.cancel).await;

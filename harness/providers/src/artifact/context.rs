@@ -1,4 +1,4 @@
-//! What all downloads and builds share: the cache, and the span that shows their progress.
+//! State that all downloads and builds share.
 
 use std::sync::{Arc, OnceLock};
 
@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use super::cache::Cache;
 use super::error::{ArtifactError, Result};
 
-/// What downloads and builds need.
+/// The cache, event recorder and cancellation token, plus the progress span of the current step.
 #[derive(Debug, Clone)]
 pub(super) struct Context {
     pub(super) cache: Cache,
@@ -30,7 +30,7 @@ impl Context {
         }
     }
 
-    /// The same for a step of the work.
+    /// Returns a context for a new step, with its own span.
     pub(super) fn step(&self, title: &'static str) -> Self {
         Self {
             title,
@@ -39,14 +39,14 @@ impl Context {
         }
     }
 
-    /// The span of this step. It starts with the first call, so a step that finds everything in the
-    /// cache has none.
+    /// Returns the step's span, starting it on first use. A step that is served entirely from the
+    /// cache therefore prints nothing.
     pub(super) fn span(&self) -> &Span {
         self.span
             .get_or_init(|| self.recorder.span(Phase::Prepare, self.title))
     }
 
-    /// Ends the step with the result of its work.
+    /// Ends the step's span according to `result`, and returns `result` unchanged.
     pub(super) fn end<T>(&self, result: Result<T>) -> Result<T> {
         if let Some(span) = self.span.get() {
             match &result {

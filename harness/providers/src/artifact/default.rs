@@ -1,6 +1,8 @@
-//! The default Kubernetes, for users who choose neither a version nor a source: the newest proven
-//! release of the first source that can be used. These are the project's own site and
-//! conda-forge.
+//! Selects the Kubernetes version for users who specify neither a version nor a source.
+//!
+//! The default is the newest tested release from the official download site, or from conda-forge if
+//! that site is unavailable. An earlier download takes precedence, so the version stays stable
+//! between runs.
 
 use quorate_model::record::Recorder;
 use quorate_model::{KubernetesVersion, Release};
@@ -16,19 +18,19 @@ use super::kubernetes::{Kubernetes, UPSTREAM, release};
 use super::source::{SoftwareSource, obtain, upstream_url};
 use super::{cache, conda, download};
 
-/// The default version of Kubernetes.
+/// The default Kubernetes version and its source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DefaultKubernetes {
     /// The version, such as `1.37.2`, or `1.34` for its newest patch release.
     pub version: KubernetesVersion,
     /// `upstream` or `conda-forge`.
     pub source: SoftwareSource,
-    /// Why it is this one.
+    /// Why this version was selected, for display.
     pub reason: String,
 }
 
 impl DefaultKubernetes {
-    /// Decides once, so that all runs of one command use the same version.
+    /// Returns the default. The result is cached, so all runs in one process use the same version.
     pub async fn get(cancel: &CancellationToken) -> Result<Self> {
         static DECIDED: OnceCell<DefaultKubernetes> = OnceCell::const_new();
         let decide = || async {
@@ -57,13 +59,13 @@ impl std::fmt::Display for DefaultKubernetes {
     }
 }
 
-/// Where the default can come from.
+/// The candidate sources for the default version.
 struct DefaultSources<'a> {
-    /// The download site of Kubernetes.
+    /// The base URL for Kubernetes downloads.
     kubernetes: &'a str,
-    /// The download site of etcd. Debian's is too old for the newest Kubernetes.
+    /// The base URL for etcd downloads. Debian's etcd is too old for the newest Kubernetes.
     etcd: &'a str,
-    /// Whether this host has a client for conda-forge.
+    /// Whether a conda client is installed.
     has_conda: bool,
 }
 
@@ -83,9 +85,9 @@ impl DefaultSources<'_> {
                 self.without_upstream(&format!("{newest} cannot be downloaded ({error})"))
             }
             Err(ArtifactError::Temporary(error)) => Err(ArtifactError::new(
-                format!("cannot look for Kubernetes {newest}: {error}"),
+                format!("cannot look up the latest patch release of Kubernetes {newest}: {error}"),
                 format!(
-                    "try again. If this host must not reach that site, set \
+                    "try again. If this host is not allowed to reach that site, set \
                      QUORATE_SOURCE=kubernetes=conda-forge to get {} with micromamba",
                     newest_on_conda()
                 ),
@@ -94,7 +96,8 @@ impl DefaultSources<'_> {
         }
     }
 
-    /// The newest release of upstream or else of conda-forge, if it is in the cache.
+    /// Returns a cached copy of the newest upstream release, or else of the newest conda-forge
+    /// release.
     async fn downloaded_earlier(&self, context: &Context) -> Result<Option<DefaultKubernetes>> {
         let site = cache::site_name(self.kubernetes);
         for (source, directory, release) in [
@@ -115,7 +118,7 @@ impl DefaultSources<'_> {
             };
             if let Some(version) = downloaded(&wanted, directory, context).await? {
                 let reason = format!(
-                    "downloaded earlier from {source}. To look for a newer one, run \
+                    "downloaded earlier from {source}. To check for a newer version, run \
                      `quorate setup fetch --source kubernetes=upstream`"
                 );
                 return Ok(Some(DefaultKubernetes {
@@ -128,7 +131,7 @@ impl DefaultSources<'_> {
         Ok(None)
     }
 
-    /// Falls back to conda-forge. Fails if this host has no client for it.
+    /// Falls back to conda-forge. Fails if no conda client is installed.
     fn without_upstream(&self, why: &str) -> Result<DefaultKubernetes> {
         let release = newest_on_conda();
         if !self.has_conda {
@@ -149,12 +152,11 @@ impl DefaultSources<'_> {
                 exact: None,
             },
             source: SoftwareSource::CondaForge,
-            reason: format!("the newest one on conda-forge, because {why}"),
+            reason: format!("the newest version on conda-forge, because {why}"),
         })
     }
 
-    /// The newest patch release on the download site. Fails if the etcd that it needs cannot be
-    /// downloaded.
+    /// Returns the newest upstream patch release. Fails if the etcd that it needs is unavailable.
     async fn newest_patch(&self, release: &Release, cancel: &CancellationToken) -> Result<Version> {
         let version = release::newest_patch(self.kubernetes, release, cancel).await?;
         download::text(
@@ -170,7 +172,7 @@ fn newest_on_conda() -> &'static Release {
     Release::newest(|release| release.conda_forge)
 }
 
-/// The newest patch release in the cache, if the etcd that it needs can be had without a download.
+/// Returns the newest cached patch release, provided that a compatible etcd needs no download.
 async fn downloaded(
     wanted: &KubernetesVersion,
     origin: &str,

@@ -1,4 +1,4 @@
-//! Downloads from sites that publish checksums. An interrupted download continues where it stopped.
+//! Resumable HTTP downloads with SHA-256 verification, and archive extraction.
 
 mod request;
 
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use flate2::read::GzDecoder;
 use quorate_remote::process::Command;
-use request::{Attempt, get, refused, unanswered, with_retries};
+use request::{Attempt, get, status_error, transport_error, with_retries};
 use tokio_util::sync::CancellationToken;
 use ureq::http::StatusCode;
 use ureq::http::header::{CONTENT_RANGE, RANGE};
@@ -19,10 +19,10 @@ use super::context::Context;
 use super::error::{ArtifactError, Result};
 
 const CHUNK: usize = 256 << 10;
-/// The maximum size of a text file.
-const TEXT: u64 = 64 << 10;
+/// The maximum size of a downloaded text file, in bytes.
+const MAX_TEXT_SIZE: u64 = 64 << 10;
 
-/// This host's architecture, as in the names of release files.
+/// Returns this host's architecture as release file names spell it, such as `amd64`.
 pub(super) fn architecture() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "amd64",
@@ -31,8 +31,8 @@ pub(super) fn architecture() -> &'static str {
     }
 }
 
-/// Downloads a file and verifies its published SHA-256 sum. `to` is created when the download is
-/// complete. If it already exists, it is only verified.
+/// Downloads `url` and verifies its SHA-256 checksum. `to` is created only once the download is
+/// complete, and an existing file with the right checksum is reused.
 pub(super) async fn fetch(url: &str, to: &Path, sha256: &str, context: &Context) -> Result<()> {
     let cancel = &context.cancel;
     if to.is_file() {
@@ -54,7 +54,7 @@ pub(super) async fn fetch(url: &str, to: &Path, sha256: &str, context: &Context)
         std::fs::remove_file(&part).map_err(ArtifactError::file("remove", &part))?;
         return Err(ArtifactError::new(
             format!("{url} has the wrong checksum: expected {sha256}, got {found}"),
-            "try again. If it happens again, do not trust this site: use another source",
+            "try again. If the mismatch persists, do not trust this site and use another source",
         ));
     }
     std::fs::set_permissions(&part, std::fs::Permissions::from_mode(0o755))
@@ -62,7 +62,7 @@ pub(super) async fn fetch(url: &str, to: &Path, sha256: &str, context: &Context)
     std::fs::rename(&part, to).map_err(ArtifactError::file("rename", &part))
 }
 
-/// The SHA-256 sums of files in lower-case hexadecimal, by file name.
+/// Returns the lowercase hexadecimal SHA-256 checksums of `files`, keyed by file name.
 pub(super) async fn checksums(
     files: &[PathBuf],
     cancel: &CancellationToken,
@@ -98,17 +98,19 @@ pub(super) async fn text(url: String, cancel: &CancellationToken) -> Result<Stri
 }
 
 fn receive_text(url: &str) -> Result<String, Attempt> {
-    let mut response = get(url).call().map_err(|error| unanswered(url, &error))?;
+    let mut response = get(url)
+        .call()
+        .map_err(|error| transport_error(url, &error))?;
     if !response.status().is_success() {
-        return Err(refused(url, response.status()));
+        return Err(status_error(url, response.status()));
     }
-    let body = response.body_mut().with_config().limit(TEXT);
+    let body = response.body_mut().with_config().limit(MAX_TEXT_SIZE);
     body.read_to_string()
-        .map_err(|error| unanswered(url, &error))
+        .map_err(|error| transport_error(url, &error))
 }
 
-/// The SHA-256 sum of a file, from the file `sums` beside it. That file lists sums and names, or
-/// has nothing but the sum.
+/// Downloads the checksum file `sums` from the URL `directory`, and returns the checksum of `name`.
+/// The file may be in `sha256sum` format or contain only the hash.
 pub(super) async fn published_checksum(
     directory: &str,
     sums: &str,
@@ -129,8 +131,8 @@ pub(super) async fn published_checksum(
     })
 }
 
-/// Extracts files from an archive to its directory, and deletes it. `wanted` returns the path of a
-/// file in the directory.
+/// Extracts a `.tar.gz` archive into its own directory, then deletes it. `wanted` maps each entry
+/// to its relative destination, or to `None` to skip it.
 pub(super) async fn unpack(
     archive: PathBuf,
     context: &Context,
@@ -163,7 +165,7 @@ pub(super) async fn unpack(
     .await
 }
 
-/// Runs blocking work on its own thread. When it is interrupted, nobody waits for the result.
+/// Runs blocking work on another thread. On cancellation, returns without waiting for the thread.
 async fn blocking<T: Send + 'static>(
     cancel: &CancellationToken,
     work: impl FnOnce() -> Result<T> + Send + 'static,
@@ -177,7 +179,7 @@ async fn blocking<T: Send + 'static>(
     }
 }
 
-/// Downloads the rest of a file and appends it to `part`.
+/// Downloads `url` to `part`, resuming from the file's current length if the server supports it.
 fn receive(url: &str, part: &Path, context: &Context) -> Result<(), Attempt> {
     let mut file = File::options()
         .create(true)
@@ -194,7 +196,9 @@ fn receive(url: &str, part: &Path, context: &Context) -> Result<(), Attempt> {
     } else {
         request
     };
-    let mut response = request.call().map_err(|error| unanswered(url, &error))?;
+    let mut response = request
+        .call()
+        .map_err(|error| transport_error(url, &error))?;
     let range = response
         .headers()
         .get(CONTENT_RANGE)
@@ -209,7 +213,7 @@ fn receive(url: &str, part: &Path, context: &Context) -> Result<(), Attempt> {
                 .map_err(ArtifactError::file("truncate", part))?;
             size = 0;
         }
-        status => return Err(refused(url, status)),
+        status => return Err(status_error(url, status)),
     }
     let total = response.body().content_length().map(|rest| size + rest);
     let mut reader = response.body_mut().with_config().limit(u64::MAX).reader();
@@ -221,7 +225,7 @@ fn receive(url: &str, part: &Path, context: &Context) -> Result<(), Attempt> {
             return Err(ArtifactError::Cancelled.into());
         }
         let count = reader.read(&mut buffer).map_err(|error| {
-            Attempt::Repeatable(ArtifactError::Temporary(format!(
+            Attempt::Retryable(ArtifactError::Temporary(format!(
                 "the download of {url} stopped after {size} bytes: {error}"
             )))
         })?;
@@ -249,7 +253,7 @@ mod tests {
     use crate::artifact::source::tests::context;
 
     #[test]
-    fn a_download_starts_again_if_the_site_cannot_continue_it() {
+    fn receive_resumes_or_restarts_depending_on_range_support() {
         let temp = tempfile::tempdir().unwrap();
         let part = temp.path().join("etcd.part");
         let context = context(&Cache::at(temp.path()));

@@ -1,4 +1,4 @@
-//! Why there is no Kubernetes or no node image, and how to fix it.
+//! Errors from downloads and builds, with suggested fixes for known failures.
 
 use std::fmt::Display;
 use std::path::Path;
@@ -9,24 +9,24 @@ use quorate_remote::process::ProcessError;
 
 pub(crate) type Result<T, E = ArtifactError> = std::result::Result<T, E>;
 
-/// Why something could not be downloaded or built.
+/// An error that occurred while downloading or building software.
 #[derive(Debug, thiserror::Error)]
 pub enum ArtifactError {
-    /// The user interrupted it.
-    #[error("interrupted: start it again to continue")]
+    /// The user interrupted the operation.
+    #[error("interrupted: run the command again to resume")]
     Cancelled,
-    /// A source cannot be used, for example because it does not have the requested version. The
-    /// next source is tried.
+    /// The source cannot provide the artifact, for example because it does not have the requested
+    /// version. The next source is tried.
     #[error("{0}")]
     Unavailable(String),
-    /// A source fails just now, or this host does not trust it yet. The next source is tried, but
-    /// this is no reason to take another version of Kubernetes.
+    /// The source failed transiently, or its certificate is not trusted. The next source is tried,
+    /// but Quorate does not fall back to a different Kubernetes version.
     #[error("{0}")]
     Temporary(String),
     /// A build needs root, which is not available without a password. Holds sudo's error message.
     #[error("{}", Problem::new(format!("cannot become root: {}", .0), NEEDS_ROOT))]
     NeedsRoot(String),
-    /// Anything else: what is wrong, and how to fix it.
+    /// Any other failure. The message includes a fix if one is known.
     #[error("{0}")]
     Failed(String),
 }
@@ -36,7 +36,7 @@ impl ArtifactError {
         Self::Failed(Problem::new(problem, fix).into())
     }
 
-    /// Puts the place that asks for the artifact in front of the message.
+    /// Prefixes the message with the file location that requested the artifact.
     pub(crate) fn at(self, place: &Place) -> Self {
         match self {
             Self::Cancelled | Self::NeedsRoot(_) => self,
@@ -46,7 +46,7 @@ impl ArtifactError {
         }
     }
 
-    /// For `map_err`: adds the operation and the file to an I/O error.
+    /// Returns a `map_err` adapter that formats an I/O error as "failed to `what` `path`".
     pub(crate) fn file(what: &str, path: &Path) -> impl FnOnce(std::io::Error) -> Self {
         let problem = format!("failed to {what} {}", path.display());
         move |error| match error.kind() {
@@ -55,8 +55,8 @@ impl ArtifactError {
         }
     }
 
-    /// For `map_err`: adds the purpose of a program to its error, and the fix if its output
-    /// contains a known error.
+    /// Returns a `map_err` adapter that formats a process error as "failed to `what`", and adds a
+    /// fix if the output contains a known error.
     pub(crate) fn command(what: &str) -> impl FnOnce(ProcessError) -> Self {
         let problem = format!("failed to {what}");
         move |error| match error.tail().iter().find_map(|line| known_fix(line)) {
@@ -67,8 +67,8 @@ impl ArtifactError {
     }
 }
 
-/// Errors that programs print, and how to fix them.
-const KNOWN: &[(&[&str], &str)] = &[
+/// Known error messages from other tools, each with a fix.
+const KNOWN_ERRORS: &[(&[&str], &str)] = &[
     (
         &["No space left on device", "no space left on device"],
         DISK_FULL,
@@ -79,7 +79,7 @@ const KNOWN: &[(&[&str], &str)] = &[
             "failed to connect to the docker API",
             "permission denied while trying to connect",
         ],
-        "start the docker daemon, or join the group docker and log in again: `sudo usermod -aG docker $USER`",
+        "start the Docker daemon, or run `sudo usermod -aG docker $USER` and log in again",
     ),
     (
         &[
@@ -93,8 +93,8 @@ const KNOWN: &[(&[&str], &str)] = &[
             "Failed getting release file",
             "connection timed out",
         ],
-        "this host cannot reach its Debian mirror: make `apt-get update` work here, or name another mirror in \
-         QUORATE_DEBIAN_MIRROR",
+        "this host cannot reach its Debian mirror: check that `apt-get update` works, or set \
+         QUORATE_DEBIAN_MIRROR to another mirror",
     ),
     (
         &[
@@ -102,8 +102,8 @@ const KNOWN: &[(&[&str], &str)] = &[
             "specified keyring file",
             "gpgv not installed",
         ],
-        "install the keys that Debian's packages are signed with: `apt-get install --no-install-recommends \
-         debian-archive-keyring gpgv`",
+        "install Debian's archive keys: \
+         `apt-get install --no-install-recommends debian-archive-keyring gpgv`",
     ),
     (
         &["a password is required", "a terminal is required"],
@@ -112,14 +112,14 @@ const KNOWN: &[(&[&str], &str)] = &[
 ];
 
 fn known_fix(line: &str) -> Option<&'static str> {
-    let known = KNOWN
+    let known = KNOWN_ERRORS
         .iter()
         .find(|(errors, _)| errors.iter().any(|error| line.contains(error)));
     known.map(|(_, fix)| *fix)
 }
 
-const DISK_FULL: &str = "the disk is full: free some space, or move the cache with QUORATE_CACHE. The next attempt continues \
-                         from here";
+const DISK_FULL: &str = "the disk is full: free up space, or set QUORATE_CACHE to a different \
+    location. The next attempt resumes from here";
 
 const NEEDS_ROOT: &str = "building a box or node image needs root for chroot and mounts: run `quorate setup fetch` \
                           in a terminal, where sudo can ask for your password";
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_error_says_what_is_wrong_and_how_to_fix_it() {
+    fn errors_display_the_problem_and_fix() {
         let errors = [
             ArtifactError::Cancelled,
             ArtifactError::file("write", Path::new("/c/k"))(std::io::ErrorKind::StorageFull.into()),
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn known_errors_of_programs_have_a_fix() {
+    fn known_fix_recognizes_common_tool_errors() {
         for (line, part) in [
             (
                 "tar: x: Cannot write: No space left on device",
@@ -161,7 +161,7 @@ mod tests {
             ),
             (
                 "Cannot connect to the Docker daemon at unix:///var/run/docker.sock.",
-                Some("docker daemon"),
+                Some("Docker daemon"),
             ),
             (
                 "E: Keyring-based check was requested; aborting accordingly",

@@ -1,5 +1,8 @@
-//! The software of a cluster: Kubernetes, etcd, containerd, CoreDNS, crictl and Calico, and the
-//! node image that contains them. Everything is cached.
+//! Downloads a cluster's software, and builds the node image that contains it.
+//!
+//! The entry point is [`node_image`]. It fetches Kubernetes, etcd, containerd, CoreDNS, crictl and
+//! Calico from their [`SoftwareSource`]s, then builds them into an [`ImageFormat`]. All results are
+//! cached.
 
 mod apt;
 mod binaries;
@@ -46,31 +49,31 @@ pub use self::source::SoftwareSource;
 use self::source::obtain;
 pub use self::upgrade::Upgrade;
 
-/// The default sources for a certain version of Kubernetes.
+/// The default source order when a Kubernetes version is specified.
 const KUBERNETES_SOURCES: &[SoftwareSource] = &[
     SoftwareSource::Cache,
     SoftwareSource::Upstream,
     SoftwareSource::CondaForge,
 ];
 
-/// The software that a cluster should have.
+/// The software to install on a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SoftwareRequest {
-    /// The version of Kubernetes. None for the newest version of the first source, or for
-    /// [`DefaultKubernetes`] if no source is named.
+    /// The Kubernetes version. `None` selects the newest version of the first source, or the
+    /// default version if no source is specified either.
     pub version: Option<KubernetesVersion>,
-    /// Present if the cluster starts with an older version, and is upgraded to this one later.
+    /// Set if the cluster starts on an older version and is later upgraded to `version`.
     pub upgrade: Option<Upgrade>,
-    /// The Calico that connects pods, if any.
+    /// The Calico release, if Calico is the network plugin.
     pub calico: Option<CalicoRelease>,
-    /// Whether the cluster must have DNS. Otherwise, it has one if CoreDNS can be downloaded.
+    /// Whether DNS is required. If not, CoreDNS is installed only when it is available.
     pub dns: bool,
-    /// Where to get it.
+    /// The sources for each component.
     pub sources: Sources,
 }
 
 impl SoftwareRequest {
-    /// The default Kubernetes, if the user asks for neither a version nor a source.
+    /// Returns the default Kubernetes, or `None` if the request specifies a version or a source.
     pub async fn default_kubernetes(
         &self,
         cancel: &CancellationToken,
@@ -81,8 +84,8 @@ impl SoftwareRequest {
         DefaultKubernetes::get(cancel).await.map(Some)
     }
 
-    /// The requested version of a program, if the cluster gets a different one. A request for a
-    /// version of Kubernetes includes the etcd that its kubeadm would install.
+    /// Returns the requested version of component `name` if a different one was substituted.
+    /// Requesting a Kubernetes version implicitly requests the etcd that its kubeadm would install.
     fn unmet(&self, name: &str, software: &Software) -> Option<String> {
         let is_requested = name == "etcd" && self.version.is_some();
         let wanted = software.kubernetes.image_version("etcd")?;
@@ -98,7 +101,7 @@ impl SoftwareRequest {
             sources = vec![default.source, SoftwareSource::Cache];
         }
         if let (Some(version), Some(upgrade)) = (&version, &self.upgrade) {
-            // Fails before anything is downloaded or built.
+            // Validate the upgrade before downloading or building anything.
             upgrade.first_version(version.release)?;
         }
         let default: &[SoftwareSource] = match version {
@@ -108,7 +111,7 @@ impl SoftwareRequest {
         obtain(&version, or_default(&sources, default), context).await
     }
 
-    /// Gets Kubernetes and everything that belongs to it.
+    /// Fetches Kubernetes and compatible versions of the other components.
     async fn obtain(&self, context: &Context) -> Result<Software> {
         let kubernetes = self.kubernetes(context).await?;
         let packaged = &[
@@ -152,25 +155,25 @@ fn or_default<'a>(
     if sources.is_empty() { default } else { sources }
 }
 
-/// The software in a node image that does not come from Debian's packages.
+/// The components that a node image contains in addition to the Debian base system.
 #[derive(Debug, Clone)]
 pub struct Software {
     /// The Kubernetes that the cluster starts with.
     pub kubernetes: Kubernetes,
-    /// The programs of etcd.
+    /// The etcd binaries.
     pub etcd: Binaries,
     /// The container runtime.
     pub containerd: Binaries,
-    /// The DNS, unless the cluster has none.
+    /// CoreDNS, or `None` if the cluster has no DNS.
     pub coredns: Option<Binaries>,
-    /// The real crictl, unless machines have the stand-in.
+    /// crictl, or `None` if machines use Quorate's shim.
     pub crictl: Option<Binaries>,
-    /// The network plugin, unless a bridge connects the pods.
+    /// Calico, or `None` if another network plugin is used.
     pub calico: Option<Calico>,
 }
 
 impl Software {
-    /// All programs, with their names in events.
+    /// Returns each component with the name that identifies it in events.
     fn binaries(&self) -> impl Iterator<Item = (&'static str, &Binaries)> {
         let calico = self.calico.as_ref().map(|calico| &calico.binaries);
         let always = [
@@ -180,13 +183,13 @@ impl Software {
         ];
         always
             .into_iter()
-            .chain(self.coredns.iter().map(|it| ("coredns", it)))
-            .chain(self.crictl.iter().map(|it| ("crictl", it)))
-            .chain(calico.map(|it| ("calico", it)))
+            .chain(self.coredns.iter().map(|binaries| ("coredns", binaries)))
+            .chain(self.crictl.iter().map(|binaries| ("crictl", binaries)))
+            .chain(calico.map(|binaries| ("calico", binaries)))
     }
 
-    /// The container images to build. kubeadm chooses the flags of etcd by the tag of its image, so
-    /// tags are true versions.
+    /// Returns the container images to build. etcd and CoreDNS are tagged with their actual
+    /// versions, because kubeadm chooses etcd's flags based on the image tag.
     fn images(&self) -> Vec<String> {
         let tagged = |image: &String| {
             let version = match image.rsplit_once(':') {
@@ -205,27 +208,31 @@ impl Software {
     }
 }
 
-/// The image or bundle with the software for the machines of a run.
+/// A built container image, box or bundle with the software for a run's machines.
 #[derive(Debug, Clone)]
 pub struct NodeImage {
-    /// The name of the image, e.g. `quorate/node:0123456789abcdef`, or of the box or bundle.
+    /// The name of the image (such as `quorate/node:0123456789abcdef`), box or bundle.
     pub reference: String,
-    /// The file of the box.
+    /// The box file, for [`ImageFormat::Box`].
     pub vm_box: Option<PathBuf>,
-    /// The file of the bundle.
+    /// The bundle file, for [`ImageFormat::Bundle`].
     pub bundle: Option<PathBuf>,
-    /// The software inside.
+    /// The software that the image contains.
     pub software: Software,
-    /// The bundle with the Kubernetes that the cluster is upgraded to, if it is.
+    /// The bundle with the upgrade's target version, if the cluster will be upgraded.
     pub next: Option<PathBuf>,
-    /// The programs of that Kubernetes.
+    /// The Kubernetes binaries of the upgrade's target version.
     pub upgrade: Option<Binaries>,
 }
 
 impl NodeImage {
-    /// Whether the machines have this container image from the start.
+    /// Whether the container image `name` is preloaded on the machines.
     pub fn contains(&self, name: &ImageName) -> bool {
-        let calico = self.software.calico.iter().flat_map(|it| &it.images);
+        let calico = self
+            .software
+            .calico
+            .iter()
+            .flat_map(|calico| &calico.images);
         let mut names = self.software.images();
         names.extend(calico.map(|image| image.imported.clone()));
         names
@@ -234,8 +241,8 @@ impl NodeImage {
     }
 }
 
-/// Gets the node image for a request. Downloads and builds what is not cached; after an
-/// interruption, the next call continues.
+/// Returns the node image for `request`, downloading and building whatever is not cached. If
+/// interrupted, the next call resumes the work.
 pub async fn node_image(
     form: ImageFormat,
     request: &SoftwareRequest,
@@ -304,7 +311,7 @@ pub async fn node_image(
     })
 }
 
-/// Gets the name and the SHA-256 sum of the image or bundle with this software.
+/// Builds the image for `software` unless it is cached. Returns its name and SHA-256 checksum.
 async fn get_or_build(
     form: ImageFormat,
     software: &Software,
@@ -320,16 +327,16 @@ async fn get_or_build(
     let step = context.step(form.title());
     step.end(form.build(&reference, &tree, software, &apt, &step).await)?;
     let checksum = form.checksum(&reference, context).await?.ok_or_else(|| {
-        let problem = format!("{reference} was built, but has been deleted since");
+        let problem = format!("{reference} was deleted right after it was built");
         ArtifactError::new(
             problem,
-            "do not delete it while a run starts, and try again",
+            "try again, and do not prune images or the cache while a run is starting",
         )
     })?;
     Ok((reference, checksum))
 }
 
-/// Reads a version, with or without a leading `v`.
+/// Parses a version, with or without a leading `v`.
 fn parse_version(text: &str) -> Option<Version> {
     Version::parse(text.trim().trim_start_matches('v')).ok()
 }

@@ -1,4 +1,4 @@
-//! One release of some software: its programs, and how it gets into the cache.
+//! Describes a component release, and downloads releases into the cache.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -6,21 +6,22 @@ use std::path::{Path, PathBuf};
 use semver::Version;
 use serde::{Deserialize, Serialize};
 
-use super::cache::{create_directory, keep, lock, site_name};
+use super::cache::{commit_release, create_directory, lock, site_name};
 use super::context::Context;
 use super::error::{ArtifactError, Result};
 
-/// The programs of one release.
+/// The binaries of one component release.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Binaries {
-    /// Its version, e.g. `3.6.8`.
+    /// The release version, such as `3.6.8`.
     pub version: Version,
-    /// Where it came from, as reports show it.
+    /// The release's origin, as shown in reports.
     pub source: String,
-    /// The directory with the programs. None for Debian's, which are in the node image.
+    /// The directory that contains the binaries. `None` for Debian packages, which are already in
+    /// the node image.
     #[serde(skip)]
     pub directory: Option<PathBuf>,
-    /// The SHA-256 sums of its files in lower-case hexadecimal, by name. Empty for Debian's.
+    /// Lowercase hexadecimal SHA-256 checksums, keyed by file name. Empty for Debian packages.
     pub sha256: BTreeMap<String, String>,
 }
 
@@ -29,13 +30,13 @@ pub(super) struct RemoteRelease<'a> {
     pub(super) component: &'a str,
     pub(super) url: &'a str,
     pub(super) version: &'a Version,
-    /// The space that it needs while it is downloaded and unpacked, rounded up.
+    /// The disk space needed to download and unpack the release, in bytes.
     pub(super) space: u64,
 }
 
 impl RemoteRelease<'_> {
-    /// Returns its directory in the cache. If it is missing or not complete, `download` fills a new
-    /// one, which may already hold files of an interrupted attempt.
+    /// Returns the release's cache directory. If the release is missing or incomplete, calls
+    /// `download` to fill a staging directory, which may contain files from an interrupted attempt.
     pub(super) async fn get(
         &self,
         context: &Context,
@@ -56,7 +57,7 @@ impl RemoteRelease<'_> {
         }
         let wait = || {
             context.span().progress(
-                "waiting for another quorate process that is downloading from the same site",
+                "waiting for another Quorate process that is downloading from the same site",
             );
         };
         let _lock = lock(
@@ -65,7 +66,7 @@ impl RemoteRelease<'_> {
             wait,
         )
         .await?;
-        // The other process may have downloaded it.
+        // Another process may have completed the download while this one waited.
         if is_complete(&release) {
             return Ok(release);
         }
@@ -81,7 +82,7 @@ impl RemoteRelease<'_> {
         if release.exists() {
             std::fs::remove_dir_all(&release).map_err(ArtifactError::file("remove", &release))?;
         }
-        keep(&part, &release, url)?;
+        commit_release(&part, &release, url)?;
         Ok(release)
     }
 }

@@ -1,5 +1,4 @@
-//! Runs the build scripts: as root, and in a namespace, so that nothing they
-//! started outlives them.
+//! Runs build scripts as root, in a PID namespace so that no child process outlives them.
 
 use std::path::Path;
 use std::time::Duration;
@@ -11,15 +10,15 @@ use super::context::Context;
 use super::error::{ArtifactError, Result};
 use crate::root;
 
-/// The time limit for a script, even on a slow machine.
+/// Timeout for a build script, generous enough for slow hosts.
 const DEADLINE: Duration = Duration::from_secs(60 * 60);
-/// The prefix of a line in which a script reports its progress.
+/// Marks a line of script output as a progress message.
 const PROGRESS: &str = "@say ";
 
-/// Runs a script and shows its progress. `what` is the work as a phrase that fits after "failed
-/// to". `log` is the name of its log file.
+/// Runs a script and displays its progress. `what` completes the error message "failed to ...", and
+/// `log` names the log file.
 pub(super) async fn run(what: &str, script: Command, log: &str, context: &Context) -> Result<()> {
-    // Some scripts take a while until they report something.
+    // Start the span now, because some scripts take a while to report progress.
     context.span();
     let shown = context.clone();
     let script = script
@@ -37,7 +36,7 @@ pub(super) async fn run(what: &str, script: Command, log: &str, context: &Contex
     result.map(drop).map_err(ArtifactError::command(what))
 }
 
-/// Options of `unshare` that make the kernel kill all descendants of a program when it ends.
+/// `unshare` options that make the kernel kill all of a process's descendants when it exits.
 const NAMESPACE: [&str; 5] = [
     "--mount",
     "--pid",
@@ -46,8 +45,8 @@ const NAMESPACE: [&str; 5] = [
     "--mount-proc",
 ];
 
-/// A command for a script that needs root. It does not inherit the environment, so `env`
-/// sets `APT_CONFIG`.
+/// Returns a command that runs `script` as root. The root process does not inherit the environment,
+/// so `APT_CONFIG` is set through `env`.
 pub(super) async fn as_root(
     script: &Path,
     apt: &Path,
@@ -75,12 +74,12 @@ pub async fn check_root(cancel: &CancellationToken) -> Result<()> {
     })
 }
 
-/// The name of a script in errors.
+/// Returns a script's file name, for use in errors.
 fn name(script: &Path) -> String {
     script.file_name().unwrap_or_default().display().to_string()
 }
 
-/// Removes progress from the last lines that an error shows.
+/// Removes progress messages from the output that an error displays.
 fn without_progress(mut error: ProcessError) -> ProcessError {
     if let ProcessError::Status { tail, .. } = &mut error {
         tail.retain(|line| !line.starts_with(PROGRESS));

@@ -1,19 +1,17 @@
-//! Where the software of a cluster comes from.
+//! Software sources, and the logic that tries them in order.
 //!
-//! The option `--source` gives each component a list of
-//! [`SoftwareSource`]s. [`obtain`] tries them in this order and takes the first one that has the wanted
-//! version:
+//! `--source` assigns each component a list of [`SoftwareSource`]s. [`obtain`] uses the first one
+//! that has the requested version:
 //!
-//! - `directory:PATH` is used as it is.
-//! - `cache` is everything that was downloaded or built before, no matter from which of the sources
-//!   below.
-//! - `upstream` and `mirror:URL` are downloaded to `CACHE/kubernetes/mirror-HASH-v1.36.2`, with the
-//!   hash of the URL. The others have directories of their own, such as `CACHE/etcd`.
-//! - `conda-forge` is installed with a conda client and kept as
+//! - `directory:PATH` is used in place.
+//! - `cache` covers all earlier downloads, regardless of their source.
+//! - `upstream` and `mirror:URL` download to a directory such as
+//!   `CACHE/kubernetes/mirror-HASH-v1.36.2`, where `HASH` is derived from the URL.
+//! - `conda-forge` installs with a conda client, to a directory such as
 //!   `CACHE/kubernetes/conda-forge-v1.34.3`.
-//! - `debian` stands for Debian's etcd and containerd, which are in every node image.
+//! - `debian` selects Debian's etcd or containerd package, which every node image includes.
 //!
-//! The code is in `kubernetes/mod.rs`, `programs.rs` and `calico.rs`, in [`Component::get`].
+//! Each component implements [`Component::get`]: see `kubernetes/`, `binaries.rs` and `calico.rs`.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -27,18 +25,18 @@ use quorate_model::url::is_safe;
 use super::context::Context;
 use super::error::{ArtifactError, Result};
 
-/// A source of Kubernetes, or of other software of a cluster.
+/// A place to get Kubernetes or another cluster component from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SoftwareSource {
-    /// A directory of the user.
+    /// A local directory provided by the user.
     Directory(PathBuf),
-    /// Everything that was downloaded or built before.
+    /// Any earlier download.
     Cache,
-    /// The URL of a site with the same layout as the project's own.
+    /// The URL of a site with the same layout as the official one.
     Mirror(String),
-    /// The download site of the project itself.
+    /// The project's official download site.
     Upstream,
-    /// The package channel conda-forge.
+    /// The conda-forge package channel.
     CondaForge,
     /// Debian's packages.
     Debian,
@@ -56,12 +54,12 @@ impl FromStr for SoftwareSource {
             Some(("directory", path)) if !path.is_empty() => Ok(Self::Directory(path.into())),
             Some(("mirror", url)) if url.starts_with("http://") || url.starts_with("https://") => {
                 let url = url.trim_end_matches('/').to_owned();
-                // An attacker on the network could replace the programs and their checksums.
+                // Over plain HTTP, an attacker could replace both the binaries and their checksums.
                 if !is_safe(&url) {
                     let fix =
                         "use https://, or download the release yourself and use directory:PATH";
                     return Err(Problem::new(
-                        "plain HTTP is not safe: programs from this site run on this host",
+                        "plain HTTP is not safe, because binaries from this site run on this host",
                         fix,
                     ));
                 }
@@ -88,7 +86,7 @@ impl fmt::Display for SoftwareSource {
     }
 }
 
-/// The download site of a project. Tests replace all of them with `QUORATE_UPSTREAM`.
+/// Returns a project's official download URL, unless tests override it with `QUORATE_UPSTREAM`.
 pub(super) fn upstream_url(project: &'static str) -> &'static str {
     static REPLACEMENT: LazyLock<Option<String>> =
         LazyLock::new(|| std::env::var("QUORATE_UPSTREAM").ok());
@@ -98,21 +96,22 @@ pub(super) fn upstream_url(project: &'static str) -> &'static str {
         .map_or(project, |url| url.trim_end_matches('/'))
 }
 
-/// The wanted version of Kubernetes, etcd, containerd, CoreDNS or Calico.
+/// A request for a version of one component, such as Kubernetes or etcd.
 pub(super) trait Component {
     type Found;
 
-    /// The name of the component.
+    /// Returns the component's name.
     fn name(&self) -> &'static str;
 
-    /// The component and version for messages, e.g. `Kubernetes 1.36`.
+    /// Describes the request for messages, such as `Kubernetes 1.36`.
     fn wanted(&self) -> String;
 
-    /// Gets it from a source: finds it on this host, or downloads or builds it.
+    /// Finds or downloads the component from a single source.
     async fn get(&self, source: &SoftwareSource, context: &Context) -> Result<Self::Found>;
 }
 
-/// Gets a component from the first source that has it.
+/// Gets a component from the first source that has it. If none does, the error lists each source's
+/// reason.
 pub(super) async fn obtain<C: Component>(
     component: &C,
     sources: &[SoftwareSource],
@@ -122,7 +121,7 @@ pub(super) async fn obtain<C: Component>(
     context.end(try_all(component, sources, &context).await)
 }
 
-/// Like [`obtain`], but the caller ends the step.
+/// Like [`obtain`], but within a step that the caller starts and ends.
 pub(super) async fn try_all<C: Component>(
     component: &C,
     sources: &[SoftwareSource],
@@ -143,9 +142,7 @@ pub(super) async fn try_all<C: Component>(
     }
     let option = format!("--source {}", component.name().to_lowercase());
     let problem = format!("no source has {}:{reasons}", component.wanted());
-    let fix = format!(
-        "check the connection to the internet, or add a source that has it: `{option}=mirror:URL`"
-    );
+    let fix = format!("check your internet connection, or add a source with `{option}=mirror:URL`");
     let message = Problem::new(problem, fix).into();
     Err(if is_temporary {
         ArtifactError::Temporary(message)
@@ -154,10 +151,10 @@ pub(super) async fn try_all<C: Component>(
     })
 }
 
-/// Remembers that the default sources did not have something that a cluster can do without. Without
-/// a network, asking them again would delay every run.
+/// A negative cache entry for an optional download. On an offline host, retrying the default
+/// sources would delay every run.
 pub(super) struct CachedMiss {
-    /// Its age shows when that was.
+    /// A marker file, whose modification time is the time of the miss.
     file: PathBuf,
 }
 
@@ -186,8 +183,9 @@ impl CachedMiss {
     }
 }
 
-/// Gets a version for which there is a substitute, from the `chosen` sources or else the `default`
-/// ones.
+/// Gets a component for which a fallback exists, from the `chosen` sources or else the `default`
+/// ones. Returns `None` if it is unavailable. After a recent `miss`, only the cache is used by
+/// default.
 pub(super) async fn obtain_if_available<C: Component>(
     component: &C,
     miss: &CachedMiss,
@@ -195,22 +193,22 @@ pub(super) async fn obtain_if_available<C: Component>(
     default: &[SoftwareSource],
     context: &Context,
 ) -> Result<Option<C::Found>> {
-    let asks_default = chosen.is_empty() && !miss.is_recent();
+    let uses_default = chosen.is_empty() && !miss.is_recent();
     let sources: &[SoftwareSource] = match chosen {
-        [] if asks_default => default,
+        [] if uses_default => default,
         [] => &[SoftwareSource::Cache],
         chosen => chosen,
     };
     let context = context.step(component.name());
     let found = match try_all(component, sources, &context).await {
-        Err(ArtifactError::Unavailable(_)) if asks_default => miss.record().map(|()| None),
+        Err(ArtifactError::Unavailable(_)) if uses_default => miss.record().map(|()| None),
         Err(ArtifactError::Unavailable(_)) => Ok(None),
         found => found.map(Some),
     };
     context.end(found)
 }
 
-/// Fails unless a user's directory has these files.
+/// Fails with `Unavailable` unless `directory` contains all the named files.
 pub(super) fn require_files(directory: &Path, names: &[&str]) -> Result<()> {
     if !directory.is_dir() {
         return Err(ArtifactError::Unavailable("is not a directory".into()));
@@ -224,13 +222,13 @@ pub(super) fn require_files(directory: &Path, names: &[&str]) -> Result<()> {
         Ok(())
     } else {
         Err(ArtifactError::Unavailable(format!(
-            "lacks {}",
+            "is missing {}",
             missing.join(", ")
         )))
     }
 }
 
-/// The absolute path of a user's directory, and its description for reports.
+/// Returns the absolute path of a user's directory, and its description for reports.
 pub(super) fn user_directory(path: &Path) -> Result<(PathBuf, String)> {
     let path = std::path::absolute(path).map_err(ArtifactError::file("find", path))?;
     let source = format!("directory {}", path.display());
@@ -262,8 +260,8 @@ pub(super) mod tests {
         obtain(component, sources, &context(cache)).await
     }
 
-    /// Why a source cannot be used.
-    pub(in crate::artifact) async fn refusal<C: Component>(
+    /// Returns the reason that `source` cannot provide `component`.
+    pub(in crate::artifact) async fn unavailable_reason<C: Component>(
         source: SoftwareSource,
         component: &C,
         cache: &Cache,
@@ -271,12 +269,12 @@ pub(super) mod tests {
         match component.get(&source, &context(cache)).await {
             Err(ArtifactError::Unavailable(reason)) => reason,
             Err(other) => panic!("{other}"),
-            Ok(_) => panic!("the source has it"),
+            Ok(_) => panic!("expected the source to be unavailable"),
         }
     }
 
     #[test]
-    fn a_source_is_displayed_as_it_was_written() {
+    fn source_round_trips_and_rejects_invalid_input() {
         for text in [
             "cache",
             "debian",
@@ -321,7 +319,7 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn the_first_source_that_has_the_version_is_used() {
+    async fn obtain_uses_the_first_source_with_the_version() {
         let temp = tempfile::tempdir().unwrap();
         let cache = Cache::at(&temp.path().join("cache"));
         let old = temp.path().join("old");
@@ -348,7 +346,7 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn a_version_that_no_source_has_is_an_error_with_all_reasons() {
+    async fn obtain_lists_all_reasons_if_no_source_has_the_version() {
         let temp = tempfile::tempdir().unwrap();
         let cache = Cache::at(&temp.path().join("cache"));
         let old = temp.path().join("old");

@@ -1,4 +1,4 @@
-//! `--source` and `QUORATE_SOURCE`: the sources that the user has chosen for each component.
+//! Parses `--source` and `QUORATE_SOURCE`, which select the sources for each component.
 
 use quorate_model::problem::Problem;
 
@@ -6,8 +6,7 @@ use super::source::SoftwareSource;
 
 const VARIABLE: &str = "QUORATE_SOURCE";
 
-/// The sources of each component. They are tried in this order. An empty list means the default
-/// order.
+/// The sources for each component, in the order to try them. An empty list selects the defaults.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sources {
     /// The sources of Kubernetes.
@@ -18,26 +17,29 @@ pub struct Sources {
     pub containerd: Vec<SoftwareSource>,
     /// The sources of CoreDNS.
     pub coredns: Vec<SoftwareSource>,
-    /// The sources of crictl. `Debian` stands for the stand-in.
+    /// The sources of crictl. `Debian` selects Quorate's shim.
     pub crictl: Vec<SoftwareSource>,
     /// The sources of Calico.
     pub calico: Vec<SoftwareSource>,
 }
 
 impl Sources {
-    /// What the variable says. `options` win for the components that they name.
+    /// Reads `QUORATE_SOURCE`, then applies the `--source` values in `options`, which take
+    /// precedence for the components that they name.
     pub fn chosen(options: &[String]) -> Result<Self, Problem> {
         let mut sources = Self::default();
         sources
             .replace(&std::env::var(VARIABLE).unwrap_or_default())
-            .map_err(|it| Problem::new(format!("{VARIABLE}: {}", it.what), it.fix))?;
+            .map_err(|problem| {
+                Problem::new(format!("{VARIABLE}: {}", problem.what), problem.fix)
+            })?;
         for option in options {
             sources.replace(option)?;
         }
         Ok(sources)
     }
 
-    /// The values of `--source` that choose these sources.
+    /// Converts the sources back to `--source` values.
     pub fn into_options(mut self) -> Vec<String> {
         let mut options = Vec::new();
         for (name, sources) in self.components() {
@@ -49,12 +51,15 @@ impl Sources {
         options
     }
 
-    /// Replaces the sources of each component in a text such as `kubernetes=cache,upstream,etcd=debian`.
+    /// Replaces the sources of each component named in `text`, such as
+    /// `kubernetes=cache,upstream,etcd=debian`.
     fn replace(&mut self, text: &str) -> Result<(), Problem> {
         let mut component = "";
         for mut item in text.split_terminator(',') {
-            // A path or an address may contain `=` too.
-            if let Some((name, source)) = item.split_once('=').filter(|it| !it.0.contains(':')) {
+            // An `=` after a colon is part of a path or URL.
+            if let Some((name, source)) =
+                item.split_once('=').filter(|(name, _)| !name.contains(':'))
+            {
                 (component, item) = (name, source);
                 self.of(component)?.clear();
             }
@@ -94,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_later_choice_replaces_only_the_components_that_it_names() {
+    fn replace_changes_only_the_named_components() {
         let mut sources = Sources::default();
         sources
             .replace("kubernetes=cache,directory:/a=b,etcd=debian")
@@ -107,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_choice_needs_a_component_and_a_source() {
+    fn replace_requires_a_valid_component_and_source() {
         for text in ["upstream", "etc=cache", "etcd=", "etcd=nowhere"] {
             assert!(Sources::default().replace(text).is_err(), "{text}");
         }

@@ -1,5 +1,5 @@
-//! The one list of what this host needs. `quorate setup` installs it, and `quorate doctor` and the
-//! builds check it.
+//! The tools that Quorate needs on the host. `quorate setup` installs them, and `quorate doctor`
+//! and the image builds check for them.
 
 use std::path::{Path, PathBuf};
 
@@ -7,14 +7,14 @@ use quorate_remote::process::is_on_path;
 
 use super::error::{ArtifactError, Result};
 
-/// A program or a file that Quorate needs.
+/// A command or file that Quorate needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Tool {
-    /// The name of the program, or the path of the file.
+    /// The command name, or the absolute path of the file.
     pub(crate) name: &'static str,
-    /// Its package in Debian.
+    /// The Debian package that provides the tool.
     pub(crate) package: &'static str,
-    /// What Quorate needs it for, as a phrase that fits after "to".
+    /// Why Quorate needs the tool. Completes the phrase "Quorate needs it to ...".
     pub(crate) purpose: &'static str,
 }
 
@@ -26,14 +26,14 @@ const fn tool(name: &'static str, package: &'static str, purpose: &'static str) 
     }
 }
 
-const BUILD: &str = "build the image of the machines";
-const BUILD_VM: &str = "build virtual machines";
-const BUILD_PLUGIN: &str = "build Vagrant's plugin for libvirt";
+const BUILD: &str = "build the node image";
+const BUILD_VM: &str = "build virtual machine images";
+const BUILD_PLUGIN: &str = "build the vagrant-libvirt plugin";
 const CONTAINERS: &str = "run machines as containers";
 const VMS: &str = "run virtual machines";
 
 pub(crate) const VAGRANT: Tool = tool("vagrant", "vagrant", "create machines");
-/// For every provider.
+/// Required by every provider.
 pub(crate) const MACHINES: &[Tool] = &[
     VAGRANT,
     tool("ssh", "openssh-client", "run commands on machines"),
@@ -42,52 +42,56 @@ pub(crate) const MACHINES: &[Tool] = &[
         "openssh-client",
         "create the ssh key for machines",
     ),
-    tool("ip", "iproute2", "see which networks are in use"),
-    tool("setpriv", "util-linux", "stop its programs if it is killed"),
+    tool("ip", "iproute2", "find an unused network"),
+    tool(
+        "setpriv",
+        "util-linux",
+        "stop child processes if Quorate is killed",
+    ),
 ];
-/// For the Debian tree of the node image.
+/// Required to build the Debian tree.
 pub(crate) const TREE: &[Tool] = &[
     tool("mmdebstrap", "mmdebstrap", BUILD),
     tool("unshare", "util-linux", BUILD),
 ];
-/// For the node image.
+/// Required to build the node image.
 pub(crate) const IMAGE: &[Tool] = &[
     tool("jq", "jq", BUILD),
     tool("unshare", "util-linux", BUILD),
     tool("tar", "tar", BUILD),
 ];
-/// For the Vagrant box, in addition to those for the node image.
+/// Required to build a Vagrant box, in addition to [`IMAGE`].
 pub(crate) const BOX: &[Tool] = &[
     tool("apt-get", "apt", BUILD_VM),
     tool("mke2fs", "e2fsprogs", BUILD_VM),
     tool("qemu-img", "qemu-utils", BUILD_VM),
     tool("ssh-keygen", "openssh-client", BUILD_VM),
 ];
-/// For the bundle of virtual machines, in addition to those for the node image.
+/// Required to build a bundle, in addition to [`IMAGE`].
 pub(super) const BUNDLE: &[Tool] = &[
     tool("apt-get", "apt", BUILD_VM),
     tool("dpkg-deb", "dpkg", BUILD_VM),
 ];
-/// For the images of pods, other than those in the node image.
-pub(crate) const SKOPEO: Tool = tool("skopeo", "skopeo", "get the images of pods");
+/// Required for pod images that the node image does not include.
+pub(crate) const SKOPEO: Tool = tool("skopeo", "skopeo", "download container images");
 
 pub(crate) const DOCKER: Tool = tool("docker", "docker.io", CONTAINERS);
-/// Only needed if no daemon answers.
+/// Required only if no Docker daemon is responding.
 pub(crate) const DOCKER_DAEMON: Tool = tool("dockerd", "docker.io", CONTAINERS);
-pub(crate) const NFT: Tool = tool("nft", "nftables", "fence the machines in");
-/// For the kernel settings that Quorate changes for containers.
+pub(crate) const NFT: Tool = tool("nft", "nftables", "set up the egress firewall");
+/// Required for the kernel settings that the Docker provider changes.
 pub(crate) const SYSCTL: Tool = tool("sysctl", "procps", "raise and restore the inotify limit");
 
-/// For the provider libvirt.
+/// Required by the libvirt provider.
 pub(crate) const LIBVIRT: &[Tool] = &[
     tool("libvirtd", "libvirt-daemon-system", VMS),
     tool("virsh", "libvirt-clients", VMS),
     tool("qemu-system-x86_64", "qemu-system-x86", VMS),
     tool("dnsmasq", "dnsmasq-base", VMS),
 ];
-/// Vagrant's plugin for libvirt. Only Vagrant knows whether it is installed.
+/// Vagrant's libvirt plugin. Detected with `vagrant plugin list` rather than on the PATH.
 pub(crate) const PLUGIN: Tool = tool("vagrant-libvirt", "vagrant-libvirt", VMS);
-/// For that plugin, on systems that have no package of it.
+/// Required to compile the plugin on distributions that do not package it.
 pub(crate) const PLUGIN_BUILD: &[Tool] = &[
     tool("gcc", "gcc", BUILD_PLUGIN),
     tool("/usr/include/stdlib.h", "libc6-dev", BUILD_PLUGIN),
@@ -100,39 +104,39 @@ pub(crate) const PLUGIN_BUILD: &[Tool] = &[
     ),
 ];
 
-/// For joining the group of a provider.
+/// Required to join a provider's group.
 pub(crate) const USERMOD: Tool = tool("usermod", "passwd", "add you to a group");
-pub(crate) const SG: Tool = tool("sg", "login", "use that group without a new login");
-/// Since Ubuntu 26.04. Older releases always have it.
+pub(crate) const SG: Tool = tool("sg", "login", "use the group without logging in again");
+/// Ubuntu 26.04 moved `sg` to this package. Older releases always have it installed.
 pub(crate) const MOVED_SG: Tool = tool("sg", "util-linux-extra", SG.purpose);
 
 impl Tool {
-    /// Its path if it is a file, or else where it is if only root has it on the PATH.
+    /// Returns the file's path, or the command's path in `/usr/sbin`, which may not be on the PATH.
     pub(crate) fn path(&self) -> PathBuf {
         Path::new("/usr/sbin").join(self.name)
     }
 }
 
-/// Fails if a tool is missing. `what` is the work that needs the tools, as a phrase that fits after
-/// "cannot".
+/// Fails if any of `tools` is missing. `what` completes the error message "cannot ...".
 pub(super) fn require(what: &str, tools: &[Tool]) -> Result<()> {
     let is_installed = |tool: &Tool| is_on_path(tool.name) || tool.path().is_file();
     let Some((packages, fix)) = missing(tools, is_installed) else {
         return Ok(());
     };
     Err(ArtifactError::new(
-        format!("cannot {what}: this host lacks {packages}"),
+        format!("cannot {what}: this host is missing {packages}"),
         fix,
     ))
 }
 
-/// What is [`missing`] for a build with an empty cache. `more` are tools that not every build
-/// needs.
+/// Returns the [`missing`] packages for a build from an empty cache. `more` lists the tools that
+/// are specific to the image format.
 pub(crate) fn all_missing(more: &[Tool], has: impl Fn(&Tool) -> bool) -> Option<(String, String)> {
     missing(&[TREE, IMAGE, more].concat(), has)
 }
 
-/// The packages of the missing tools, and how to install them.
+/// Returns the packages of the missing tools and installation instructions, or `None` if nothing is
+/// missing.
 fn missing(tools: &[Tool], has: impl Fn(&Tool) -> bool) -> Option<(String, String)> {
     let absent = tools.iter().filter(|tool| !has(tool));
     let mut packages: Vec<&str> = absent.map(|tool| tool.package).collect();
@@ -150,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_missing_package_is_named_once() {
+    fn all_missing_lists_each_package_once() {
         let has = |tool: &Tool| !["jq", "unshare"].contains(&tool.name);
         let (missing, fix) = all_missing(&[], has).unwrap();
         assert_eq!(missing, "jq, util-linux");

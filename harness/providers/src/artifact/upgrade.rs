@@ -1,5 +1,5 @@
-//! The software of a cluster before and after an upgrade. containerd and CoreDNS suit the new
-//! Kubernetes from the start.
+//! Selects a cluster's software before and after an upgrade. Only Kubernetes and etcd change; the
+//! other components match the target Kubernetes version from the start.
 
 use quorate_model::{KubernetesVersion, RELEASES, Release};
 use semver::Version;
@@ -10,20 +10,20 @@ use super::error::{ArtifactError, Result};
 use super::source::try_all;
 use super::{Binaries, Software, SoftwareRequest, SoftwareSource, or_default};
 
-/// Older members cannot be upgraded to etcd 3.6: <https://etcd.io/docs/v3.6/upgrades/upgrade_3_6/>.
+/// The oldest etcd that can be upgraded to 3.6: <https://etcd.io/docs/v3.6/upgrades/upgrade_3_6/>.
 const BEFORE_ETCD_3_6: Version = Version::new(3, 5, 26);
 
-/// How a cluster is upgraded.
+/// The parameters of a cluster upgrade.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Upgrade {
-    /// The version that it starts with. If absent, it is the minor release before the new one.
+    /// The initial version. Defaults to the minor release before the target.
     pub from: Option<KubernetesVersion>,
-    /// Whether etcd has its own machines, which kubeadm does not upgrade.
+    /// Whether etcd runs on its own machines, in which case kubeadm does not upgrade it.
     pub external_etcd: bool,
 }
 
 impl Upgrade {
-    /// The version that the cluster starts with.
+    /// Returns the initial version for an upgrade to `new`.
     pub(super) fn first_version(&self, new: &Release) -> Result<KubernetesVersion> {
         let before = new.before().map(|release| KubernetesVersion {
             release,
@@ -33,14 +33,16 @@ impl Upgrade {
             let oldest = &RELEASES[1];
             ArtifactError::new(
                 format!(
-                    "Quorate cannot upgrade to Kubernetes {new}, because it does not support the release before it"
+                    "cannot upgrade to Kubernetes {new}, because Quorate does not support the \
+                     previous release"
                 ),
                 format!("upgrade to {oldest} or a newer release"),
             )
         })
     }
 
-    /// Gets the software before and after the upgrade. `new` is what a new cluster would have.
+    /// Returns the software before and after the upgrade. `new` is the software for the target
+    /// version.
     pub(super) async fn software(
         &self,
         request: &SoftwareRequest,
@@ -53,7 +55,8 @@ impl Upgrade {
             upgrade: None,
             ..request.clone()
         };
-        // A directory has only one version.
+        // A directory holds only the target version, so use the default sources for the initial
+        // one.
         if let [SoftwareSource::Directory(_)] = request.sources.kubernetes[..] {
             request.sources.kubernetes.clear();
         }
@@ -70,8 +73,8 @@ impl Upgrade {
     }
 }
 
-/// Gets the minor releases of etcd that the old and the new kubeadm install. If one is missing,
-/// etcd keeps its version.
+/// Fetches the etcd minor releases that the old and new kubeadm would install. If either is
+/// unavailable, etcd is not upgraded.
 async fn etcd(
     old: &Software,
     new: &Software,

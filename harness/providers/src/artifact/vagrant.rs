@@ -1,4 +1,4 @@
-//! Gets HashiCorp's Debian package of Vagrant, for systems that have none or one that is too old.
+//! Downloads HashiCorp's Vagrant package, for distributions whose own is missing or too old.
 
 use std::path::PathBuf;
 
@@ -12,15 +12,15 @@ use super::error::Result;
 use super::source::upstream_url;
 
 const UPSTREAM: &str = "https://releases.hashicorp.com/vagrant";
-/// The version that is downloaded.
+/// The Vagrant version to download.
 pub(crate) const VERSION: &str = "2.4.9";
 
-/// Where the package comes from.
+/// Returns the base URL of the download.
 pub(crate) fn site() -> &'static str {
     upstream_url(UPSTREAM)
 }
 
-/// Downloads the package into the cache, and verifies it.
+/// Downloads and verifies the `.deb` package, and returns its path in the cache.
 pub(crate) async fn package() -> Result<PathBuf> {
     let cancel = CancellationToken::new();
     let context = Context::new(Cache::of_user()?.create()?, &Recorder::unwritten(), &cancel);
@@ -47,7 +47,7 @@ mod tests {
     use crate::artifact::download::testing::Site;
 
     #[tokio::test]
-    async fn only_the_package_with_the_published_checksum_is_kept() {
+    async fn download_keeps_the_package_only_if_its_checksum_matches() {
         let name = format!("vagrant_{VERSION}-1_{}.deb", download::architecture());
         for (content, is_kept) in [("package", true), ("damaged", false)] {
             let sums = format!("{:x}  {name}\n", Sha256::digest("package"));

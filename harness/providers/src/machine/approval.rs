@@ -1,7 +1,7 @@
-//! The user's approval of the changes that runs on containers make to the host.
+//! Records the user's approval of the changes that the Docker provider makes to the host.
 //!
-//! `quorate setup` asks once. The approval is a copy of the approved list in the cache, so a
-//! release with a different list asks again.
+//! `quorate setup` prompts once and stores a copy of the approved list in the cache. If a later
+//! release changes the list, the copy no longer matches and the user is prompted again.
 
 use std::path::PathBuf;
 
@@ -11,17 +11,17 @@ use quorate_model::problem::Problem;
 use crate::artifact::ArtifactError;
 use crate::artifact::cache::Cache;
 
-/// One indented line for each change. `docs/reference/host-changes.md` has the details.
+/// The host changes, one indented line each. See `docs/reference/changes.md` for details.
 const CHANGES: &str = include_str!("host-changes.txt");
 
-/// The record of whether this user has approved the host changes.
+/// The stored approval of one user.
 #[derive(Debug)]
 pub struct Approval {
     cache: PathBuf,
 }
 
 impl Approval {
-    /// The approval of the current user.
+    /// Returns the current user's approval, which may not have been granted yet.
     pub fn of_user() -> Self {
         Self {
             cache: paths::cache(),
@@ -32,12 +32,12 @@ impl Approval {
         self.cache.join("approved-host-changes.txt")
     }
 
-    /// The changes that runs with this provider make and that still need approval, as a heading
-    /// and a list. Ends with a newline.
+    /// Returns the unapproved host changes that `provider` would make, formatted as a heading and a
+    /// list with a trailing newline. Returns `None` if there is nothing to approve.
     pub fn pending(&self, provider: &str) -> Option<String> {
         let is_approved = std::fs::read_to_string(self.file()).is_ok_and(|list| list == CHANGES);
         (provider == "docker" && !is_approved)
-            .then(|| format!("Runs on containers make these changes to this host:\n{CHANGES}"))
+            .then(|| format!("The Docker provider makes these changes to this host:\n{CHANGES}"))
     }
 
     /// Records the approval. Fails if the cache is not writable.
@@ -47,8 +47,8 @@ impl Approval {
         Ok(std::fs::write(&file, CHANGES).map_err(ArtifactError::file("write", &file))?)
     }
 
-    /// Checks the approval before a run. Without it, an interactive run is refused. An unattended
-    /// run has nobody to ask, so it may continue, and gets a notice with the list.
+    /// Checks for approval before a run. If changes are pending, an interactive run gets an error.
+    /// An unattended run cannot prompt, so it proceeds and gets the list as a notice to print.
     pub fn check(&self, provider: &str, is_interactive: bool) -> Result<Option<String>, Problem> {
         let Some(changes) = self.pending(provider) else {
             return Ok(None);
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn approval_of_a_different_list_does_not_count() {
+    fn pending_ignores_approval_of_a_different_list() {
         let (_temp, approval) = unapproved();
         approval.grant().unwrap();
         std::fs::write(approval.file(), "  create  containers\n").unwrap();

@@ -1,4 +1,4 @@
-//! Machines that Quorate creates with Vagrant and a provider.
+//! Creates the machines of a disposable cluster with Vagrant, and implements [`Power`] for them.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,15 +25,15 @@ use super::vagrant::{self, Vagrant};
 use super::{docker, vm};
 use crate::artifact::cache;
 
-/// How long a machine that accepts ssh connections may take to answer on the private network.
+/// Timeout for a machine to become reachable on the private network once ssh is up.
 const NETWORK_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The machines that one run creates or has created.
+/// The machines of a cluster that Quorate builds.
 #[derive(Debug, Clone)]
 pub struct BuiltMachines {
-    /// The provider of the machines.
+    /// The provider that hosts the machines.
     pub provider: Arc<dyn Provider>,
-    /// Their files and names on this host.
+    /// The machines' files and names on this host.
     pub site: MachineSite,
     vagrant: Vagrant,
 }
@@ -49,7 +49,8 @@ impl BuiltMachines {
         }
     }
 
-    /// Returns a fleet that controls these machines. `sockets` is a directory with a short path.
+    /// Returns a fleet that controls these machines. `sockets` is the directory for ssh control
+    /// sockets; its path must be short, because Unix socket paths are limited in length.
     pub fn fleet(&self, cluster: &Cluster, sockets: PathBuf, recorder: Recorder) -> Fleet {
         Fleet::new(
             self.clone(),
@@ -65,8 +66,8 @@ impl BuiltMachines {
         self.provider.name() == "docker"
     }
 
-    /// Creates and starts all machines, and connects `fleet` to them. Outside of the cluster,
-    /// containers can reach only `allowed_egress`.
+    /// Creates and starts all machines, and connects `fleet` to them. For containers, also installs
+    /// the host's egress firewall, which blocks all destinations except `allowed_egress`.
     pub async fn create(
         &self,
         fleet: &Fleet,
@@ -98,10 +99,10 @@ impl BuiltMachines {
                 .unwrap_or_default();
             cannot(format!("create the machines{reason}"))(error)
         };
-        // Two Vagrant processes that create virtual machines race for the next host-only interface
-        // of VirtualBox, and for the base image and the management network of libvirt.
+        // Concurrent Vagrant processes race for VirtualBox's next host-only interface, and for
+        // libvirt's base image and management network.
         let lock_file = paths::cache().join("create-machines.lock");
-        let on_wait = || recorder.notice("waiting until another run has created its machines");
+        let on_wait = || recorder.notice("waiting for another run to finish creating its machines");
         let mut lock = None;
         if !self.in_containers() {
             let locked = cache::lock(&lock_file, cancel, on_wait).await;
@@ -126,7 +127,7 @@ impl BuiltMachines {
         wait_for_network(fleet, cancel).await
     }
 
-    /// Raises the fence on this host again. A reload of the host's firewall may have removed it.
+    /// Reinstalls the egress firewall, which reloading the host's own firewall may have removed.
     pub async fn restore_firewall(&self) -> Result<(), MachineError> {
         if self.in_containers() {
             docker::firewall::load(&self.site).await?;
@@ -134,12 +135,12 @@ impl BuiltMachines {
         Ok(())
     }
 
-    /// Returns the provider's id of a machine.
+    /// Returns the provider's ID for a machine.
     fn id(&self, machine: &MachineName) -> Result<String, MachineError> {
         self.vagrant.id(machine.as_str()).ok_or_else(|| {
             MachineError::new(
                 format!("Vagrant has not created {machine}"),
-                "see the log of Vagrant",
+                "see logs/vagrant.log in the run directory",
             )
         })
     }
@@ -163,10 +164,7 @@ impl Power for BuiltMachines {
     async fn state(&self, machine: &MachineName) -> Result<PowerReport, MachineError> {
         match self.vagrant.id(machine.as_str()) {
             Some(id) => self.provider.state(&id).await,
-            None => Ok(PowerReport::new(
-                State::Absent,
-                "Vagrant has not created it",
-            )),
+            None => Ok(PowerReport::new(State::Absent, "not created by Vagrant")),
         }
     }
 
@@ -175,7 +173,7 @@ impl Power for BuiltMachines {
         machine: &MachineName,
         cancel: &CancellationToken,
     ) -> Result<(), MachineError> {
-        // Unlike the provider, Vagrant also configures the network of the machine.
+        // Start through Vagrant rather than the provider, so that the network is configured too.
         Ok(self.vagrant.up(Some(machine), cancel).await?)
     }
 
@@ -209,7 +207,8 @@ impl Power for BuiltMachines {
         self.provider.set_silent(&id, network, true).await?;
         let switched = interruptible(cancel, self.provider.switch(&id, Switch::Pause)).await;
         if switched.is_err() {
-            // If this fails too, the machine is paused after all, and resuming it ends the silence.
+            // Ignore errors: they mean that the machine did pause, and resuming it restores its
+            // traffic.
             let _ = self.provider.set_silent(&id, network, false).await;
         }
         switched
@@ -226,12 +225,12 @@ impl Power for BuiltMachines {
     }
 }
 
-/// Waits until this host can reach every machine on the private network, as the observers must.
+/// Waits until this host can reach every machine on the private network, which observers use.
 async fn wait_for_network(fleet: &Fleet, cancel: &CancellationToken) -> Result<(), MachineError> {
     let each = fleet.machines().map(|machine| async {
         let reached = async {
-            while let Err(error) = greet(machine).await {
-                tracing::debug!(%error, "{} does not answer at {} yet", machine.name, machine.ip);
+            while let Err(error) = read_ssh_banner(machine).await {
+                tracing::debug!(%error, "{} is not reachable at {} yet", machine.name, machine.ip);
                 tokio::time::sleep(Duration::from_millis(200)).await;
             }
         };
@@ -239,9 +238,9 @@ async fn wait_for_network(fleet: &Fleet, cancel: &CancellationToken) -> Result<(
         let Some(Err(_)) = cancel.run_until_cancelled(reached).await else {
             return Ok(());
         };
-        let fix = "check the firewall of this host";
+        let fix = "check this host's firewall rules";
         let problem = format!(
-            "cannot reach {} at {} from this host, but it is running",
+            "{} is running, but is unreachable from this host at {}",
             machine.name, machine.ip
         );
         Err(MachineError::new(problem, fix))
@@ -266,17 +265,19 @@ async fn create_key(site: &MachineSite, cancel: &CancellationToken) -> Result<()
     Ok(())
 }
 
-/// Reads the greeting of a machine's ssh server on the private network: <https://www.rfc-editor.org/rfc/rfc4253#section-4.2>.
-/// An open connection proves nothing, because a proxy may accept it.
-async fn greet(machine: &Machine) -> std::io::Result<()> {
-    let mut greeting = [0; 4];
+/// Reads the [ssh banner] from a machine's private address. A successful TCP connection is not
+/// enough, because a transparent proxy may have accepted it.
+///
+/// [ssh banner]: https://www.rfc-editor.org/rfc/rfc4253#section-4.2
+async fn read_ssh_banner(machine: &Machine) -> std::io::Result<()> {
+    let mut banner = [0; 4];
     TcpStream::connect((machine.ip, 22))
         .await?
-        .read_exact(&mut greeting)
+        .read_exact(&mut banner)
         .await?;
-    if greeting == *b"SSH-" {
+    if banner == *b"SSH-" {
         Ok(())
     } else {
-        Err(std::io::Error::other("this is not an ssh server"))
+        Err(std::io::Error::other("the response is not an ssh banner"))
     }
 }

@@ -1,4 +1,4 @@
-//! Switches machines with the user's own commands.
+//! Power control for an existing cluster's machines, using the cluster file's `power` commands.
 
 use quorate_model::problem::Problem;
 use quorate_model::{PowerCommands, State};
@@ -7,7 +7,7 @@ use quorate_remote::error::MachineError;
 use quorate_remote::power::PowerReport;
 use quorate_remote::process::Command;
 
-/// Commands that switch a machine. Without them, the machine cannot be switched.
+/// A machine's `power` commands, or `None` if the cluster file defines none.
 #[derive(Debug)]
 pub(super) struct Commands(pub(super) Option<PowerCommands>);
 
@@ -18,28 +18,28 @@ impl Commands {
         choose: fn(&PowerCommands) -> &String,
         id: &str,
     ) -> Result<String, MachineError> {
-        let commands = self.0.as_ref().ok_or_else(no_power)?;
+        let commands = self.0.as_ref().ok_or_else(missing_commands)?;
         let command = choose(commands);
-        // A pipeline may have deleted the directory before it cleans up.
-        let directory = Some(commands.directory.as_path()).filter(|it| it.is_dir());
+        // A CI job may delete its working directory before cleanup runs.
+        let directory = Some(commands.directory.as_path()).filter(|path| path.is_dir());
         let run = Command::new("sh")
             .args(["-c", command])
             .env("ID", id)
             .dir(directory.unwrap_or("/".as_ref()))
-            // The command itself may contain a password.
+            // Keep the command itself out of logs, because it may contain a password.
             .label(format!("power.{name} of {id}"));
         Ok(run.output().await?.stdout)
     }
 
     pub(super) fn lacks(&self, capability: Capability) -> Option<Problem> {
         match capability {
-            Capability::Power if self.0.is_none() => Some(no_power()),
-            Capability::Pause => Some(no(
+            Capability::Power if self.0.is_none() => Some(missing_commands()),
+            Capability::Pause => Some(unsupported(
                 "pause this machine",
-                "use `kill`, or cut it off with `partition`",
+                "use `kill`, or isolate the machine with `partition`",
             )),
-            Capability::Cable => Some(no(
-                "take this machine off its network",
+            Capability::Cable => Some(unsupported(
+                "unplug this machine",
                 "use `partition` with `from: others`",
             )),
             _ => None,
@@ -50,14 +50,14 @@ impl Commands {
         if self.0.is_none() {
             return Ok(PowerReport::new(
                 State::Running,
-                "unknown: the cluster file has no `power` for it",
+                "unknown: the cluster file has no `power` commands for this machine",
             ));
         }
-        let printed = self.run("state", |commands| &commands.state, id).await?;
-        let proof = printed.trim().to_owned();
+        let stdout = self.run("state", |commands| &commands.state, id).await?;
+        let proof = stdout.trim().to_owned();
         let state = read_state(&proof).ok_or_else(|| {
             let problem = format!("the `state` command in the cluster file printed `{proof}`");
-            MachineError::new(problem, "make it print `on` or `off`")
+            MachineError::new(problem, "make the command print `on` or `off`")
         })?;
         Ok(PowerReport::new(state, proof))
     }
@@ -73,21 +73,25 @@ impl Commands {
     }
 }
 
-pub(super) fn no(action: &str, alternative: &str) -> Problem {
-    Problem::new(format!("Quorate cannot {action} from outside"), alternative)
-}
-
-fn no_power() -> Problem {
-    let alternative = "add commands to these machines in the cluster file, such as `power: { off: virsh destroy m1, on: virsh start m1, state: virsh domstate m1 }`. \
-        Or cut them off with `partition`, as the scenario `cut-off-each-master` does";
+pub(super) fn unsupported(action: &str, alternative: &str) -> Problem {
     Problem::new(
-        "without `power`, Quorate cannot switch a machine off and on",
+        format!("Quorate cannot {action} without a supported provider"),
         alternative,
     )
 }
 
-/// Reads a state as tools print it: `running`, `shut off`, `Chassis Power is on`.
-fn read_state(printed: &str) -> Option<State> {
+fn missing_commands() -> Problem {
+    let alternative = "add `power` commands to the cluster file, for example `power: { off: virsh \
+        destroy m1, on: virsh start m1, state: virsh domstate m1 }`. Alternatively, isolate the \
+        machines with `partition`, as in the `cut-off-each-master` scenario";
+    Problem::new(
+        "cannot power machines off and on without `power` commands",
+        alternative,
+    )
+}
+
+/// Parses a power state from tool output such as `running`, `shut off` or `Chassis Power is on`.
+fn read_state(stdout: &str) -> Option<State> {
     const OFF: [&str; 6] = [
         "off",
         "poweroff",
@@ -97,7 +101,7 @@ fn read_state(printed: &str) -> Option<State> {
         "terminated",
     ];
     const ON: [&str; 3] = ["on", "running", "up"];
-    let words: Vec<String> = printed
+    let words: Vec<String> = stdout
         .split(|c: char| !c.is_ascii_alphanumeric())
         .map(str::to_ascii_lowercase)
         .collect();
@@ -114,8 +118,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_states_of_common_tools_are_understood() {
-        for (printed, state) in [
+    fn read_state_parses_output_of_common_tools() {
+        for (stdout, state) in [
             ("running", Some(State::Running)),
             ("shut off", Some(State::Stopped)),
             ("VMState=\"poweroff\"", Some(State::Stopped)),
@@ -126,12 +130,12 @@ mod tests {
             ("VM ID exists", None),
             ("", None),
         ] {
-            assert_eq!(read_state(printed), state, "{printed}");
+            assert_eq!(read_state(stdout), state, "{stdout}");
         }
     }
 
     #[tokio::test]
-    async fn a_machine_is_switched_by_commands_of_the_user() {
+    async fn power_commands_switch_the_machine_and_report_its_state() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let path = file.path().display();
         let commands = Commands(Some(PowerCommands {
@@ -147,13 +151,14 @@ mod tests {
         std::fs::write(file.path(), "broken").unwrap();
         let error = commands.state("m").await.unwrap_err().to_string();
         assert!(
-            error.contains("printed `broken`") && error.contains("make it print `on` or `off`"),
+            error.contains("printed `broken`")
+                && error.contains("make the command print `on` or `off`"),
             "{error}"
         );
     }
 
     #[tokio::test]
-    async fn a_machine_without_commands_cannot_be_switched() {
+    async fn power_control_fails_without_commands() {
         let commands = Commands(None);
         assert!(commands.lacks(Capability::Power).is_some());
         assert!(commands.off("m").await.is_err());

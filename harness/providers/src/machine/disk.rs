@@ -1,24 +1,25 @@
-//! The disks of machines that Quorate has built: file systems of a fixed size, which are mounted
-//! again when the machine boots. The program `quorate-disk` on each machine manages them.
+//! Fixed-size file systems for PersistentVolumes and etcd on machines that Quorate builds.
+//!
+//! The `quorate-disk` script on each machine manages the disks and remounts them at boot.
 
 use quorate_remote::process::Command;
 use quorate_remote::ssh::Ssh;
 
 const PROGRAM: &str = "/usr/local/sbin/quorate-disk";
-/// The smallest disk, in bytes. A smaller file system would have no room for its journal.
-const SMALLEST: u64 = 16 << 20;
+/// The minimum disk size in bytes. A smaller file system has no room for its journal.
+const MIN_SIZE: u64 = 16 << 20;
 
-/// A disk of a machine. It need not exist.
+/// Describes a disk, which may not have been created yet.
 #[derive(Debug)]
 pub struct Disk {
     name: String,
-    /// Where it is mounted.
+    /// The mount point on the machine.
     pub directory: String,
     mode: &'static str,
 }
 
 impl Disk {
-    /// The disk of a PersistentVolume.
+    /// Returns the disk that backs the PersistentVolume `name`.
     pub fn of_volume(name: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -27,7 +28,7 @@ impl Disk {
         }
     }
 
-    /// The disk for etcd's data.
+    /// Returns the disk for etcd's data directory.
     pub fn of_etcd() -> Self {
         Self {
             name: "etcd".to_owned(),
@@ -36,9 +37,10 @@ impl Disk {
         }
     }
 
-    /// Creates and mounts it, unless that has been done.
+    /// Returns an idempotent command that creates and mounts the disk. `bytes` is rounded up to a
+    /// whole number of MiB, with a minimum of 16 MiB.
     pub fn add(&self, machine: &Ssh, bytes: u64) -> Command {
-        let bytes = bytes.max(SMALLEST).next_multiple_of(1 << 20).to_string();
+        let bytes = bytes.max(MIN_SIZE).next_multiple_of(1 << 20).to_string();
         machine.command([
             PROGRAM,
             "add",
@@ -49,13 +51,14 @@ impl Disk {
         ])
     }
 
-    /// Removes it with its data.
+    /// Returns a command that deletes the disk and its data.
     pub fn remove(&self, machine: &Ssh) -> Command {
         machine.command([PROGRAM, "remove", &self.name, &self.directory])
     }
 }
 
-/// Gives the space of deleted files back to the host. Otherwise, the disks of a machine only grow.
+/// Returns a command that releases unused disk blocks to the host. Without trimming, disk images
+/// only grow.
 pub fn trim(machine: &Ssh) -> Command {
     machine.script(include_str!("trim.sh"), &[])
 }

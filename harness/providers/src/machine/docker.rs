@@ -1,4 +1,4 @@
-//! The provider `docker`: containers that behave like machines, with systemd and sshd.
+//! The `docker` provider. Each machine is a container that runs systemd and sshd.
 
 mod cable;
 pub(super) mod findings;
@@ -31,11 +31,10 @@ use super::site::MachineSite;
 use super::vagrant::Vagrant;
 use crate::artifact::ImageFormat;
 
-/// The label of all containers (see containers.rb.tmpl) and networks of a run. Its value is the run's
-/// prefix.
+/// The label on every container and network of a run, with the run's prefix as its value. Must
+/// match `containers.rb.tmpl`.
 const LABEL: &str = "quorate.run";
 
-/// Containers as machines.
 #[derive(Debug)]
 pub(super) struct Docker;
 
@@ -71,7 +70,7 @@ impl Provider for Docker {
             .output()
             .await
         {
-            Ok(output) => Ok(observed(output.stdout.trim())),
+            Ok(output) => Ok(power_report(output.stdout.trim())),
             Err(error) if error.mentions("No such") => {
                 Ok(PowerReport::new(State::Absent, "no such container"))
             }
@@ -91,7 +90,7 @@ impl Provider for Docker {
         findings::limits(host).await
     }
 
-    fn form(&self, _own_box: bool) -> ImageFormat {
+    fn form(&self, _custom_box: bool) -> ImageFormat {
         ImageFormat::Image
     }
 
@@ -103,7 +102,7 @@ impl Provider for Docker {
         super::network::check(site.network).await?;
         let _lock = host_settings::lock(cancel)
             .await
-            .map_err(cannot("lock the kernel settings of this host"))?;
+            .map_err(cannot("lock this host's kernel settings"))?;
         Network::Private.create(site, site.network).await?;
         let (subnet, _reservation) = super::network::reserve_for_logins().await?;
         Network::Login.create(site, subnet).await?;
@@ -128,16 +127,15 @@ impl Provider for Docker {
         ]);
         let network = Network::Login.name(site);
         let Some(address) = address(&inspect.output().await?.stdout, &network) else {
-            let problem =
-                format!("the container of {name} has no address on the network {network}");
+            let problem = format!("the container for {name} has no address on network {network}");
             return Err(MachineError::new(
                 problem,
-                "see logs/vagrant.log of the run",
+                "see logs/vagrant.log in the run directory",
             ));
         };
         let key = site.private_key();
         let key = key.display();
-        // The default key exchange takes more CPU time, and this connection never leaves the host.
+        // The default key exchange costs more CPU time, and this connection never leaves the host.
         Ok(format!(
             "Host {name}\n  HostName {address}\n  User vagrant\n  IdentityFile \"{key}\"\n  IdentitiesOnly yes\n  KexAlgorithms curve25519-sha256\n"
         ))
@@ -152,7 +150,7 @@ impl Provider for Docker {
         power_cut::cut(id, network, together).await.map(Some)
     }
 
-    /// The kernel would go on accepting connections and data for a paused container.
+    /// Containers share the host's kernel, which keeps accepting connections while they are paused.
     async fn set_silent(
         &self,
         id: &str,
@@ -168,26 +166,28 @@ impl Provider for Docker {
     async fn storage(&self) -> Option<PathBuf> {
         let info = docker(["info", "--format", "{{.DockerRootDir}}"]);
         let root = PathBuf::from(info.output().await.ok()?.stdout.trim());
-        // Only root may look inside.
+        // `volumes` may be a separate mount, but is usually visible only to root.
         [root.join("volumes"), root]
             .into_iter()
-            .find(|it| it.exists())
+            .find(|path| path.exists())
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError> {
-        ResourceKind::list(&objects(), prefix).await
+        ResourceKind::list(&resource_kinds(), prefix).await
     }
 
     async fn remove(&self, prefix: &str) -> Result<(), MachineError> {
-        let [containers, networks] = objects();
+        let [containers, networks] = resource_kinds();
         containers.remove(prefix).await?;
         remove_unstarted_helpers().await;
-        // Otherwise, `quorate runs --machines` could ask for a restore that is about to happen.
+        // Lock before removing the networks. Otherwise, `quorate runs --machines` could report
+        // settings as unrestored just before they are restored.
         let lock = host_settings::lock(&CancellationToken::new()).await;
         networks.remove(prefix).await?;
-        // Removal still succeeds: the machines are gone, and `quorate runs --machines` lists the settings.
+        // Only warn on failure: the machines are gone, and `quorate runs --machines` lists the
+        // settings that still need restoring.
         if let Err(error) = async { host_settings::restore_if_unused(lock?).await }.await {
-            tracing::warn!(%error, "kernel settings of this host were not restored");
+            tracing::warn!(%error, "failed to restore this host's kernel settings");
         }
         Ok(())
     }
@@ -197,17 +197,18 @@ impl Provider for Docker {
     }
 }
 
-/// Removes the containers of as-root.sh that never started, because Quorate was killed just then.
+/// Removes `as-root.sh` helper containers that were created but never started because Quorate was
+/// killed in between.
 async fn remove_unstarted_helpers() {
     let filters = ["--filter=label=quorate.root", "--filter=until=5s"];
     let prune = docker(["container", "prune", "--force"]).args(filters);
-    // This fails while another run does the same.
+    // Pruning fails if another run is pruning concurrently.
     if let Err(error) = prune.output().await {
-        tracing::debug!(%error, "unused containers may stay");
+        tracing::debug!(%error, "failed to prune helper containers");
     }
 }
 
-/// The address of a container on a network, from its network settings.
+/// Extracts a container's address on `network` from its `NetworkSettings` JSON.
 fn address(settings: &str, network: &str) -> Option<Ipv4Addr> {
     let settings: serde_json::Value = serde_json::from_str(settings).ok()?;
     settings["Networks"][network]["IPAddress"]
@@ -217,7 +218,7 @@ fn address(settings: &str, network: &str) -> Option<Ipv4Addr> {
 }
 
 /// Parses `STATUS EXIT_CODE STARTED FINISHED`. Docker does not report when a container was paused.
-fn observed(inspected: &str) -> PowerReport {
+fn power_report(inspected: &str) -> PowerReport {
     let mut fields = inspected.split_whitespace();
     let [status, code, started, finished] = [(); 4].map(|()| fields.next().unwrap_or_default());
     let (state, since) = match status {
@@ -228,15 +229,15 @@ fn observed(inspected: &str) -> PowerReport {
     PowerReport {
         state,
         proof: format!(
-            "status of its container: {status}, exit code {code}, started {started}, finished {finished}"
+            "container status: {status}, exit code {code}, started {started}, finished {finished}"
         ),
         since,
         killed: state == State::Stopped && code == "137",
     }
 }
 
-/// What runs create.
-fn objects() -> [ResourceKind; 2] {
+/// Returns the kinds of Docker resources that a run creates, in removal order.
+fn resource_kinds() -> [ResourceKind; 2] {
     let list = |args: &[&str], format| {
         let filter = format!("label={LABEL}");
         let list = Command::new("docker")
@@ -267,7 +268,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_address_is_found_with_old_and_new_releases_of_docker() {
+    fn address_parses_settings_from_docker_20_to_29() {
         for (settings, expected) in [
             (include_str!("docker/inspected/20.10.json"), "172.17.0.5"),
             (include_str!("docker/inspected/26.1.json"), "172.17.0.4"),
@@ -284,22 +285,23 @@ mod tests {
     }
 
     #[test]
-    fn a_state_includes_the_time_when_it_began() {
+    fn power_report_includes_the_time_of_the_last_transition() {
         for (status, state, since) in [
             ("running", State::Running, Some("2026-11-23T16:46:16.963Z")),
             ("paused", State::Paused, None),
             ("exited", State::Stopped, Some("2026-11-23T16:47:46.174Z")),
             ("created", State::Stopped, Some("2026-11-23T16:47:46.174Z")),
         ] {
-            let said = format!("{status} 137 2026-11-23T16:46:16.963Z 2026-11-23T16:47:46.174Z");
-            let observed = observed(&said);
+            let inspected =
+                format!("{status} 137 2026-11-23T16:46:16.963Z 2026-11-23T16:47:46.174Z");
+            let report = power_report(&inspected);
             assert_eq!(
-                (observed.state, observed.since),
+                (report.state, report.since),
                 (state, since.map(|time| time.parse().unwrap()))
             );
-            assert_eq!(observed.killed, state == State::Stopped);
+            assert_eq!(report.killed, state == State::Stopped);
             assert!(
-                observed.proof.contains("2026-11-23T16:46:16.963Z"),
+                report.proof.contains("2026-11-23T16:46:16.963Z"),
                 "the proof must identify the boot"
             );
         }

@@ -1,5 +1,5 @@
-//! `quorate doctor`: all findings about a host and its providers. `quorate run`
-//! makes the same checks.
+//! Implements `quorate doctor`, which checks the host and each provider and prints the findings.
+//! `quorate run` uses the same checks to choose a provider.
 
 use std::fmt;
 
@@ -12,35 +12,36 @@ use super::provider::Provider;
 use super::{network, providers, tools};
 use crate::artifact::DefaultKubernetes;
 
-/// What was found on a host.
+/// The complete result of `quorate doctor`.
 #[derive(Debug, Clone)]
 pub struct HostFindings {
-    /// The topology that the host was checked for.
+    /// The name of the topology that the host was checked against.
     pub topology: String,
-    /// The private network of its machines.
+    /// The private network that the machines would use, in CIDR notation.
     pub network: String,
-    /// What all providers need.
+    /// Findings about requirements that all providers share.
     pub host: Vec<Finding>,
-    /// The providers.
+    /// Findings for each provider, in order of preference.
     pub providers: Vec<ProviderFindings>,
-    /// The provider that a run would use, if one can be used.
+    /// The provider that a run would use, or `None` if no run can start.
     pub takes: Option<String>,
-    /// The Kubernetes that a run would use by default.
+    /// The Kubernetes version that a run would use by default.
     pub kubernetes: Option<DefaultKubernetes>,
 }
 
-/// What was found about a provider.
+/// The findings for one provider.
 #[derive(Debug, Clone)]
 pub struct ProviderFindings {
-    /// Its name.
+    /// The provider's name.
     pub name: String,
-    /// Whether it can be used.
+    /// Whether none of the findings blocks a run.
     pub usable: bool,
-    /// All findings.
+    /// All findings, including successful checks.
     pub findings: Vec<Finding>,
 }
 
-/// Checks a host for the machines of a topology, with the requested provider or with all.
+/// Checks whether `host` can run `cluster` with the `requested` provider, or with each provider if
+/// none is requested. Fails only if the provider name is unknown.
 pub async fn examine(
     host: &Host,
     requested: Option<&str>,
@@ -52,7 +53,7 @@ pub async fn examine(
     };
     let examined = providers
         .iter()
-        .map(|provider| examined(provider.as_ref(), host, cluster));
+        .map(|provider| examine_provider(provider.as_ref(), host, cluster));
     let examined = futures::future::join_all(examined).await;
     let chosen = providers
         .iter()
@@ -66,7 +67,7 @@ pub async fn examine(
             "vagrant",
             Status::Unusable,
             "`vagrant --version` fails",
-            "install Vagrant again",
+            "reinstall Vagrant",
         ));
     }
     findings.push(tools::images(host).await);
@@ -88,7 +89,11 @@ pub async fn examine(
     })
 }
 
-async fn examined(provider: &dyn Provider, host: &Host, cluster: &Cluster) -> ProviderFindings {
+async fn examine_provider(
+    provider: &dyn Provider,
+    host: &Host,
+    cluster: &Cluster,
+) -> ProviderFindings {
     let mut findings = providers::findings(provider, host, cluster).await;
     if !findings.iter().any(Finding::blocks) {
         findings.extend(provider.limits(host).await);
@@ -126,7 +131,8 @@ impl fmt::Display for HostFindings {
             None => {
                 writeln!(
                     f,
-                    "\nno run can start: fix everything marked ✗ under \"this host\" and under one provider"
+                    "\ncannot run scenarios: fix everything marked ✗ under \"this host\" and \
+                     under at least one provider"
                 )?;
             }
         }

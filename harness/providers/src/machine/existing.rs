@@ -1,4 +1,5 @@
-//! The machines of a cluster that somebody else built.
+//! Implements [`Power`] for the machines of an existing cluster, using either their Vagrant
+//! provider or the `power` commands in the cluster file.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -19,28 +20,28 @@ use super::commands::{self, Commands};
 use super::provider::{Provider, Switch};
 use super::{providers, vagrant};
 
-/// The timeout for logging in with the configuration that worked before.
-const RETRY: Duration = Duration::from_secs(15);
+/// Timeout for reconnecting with the previous ssh configuration before generating a new one.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The machines of a cluster that somebody else built.
+/// The machines of an existing cluster.
 #[derive(Debug)]
 pub struct ExistingMachines {
     /// The directory with the user's Vagrantfile.
     vagrant: PathBuf,
-    /// How to log in to all machines of Vagrant: asking about all takes as long as asking about
-    /// one. Empty if one of them is off.
+    /// Cached `vagrant ssh-config` output for all machines, which takes no longer to get than the
+    /// output for one. Empty if any machine was off.
     logins: OnceCell<String>,
     /// The cluster's private network.
     network: Ipv4Net,
     machines: BTreeMap<MachineName, MachineControl>,
 }
 
-/// How to log in to a machine, and what switches it.
+/// How to log in to one machine and control its power.
 #[derive(Debug)]
 struct MachineControl {
     login: Login,
     power: Backend,
-    /// The machine's id for `power`.
+    /// The ID that the `power` backend uses for the machine.
     id: String,
 }
 
@@ -51,7 +52,8 @@ enum Backend {
 }
 
 impl ExistingMachines {
-    /// Finds out what switches each machine.
+    /// Selects a power backend for each machine. `power` commands take precedence over the Vagrant
+    /// provider. Fails if the cluster file names a Vagrant machine that has not been created.
     pub fn new(attachment: &Attachment, network: Ipv4Net) -> Result<Self, MachineError> {
         let created = vagrant::created(&attachment.vagrant);
         let switch = |(name, MachineAccess { login, power }): (&MachineName, &MachineAccess)| {
@@ -65,7 +67,8 @@ impl ExistingMachines {
                         );
                         MachineError::new(
                             problem,
-                            "run `vagrant up` there, or correct `vagrant` in the cluster file",
+                            "run `vagrant up` in that directory, or correct `vagrant` in the \
+                             cluster file",
                         )
                     })?;
                     (id.clone(), providers::by_name(provider).ok())
@@ -97,13 +100,13 @@ impl ExistingMachines {
         })
     }
 
-    /// Returns the provider of a machine and its id there. The user's commands can only switch a
-    /// machine off and on.
+    /// Returns a machine's provider and provider ID. Fails for machines controlled by `power`
+    /// commands, which can only be switched off and on.
     fn provider(&self, machine: &MachineName) -> Result<(&dyn Provider, &str), Problem> {
         let MachineControl { power, id, .. } = &self.machines[machine];
         match power {
             Backend::Provider(provider) => Ok((provider.as_ref(), id.as_str())),
-            Backend::Commands(_) => Err(commands::no(
+            Backend::Commands(_) => Err(commands::unsupported(
                 "pause or unplug this machine",
                 "use `kill` or `partition`",
             )),
@@ -136,9 +139,15 @@ impl Power for ExistingMachines {
         machine: &Machine,
         current: &Ssh,
     ) -> Result<Option<(String, HostKeys)>, MachineError> {
-        // The user's Vagrant takes seconds to print a configuration, which rarely changes.
+        // `vagrant ssh-config` takes seconds and its output rarely changes, so try the old one
+        // first.
         let was_configured = current.is_configured();
-        if was_configured && current.wait(RETRY, &CancellationToken::new()).await.is_ok() {
+        if was_configured
+            && current
+                .wait(RECONNECT_TIMEOUT, &CancellationToken::new())
+                .await
+                .is_ok()
+        {
             return Ok(None);
         }
         let name = &machine.name;
@@ -153,14 +162,14 @@ impl Power for ExistingMachines {
                     Some(config) if !was_configured => config,
                     _ => vagrant::ssh_config(&self.vagrant, Some(machine)).await?,
                 };
-                let host_keys = host_keys_of_vagrant(&config);
+                let host_keys = vagrant_host_keys(&config);
                 (config, host_keys)
             }
             Login::Ssh(destination) => {
                 (ssh::user_options(destination).await?, HostKeys::Configured)
             }
         };
-        // The first line names the host as Vagrant or the user does.
+        // Replace the original `Host` line with Quorate's name for the machine.
         let options = config
             .lines()
             .filter(|line| !line.trim_start().to_lowercase().starts_with("host "));
@@ -236,14 +245,14 @@ impl Power for ExistingMachines {
     }
 }
 
-/// The lines about one host of an OpenSSH configuration as Vagrant prints it.
+/// Extracts the options for host `name` from `vagrant ssh-config` output.
 fn host(config: &str, name: &str) -> Option<String> {
     let (_, options) = config.split_once(&format!("Host {name}\n"))?;
     Some(options.split("\nHost ").next()?.to_owned())
 }
 
 /// Vagrant accepts any host key unless the Vagrantfile sets `config.ssh.verify_host_key`.
-fn host_keys_of_vagrant(config: &str) -> HostKeys {
+fn vagrant_host_keys(config: &str) -> HostKeys {
     if config.contains("UserKnownHostsFile /dev/null") {
         HostKeys::FirstSeen
     } else {
@@ -256,11 +265,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_vagrantfile_that_verifies_host_keys_is_obeyed() {
+    fn vagrant_host_keys_respects_verify_host_key() {
         let unchecked = "  UserKnownHostsFile /dev/null\n  StrictHostKeyChecking no\n";
-        assert_eq!(host_keys_of_vagrant(unchecked), HostKeys::FirstSeen);
+        assert_eq!(vagrant_host_keys(unchecked), HostKeys::FirstSeen);
         assert_eq!(
-            host_keys_of_vagrant("  HostName 127.0.0.1\n"),
+            vagrant_host_keys("  HostName 127.0.0.1\n"),
             HostKeys::Configured
         );
     }

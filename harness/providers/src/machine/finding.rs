@@ -1,6 +1,6 @@
-//! What Quorate finds on a host: one finding for each part, with a fix if something is wrong.
+//! The result of a single host check, with a fix if the check found a problem.
 //!
-//! `quorate doctor` prints all findings. `quorate run` refuses to start because of the same ones.
+//! `quorate doctor` prints every finding. `quorate run` refuses to start if any is blocking.
 
 use std::fmt;
 
@@ -9,38 +9,38 @@ use quorate_remote::error::MachineError;
 
 use crate::artifact::ArtifactError;
 
-/// The state of one part of a host.
+/// The status of one host requirement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Status {
-    /// It works.
+    /// Fully working.
     Ok,
-    /// It works, but slowly or not for every scenario.
+    /// Usable, but slow or unable to run some scenarios.
     Limited,
-    /// It is not installed.
+    /// Not installed.
     Missing,
-    /// It is too old.
+    /// Installed, but older than the minimum version.
     TooOld,
-    /// It conflicts with something else on the host.
+    /// In conflict with something else on the host.
     Conflict,
-    /// It is installed but does not work.
+    /// Installed, but not working.
     Unusable,
 }
 
-/// What was found about one part of a host.
+/// The result of checking one host requirement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// The part, for example a tool or a kernel module.
+    /// The subject of the check, such as a tool or kernel module.
     pub part: String,
-    /// Its state.
+    /// The outcome of the check.
     pub status: Status,
-    /// What was found.
+    /// What the check observed, such as `Docker 28.5.2`.
     pub found: String,
-    /// How to fix it. Missing only if nothing is wrong.
+    /// How to fix the problem. `None` only if the status is [`Status::Ok`].
     pub fix: Option<String>,
 }
 
 impl Finding {
-    /// A part that works.
+    /// Creates a finding for a successful check.
     pub(super) fn ok(part: &str, found: impl Into<String>) -> Self {
         Self {
             part: part.to_owned(),
@@ -50,7 +50,7 @@ impl Finding {
         }
     }
 
-    /// A part with a problem.
+    /// Creates a finding for a problem.
     pub(super) fn new(
         part: &str,
         status: Status,
@@ -65,7 +65,7 @@ impl Finding {
         }
     }
 
-    /// An error that keeps a run from choosing its Kubernetes.
+    /// Creates a blocking finding from a failure to determine the default Kubernetes version.
     pub fn downloads(error: &ArtifactError) -> Self {
         let message = error.to_string();
         let Problem { what, fix } =
@@ -73,7 +73,7 @@ impl Finding {
         Self::new("downloads", Status::Unusable, what, fix)
     }
 
-    /// Whether no machine can be created until this is fixed.
+    /// Whether this finding prevents machines from being created.
     pub fn blocks(&self) -> bool {
         !matches!(self.status, Status::Ok | Status::Limited)
     }
@@ -88,8 +88,8 @@ impl fmt::Display for Finding {
     }
 }
 
-/// Fails if one of the findings blocks a run.
-pub(super) fn refuse_blocking(findings: &[Finding]) -> Result<(), MachineError> {
+/// Returns an error that lists all blocking findings, if there are any.
+pub(super) fn fail_if_blocking(findings: &[Finding]) -> Result<(), MachineError> {
     let blocking: Vec<String> = findings
         .iter()
         .filter(|finding| finding.blocks())

@@ -1,4 +1,4 @@
-//! What may pass the fence around a cluster that Quorate builds.
+//! Destinations that the egress firewall of a disposable cluster allows.
 
 use std::fmt;
 use std::net::Ipv4Addr;
@@ -7,17 +7,18 @@ use std::num::NonZeroU16;
 use ipnet::Ipv4Net;
 use serde::Serialize;
 
-/// Addresses outside of the cluster that its machines and pods may connect to.
+/// An address range outside the cluster that machines and pods may connect to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Destination {
-    /// The addresses.
+    /// The allowed addresses. A single address is a `/32`.
     pub network: Ipv4Net,
-    /// The TCP and UDP port. Without one, all packets pass.
+    /// The allowed TCP and UDP port, or `None` to allow all traffic.
     pub port: Option<NonZeroU16>,
 }
 
 impl Destination {
-    /// Reads `192.0.2.7`, `192.0.2.7:5432` or `192.0.2.0/24:443`.
+    /// Parses `192.0.2.7`, `192.0.2.7:5432` or `192.0.2.0/24:443`. Returns `None` for host names,
+    /// IPv6 addresses, and networks with host bits set.
     pub fn parse(text: &str) -> Option<Self> {
         let (addresses, port) = match text.split_once(':') {
             Some((addresses, port)) => (addresses, Some(port.parse().ok()?)),
@@ -43,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_destination_is_an_address_or_a_network_and_perhaps_a_port() {
+    fn parse_accepts_an_address_or_network_with_optional_port() {
         for good in [
             "192.0.2.7",
             "192.0.2.7:5432",

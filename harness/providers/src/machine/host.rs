@@ -1,5 +1,5 @@
-//! The files and tools of a host. Checks access them through [`Host`], so that tests can use a fake
-//! host.
+//! Access to the host's files and tools. Host checks go through [`Host`] so that tests can
+//! substitute a fake host.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -10,10 +10,10 @@ use semver::Version;
 
 use crate::artifact::tools::Tool;
 
-/// How long a tool may take to answer. Vagrant needs a second, and several on a busy host.
+/// Timeout for running a tool. Vagrant takes several seconds to start on a busy host.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A host: the root of its file system, and its PATH.
+/// A host, represented by its file system root and PATH.
 #[derive(Debug, Clone)]
 pub struct Host {
     root: PathBuf,
@@ -21,7 +21,7 @@ pub struct Host {
 }
 
 impl Host {
-    /// The host that Quorate runs on.
+    /// Returns the real host that Quorate is running on.
     pub fn here() -> Self {
         Self {
             root: "/".into(),
@@ -29,7 +29,7 @@ impl Host {
         }
     }
 
-    /// A fake host with its files under `root` and the PATH `path`.
+    /// Returns a fake host whose files are under `root` and whose PATH is `path`.
     pub fn at(root: impl Into<PathBuf>, path: impl Into<OsString>) -> Self {
         Self {
             root: root.into(),
@@ -37,7 +37,7 @@ impl Host {
         }
     }
 
-    /// The real path of a file on the host.
+    /// Resolves an absolute path against the host's root.
     pub(super) fn file(&self, path: &str) -> PathBuf {
         self.root.join(path.trim_start_matches('/'))
     }
@@ -47,7 +47,7 @@ impl Host {
         self.file(path).exists()
     }
 
-    /// Reads a file. `None` if it cannot be read.
+    /// Reads a file, or returns `None` if it is unreadable.
     pub(super) fn read(&self, path: &str) -> Option<String> {
         std::fs::read_to_string(self.file(path)).ok()
     }
@@ -57,7 +57,7 @@ impl Host {
         self.find(tool).is_some()
     }
 
-    /// Whether a tool is installed, even if only root has it on the PATH.
+    /// Whether a tool is installed, either on the PATH or in `/usr/sbin`.
     pub(super) fn has_tool(&self, tool: &Tool) -> bool {
         let is_on_path = !tool.name.contains('/') && self.has(tool.name);
         is_on_path || self.has_file(&tool.path().to_string_lossy())
@@ -70,7 +70,7 @@ impl Host {
             .find(|file| file.is_file())
     }
 
-    /// Runs a tool. Its output is in English.
+    /// Runs a tool in the C locale, so that its output can be parsed.
     pub(super) async fn run(&self, tool: &str, args: &[&str]) -> Result<Output, ProcessError> {
         let missing = || ProcessError::Start {
             program: tool.to_owned(),
@@ -88,14 +88,14 @@ impl Host {
             .await
     }
 
-    /// The version of the kernel.
+    /// Returns the version of the running kernel.
     pub(super) fn kernel(&self) -> Option<Version> {
         parse_version(self.read("/proc/sys/kernel/osrelease")?.trim())
     }
 }
 
-/// Parses the numbers at the start of a version, for example of `7.0.20r163906`, `6.18.44-fc-v669`
-/// or `20.10.24+dfsg1`. Missing numbers are 0.
+/// Parses the numeric prefix of a version such as `7.0.20r163906`, `6.18.44-fc-v669` or
+/// `20.10.24+dfsg1`. Missing components default to 0.
 pub(super) fn parse_version(text: &str) -> Option<Version> {
     let end = text
         .find(|c: char| !c.is_ascii_digit() && c != '.')
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn suffixes_of_versions_are_ignored() {
+    fn parse_version_ignores_suffixes() {
         for (text, expected) in [
             ("7.0.20r163906", Some(Version::new(7, 0, 20))),
             ("7.0.16_Ubuntur162802", Some(Version::new(7, 0, 16))),
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_tools_on_the_hosts_own_path_are_run() {
+    async fn fake_host_only_finds_tools_on_its_own_path() {
         let directory = tempfile::tempdir().unwrap();
         let host = Host::at(directory.path(), directory.path());
         assert!(!host.has("sh"));

@@ -1,5 +1,4 @@
-//! The provider `libvirt`: KVM virtual machines, through virsh and Vagrant's plugin
-//! vagrant-libvirt.
+//! The `libvirt` provider: KVM virtual machines, managed with virsh and vagrant-libvirt.
 
 pub(super) mod findings;
 
@@ -11,15 +10,15 @@ use quorate_remote::process::Command;
 use super::finding::Finding;
 use super::host::Host;
 use super::provider::{ResourceKind, Switch};
-use super::vm::{Hypervisor, observed, value};
+use super::vm::{Hypervisor, power_report, value};
 
-/// The address of libvirt. Vagrant uses the same one.
+/// The libvirt connection URI. Must match `Vagrantfile.tmpl`.
 pub const URI: &str = "qemu:///system";
 
 /// The storage pool that Vagrant uses.
 const POOL: &str = "default";
 
-/// The tool virsh.
+/// Builds virsh commands and parses their output.
 #[derive(Debug)]
 pub(super) struct Libvirt;
 
@@ -46,8 +45,8 @@ impl Hypervisor for Libvirt {
 
     /// The output has two header lines, then Vagrant's own interface, then the private network's.
     /// The last column is the MAC address.
-    fn read_interface(&self, printed: &str) -> Option<String> {
-        printed
+    fn read_interface(&self, stdout: &str) -> Option<String> {
+        stdout
             .lines()
             .filter(|line| !line.trim().is_empty())
             .nth(3)?
@@ -69,8 +68,8 @@ impl Hypervisor for Libvirt {
         virsh(["domif-getlink", vm, interface])
     }
 
-    fn read_link(&self, _interface: &str, printed: &str) -> Option<(String, bool)> {
-        let line = printed.lines().find(|line| !line.trim().is_empty())?.trim();
+    fn read_link(&self, _interface: &str, stdout: &str) -> Option<(String, bool)> {
+        let line = stdout.lines().find(|line| !line.trim().is_empty())?.trim();
         Some((format!("link of {line}"), line.ends_with(" up")))
     }
 
@@ -78,23 +77,23 @@ impl Hypervisor for Libvirt {
         virsh(["dominfo", vm])
     }
 
-    /// A domain gets a new id whenever it starts.
-    fn read_state(&self, printed: &str) -> PowerReport {
-        let status = value(printed, "State");
-        let id = value(printed, "Id");
-        observed(status, format!("domain is {status}, id {id}"), None)
+    /// The domain ID changes on every start, so it identifies the boot.
+    fn read_state(&self, stdout: &str) -> PowerReport {
+        let status = value(stdout, "State");
+        let id = value(stdout, "Id");
+        power_report(status, format!("domain is {status}, id {id}"), None)
     }
 
     fn storage(&self) -> Command {
         virsh(["pool-dumpxml", POOL])
     }
 
-    fn read_storage<'a>(&self, printed: &'a str) -> Option<&'a str> {
-        let mut lines = printed.lines().map(str::trim);
-        lines.find_map(|it| it.strip_prefix("<path>")?.strip_suffix("</path>"))
+    fn read_storage<'a>(&self, stdout: &'a str) -> Option<&'a str> {
+        let mut lines = stdout.lines().map(str::trim);
+        lines.find_map(|line| line.strip_prefix("<path>")?.strip_suffix("</path>"))
     }
 
-    fn objects(&self) -> Vec<ResourceKind> {
+    fn resource_kinds(&self) -> Vec<ResourceKind> {
         vec![
             ResourceKind {
                 what: "VM",
@@ -116,7 +115,7 @@ impl Hypervisor for Libvirt {
                 remove: |volumes| {
                     volumes
                         .iter()
-                        .map(|it| virsh(["vol-delete", it, "--pool", POOL]))
+                        .map(|volume| virsh(["vol-delete", volume, "--pool", POOL]))
                         .collect()
                 },
             },
@@ -126,7 +125,12 @@ impl Hypervisor for Libvirt {
                 remove: |networks| {
                     networks
                         .iter()
-                        .flat_map(|it| [virsh(["net-destroy", it]), virsh(["net-undefine", it])])
+                        .flat_map(|network| {
+                            [
+                                virsh(["net-destroy", network]),
+                                virsh(["net-undefine", network]),
+                            ]
+                        })
                         .collect()
                 },
             },
@@ -145,20 +149,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_output_of_virsh_is_parsed() {
-        let printed = " Interface   Type      Source            Model    MAC\n\
+    fn libvirt_parses_virsh_output() {
+        let stdout = " Interface   Type      Source            Model    MAC\n\
                        -----------------------------------------------------------------\n \
                        vnet0       network   vagrant-libvirt   virtio   52:54:00:aa:bb:01\n \
                        vnet1       network   quorate-1         virtio   52:54:00:aa:bb:02\n\n";
         assert_eq!(
-            Libvirt.read_interface(printed).as_deref(),
+            Libvirt.read_interface(stdout).as_deref(),
             Some("52:54:00:aa:bb:02")
         );
         let pool = "<pool type='dir'>\n  <target>\n    <path>/var/lib/libvirt/images</path>\n";
         assert_eq!(Libvirt.read_storage(pool), Some("/var/lib/libvirt/images"));
         let running = "Id:             7\nName:           quorate-1-master1\nState:          running\nCPU(s):         1\n";
-        let state = |printed| {
-            let PowerReport { state, proof, .. } = Libvirt.read_state(printed);
+        let state = |stdout| {
+            let PowerReport { state, proof, .. } = Libvirt.read_state(stdout);
             (proof, state)
         };
         assert_eq!(
@@ -170,9 +174,9 @@ mod tests {
             state(off),
             ("domain is shut off, id -".to_owned(), State::Stopped)
         );
-        let link = |printed| {
+        let link = |stdout| {
             Libvirt
-                .read_link("52:54:00:aa:bb:02", printed)
+                .read_link("52:54:00:aa:bb:02", stdout)
                 .map(|(_, up)| up)
         };
         assert_eq!(

@@ -1,4 +1,4 @@
-//! Whether a host has enough memory for the machines of a topology.
+//! Checks whether the host has enough memory for a cluster's machines.
 
 use quorate_model::Cluster;
 use quorate_model::text::gib;
@@ -6,8 +6,8 @@ use quorate_model::text::gib;
 use super::finding::{Finding, Status};
 use super::host::Host;
 
-/// Compares the free memory of a host with what the machines may use. `shortage` is the status if
-/// there is too little: virtual machines soon use all of their memory, but containers do not.
+/// Compares available memory with the machines' total memory. `shortage` is the status to report if
+/// there is not enough: virtual machines soon use their full allocation, but containers do not.
 pub(super) fn findings(host: &Host, cluster: &Cluster, shortage: Status) -> Option<Finding> {
     let part = "memory";
     let free = free(host)?;
@@ -22,11 +22,12 @@ pub(super) fn findings(host: &Host, cluster: &Cluster, shortage: Status) -> Opti
     if free >= needed {
         return Some(Finding::ok(part, found));
     }
-    let fix = "stop other programs, remove other clusters (`quorate runs --machines` lists them), or reduce `memory` in the topology";
+    let fix = "stop other processes, remove other clusters (see `quorate runs --machines`), or \
+        reduce `memory` in the topology";
     Some(Finding::new(part, shortage, found, fix))
 }
 
-/// The memory that programs can get without swapping, in bytes. `None` if the host does not say.
+/// Returns the bytes of memory available without swapping (`MemAvailable`), or `None` if unknown.
 pub fn free(host: &Host) -> Option<u64> {
     available(&host.read("/proc/meminfo")?)
 }
@@ -43,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn free_memory_is_what_the_kernel_calls_available() {
+    fn available_reads_mem_available_in_bytes() {
         let meminfo =
             "MemTotal:       24683536 kB\nMemFree:         1000 kB\nMemAvailable:    2048 kB\n";
         assert_eq!(available(meminfo), Some(2048 * 1024));

@@ -1,7 +1,7 @@
 //! Creates, controls and destroys machines.
 //!
 //! [`built`] machines are created with Vagrant and a [`Provider`]. [`existing`] machines belong to
-//! an existing cluster, and Quorate only switches them. Both implement
+//! the user, and Quorate never creates or removes them. Both implement
 //! [`quorate_remote::power::Power`].
 
 pub mod approval;
@@ -32,9 +32,8 @@ use provider::Provider;
 use quorate_remote::error::MachineError;
 use vagrant::Vagrant;
 
-/// Removes all machines of a run and everything else that the provider created for it. `directory` is
-/// the run's directory, and `log` gets Vagrant's output. This also works if only some of the machines
-/// were created.
+/// Removes a run's machines and all its other provider resources, even if creation was incomplete.
+/// `directory` is the run directory, and `log` receives Vagrant's output.
 pub async fn remove(
     provider: &dyn Provider,
     run: &str,
@@ -43,15 +42,15 @@ pub async fn remove(
 ) -> Result<(), MachineError> {
     let prefix = site::prefix(run);
     provider.remove(&prefix).await?;
-    // Vagrant takes much longer. Now it only has to forget the machines.
+    // Removing through the provider is much faster. Vagrant only has to update its own state.
     let vagrant = Vagrant::new(directory.join("vagrant"), provider.name(), log.to_owned());
     if vagrant.directory().join(".vagrant").exists()
         && let Err(error) = vagrant.destroy().await
     {
         tracing::debug!(%error, "Vagrant still lists machines that no longer exist");
     }
-    // If Vagrant was interrupted while it created a machine, that machine can appear after the
-    // first removal.
+    // If Vagrant was interrupted while creating a machine, the machine can appear after the first
+    // pass.
     provider.remove(&prefix).await?;
     docker::firewall::remove(directory, &prefix).await
 }

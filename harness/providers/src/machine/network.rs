@@ -1,4 +1,4 @@
-//! Chooses the private network of a run. It must be free on this host.
+//! Finds and reserves an unused subnet for a cluster's private network.
 
 use std::net::Ipv4Addr;
 use std::os::linux::net::SocketAddrExt;
@@ -10,7 +10,7 @@ use quorate_model::{Cluster, DEFAULT_NETWORK};
 use quorate_remote::error::{MachineError, cannot};
 use serde::Deserialize;
 
-use super::finding::{Finding, Status, refuse_blocking};
+use super::finding::{Finding, Status, fail_if_blocking};
 use super::host::Host;
 use super::provider::Provider;
 
@@ -22,15 +22,15 @@ struct HostRoute {
 }
 
 const PART: &str = "network";
-/// Where to look for a free network, beginning with [`DEFAULT_NETWORK`]. VirtualBox allows the
-/// second range by default. The third is reserved for tests, and helps if a VPN has all private ones.
+/// The ranges to search for a free `/24`, starting at [`DEFAULT_NETWORK`]. The second is the range
+/// that VirtualBox allows by default. The third is reserved for benchmarking, and is a fallback for
+/// hosts whose VPN routes all private ranges.
 const RANGES: [&str; 3] = ["172.16.0.0/12", "192.168.56.0/21", "198.18.0.0/15"];
 
-/// A network that no other run chooses until this is dropped. By then, the network of the machines
-/// must exist.
+/// Prevents other runs from choosing a subnet. Hold it until the machines' network exists.
 ///
-/// It is an abstract socket, so other users see it too, and the kernel removes it even if this
-/// process is killed.
+/// The reservation is an abstract Unix socket, so it is visible to all users and the kernel
+/// releases it even if this process is killed.
 #[derive(Debug)]
 pub struct Reservation {
     _socket: UnixListener,
@@ -45,9 +45,9 @@ impl Reservation {
     }
 }
 
-/// Reserves the network of a topology. If the user has not chosen one, moves the machines to the
-/// first one that is free. If there is none, changes nothing: the check before the machines start
-/// then says what is wrong.
+/// Reserves the cluster's network. Unless the user chose a network, first moves the machines to the
+/// first free subnet. If no subnet is free, leaves the cluster unchanged, and the check before
+/// machine creation reports the conflict.
 pub async fn reserve(
     host: &Host,
     provider: &dyn Provider,
@@ -59,7 +59,7 @@ pub async fn reserve(
     }
     let routes = routes(host).await.ok()?;
     let is_usable = |network: &Ipv4Net| {
-        !is_free(&routes, *network).blocks()
+        !check_routes(&routes, *network).blocks()
             && !overlap(*network, pods)
             && provider.allows(host, *network)
     };
@@ -72,20 +72,23 @@ pub async fn reserve(
     Some(reservation)
 }
 
-/// Reserves a network through which Quorate logs in to containers. It is as far as possible from
-/// those that clusters use.
+/// Reserves a subnet for the Docker login network. Searches from the end of the ranges, away from
+/// the subnets that clusters use.
 pub(super) async fn reserve_for_logins() -> Result<(Ipv4Net, Reservation), MachineError> {
     let routes = routes(&Host::here())
         .await
-        .map_err(cannot("read the routes of this host"))?;
+        .map_err(cannot("read this host's routes"))?;
     let mut free = Vec::from_iter(candidates())
         .into_iter()
         .rev()
-        .filter(|it| !is_free(&routes, *it).blocks());
+        .filter(|network| !check_routes(&routes, *network).blocks());
     free.find_map(|network| Some((network, Reservation::of(network)?)))
         .ok_or_else(|| {
-            let problem = format!("this host has routes to all of {}", RANGES.join(", "));
-            MachineError::new(problem, "disconnect the VPN that uses them")
+            let problem = format!(
+                "no free subnet: this host already has routes to all of {}",
+                RANGES.join(", ")
+            );
+            MachineError::new(problem, "disconnect the VPN that uses these ranges")
         })
 }
 
@@ -94,17 +97,17 @@ fn candidates() -> impl Iterator<Item = Ipv4Net> {
     RANGES.iter().filter_map(subnets).flatten()
 }
 
-/// Fails if machines cannot use the network.
+/// Fails if `network` conflicts with a route on this host.
 pub(super) async fn check(network: Ipv4Net) -> Result<(), MachineError> {
-    refuse_blocking(&[finding(&Host::here(), network).await])
+    fail_if_blocking(&[finding(&Host::here(), network).await])
 }
 
-/// Checks whether machines can use the network.
+/// Checks `network` against the host's routes.
 pub(super) async fn finding(host: &Host, network: Ipv4Net) -> Finding {
     match routes(host).await {
-        Ok(routes) => is_free(&routes, network),
+        Ok(routes) => check_routes(&routes, network),
         Err(error) => {
-            let found = format!("cannot read the routes of this host: {error}");
+            let found = format!("cannot read this host's routes: {error}");
             Finding::new(
                 PART,
                 Status::Unusable,
@@ -115,7 +118,7 @@ pub(super) async fn finding(host: &Host, network: Ipv4Net) -> Finding {
     }
 }
 
-fn is_free(routes: &[HostRoute], network: Ipv4Net) -> Finding {
+fn check_routes(routes: &[HostRoute], network: Ipv4Net) -> Finding {
     match routes
         .iter()
         .find(|route| destination(&route.dst).is_some_and(|other| overlap(network, other)))
@@ -125,8 +128,9 @@ fn is_free(routes: &[HostRoute], network: Ipv4Net) -> Finding {
             let found = format!(
                 "{network} is in use on this host: there is a route to {dst} through {dev}"
             );
-            let fix = "remove the cluster that uses it (`quorate runs --machines` lists all clusters), choose another network with `--network`, or \
-                       name none: Quorate then takes a free one";
+            let fix = "remove the cluster that uses the network (see `quorate runs --machines`), \
+                choose another with `--network`, or leave the network unset so that Quorate \
+                picks a free one";
             Finding::new(PART, Status::Conflict, found, fix)
         }
     }
@@ -137,7 +141,7 @@ async fn routes(host: &Host) -> Result<Vec<HostRoute>, Error> {
         .run("ip", &["-json", "-4", "route", "show", "table", "all"])
         .await?;
     let mut routes: Vec<HostRoute> = serde_json::from_str(&output.stdout)?;
-    // A broken VirtualBox must not stop other providers. Its own findings say what is wrong.
+    // Ignore VBoxManage errors, so that a broken VirtualBox does not block other providers.
     if host.has("VBoxManage")
         && let Ok(output) = host.run("VBoxManage", &["list", "hostonlyifs"]).await
     {
@@ -146,12 +150,12 @@ async fn routes(host: &Host) -> Result<Vec<HostRoute>, Error> {
     Ok(routes)
 }
 
-/// A network of VirtualBox. There is no route to it while its interface is down, but Vagrant would
-/// use it for new machines.
-fn host_only(printed: &str) -> Option<HostRoute> {
+/// Parses a VirtualBox host-only interface as a route. An interface that is down has no real route,
+/// but Vagrant would still attach new machines to it.
+fn host_only(stdout: &str) -> Option<HostRoute> {
     let value = |key| {
         Some(
-            printed
+            stdout
                 .lines()
                 .find_map(|line| line.strip_prefix(key))?
                 .trim(),
@@ -174,7 +178,8 @@ fn destination(text: &str) -> Option<Ipv4Net> {
         .or_else(|| text.parse::<Ipv4Addr>().ok().map(Ipv4Net::from))
 }
 
-/// Anything larger than a `/8` is a part of the default route, which VPNs split to override it.
+/// Whether two networks overlap. Ignores an `other` larger than a `/8`, because VPNs override the
+/// default route by splitting it into such ranges.
 fn overlap(one: Ipv4Net, other: Ipv4Net) -> bool {
     other.prefix_len() >= 8 && (one.contains(&other) || other.contains(&one))
 }
@@ -195,8 +200,8 @@ mod tests {
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
     }
 
-    /// Moves machines to a network on a host with routes to these ones. Returns the network, and
-    /// keeps it reserved.
+    /// Calls [`reserve`] on a fake host with routes to `used`. Returns the cluster's network and
+    /// its reservation.
     async fn reserve_on(used: &[&str], network: Option<&str>) -> (Ipv4Net, Option<Reservation>) {
         let directory = tempfile::tempdir().unwrap();
         let routes: Vec<String> = used
@@ -209,7 +214,7 @@ mod tests {
             &format!("echo '[{}]'", routes.join(",")),
         );
         let options = LoadOptions {
-            network: network.map(|it| it.parse().unwrap()),
+            network: network.map(|network| network.parse().unwrap()),
             ..LoadOptions::default()
         };
         let mut cluster = load_topology(None, &options).unwrap();
@@ -226,11 +231,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn machines_get_the_first_network_that_is_free_and_that_no_other_run_is_about_to_use() {
-        // Real runs on this host may use the same names for their reservations, but hardly the last
-        // networks.
+    async fn reserve_picks_the_first_unused_and_unreserved_subnet() {
+        // Reservations are shared with real runs on this host, so use subnets that they rarely
+        // reach.
         let free = ["172.31.254.0/24", "172.31.255.0/24", "192.168.56.0/24"]
-            .map(|it| it.parse::<Ipv4Net>().unwrap());
+            .map(|subnet| subnet.parse::<Ipv4Net>().unwrap());
         let before: Vec<String> = (27..31)
             .map(|second| format!("172.{second}.0.0/16"))
             .collect();
@@ -259,7 +264,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_chosen_network_and_a_full_host_move_nothing() {
+    async fn reserve_keeps_the_network_if_pinned_or_none_is_free() {
         let everything = ["172.16.0.0/12", "192.168.0.0/16", "198.18.0.0/15"];
         assert_eq!(
             reserve_on(&everything, Some("172.27.99.0/24")).await.0,
@@ -270,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn networks_overlap_if_one_contains_the_other() {
+    fn overlap_detects_containment_and_ignores_default_routes() {
         let ours: Ipv4Net = "172.27.11.0/24".parse().unwrap();
         let cases = [
             ("172.27.11.0/24", true),
@@ -292,7 +297,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_broken_virtualbox_does_not_block_other_providers() {
+    async fn finding_ignores_a_broken_virtualbox() {
         let directory = tempfile::tempdir().unwrap();
         install(directory.path(), "ip", "echo []");
         install(directory.path(), "VBoxManage", "exit 1");
@@ -306,12 +311,12 @@ mod tests {
 
     /// Recorded with VirtualBox 7.2.22.
     #[test]
-    fn a_network_of_virtualbox_is_in_use() {
-        let printed = "Name:            vboxnet0\nDHCP:            Disabled\nIPAddress:       172.27.11.1\n\
+    fn host_only_interface_blocks_its_subnet_while_down() {
+        let stdout = "Name:            vboxnet0\nDHCP:            Disabled\nIPAddress:       172.27.11.1\n\
                        NetworkMask:     255.255.255.0\nStatus:          Down\n";
-        let routes = [host_only(printed).unwrap()];
-        assert!(is_free(&routes, "172.27.11.0/24".parse().unwrap()).blocks());
-        assert!(!is_free(&routes, "172.27.12.0/24".parse().unwrap()).blocks());
+        let routes = [host_only(stdout).unwrap()];
+        assert!(check_routes(&routes, "172.27.11.0/24".parse().unwrap()).blocks());
+        assert!(!check_routes(&routes, "172.27.12.0/24".parse().unwrap()).blocks());
         assert!(host_only("").is_none());
     }
 }

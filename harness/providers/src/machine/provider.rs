@@ -1,4 +1,4 @@
-//! The interface of providers, which create and remove machines.
+//! The [`Provider`] trait, which VirtualBox, libvirt and Docker implement.
 
 use std::path::PathBuf;
 
@@ -18,45 +18,45 @@ use super::site::MachineSite;
 use super::vagrant::Vagrant;
 use crate::artifact::ImageFormat;
 
-/// Creates, switches and removes machines. Vagrant does most of the work; a provider does what Vagrant has no
-/// command for.
+/// Manages machines on one virtualization backend. Vagrant creates the machines; a provider covers
+/// what Vagrant has no command for, such as cutting power or unplugging a cable.
 ///
-/// In all methods, `id` is the id that Vagrant recorded for a machine, `network` is the private
-/// network of the machines, and `prefix` is the run's [`MachineSite::prefix`].
+/// In all methods, `id` is the machine ID that Vagrant recorded, `network` is the cluster's private
+/// network, and `prefix` is the run's [`MachineSite::prefix`].
 #[async_trait]
 pub trait Provider: std::fmt::Debug + Send + Sync {
-    /// Its name, which is also Vagrant's name for it.
+    /// Returns the provider's name, as passed to `vagrant up --provider`.
     fn name(&self) -> &'static str;
 
-    /// Checks whether it works on a host, and whether the host is big enough for a topology. The
-    /// first finding is about the provider's own program.
+    /// Checks whether the provider works on `host`, and whether the host has room for `cluster`.
+    /// The first finding must describe the provider's own tool, such as `VBoxManage`.
     async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<Finding>;
 
-    /// Finds features that do not work on this host although the provider itself does. Slower than
-    /// [`Provider::findings`].
+    /// Runs additional checks for `quorate doctor`, such as support for individual faults. Slower
+    /// than [`Provider::findings`].
     async fn limits(&self, _host: &Host) -> Vec<Finding> {
         Vec::new()
     }
 
-    /// Whether a host allows machines on a network that is free.
+    /// Whether the provider's configuration on `host` permits machines on `network`.
     fn allows(&self, _host: &Host, _network: Ipv4Net) -> bool {
         true
     }
 
-    /// The form in which its machines get their software. `own_box` is whether virtual machines
-    /// start from a box of the user.
-    fn form(&self, own_box: bool) -> ImageFormat;
+    /// Returns the image format that the machines need. `custom_box` is true if the user supplied a
+    /// Vagrant box.
+    fn form(&self, custom_box: bool) -> ImageFormat;
 
-    /// Creates everything that the machines need but Vagrant does not create. Fails if the network
-    /// is in use. Returns a warning if the machines may have problems.
+    /// Creates the resources that the machines need but Vagrant does not create. Fails if the
+    /// network is in use. Returns a warning for problems that do not prevent the run.
     async fn prepare(
         &self,
         site: &MachineSite,
         cancel: &CancellationToken,
     ) -> Result<Option<String>, MachineError>;
 
-    /// The OpenSSH configuration for a running machine. Its address must not be on the private
-    /// network, which scenarios break.
+    /// Returns the OpenSSH configuration for a running machine. The address must be outside the
+    /// private network, so that network faults do not interrupt ssh.
     async fn ssh_config(
         &self,
         vagrant: &Vagrant,
@@ -64,25 +64,25 @@ pub trait Provider: std::fmt::Debug + Send + Sync {
         machine: &Machine,
     ) -> Result<String, MachineError>;
 
-    /// Why the machines lack a capability, or `None` if they have it.
+    /// Returns the reason that the machines lack a capability, or `None` if it is available.
     async fn lacks(&self, _capability: Capability) -> Option<Problem> {
         None
     }
 
-    /// Reads the state of a machine. The proof must change when the machine is restarted.
+    /// Reads a machine's power state. [`PowerReport::proof`] must differ between boots.
     async fn state(&self, id: &str) -> Result<PowerReport, MachineError>;
 
-    /// Switches a machine.
+    /// Changes a machine's power state.
     async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError>;
 
-    /// Plugs in or pulls the cable of a machine's private network.
+    /// Plugs in or unplugs a machine's private network interface.
     async fn set_link(&self, id: &str, network: Ipv4Net, up: bool) -> Result<(), MachineError>;
 
-    /// Reads whether the cable of a machine's private network is plugged in.
+    /// Reads the link state of a machine's private network interface.
     async fn link(&self, id: &str, network: Ipv4Net) -> Result<Link, MachineError>;
 
-    /// Cuts the power to a machine that it has created: no more packets reach `network`, and unsynced
-    /// data is lost. Returns the proof, if that takes more than switching the machine off.
+    /// Cuts the power to a machine that Quorate built, so that it sends no more packets and loses
+    /// unsynced data. Returns a description of any work done beyond [`Switch::Off`].
     async fn cut_power(
         &self,
         id: &str,
@@ -94,8 +94,8 @@ pub trait Provider: std::fmt::Debug + Send + Sync {
         Ok(None)
     }
 
-    /// Keeps a machine that it has created from answering on `network` while it is paused, or lets
-    /// it answer again. A paused virtual machine is silent anyway.
+    /// Drops or restores a built machine's traffic on the private network while it is paused. The
+    /// default does nothing, because a paused virtual machine is already unresponsive.
     async fn set_silent(
         &self,
         _id: &str,
@@ -105,44 +105,44 @@ pub trait Provider: std::fmt::Debug + Send + Sync {
         Ok(())
     }
 
-    /// The directory of this host with the disks of its machines, unless it cannot be found.
+    /// Returns the host directory that stores machine disks, if it can be determined.
     async fn storage(&self) -> Option<PathBuf>;
 
-    /// Lists what exists with this prefix.
+    /// Lists the resources whose names start with `prefix`, each as `KIND NAME`.
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError>;
 
-    /// Removes everything with this prefix.
+    /// Removes all resources whose names start with `prefix`.
     async fn remove(&self, prefix: &str) -> Result<(), MachineError>;
 
-    /// How to restore settings of this host that Quorate could not restore after it removed the
-    /// last machine.
+    /// Returns instructions for restoring any host settings that Quorate failed to restore after
+    /// removing the last machine.
     async fn unrestored(&self) -> Option<String> {
         None
     }
 }
 
-/// What can be done to the power of a machine.
+/// A change to a machine's power state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Switch {
     /// Powers the machine on.
     On,
-    /// Cuts the power.
+    /// Powers the machine off without a shutdown.
     Off,
-    /// Freezes it.
+    /// Freezes the machine.
     Pause,
-    /// Lets it continue.
+    /// Resumes a paused machine.
     Resume,
 }
 
-/// A kind of object that a provider creates, such as networks. The names start with the run's
-/// prefix.
+/// A kind of provider resource, such as a VM or network. Resource names start with the prefix of
+/// the run that created them.
 #[derive(Debug)]
 pub(super) struct ResourceKind {
-    /// The name of this kind.
+    /// The name of the kind, such as `network`.
     pub(super) what: &'static str,
-    /// Prints one per line, with the name first.
+    /// A command that prints one resource per line, starting with its name.
     pub(super) list: Command,
-    /// Removes these. All commands run, even if one of them fails.
+    /// Returns the commands that remove the named resources. All run, even if one fails.
     pub(super) remove: fn(&[String]) -> Vec<Command>,
 }
 
@@ -155,18 +155,18 @@ impl ResourceKind {
                     .stdout
                     .lines()
                     .filter_map(|line| line.split([' ', '"']).find(|word| !word.is_empty()));
-                // The name of one run may be the start of another's.
-                let is_meant = |name: &&str| {
+                // Match whole run IDs: `quorate-1` must not match `quorate-12-master1`.
+                let matches_prefix = |name: &&str| {
                     let rest = name.strip_prefix(prefix);
                     rest.is_some_and(|rest| {
                         prefix.ends_with('-') || rest.is_empty() || rest.starts_with(['-', '_'])
                     })
                 };
-                Ok(names.filter(is_meant).map(str::to_owned).collect())
+                Ok(names.filter(matches_prefix).map(str::to_owned).collect())
             }
-            // Without the provider's tool, there are none.
+            // If the provider is not installed, it has no resources.
             Err(ProcessError::Start { program, .. }) if !is_on_path(&program) => Ok(Vec::new()),
-            // There are no volumes either.
+            // Without a libvirt storage pool, there are no volumes.
             Err(error) if error.mentions("Storage pool not found") => Ok(Vec::new()),
             Err(error) => Err(error.into()),
         }
@@ -182,14 +182,14 @@ impl ResourceKind {
             last = command.output().await.err().or(last);
         }
         match last {
-            // Some errors are harmless, for example if an inactive network cannot be stopped. Fail
-            // only if something is left.
+            // Some errors are harmless, such as failing to stop an inactive network. Fail only if
+            // resources remain.
             Some(error) if !self.names(prefix).await?.is_empty() => Err(error.into()),
             _ => Ok(()),
         }
     }
 
-    /// Lists the objects of all kinds.
+    /// Lists the resources of all kinds, each as `KIND NAME`.
     pub(super) async fn list(all: &[Self], prefix: &str) -> Result<Vec<String>, MachineError> {
         let mut listed = Vec::new();
         for kind in all {

@@ -1,16 +1,16 @@
-//! Lists all providers, and chooses one for a run.
+//! The list of providers, and the logic that selects one for a run.
 
 use quorate_model::Cluster;
 use quorate_remote::error::MachineError;
 
-use super::finding::{Finding, Status, refuse_blocking};
+use super::finding::{Finding, Status, fail_if_blocking};
 use super::host::Host;
 use super::provider::Provider;
 use super::vm::Vms;
 use super::{docker, libvirt, network, tools, virtualbox};
 use crate::artifact::ImageFormat;
 
-/// All providers, the preferred ones first.
+/// Returns all providers in order of preference.
 pub fn all() -> Vec<Box<dyn Provider>> {
     vec![
         Box::new(Vms(virtualbox::VirtualBox)),
@@ -19,7 +19,7 @@ pub fn all() -> Vec<Box<dyn Provider>> {
     ]
 }
 
-/// Finds a provider by its name.
+/// Looks up a provider by name. The error lists the valid names.
 pub fn by_name(name: &str) -> Result<Box<dyn Provider>, MachineError> {
     all()
         .into_iter()
@@ -27,13 +27,13 @@ pub fn by_name(name: &str) -> Result<Box<dyn Provider>, MachineError> {
         .ok_or_else(|| {
             let names: Vec<&str> = all().iter().map(|provider| provider.name()).collect();
             MachineError::new(
-                format!("there is no provider `{name}`"),
+                format!("unknown provider `{name}`"),
                 format!("choose one of {}", names.join(", ")),
             )
         })
 }
 
-/// What a provider finds on a host for a topology, on the network that its machines would use now.
+/// Runs a provider's host checks against the network that `cluster` would currently be given.
 pub(super) async fn findings(
     provider: &dyn Provider,
     host: &Host,
@@ -44,18 +44,18 @@ pub(super) async fn findings(
     provider.findings(host, Some(&cluster)).await
 }
 
-/// The provider that [`choose`] would return, if it creates virtual machines. This skips the slow
-/// checks of Docker, which is always the last choice.
+/// Returns the provider that [`choose`] would select, if it is a hypervisor. Skips the slow checks
+/// for Docker, which is always the last choice.
 pub async fn usable_hypervisor(
     host: &Host,
     requested: Option<&str>,
     cluster: &Cluster,
 ) -> Option<Box<dyn Provider>> {
-    refuse_blocking(&tools::findings(host)).ok()?;
+    fail_if_blocking(&tools::findings(host)).ok()?;
     for provider in all() {
         if provider.form(false) != ImageFormat::Image
             && requested.is_none_or(|name| name == provider.name())
-            && refuse_blocking(&findings(provider.as_ref(), host, cluster).await).is_ok()
+            && fail_if_blocking(&findings(provider.as_ref(), host, cluster).await).is_ok()
         {
             return Some(provider);
         }
@@ -63,28 +63,28 @@ pub async fn usable_hypervisor(
     None
 }
 
-/// The provider of a run.
+/// The result of [`choose`].
 #[derive(Debug)]
 pub struct ChosenProvider {
-    /// The provider that was chosen.
+    /// The selected provider.
     pub provider: Box<dyn Provider>,
-    /// Why it was chosen.
+    /// Why the provider was selected, such as `as requested`.
     pub reason: &'static str,
-    /// What is wrong with each provider that is installed and would have been preferred.
+    /// One message for each preferred provider that is installed but unusable.
     pub skipped: Vec<String>,
 }
 
-/// Chooses the requested provider, or else the first one that works on the host and can run the
-/// topology.
+/// Selects the `requested` provider, or else the first one that can run `cluster` on `host`. Fails
+/// with the blocking findings if there is no usable provider.
 pub async fn choose(
     host: &Host,
     requested: Option<&str>,
     cluster: &Cluster,
 ) -> Result<ChosenProvider, MachineError> {
-    refuse_blocking(&tools::findings(host))?;
+    fail_if_blocking(&tools::findings(host))?;
     if let Some(name) = requested {
         let provider = by_name(name)?;
-        refuse_blocking(&findings(provider.as_ref(), host, cluster).await)?;
+        fail_if_blocking(&findings(provider.as_ref(), host, cluster).await)?;
         return Ok(ChosenProvider {
             provider,
             reason: "as requested",
@@ -108,7 +108,8 @@ pub async fn choose(
             skipped.push(format!("not using {}: {problem}", provider.name()));
         }
     }
-    let fix = "install and start Docker with `quorate setup`; `quorate doctor` has fixes for all providers";
+    let fix = "run `quorate setup` to install and start Docker, or `quorate doctor` to see the \
+        fixes for each provider";
     Err(MachineError::new(
         format!("no provider works on this host:{problems}"),
         fix,

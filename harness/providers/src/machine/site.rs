@@ -1,4 +1,4 @@
-//! Where a run keeps its machines on this host, and how it names them.
+//! The file locations and resource names of a run's machines on this host.
 
 use std::path::PathBuf;
 
@@ -10,29 +10,30 @@ use crate::artifact::NodeImage;
 /// The files and names that belong to the machines of a run.
 #[derive(Debug, Clone)]
 pub struct MachineSite {
-    /// The run's id.
+    /// The run ID.
     pub run: String,
-    /// The run's directory.
+    /// The run directory.
     pub directory: PathBuf,
-    /// The log of Vagrant's output.
+    /// The file that receives Vagrant's output.
     pub log: PathBuf,
-    /// The private network of the machines.
+    /// The cluster's private network.
     pub network: Ipv4Net,
-    /// What the machines start from.
+    /// The box or image that the machines boot from.
     pub vm_box: VmBox,
 }
 
 /// A Vagrant box for virtual machines, or an image for containers.
 #[derive(Debug, Clone, Default)]
 pub struct VmBox {
-    /// Vagrant's name for it.
+    /// The box name or image reference.
     pub name: String,
-    /// The file that contains it. Without one, Vagrant downloads the box.
+    /// The local box file. If a box has none, Vagrant downloads it by name.
     pub file: Option<PathBuf>,
 }
 
 impl VmBox {
-    /// The box that the user chose for virtual machines, or else what Quorate built.
+    /// Returns the user's `chosen` box if a bundle was built for it, and otherwise the `built`
+    /// image.
     pub fn new(chosen: Option<&str>, built: &NodeImage) -> Self {
         match chosen.filter(|_| built.bundle.is_some()) {
             Some(name) => Self {
@@ -53,23 +54,23 @@ impl VmBox {
 }
 
 impl MachineSite {
-    /// The prefix of everything that the provider creates for this run.
+    /// Returns the name prefix of the run's provider resources.
     pub fn prefix(&self) -> String {
         prefix(&self.run)
     }
 
-    /// The name of a machine at the provider.
+    /// Returns the provider's name for a machine, such as `quorate-RUN-master1`.
     pub fn name(&self, machine: &MachineName) -> String {
         format!("{}-{machine}", self.prefix())
     }
 
-    /// The private key for all machines. The public key is next to it, with the suffix `.pub`.
+    /// Returns the path of the ssh key for all machines. The public key has the suffix `.pub`.
     pub(crate) fn private_key(&self) -> PathBuf {
         self.directory.join("ssh/id_ed25519")
     }
 }
 
-/// The prefix of everything that a provider creates for a run.
+/// Returns the name prefix of the provider resources that belong to `run`.
 pub fn prefix(run: &str) -> String {
     format!("quorate-{run}")
 }

@@ -1,12 +1,10 @@
-//! Checks for requirements that several providers share: tools, and a processor that can run
-//! virtual machines.
+//! Host checks that several providers share: required tools and CPU virtualization support.
 
 use super::finding::{Finding, Status};
 use super::host::Host;
 use crate::artifact::tools::{MACHINES, SKOPEO, Tool, VAGRANT, all_missing};
 
-/// Where HashiCorp explains how to install Vagrant. Ubuntu and Debian testing no longer have a
-/// package of it.
+/// HashiCorp's installation instructions. Ubuntu and Debian testing no longer package Vagrant.
 pub(super) const VAGRANT_SITE: &str = "https://developer.hashicorp.com/vagrant/install";
 
 /// Checks the tools that every provider needs.
@@ -27,10 +25,10 @@ pub(super) fn findings(host: &Host) -> Vec<Finding> {
     MACHINES.iter().map(check).collect()
 }
 
-/// Checks the tool that gets the images of pods.
+/// Checks skopeo, which downloads container images for pods.
 pub(super) async fn images(host: &Host) -> Finding {
     let help = host.run(SKOPEO.name, &["copy", "--help"]).await;
-    if help.is_ok_and(|it| !it.stdout.contains("--preserve-digests")) {
+    if help.is_ok_and(|output| !output.stdout.contains("--preserve-digests")) {
         let found = "skopeo is too old, so pods can only use the images that come with Quorate";
         return Finding::new(
             SKOPEO.name,
@@ -46,7 +44,7 @@ pub(super) async fn images(host: &Host) -> Finding {
     Finding::new(SKOPEO.name, Status::Limited, found, install(&SKOPEO))
 }
 
-/// Checks the tools that build the node image. `more` are those for the provider's form of it.
+/// Checks the tools that build the node image. `more` lists those specific to the image format.
 pub(super) fn build(host: &Host, more: &[Tool]) -> Finding {
     let part = "build tools";
     match all_missing(more, |tool| host.has_tool(tool)) {
@@ -59,12 +57,12 @@ pub(super) fn build(host: &Host, more: &[Tool]) -> Finding {
     }
 }
 
-/// How to install a tool.
+/// Returns installation instructions for a tool.
 pub(super) fn install(Tool { package, .. }: &Tool) -> String {
     format!("install it with `quorate setup`, or with `sudo apt-get install {package}`")
 }
 
-/// Checks whether the processor can run virtual machines. `None` if the host does not report it.
+/// Checks for hardware virtualization support. Returns `None` if `/proc/cpuinfo` is unreadable.
 pub(super) fn virtualization(host: &Host) -> Option<Finding> {
     let cpus = host.read("/proc/cpuinfo")?;
     let flags = cpus
@@ -77,9 +75,9 @@ pub(super) fn virtualization(host: &Host) -> Option<Finding> {
         return Some(Finding::ok(part, "supports virtualization"));
     }
     let fix = if has("hypervisor") {
-        "this host is a virtual machine itself: enable nested virtualization on its hypervisor"
+        "this host is itself a virtual machine: enable nested virtualization in its hypervisor"
     } else {
-        "enable it in the firmware settings, where it is called VT-x (Intel), or AMD-V or SVM (AMD)"
+        "enable VT-x (Intel), or AMD-V or SVM (AMD), in the firmware settings"
     };
     let found = "the processor does not support virtualization, or it is disabled (no vmx or svm in /proc/cpuinfo)";
     Some(Finding::new(part, Status::Missing, found, fix))

@@ -1,5 +1,5 @@
-//! Creates, starts, stops and removes machines with the `vagrant` command and a Vagrantfile in the
-//! run's directory.
+//! Renders a run's Vagrantfile and wraps the `vagrant` command. Also reads the state of a user's
+//! own Vagrant project, for existing clusters.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -22,14 +22,14 @@ const CONTAINERS: &str = include_str!("docker/containers.rb.tmpl");
 /// needs over 500 MiB to unpack; Quorate's own box has a much smaller one.
 const CUSTOM_BOX_MEMORY: u64 = 768 << 20;
 
-/// How long `vagrant up` may take. Containers take a few seconds.
+/// Timeout for `vagrant up`. Containers need only a few seconds.
 const UP_TIMEOUT: Duration = Duration::from_secs(600);
-/// How long a machine may take to shut down.
+/// Timeout for `vagrant halt`.
 const HALT_TIMEOUT: Duration = Duration::from_secs(150);
-/// How long `vagrant destroy` may take.
+/// Timeout for `vagrant destroy`.
 const DESTROY_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long the download of a box may take.
-const DOWNLOAD: Duration = Duration::from_secs(3600);
+/// Timeout for `vagrant box add`, which may download the box.
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Renders the Vagrantfile for a cluster.
 pub fn render(
@@ -74,12 +74,12 @@ pub fn render(
         .map(|text| text + "\n")
 }
 
-/// A Ruby string literal without interpolation.
+/// Quotes `value` as a Ruby string literal without interpolation.
 fn ruby(value: &str) -> String {
     format!("'{}'", value.replace('\\', "\\\\").replace('\'', "\\'"))
 }
 
-/// A directory with a Vagrantfile, in which Vagrant keeps its state.
+/// A Vagrant project that Quorate owns: a directory with a Vagrantfile and Vagrant's state.
 #[derive(Debug, Clone)]
 pub struct Vagrant {
     directory: PathBuf,
@@ -88,7 +88,7 @@ pub struct Vagrant {
 }
 
 impl Vagrant {
-    /// Vagrant for the Vagrantfile in `directory`. Its output goes to `log`.
+    /// Creates a handle for the project in `directory`. Vagrant's output goes to `log`.
     pub fn new(directory: PathBuf, provider: &'static str, log: PathBuf) -> Self {
         Self {
             directory,
@@ -97,7 +97,7 @@ impl Vagrant {
         }
     }
 
-    /// The directory with the Vagrantfile.
+    /// Returns the directory that contains the Vagrantfile.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
@@ -136,7 +136,7 @@ impl Vagrant {
         destroy.deadline(DESTROY_TIMEOUT).output().await.map(drop)
     }
 
-    /// Checks the Vagrantfile. The provider does not have to work on this host.
+    /// Validates the Vagrantfile. The provider does not have to be installed.
     pub async fn validate(&self, cancel: &CancellationToken) -> Result<(), ProcessError> {
         self.command("validate")
             .arg("--ignore-provider")
@@ -145,7 +145,7 @@ impl Vagrant {
             .map(drop)
     }
 
-    /// The provider's id of a machine, if the machine was created.
+    /// Returns the provider's ID for a machine, or `None` if it has not been created.
     pub fn id(&self, machine: &str) -> Option<String> {
         id(&self
             .directory
@@ -154,7 +154,7 @@ impl Vagrant {
             .join(self.provider))
     }
 
-    /// The OpenSSH configuration of a running machine.
+    /// Returns the OpenSSH configuration for a running machine.
     pub(super) async fn ssh_config(&self, machine: &MachineName) -> Result<String, ProcessError> {
         self.unlogged("ssh-config")
             .arg(machine.as_str())
@@ -167,17 +167,17 @@ impl Vagrant {
         self.unlogged(verb).log(&self.log)
     }
 
-    /// A command without a log. Logging would mix Vagrant's warnings into its output.
+    /// Returns a command whose output can be parsed. Logging would mix warnings into stdout.
     fn unlogged(&self, verb: &str) -> Command {
-        // The user's settings could point Vagrant at the user's own machines.
+        // Override variables that could point Vagrant at the user's own machines.
         without_unused_plugins(command_in(&self.directory, verb), self.provider)
             .env("VAGRANT_DOTFILE_PATH", ".vagrant")
             .env("VAGRANT_VAGRANTFILE", "Vagrantfile")
     }
 }
 
-/// The OpenSSH configuration of one or all machines in the user's own Vagrantfile. They must be
-/// running.
+/// Returns the OpenSSH configuration for one or all machines of the user's Vagrant project. The
+/// machines must be running.
 pub(crate) async fn ssh_config(
     directory: &Path,
     machine: Option<&str>,
@@ -189,8 +189,7 @@ pub(crate) async fn ssh_config(
         .map(|output| output.stdout)
 }
 
-/// The machines that were created with the Vagrantfile of a user: their names, with their providers
-/// and ids.
+/// Returns the created machines of the user's Vagrant project, as name → (provider, ID).
 pub fn created(directory: &Path) -> BTreeMap<String, (String, String)> {
     let mut machines = BTreeMap::new();
     for (machine, path) in subdirectories(machines_of(directory)) {
@@ -201,13 +200,13 @@ pub fn created(directory: &Path) -> BTreeMap<String, (String, String)> {
     machines
 }
 
-/// Whether `vagrant destroy` has removed a machine. It leaves an empty directory.
+/// Whether a machine was removed by `vagrant destroy`, which leaves its state directory empty.
 pub fn is_destroyed(directory: &Path, machine: &str) -> bool {
     let mut providers = subdirectories(machines_of(directory).join(machine)).peekable();
     providers.peek().is_some() && providers.all(|(_, path)| id(&path).is_none())
 }
 
-/// The directory in which Vagrant keeps the ids of the machines.
+/// Returns the directory in which Vagrant stores machine IDs.
 fn machines_of(directory: &Path) -> PathBuf {
     let state =
         std::env::var_os("VAGRANT_DOTFILE_PATH").map_or_else(|| ".vagrant".into(), PathBuf::from);
@@ -234,15 +233,14 @@ fn command_in(directory: &Path, verb: &str) -> Command {
     command(verb).dir(directory).env("VAGRANT_CWD", directory)
 }
 
-/// Adds a box unless Vagrant has it.
+/// Adds a box to Vagrant unless it is already installed.
 pub async fn ensure_box(
     vm_box: &VmBox,
     provider: &str,
     cancel: &CancellationToken,
 ) -> Result<(), ProcessError> {
     let VmBox { name, file } = vm_box;
-    // Vagrant fails if two processes add a box at once. Without the lock, the commands below decide
-    // what happens.
+    // Vagrant fails if two processes add a box concurrently. If locking fails, proceed anyway.
     let _lock = cache::lock(&paths::cache().join("box.lock"), cancel, || {}).await;
     // Ignore a Vagrantfile in the current directory.
     let command = |verb| without_unused_plugins(command(verb), provider).env("VAGRANT_CWD", "/");
@@ -255,11 +253,14 @@ pub async fn ensure_box(
         Some(file) => add.args(["--name", name]).arg(file),
         None => add.arg(name),
     };
-    add.deadline(DOWNLOAD).run_async(cancel).await.map(drop)
+    add.deadline(DOWNLOAD_TIMEOUT)
+        .run_async(cancel)
+        .await
+        .map(drop)
 }
 
-/// Looks for a box in the output of `vagrant box list`, for example `debian/bookworm64 (libvirt,
-/// 12.20231009.1)`.
+/// Whether `vagrant box list` output includes a box. Lines look like
+/// `debian/bookworm64 (libvirt, 12.20231009.1)`.
 fn has_box(listed: &str, name: &str, provider: &str) -> bool {
     let of = |line: &str| {
         line.strip_prefix(name)
@@ -268,7 +269,7 @@ fn has_box(listed: &str, name: &str, provider: &str) -> bool {
     listed.lines().any(|line| of(line) == Some(true))
 }
 
-/// A Vagrant command. Processes that Vagrant leaves behind must not delay its end.
+/// Returns a Vagrant command. Leftover child processes are killed, so they cannot delay completion.
 fn command(verb: &str) -> Command {
     Command::new("vagrant")
         .kill_leftovers()
@@ -287,7 +288,7 @@ fn without_unused_plugins(command: Command, provider: &str) -> Command {
     }
 }
 
-/// Finds the error message of the tool that Vagrant ran, in the last lines of Vagrant's output.
+/// Extracts the underlying tool's error message from the last lines of Vagrant's output.
 pub(crate) fn reason(tail: &[String]) -> Option<&str> {
     tail.iter()
         .find_map(|line| line.trim().strip_prefix("Stderr: "))
@@ -299,7 +300,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_reason_is_the_error_of_the_tool_that_vagrant_ran() {
+    fn reason_extracts_the_underlying_tool_error() {
         let tail = [
             "==> m: up",
             "Command: [\"docker\"]",
@@ -325,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn a_box_belongs_to_one_provider() {
+    fn has_box_matches_both_name_and_provider() {
         let listed =
             "debian/bookworm64  (libvirt, 12.20231009.1)\nquorate/emulated (libvirt, 0, (amd64))\n";
         assert!(

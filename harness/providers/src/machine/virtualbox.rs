@@ -1,4 +1,4 @@
-//! The provider `virtualbox`: virtual machines, through VBoxManage and Vagrant.
+//! The `virtualbox` provider: virtual machines, managed with VBoxManage and Vagrant.
 
 pub(super) mod findings;
 mod networks;
@@ -12,9 +12,9 @@ use quorate_remote::process::Command;
 use super::finding::Finding;
 use super::host::Host;
 use super::provider::{ResourceKind, Switch};
-use super::vm::{Hypervisor, observed, value};
+use super::vm::{Hypervisor, power_report, value};
 
-/// The tool VBoxManage.
+/// Builds VBoxManage commands and parses their output.
 #[derive(Debug)]
 pub(super) struct VirtualBox;
 
@@ -45,9 +45,9 @@ impl Hypervisor for VirtualBox {
         self.state(vm)
     }
 
-    /// Interface 1 is Vagrant's own, behind NAT.
-    fn read_interface(&self, printed: &str) -> Option<String> {
-        printed
+    /// The private network uses adapter 2. Adapter 1 is Vagrant's NAT interface.
+    fn read_interface(&self, stdout: &str) -> Option<String> {
+        stdout
             .lines()
             .any(|line| line.starts_with("nic2=") && line != "nic2=\"none\"")
             .then(|| "2".to_owned())
@@ -66,9 +66,9 @@ impl Hypervisor for VirtualBox {
         self.state(vm)
     }
 
-    fn read_link(&self, interface: &str, printed: &str) -> Option<(String, bool)> {
+    fn read_link(&self, interface: &str, stdout: &str) -> Option<(String, bool)> {
         let key = format!("cableconnected{interface}=");
-        let line = printed.lines().find(|line| line.starts_with(&key))?;
+        let line = stdout.lines().find(|line| line.starts_with(&key))?;
         Some((line.to_owned(), line.ends_with("\"on\"")))
     }
 
@@ -76,23 +76,23 @@ impl Hypervisor for VirtualBox {
         manage(["showvminfo", vm, "--machinereadable"])
     }
 
-    /// The time of the last change, in UTC, shows whether a machine was restarted.
-    fn read_state(&self, printed: &str) -> PowerReport {
-        let status = value(printed, "VMState");
-        let changed = value(printed, "VMStateChangeTime");
+    /// `VMStateChangeTime`, which is in UTC, identifies the boot.
+    fn read_state(&self, stdout: &str) -> PowerReport {
+        let status = value(stdout, "VMState");
+        let changed = value(stdout, "VMStateChangeTime");
         let since = format!("{}Z", changed.trim_end_matches('Z')).parse().ok();
-        observed(status, format!("VM is {status} since {changed}"), since)
+        power_report(status, format!("VM is {status} since {changed}"), since)
     }
 
     fn storage(&self) -> Command {
         manage(["list", "systemproperties"])
     }
 
-    fn read_storage<'a>(&self, printed: &'a str) -> Option<&'a str> {
-        Some(value(printed, "Default machine folder")).filter(|it| it.starts_with('/'))
+    fn read_storage<'a>(&self, stdout: &'a str) -> Option<&'a str> {
+        Some(value(stdout, "Default machine folder")).filter(|path| path.starts_with('/'))
     }
 
-    fn objects(&self) -> Vec<ResourceKind> {
+    fn resource_kinds(&self) -> Vec<ResourceKind> {
         vec![ResourceKind {
             what: "VM",
             list: manage(["list", "vms"]),
@@ -104,8 +104,8 @@ impl Hypervisor for VirtualBox {
         }]
     }
 
-    fn host_interface(&self, printed: &str) -> Option<(String, Command)> {
-        let name = printed
+    fn host_interface(&self, stdout: &str) -> Option<(String, Command)> {
+        let name = stdout
             .lines()
             .find_map(|line| line.strip_prefix("hostonlyadapter2="))?
             .trim_matches('"');
@@ -121,11 +121,12 @@ fn manage<'a>(args: impl IntoIterator<Item = &'a str>) -> Command {
 mod tests {
     use quorate_model::State;
 
-    use super::super::vm::{ABSENT, BUSY, says};
+    use super::super::vm::{ABSENT, BUSY, contains_any};
     use super::*;
 
-    /// The commands that Quorate uses, as documented in the manuals of VirtualBox 6.1, 7.0, 7.1 and
-    /// 7.2: <https://www.virtualbox.org/manual/topics/vboxmanage.html>. `tests/tests/vboxmanage.rs` tries them on the real tool.
+    /// The commands that Quorate uses, as documented for VirtualBox 6.1, 7.0, 7.1 and 7.2 in
+    /// <https://www.virtualbox.org/manual/topics/vboxmanage.html>. `tests/tests/vboxmanage.rs` runs
+    /// them against the real tool.
     const GRAMMAR: [&str; 11] = [
         "controlvm VM pause",
         "controlvm VM poweroff",
@@ -141,10 +142,10 @@ mod tests {
     ];
 
     #[test]
-    fn all_commands_are_documented() {
+    fn commands_match_the_documented_syntax() {
         let vm = VirtualBox;
-        let [vms] = &vm.objects()[..] else {
-            panic!("their commands are not in the list")
+        let [vms] = &vm.resource_kinds()[..] else {
+            panic!("add the commands for the new resource kind to this test")
         };
         let calls = [
             vm.switch("VM", Switch::On),
@@ -169,11 +170,11 @@ mod tests {
         assert_eq!(calls, expected.into());
     }
 
-    /// `recorded/README.md` says where the output is from.
+    /// See `recorded/README.md` for the origin of each sample.
     #[test]
-    fn the_output_of_every_version_is_parsed() {
+    fn showvminfo_output_parses_for_all_supported_versions() {
         let hostonly = Some("2");
-        for (version, printed, state, since, interface) in [
+        for (version, stdout, state, since, interface) in [
             (
                 "6.1",
                 include_str!("virtualbox/recorded/6.1-running.txt"),
@@ -224,20 +225,20 @@ mod tests {
                 hostonly,
             ),
         ] {
-            let observed = VirtualBox.read_state(printed);
+            let report = VirtualBox.read_state(stdout);
             assert_eq!(
-                (observed.state, observed.since),
+                (report.state, report.since),
                 (state, Some(since.parse().unwrap())),
                 "{version}"
             );
             assert_eq!(
-                VirtualBox.read_interface(printed).as_deref(),
+                VirtualBox.read_interface(stdout).as_deref(),
                 interface,
                 "{version}"
             );
             let link = interface.map(|_| ("cableconnected2=\"on\"".to_owned(), true));
-            assert_eq!(VirtualBox.read_link("2", printed), link, "{version}");
-            let unplugged = printed.replace("cableconnected2=\"on\"", "cableconnected2=\"off\"");
+            assert_eq!(VirtualBox.read_link("2", stdout), link, "{version}");
+            let unplugged = stdout.replace("cableconnected2=\"on\"", "cableconnected2=\"off\"");
             let link = interface.map(|_| ("cableconnected2=\"off\"".to_owned(), false));
             assert_eq!(VirtualBox.read_link("2", &unplugged), link, "{version}");
         }
@@ -245,7 +246,7 @@ mod tests {
 
     /// Recorded with 7.1.18.
     #[tokio::test]
-    async fn names_are_parsed() {
+    async fn resource_names_match_whole_prefixes() {
         let list = "\"MacOS BigSur 115\" {7977bd0d-9c56-41ef-a9f2-5ecabb714ea1}\n\
                     \"<inaccessible>\" {d67896a0-b366-4733-947b-fbed950432b9}\n\
                     \"quorate-1-master1\" {0b3ed0c4-3ab2-4c62-a4bf-2a1c39d0fb0f}\n\
@@ -261,31 +262,34 @@ mod tests {
             vms.names("quorate-").await.unwrap(),
             ["quorate-1-master1", "quorate-12-master1"]
         );
-        // VirtualBox copies each box.
+        // VirtualBox imports each box as a VM with a name like this.
         assert_eq!(vms.names("other").await.unwrap(), ["other_1798119979_4711"]);
     }
 
     /// Recorded with 6.1, 7.0 and 7.2.20 (missing machine), and 6.1 (busy machine).
     #[test]
-    fn errors_are_parsed() {
+    fn errors_are_classified_as_absent_or_busy() {
         for absent in [
             "VBoxManage: error: Could not find a registered machine named 'quorate-1-master1'",
             "Could not find a registered machine with UUID {7e261a39-d356-4eb1-a8ed-75675b149241}",
         ] {
-            assert!(says(absent, &ABSENT));
+            assert!(contains_any(absent, &ABSENT));
         }
         for other in [
             "VBoxManage: error: The object functionality is limited",
             "VBoxManage: error: The object is not ready",
         ] {
-            assert!(!says(other, &ABSENT));
+            assert!(!contains_any(other, &ABSENT));
         }
-        assert!(says("VBoxManage: error: The object is not ready", &BUSY));
+        assert!(contains_any(
+            "VBoxManage: error: The object is not ready",
+            &BUSY
+        ));
     }
 
     #[test]
-    fn a_paused_machine_is_neither_running_nor_off() {
-        let observed = VirtualBox.read_state("VMState=\"paused\"\n");
-        assert_eq!((observed.state, observed.since), (State::Paused, None));
+    fn read_state_recognizes_paused_machines() {
+        let report = VirtualBox.read_state("VMState=\"paused\"\n");
+        assert_eq!((report.state, report.since), (State::Paused, None));
     }
 }

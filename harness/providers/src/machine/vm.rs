@@ -1,5 +1,5 @@
-//! Uses virtual machines as machines. Hypervisors differ only in the command lines of their tools:
-//! see [`Hypervisor`].
+//! Implements [`Provider`] for virtual machines. VirtualBox and libvirt differ only in their
+//! command-line tools, which [`Hypervisor`] abstracts.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -23,7 +23,7 @@ use super::{network, tools, vagrant};
 use crate::artifact::ImageFormat;
 use crate::artifact::tools::BOX;
 
-/// The command lines of a hypervisor's tool, and how to parse their output.
+/// Builds commands for a hypervisor's command-line tool, and parses their output.
 #[async_trait]
 pub(super) trait Hypervisor: std::fmt::Debug + Send + Sync {
     /// Vagrant's name for the hypervisor.
@@ -31,32 +31,31 @@ pub(super) trait Hypervisor: std::fmt::Debug + Send + Sync {
 
     /// See [`Provider::findings`].
     async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<Finding>;
-    /// Switches a VM.
+    /// Returns a command that changes a VM's power state.
     fn switch(&self, vm: &str, to: Switch) -> Command;
-    /// Prints a VM's network interfaces.
+    /// Returns a command that lists a VM's network interfaces.
     fn interfaces(&self, vm: &str) -> Command;
-    /// Finds the interface of the private network in the output of [`Hypervisor::interfaces`].
-    fn read_interface(&self, printed: &str) -> Option<String>;
-    /// Plugs in or pulls the cable of an interface.
+    /// Finds the private network's interface in the output of [`Hypervisor::interfaces`].
+    fn read_interface(&self, stdout: &str) -> Option<String>;
+    /// Returns a command that plugs in or unplugs an interface.
     fn set_link(&self, vm: &str, interface: &str, up: bool) -> Command;
-    /// Prints whether the cable of an interface is plugged in.
+    /// Returns a command that prints an interface's link state.
     fn link(&self, vm: &str, interface: &str) -> Command;
-    /// Parses the output of [`Hypervisor::link`]: the line that proves it, and whether the cable is
-    /// plugged in.
-    fn read_link(&self, interface: &str, printed: &str) -> Option<(String, bool)>;
-    /// Prints a VM's state.
+    /// Parses the output of [`Hypervisor::link`] into the relevant line and whether the link is up.
+    fn read_link(&self, interface: &str, stdout: &str) -> Option<(String, bool)>;
+    /// Returns a command that prints a VM's state.
     fn state(&self, vm: &str) -> Command;
     /// Parses the output of [`Hypervisor::state`].
-    fn read_state(&self, printed: &str) -> PowerReport;
-    /// Prints the directory with the disks of the VMs.
+    fn read_state(&self, stdout: &str) -> PowerReport;
+    /// Returns a command whose output includes the directory that stores VM disks.
     fn storage(&self) -> Command;
-    /// Finds that directory in the output of [`Hypervisor::storage`].
-    fn read_storage<'a>(&self, printed: &'a str) -> Option<&'a str>;
-    /// The VMs, and then what else Vagrant creates for them and may leave behind.
-    fn objects(&self) -> Vec<ResourceKind>;
-    /// The interface of this host that Vagrant created for the private network, with the command
-    /// that removes it. Its name is in the output of [`Hypervisor::state`].
-    fn host_interface(&self, _printed: &str) -> Option<(String, Command)> {
+    /// Extracts the directory from the output of [`Hypervisor::storage`].
+    fn read_storage<'a>(&self, stdout: &'a str) -> Option<&'a str>;
+    /// Returns the kinds of resources that Vagrant creates. VMs must come first.
+    fn resource_kinds(&self) -> Vec<ResourceKind>;
+    /// Finds the private network's host interface in the output of [`Hypervisor::state`]. Returns
+    /// its name and a command that removes it.
+    fn host_interface(&self, _stdout: &str) -> Option<(String, Command)> {
         None
     }
     /// See [`Provider::allows`].
@@ -65,31 +64,30 @@ pub(super) trait Hypervisor: std::fmt::Debug + Send + Sync {
     }
 }
 
-/// What the tools print if a VM, or an interface, does not exist.
+/// Error messages that mean that a VM or interface does not exist.
 pub(super) const ABSENT: [&str; 4] = [
     "Could not find a registered machine",
     "could not be found",
     "failed to get domain",
     "Domain not found",
 ];
-/// What they print while a VM is busy with an earlier command.
+/// Error messages that mean that a VM is still busy with an earlier command.
 pub(super) const BUSY: [&str; 2] = ["locked", "The object is not ready"];
 
-/// Whether a line of an error contains one of these messages.
-pub(super) fn says(line: &str, messages: &[&str]) -> bool {
+pub(super) fn contains_any(line: &str, messages: &[&str]) -> bool {
     messages.iter().any(|message| line.contains(message))
 }
 
-/// The value in a line such as `State: running` or `VMState="running"`.
-pub(super) fn value<'a>(printed: &'a str, key: &str) -> &'a str {
-    let value = printed
+/// Extracts the value from a line such as `State: running` or `VMState="running"`, or returns `?`.
+pub(super) fn value<'a>(stdout: &'a str, key: &str) -> &'a str {
+    let value = stdout
         .lines()
         .find_map(|line| line.strip_prefix(key)?.strip_prefix([':', '=']));
     value.map_or("?", |value| value.trim().trim_matches('"'))
 }
 
-/// A state, for which all tools have the same words.
-pub(super) fn observed(status: &str, proof: String, since: Option<Timestamp>) -> PowerReport {
+/// Builds a report from a status string. All hypervisors use `running` and `paused`.
+pub(super) fn power_report(status: &str, proof: String, since: Option<Timestamp>) -> PowerReport {
     let state = match status {
         "running" => State::Running,
         "paused" => State::Paused,
@@ -101,7 +99,7 @@ pub(super) fn observed(status: &str, proof: String, since: Option<Timestamp>) ->
     }
 }
 
-/// Virtual machines as machines.
+/// Adapts a [`Hypervisor`] to the [`Provider`] trait.
 #[derive(Debug)]
 pub(super) struct Vms<H>(pub(super) H);
 
@@ -131,7 +129,7 @@ impl<H: Hypervisor> Provider for Vms<H> {
     async fn state(&self, id: &str) -> Result<PowerReport, MachineError> {
         let output = match self.run(&self.0.state(id)).await {
             Ok(output) => output,
-            Err(error) => match error.tail().iter().find(|line| says(line, &ABSENT)) {
+            Err(error) => match error.tail().iter().find(|line| contains_any(line, &ABSENT)) {
                 Some(line) => return Ok(PowerReport::new(State::Absent, line.clone())),
                 None => return Err(error.into()),
             },
@@ -155,8 +153,8 @@ impl<H: Hypervisor> Provider for Vms<H> {
         self.0.allows(host, network)
     }
 
-    fn form(&self, own_box: bool) -> ImageFormat {
-        if own_box {
+    fn form(&self, custom_box: bool) -> ImageFormat {
+        if custom_box {
             ImageFormat::Bundle
         } else {
             ImageFormat::Box(H::NAME)
@@ -183,18 +181,18 @@ impl<H: Hypervisor> Provider for Vms<H> {
     }
 
     async fn storage(&self) -> Option<PathBuf> {
-        let printed = self.run(&self.0.storage()).await.ok()?.stdout;
-        self.0.read_storage(&printed).map(PathBuf::from)
+        let stdout = self.run(&self.0.storage()).await.ok()?.stdout;
+        self.0.read_storage(&stdout).map(PathBuf::from)
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError> {
-        ResourceKind::list(&self.0.objects(), prefix).await
+        ResourceKind::list(&self.0.resource_kinds(), prefix).await
     }
 
     async fn remove(&self, prefix: &str) -> Result<(), MachineError> {
-        let objects = self.0.objects();
+        let resource_kinds = self.0.resource_kinds();
         let mut interfaces = BTreeMap::new();
-        for vm in objects[0].names(prefix).await? {
+        for vm in resource_kinds[0].names(prefix).await? {
             // Ignore the error: the VM may already be off.
             let _ = self.0.switch(&vm, Switch::Off).output().await;
             interfaces.extend(
@@ -204,12 +202,12 @@ impl<H: Hypervisor> Provider for Vms<H> {
         }
         for remove in interfaces.into_values() {
             match remove.output().await {
-                // An earlier removal was interrupted.
-                Err(error) if error.tail().iter().any(|line| says(line, &ABSENT)) => {}
+                // An earlier, interrupted cleanup already removed the interface.
+                Err(error) if error.tail().iter().any(|line| contains_any(line, &ABSENT)) => {}
                 removed => drop(removed?),
             }
         }
-        for kind in objects {
+        for kind in resource_kinds {
             kind.remove(prefix).await?;
         }
         Ok(())
@@ -233,18 +231,19 @@ pub(super) fn check_operating_system(vm_box: &VmBox, os_release: &str) -> Result
 }
 
 fn no_interface(id: &str) -> MachineError {
-    let problem =
-        format!("{id} has no second network interface, which it needs for the private network");
-    MachineError::new(problem, "check the Vagrantfile of the run")
+    let problem = format!("{id} has no second network interface for the private network");
+    MachineError::new(problem, "check the run's Vagrantfile")
 }
 
 impl<H: Hypervisor> Vms<H> {
-    /// Runs a command. Tries again while the VM is busy with an earlier one.
+    /// Runs a command, retrying for about 10 seconds while the VM is busy.
     async fn run(&self, command: &Command) -> Result<Output, ProcessError> {
         let mut tries = 20;
         loop {
             match command.clone().output().await {
-                Err(error) if tries > 0 && error.tail().iter().any(|line| says(line, &BUSY)) => {
+                Err(error)
+                    if tries > 0 && error.tail().iter().any(|line| contains_any(line, &BUSY)) =>
+                {
                     tries -= 1;
                 }
                 ended => return ended,
@@ -253,7 +252,7 @@ impl<H: Hypervisor> Vms<H> {
         }
     }
 
-    /// The interface of the private network.
+    /// Finds the VM's interface on the private network.
     async fn interface(&self, id: &str) -> Result<String, MachineError> {
         let output = self.run(&self.0.interfaces(id)).await?;
         self.0

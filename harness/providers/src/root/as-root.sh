@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# Runs a program as root on this host, for a user who is not root: as-root.sh VARIABLE,... PROGRAM ARGUMENT...
+# Runs a command as root on this host: as-root.sh VARIABLE,... PROGRAM ARGUMENT...
 #
-# This uses Docker if it can, and sudo otherwise. The program has no standard input, and inherits only the listed variables.
-# Set QUORATE_CAPABILITY if it needs an extra capability, such as SYS_MODULE. Load root-image.sh first.
+# Uses Docker if available, and sudo otherwise. The command has no stdin and inherits only the
+# listed variables. Set QUORATE_CAPABILITY to add a capability such as SYS_MODULE. Requires
+# root-image.sh.
 set -euo pipefail
 
 docker=(docker --host unix:///var/run/docker.sock)
@@ -15,7 +16,7 @@ create_root_image "${docker[@]}"
 options=(${QUORATE_CAPABILITY:+"--cap-add=$QUORATE_CAPABILITY"})
 for name in ${variables//,/ }; do options+=(--env "$name"); done
 
-# When this script is killed, Docker closes the input of the container. The program must not outlive that.
+# If this script is killed, Docker closes the container's stdin. The supervisor then exits too.
 # shellcheck disable=SC2016 # expands in the container
 supervisor='
   trap "exit 143" TERM INT
@@ -24,7 +25,7 @@ supervisor='
   "$@" < /dev/null 3<&- &
   wait $!'
 
-# A pipe that is also open for writing never ends.
+# Opening the pipe read-write keeps it from reaching EOF while this process is alive.
 exec "${docker[@]}" run --rm --label quorate.root --interactive --log-driver none --volume /:/host --network host --userns host \
   --cap-add NET_ADMIN --cap-add SYS_ADMIN --security-opt apparmor=unconfined --security-opt seccomp=unconfined \
   --security-opt label=disable "${options[@]}" quorate/root chroot /host bash -c "$supervisor" bash "$@" <> <(:)

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Creates the image quorate/root with a Docker command: create_root_image DOCKER...
-# The image has nothing but links to the programs of the host, which a container must mount at /host.
+# Creates the quorate/root image: create_root_image DOCKER_COMMAND...
+# The image contains only symlinks to the host's binaries, so containers must mount the host at
+# /host.
 create_root_image() {
   local links
   if "$@" image inspect quorate/root > /dev/null 2>&1; then return; fi

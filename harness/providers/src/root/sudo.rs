@@ -1,6 +1,6 @@
 //! Asks for the sudo password once, and keeps it valid during long downloads and builds.
 //!
-//! Unlike other programs, this `sudo` runs in the foreground, because it prompts on the terminal.
+//! Unlike Quorate's other child processes, `sudo` runs in the foreground so that it can prompt.
 
 use std::io::IsTerminal;
 use std::process::{Command, Stdio};
@@ -21,7 +21,7 @@ pub struct SudoSession {
 
 impl SudoSession {
     /// Lets sudo prompt for the password if it needs one and standard input is a terminal.
-    /// `purpose` appears in the prompt, as a phrase that fits after "to".
+    /// `purpose` completes the prompt "password for USER, to ...".
     ///
     /// # Errors
     ///
@@ -31,7 +31,7 @@ impl SudoSession {
             let prompt = format!("[sudo] password for %p, to {purpose}: ");
             // `sudo --validate` would prompt even some users whose commands need no password.
             let status = Command::new("sudo").args(["-p", &prompt, "true"]).status();
-            // If sudo is not installed, the first command that needs it reports that.
+            // If sudo is not installed, the first command that needs it reports the error.
             if status.is_ok_and(|status| !status.success()) {
                 return Err(Problem::new(
                     format!("root is required to {purpose}, but sudo failed"),

@@ -9,7 +9,7 @@ use super::*;
 use crate::artifact::cache::{Cache, create_directory};
 use crate::artifact::download::testing::{Site, archive};
 use crate::artifact::kubernetes::tests::kubernetes;
-use crate::artifact::source::tests::{context, obtain_from, refusal};
+use crate::artifact::source::tests::{context, obtain_from, unavailable_reason};
 
 fn needed_by(kubernetes_version: &str, tag: &str) -> RequiredVersion {
     RequiredVersion::etcd(&kubernetes(
@@ -30,8 +30,8 @@ pub(in crate::artifact) fn fake_etcd(path: &Path, version: &str) {
     }
 }
 
-/// Lets `install` write a program: a file cannot be executed while this process has it open for
-/// writing.
+/// Writes an executable through `install`. Writing it from this process could make executing it
+/// fail with ETXTBSY.
 fn install(path: &Path, program: String) {
     let install = Command::new("install")
         .args(["-m", "755", "/dev/stdin"])
@@ -70,7 +70,7 @@ fn cache() -> (tempfile::TempDir, Cache) {
 }
 
 #[test]
-fn the_needed_etcd_depends_on_the_version_of_kubernetes() {
+fn required_etcd_depends_on_the_kubernetes_version() {
     for (kubernetes, tag, preferred, oldest) in [
         ("1.31.3", "3.5.12-0", "3.5.12", "3.5.11"),
         ("1.35.1", "3.6.6-0", "3.6.6", "3.5.11"),
@@ -85,7 +85,7 @@ fn the_needed_etcd_depends_on_the_version_of_kubernetes() {
 }
 
 #[tokio::test]
-async fn debians_etcd_is_used_only_if_it_is_new_enough() {
+async fn obtain_uses_debian_etcd_only_if_recent_enough() {
     let (_temp, cache) = cache();
     let sources = [SoftwareSource::Debian, SoftwareSource::Cache];
     let old = obtain_from(&sources, &needed_by("1.31.3", "3.5.12-0"), &cache)
@@ -100,17 +100,20 @@ async fn debians_etcd_is_used_only_if_it_is_new_enough() {
 }
 
 #[tokio::test]
-async fn a_directory_must_have_programs_that_are_new_enough() {
+async fn directory_source_requires_complete_and_recent_binaries() {
     let (temp, cache) = cache();
     let needed = needed_by("1.36.2", "3.6.8-0");
     let path = temp.path().join("etcd");
     let source = SoftwareSource::Directory(path.clone());
     assert_eq!(
-        refusal(source.clone(), &needed, &cache).await,
+        unavailable_reason(source.clone(), &needed, &cache).await,
         "is not a directory"
     );
     fake_etcd(&path, "3.5.30");
-    assert_eq!(refusal(source.clone(), &needed, &cache).await, "has 3.5.30");
+    assert_eq!(
+        unavailable_reason(source.clone(), &needed, &cache).await,
+        "has 3.5.30"
+    );
     fake_etcd(&path, "3.6.1");
     let etcd = obtain_from(std::slice::from_ref(&source), &needed, &cache)
         .await
@@ -120,11 +123,14 @@ async fn a_directory_must_have_programs_that_are_new_enough() {
         (Version::new(3, 6, 1), 2)
     );
     std::fs::remove_file(path.join("etcdctl")).unwrap();
-    assert_eq!(refusal(source, &needed, &cache).await, "lacks etcdctl");
+    assert_eq!(
+        unavailable_reason(source, &needed, &cache).await,
+        "is missing etcdctl"
+    );
 }
 
 #[tokio::test]
-async fn the_needed_containerd_depends_on_the_version_of_kubernetes() {
+async fn required_containerd_depends_on_the_kubernetes_version() {
     let (temp, cache) = cache();
     let directory = SoftwareSource::Directory(temp.path().join("containerd"));
     for name in CONTAINERD.binaries {
@@ -147,7 +153,7 @@ async fn the_needed_containerd_depends_on_the_version_of_kubernetes() {
 }
 
 #[tokio::test]
-async fn a_release_is_downloaded_once_and_then_found_in_the_cache() {
+async fn obtain_downloads_a_release_once() {
     let (url, site) = site("3.6.8", &["etcd", "etcdctl", "etcdutl"]).serve();
     let (_temp, cache) = cache();
     let needed = needed_by("1.36.2", "3.6.8-0");
@@ -167,26 +173,26 @@ async fn a_release_is_downloaded_once_and_then_found_in_the_cache() {
         0o755
     );
     let files = std::fs::read_dir(&directory).unwrap().flatten();
-    let others = files.filter(|it| it.path().extension().is_some());
+    let others = files.filter(|file| file.path().extension().is_some());
     assert_eq!(
-        Vec::from_iter(others.map(|it| it.file_name())),
+        Vec::from_iter(others.map(|file| file.file_name())),
         ["programs.json"]
     );
     for sources in [&mirror[..], &[SoftwareSource::Cache]] {
         assert_eq!(obtain_from(sources, &needed, &cache).await.unwrap(), etcd);
     }
-    assert_eq!(site.asked_for("/v3.6.8/").len(), 2);
+    assert_eq!(site.requests_matching("/v3.6.8/").len(), 2);
 }
 
 #[tokio::test]
-async fn a_damaged_or_incomplete_release_is_refused() {
+async fn obtain_rejects_corrupt_or_incomplete_releases() {
     let needed = needed_by("1.36.2", "3.6.8-0");
     let mut tampered = site("3.6.8", ETCD.binaries);
     tampered
         .files
         .values_mut()
         .filter(|content| content.starts_with(&[0x1f, 0x8b]))
-        .for_each(|it| it.push(0));
+        .for_each(|content| content.push(0));
     let (_temp, cache) = cache();
     let error = obtain_from(
         &[SoftwareSource::Mirror(tampered.serve().0)],
@@ -201,11 +207,14 @@ async fn a_damaged_or_incomplete_release_is_refused() {
     );
 
     let incomplete = SoftwareSource::Mirror(site("3.6.8", &["etcd"]).serve().0);
-    assert_eq!(refusal(incomplete, &needed, &cache).await, "lacks etcdctl");
+    assert_eq!(
+        unavailable_reason(incomplete, &needed, &cache).await,
+        "is missing etcdctl"
+    );
 
     let older = SoftwareSource::Mirror(site("3.6.7", ETCD.binaries).serve().0);
     assert!(
-        refusal(older, &needed, &cache)
+        unavailable_reason(older, &needed, &cache)
             .await
             .ends_with("/v3.6.8/SHA256SUMS: 404 Not Found")
     );
@@ -222,7 +231,7 @@ fn coredns_binary(version: &str) -> String {
 }
 
 #[tokio::test]
-async fn the_coredns_of_kubeadm_is_preferred_to_the_one_on_conda_forge() {
+async fn cache_prefers_kubeadm_coredns_over_conda_forge() {
     let (_temp, cache) = cache();
     let needed =
         RequiredVersion::coredns(&kubernetes("1.34.3", &["r.k8s.io/coredns/coredns:v1.12.1"]));
@@ -238,7 +247,7 @@ async fn the_coredns_of_kubeadm_is_preferred_to_the_one_on_conda_forge() {
         "1.11.3",
     );
     assert_eq!(
-        refusal(SoftwareSource::Cache, &needed, &cache).await,
+        unavailable_reason(SoftwareSource::Cache, &needed, &cache).await,
         "does not have 1.12.1"
     );
     fake_coredns(
@@ -264,18 +273,18 @@ async fn the_coredns_of_kubeadm_is_preferred_to_the_one_on_conda_forge() {
     ] {
         assert_eq!(version(source).await, "1.12.1");
     }
-    assert_eq!(site.asked_for("/v1.12.1/").len(), 2);
+    assert_eq!(site.requests_matching("/v1.12.1/").len(), 2);
 }
 
 #[tokio::test]
-async fn a_cluster_can_do_without_dns_unless_the_scenario_needs_it() {
+async fn coredns_is_optional_unless_required() {
     let (_temp, cache) = cache();
     let kubernetes = kubernetes(
         "1.34.3",
         &["r.k8s.io/coredns/coredns:v1.12.1", "r.k8s.io/etcd:3.6.5-0"],
     );
     let context = context(&cache);
-    // No source had it a moment ago, so this does not wait for the network.
+    // Record a recent miss, so that the test does not use the network.
     RequiredVersion::coredns(&kubernetes)
         .miss(&context)
         .record()
@@ -306,7 +315,7 @@ async fn a_cluster_can_do_without_dns_unless_the_scenario_needs_it() {
     );
 }
 
-/// A site like that of cri-tools, whose checksum files have nothing but the sum.
+/// A mirror laid out like cri-tools, whose checksum files contain only the hash.
 fn crictl_site(change: impl FnOnce(&mut Vec<u8>)) -> SoftwareSource {
     let program = "#!/bin/sh\necho crictl version v1.36.0\n".to_owned();
     let mut content = archive([("crictl".to_owned(), program)]);
@@ -320,7 +329,7 @@ fn crictl_site(change: impl FnOnce(&mut Vec<u8>)) -> SoftwareSource {
 }
 
 #[tokio::test]
-async fn machines_get_the_stand_in_for_crictl_until_the_real_one_is_downloaded() {
+async fn crictl_uses_the_shim_until_downloaded() {
     let (_temp, cache) = cache();
     let context = context(&cache);
     let kubernetes = kubernetes("1.36.2", &[]);
@@ -332,12 +341,12 @@ async fn machines_get_the_stand_in_for_crictl_until_the_real_one_is_downloaded()
         crictl(&kubernetes, &[], &context).await.unwrap(),
         Some(real)
     );
-    let stand_in = crictl(&kubernetes, &[SoftwareSource::Debian], &context).await;
-    assert_eq!(stand_in.unwrap(), None);
+    let shim = crictl(&kubernetes, &[SoftwareSource::Debian], &context).await;
+    assert_eq!(shim.unwrap(), None);
 }
 
 #[tokio::test]
-async fn a_crictl_with_the_wrong_checksum_is_an_error() {
+async fn crictl_rejects_a_wrong_checksum() {
     let (_temp, cache) = cache();
     let sources = [
         crictl_site(|archive| archive.push(0)),
@@ -349,7 +358,7 @@ async fn a_crictl_with_the_wrong_checksum_is_an_error() {
 }
 
 #[tokio::test]
-async fn debians_etcd_is_only_a_substitute_for_that_of_kubeadm() {
+async fn etcd_falls_back_to_debian_until_the_kubeadm_version_is_cached() {
     let (_temp, cache) = cache();
     let context = context(&cache);
     let kubernetes = kubernetes("1.33.4", &["r.k8s.io/etcd:3.5.21-0"]);

@@ -6,7 +6,7 @@ use sha2::{Digest, Sha256};
 use super::*;
 use crate::artifact::cache::{Cache, create_directory};
 use crate::artifact::download::testing::Site;
-use crate::artifact::source::tests::{obtain_from, refusal};
+use crate::artifact::source::tests::{obtain_from, unavailable_reason};
 
 const VERSION: &str = "3.32.1";
 const MANIFEST_TEXT: &str = "kind: DaemonSet\nspec:\n  - image: quay.io/calico/cni:v3.32.1\n    image: \"quay.io/calico/node:v3.32.1\"\n  - image: quay.io/calico/cni:v3.32.1\n";
@@ -37,7 +37,7 @@ fn image(tag: &str) -> Vec<u8> {
     archive.into_inner().unwrap()
 }
 
-/// The files of a release, by path.
+/// Returns the files of a fake release, as (path, contents) pairs.
 fn files(images: &[&str]) -> Vec<(String, Vec<u8>)> {
     let manifest = (MANIFEST.to_owned(), MANIFEST_TEXT.as_bytes().to_vec());
     let images = images.iter().map(|name| {
@@ -82,7 +82,7 @@ fn cache() -> (tempfile::TempDir, Cache) {
 }
 
 #[tokio::test]
-async fn a_release_is_downloaded_once_and_only_the_images_of_its_manifest_are_kept() {
+async fn obtain_downloads_once_and_keeps_only_referenced_images() {
     let (_temp, cache) = cache();
     let (site, sum) = site(&["cni", "node", "typha"]);
     let (url, site) = site.serve();
@@ -114,7 +114,7 @@ async fn a_release_is_downloaded_once_and_only_the_images_of_its_manifest_are_ke
     );
     let mut left: Vec<_> = std::fs::read_dir(directory.join(IMAGES))
         .unwrap()
-        .map(|it| it.unwrap().file_name())
+        .map(|entry| entry.unwrap().file_name())
         .collect();
     left.sort();
     assert_eq!(left, ["calico-cni.tar", "calico-node.tar"]);
@@ -125,11 +125,11 @@ async fn a_release_is_downloaded_once_and_only_the_images_of_its_manifest_are_ke
             calico
         );
     }
-    assert_eq!(site.asked_for(".tgz").len(), 1);
+    assert_eq!(site.requests_matching(".tgz").len(), 1);
 }
 
 #[tokio::test]
-async fn a_wrong_checksum_is_refused_before_the_download() {
+async fn obtain_checks_the_pinned_checksum_before_downloading() {
     let (_temp, cache) = cache();
     let (site, _) = site(&["cni", "node"]);
     let (url, site) = site.serve();
@@ -145,11 +145,11 @@ async fn a_wrong_checksum_is_refused_before_the_download() {
         error.to_string().contains(&format!("expected {expected}")),
         "{error}"
     );
-    assert_eq!(site.asked_for(".tgz"), Vec::<String>::new());
+    assert_eq!(site.requests_matching(".tgz"), Vec::<String>::new());
 }
 
 #[tokio::test]
-async fn a_damaged_download_is_not_kept() {
+async fn obtain_discards_a_corrupt_download() {
     let (_temp, cache) = cache();
     let (mut site, _) = site(&["cni", "node"]);
     site.files
@@ -168,19 +168,19 @@ async fn a_damaged_download_is_not_kept() {
         "{error}"
     );
     assert_eq!(
-        refusal(SoftwareSource::Cache, &wanted(None), &cache).await,
+        unavailable_reason(SoftwareSource::Cache, &wanted(None), &cache).await,
         format!("does not have {VERSION}")
     );
 }
 
 #[tokio::test]
-async fn damaged_directories_in_the_cache_are_replaced() {
+async fn obtain_replaces_corrupt_cache_directories() {
     let (_temp, cache) = cache();
     let (site, sum) = site(&["cni", "node"]);
     let (url, site) = site.serve();
     let name = format!("{}-v{VERSION}", cache::site_name(&url));
     let directory = cache.directory("calico");
-    // An interrupted attempt left another archive, and the release lacks its images.
+    // Simulate a stale partial download, and a cached release without its images.
     create_directory(&directory.join(format!("{name}.part"))).unwrap();
     std::fs::write(
         directory
@@ -204,17 +204,17 @@ async fn damaged_directories_in_the_cache_are_replaced() {
         (calico.images.len(), calico.binaries.directory),
         (2, Some(directory.join(name)))
     );
-    assert_eq!(site.asked_for(".tgz").len(), 1);
+    assert_eq!(site.requests_matching(".tgz").len(), 1);
 }
 
 #[tokio::test]
-async fn a_release_must_have_all_images_of_its_manifest() {
+async fn obtain_fails_if_a_referenced_image_is_missing() {
     let (_temp, cache) = cache();
     let source = SoftwareSource::Mirror(site(&["cni"]).0.serve().0);
-    // A suite would skip a Calico that is only unavailable.
+    // The error must not be `Unavailable`, which would make a suite skip the scenario.
     let Err(ArtifactError::Failed(reason)) = obtain_from(&[source], &wanted(None), &cache).await
     else {
-        panic!("this must be an error");
+        panic!("expected ArtifactError::Failed");
     };
     assert!(
         reason.contains("calico/node:v3.32.1 in images/"),
@@ -223,13 +223,13 @@ async fn a_release_must_have_all_images_of_its_manifest() {
 }
 
 #[tokio::test]
-async fn an_unpacked_release_is_used_where_it_is() {
+async fn directory_source_uses_an_unpacked_release_in_place() {
     let (temp, cache) = cache();
     let path = temp.path().join("calico");
     let source = SoftwareSource::Directory(path.clone());
     assert_eq!(
-        refusal(source.clone(), &wanted(None), &cache).await,
-        "lacks manifests/calico.yaml"
+        unavailable_reason(source.clone(), &wanted(None), &cache).await,
+        "is missing manifests/calico.yaml"
     );
     for (name, content) in files(&["cni", "node"]) {
         let file = path.join(name);
@@ -245,7 +245,7 @@ async fn an_unpacked_release_is_used_where_it_is() {
     );
     let pinned = wanted(Some(&"0".repeat(64)));
     assert!(
-        refusal(source.clone(), &pinned, &cache)
+        unavailable_reason(source.clone(), &pinned, &cache)
             .await
             .starts_with("is unpacked")
     );
@@ -254,13 +254,13 @@ async fn an_unpacked_release_is_used_where_it_is() {
         sha256: None,
     };
     assert_eq!(
-        refusal(source, &other, &cache).await,
+        unavailable_reason(source, &other, &cache).await,
         "has quay.io/calico/cni:v3.32.1, not v3.31.0"
     );
 }
 
 #[test]
-fn images_without_a_registry_are_from_docker_hub() {
+fn image_names_default_to_docker_hub() {
     for (name, expected) in [
         ("busybox:1", "docker.io/library/busybox:1"),
         ("calico/node:v1", "docker.io/calico/node:v1"),

@@ -7,7 +7,7 @@ use crate::artifact::download::testing::Site;
 use crate::artifact::kubernetes::tests::fake_binaries;
 use crate::artifact::source::tests::context;
 
-/// The address of a site that has the newest release, or that refuses connections.
+/// Returns the URL of a server that has the newest release, or of a closed port unless `is_up`.
 fn site(is_up: bool) -> String {
     if !is_up {
         return format!(
@@ -21,7 +21,8 @@ fn site(is_up: bool) -> String {
     flaky_site(0)
 }
 
-/// The address of a site that has the newest release, but fails at first.
+/// Returns the URL of a server that has the newest release, but fails the first `failures`
+/// requests.
 fn flaky_site(failures: usize) -> String {
     let mut site = Site::default();
     site.failures = failures;
@@ -35,8 +36,7 @@ fn flaky_site(failures: usize) -> String {
     site.serve().0
 }
 
-/// The default with these sites, with or without a conda client, and with these releases in the
-/// cache.
+/// Returns the default as `SOURCE VERSION`, given which sites are up and which releases are cached.
 async fn decide(kubernetes: bool, etcd: bool, has_conda: bool, cached: &[&str]) -> String {
     let temp = tempfile::tempdir().unwrap();
     let cache = Cache::at(temp.path());
@@ -87,12 +87,12 @@ async fn decide_explains_how_to_get_kubernetes_if_no_source_has_it() {
 }
 
 #[tokio::test]
-async fn the_default_is_the_newest_proven_release_of_the_first_source_that_can_be_used() {
+async fn decide_picks_the_newest_release_of_the_first_usable_source() {
     for (kubernetes, etcd, has_conda, cached, expected) in [
         (true, true, true, &[][..], "upstream 1.37.4"),
         (false, true, true, &[], "conda-forge 1.34"),
         (true, false, true, &[], "conda-forge 1.34"),
-        // An earlier download stays the default, with or without a network.
+        // An earlier download remains the default, with or without network access.
         (
             false,
             false,
@@ -115,7 +115,7 @@ async fn the_default_is_the_newest_proven_release_of_the_first_source_that_can_b
             "conda-forge 1.34.3",
         ),
         (false, false, true, &["upstream 1.37.2"], "conda-forge 1.34"),
-        // Other releases and other sites do not become the default.
+        // Older releases and other mirrors never become the default.
         (
             false,
             false,
@@ -138,7 +138,7 @@ async fn the_default_is_the_newest_proven_release_of_the_first_source_that_can_b
 }
 
 #[tokio::test]
-async fn a_temporary_error_never_changes_the_version() {
+async fn decide_does_not_fall_back_on_temporary_errors() {
     for (failures, expected) in [(1, Some(SoftwareSource::Upstream)), (99, None)] {
         let temp = tempfile::tempdir().unwrap();
         let site = flaky_site(failures);
@@ -148,12 +148,12 @@ async fn a_temporary_error_never_changes_the_version() {
             has_conda: true,
         };
         let decided = sources.decide(&context(&Cache::at(temp.path()))).await;
-        assert_eq!(decided.ok().map(|it| it.source), expected);
+        assert_eq!(decided.ok().map(|default| default.source), expected);
     }
 }
 
 #[test]
-fn help_texts_name_the_default_versions() {
+fn help_text_names_the_default_versions() {
     let newest = Release::newest(|_| true);
     let conda = Release::newest(|release| release.conda_forge);
     let expected = format!("{newest}, or {conda} if it cannot be downloaded");
@@ -164,7 +164,7 @@ fn help_texts_name_the_default_versions() {
         let text =
             std::fs::read_to_string(std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join(file))
                 .unwrap();
-        // Line breaks, continued strings and comments may come between the words.
+        // Ignore line breaks, string continuations and comment markers between the words.
         let text = text
             .split_whitespace()
             .filter(|word| !matches!(*word, "\\" | "///" | "#"))

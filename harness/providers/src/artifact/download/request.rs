@@ -1,5 +1,6 @@
-//! Sends requests with the proxy and the certificates of this host, and tells apart a site that this
-//! host cannot use from one that fails just now.
+//! HTTP requests that honor the host's proxy and CA certificates. Classifies each failure as
+//! permanent for this host ([`ArtifactError::Unavailable`]) or transient
+//! ([`ArtifactError::Temporary`]).
 
 use std::io::ErrorKind;
 use std::sync::LazyLock;
@@ -15,25 +16,29 @@ use ureq::{Agent, Error, Proxy, RequestBuilder, Timeout};
 use crate::artifact::error::{ArtifactError, Result};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time limit for a site to send more data.
+/// Timeout for the server to send more data.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
-/// The pauses between the attempts.
-const PAUSES: [Duration; 2] = [Duration::from_millis(300), Duration::from_millis(1500)];
+/// The delay before each retry.
+const RETRY_DELAYS: [Duration; 2] = [Duration::from_millis(300), Duration::from_millis(1500)];
 
-/// The authorities that this system trusts. If it has none, those of Mozilla.
+/// The system's trusted CA certificates, or Mozilla's if the system has none.
 static ROOTS: LazyLock<RootCerts> = LazyLock::new(|| {
     let roots = rustls_native_certs::load_native_certs().certs;
     if roots.is_empty() {
         return RootCerts::WebPki;
     }
-    RootCerts::from(roots.iter().map(|it| Certificate::from_der(it).to_owned()))
+    RootCerts::from(
+        roots
+            .iter()
+            .map(|der| Certificate::from_der(der).to_owned()),
+    )
 });
 
-/// An attempt that has failed.
+/// The error from one failed attempt.
 #[derive(Debug)]
 pub(super) enum Attempt {
-    /// Another one may succeed.
-    Repeatable(ArtifactError),
+    /// A retry may succeed.
+    Retryable(ArtifactError),
     Final(ArtifactError),
 }
 
@@ -43,17 +48,19 @@ impl From<ArtifactError> for Attempt {
     }
 }
 
-/// Tries a few times. This blocks.
+/// Calls `attempt` up to three times, blocking the thread between retries.
 pub(super) fn with_retries<T>(
     cancel: &CancellationToken,
     attempt: impl Fn() -> Result<T, Attempt>,
 ) -> Result<T> {
-    let mut pauses = PAUSES.into_iter().take_while(|_| !cancel.is_cancelled());
+    let mut pauses = RETRY_DELAYS
+        .into_iter()
+        .take_while(|_| !cancel.is_cancelled());
     loop {
         match attempt() {
             Ok(value) => return Ok(value),
             Err(Attempt::Final(error)) => return Err(error),
-            Err(Attempt::Repeatable(error)) => std::thread::sleep(pauses.next().ok_or(error)?),
+            Err(Attempt::Retryable(error)) => std::thread::sleep(pauses.next().ok_or(error)?),
         }
     }
 }
@@ -66,39 +73,41 @@ pub(super) fn get(url: &str) -> RequestBuilder<WithoutBody> {
         .timeout_per_read(Some(READ_TIMEOUT))
         .timeout_recv_response(Some(READ_TIMEOUT))
         .tls_config(TlsConfig::builder().root_certs(ROOTS.clone()).build())
-        .proxy(Proxy::try_from_env().filter(|_| !is_plain_and_here(url)))
-        // This also applies to redirects: programs from these sites run on this host.
-        .https_only(!is_plain_and_here(url));
+        .proxy(Proxy::try_from_env().filter(|_| !is_local_http(url)))
+        // Require HTTPS, even after redirects, because the downloaded binaries run on this host.
+        .https_only(!is_local_http(url));
     Agent::from(config.build()).get(url)
 }
 
-fn is_plain_and_here(url: &str) -> bool {
+fn is_local_http(url: &str) -> bool {
     url.starts_with("http:") && is_safe(url)
 }
 
-/// What an answer without the file means.
-pub(super) fn refused(url: &str, status: StatusCode) -> Attempt {
+/// Classifies an HTTP error status.
+pub(super) fn status_error(url: &str, status: StatusCode) -> Attempt {
     let message = format!("{url}: {status}");
     match status.as_u16() {
-        407 | 408 | 429 | 500.. => Attempt::Repeatable(ArtifactError::Temporary(message)),
+        407 | 408 | 429 | 500.. => Attempt::Retryable(ArtifactError::Temporary(message)),
         _ => Attempt::Final(ArtifactError::Unavailable(message)),
     }
 }
 
-/// What a request without an answer means.
-pub(super) fn unanswered(url: &str, error: &Error) -> Attempt {
+/// Classifies a request that failed without a usable response.
+pub(super) fn transport_error(url: &str, error: &Error) -> Attempt {
     use ArtifactError::{Temporary, Unavailable};
 
-    let proxy = Proxy::try_from_env()
-        .filter(|it| !is_plain_and_here(url) && !it.is_no_proxy(&url.parse().unwrap_or_default()));
-    let way = proxy
+    let proxy = Proxy::try_from_env().filter(|proxy| {
+        !is_local_http(url) && !proxy.is_no_proxy(&url.parse().unwrap_or_default())
+    });
+    let via = proxy
         .as_ref()
-        .map(|it| format!(" through the proxy {}:{}", it.host(), it.port()));
-    let message = format!("cannot download {url}{}: {error}", way.unwrap_or_default());
+        .map(|proxy| format!(" through the proxy {}:{}", proxy.host(), proxy.port()));
+    let message = format!("cannot download {url}{}: {error}", via.unwrap_or_default());
     let text = error.to_string();
     match error {
         _ if text.contains("certificate") => Attempt::Final(Temporary(format!(
-            "{message}. If your company has its own certificate authority, add it to this system, or name its file in SSL_CERT_FILE"
+            "{message}. If your organization uses its own certificate authority, add it to the \
+             system trust store or set SSL_CERT_FILE"
         ))),
         Error::ConnectProxyFailed(_) if text.contains("403") => {
             Attempt::Final(Unavailable(message))
@@ -106,14 +115,14 @@ pub(super) fn unanswered(url: &str, error: &Error) -> Attempt {
         Error::RequireHttpsOnly(_) | Error::BodyExceedsLimit(_) => {
             Attempt::Final(Unavailable(message))
         }
-        _ if proxy.is_some() => Attempt::Repeatable(Temporary(message)),
-        // The rest is how it looks on a host without internet.
+        _ if proxy.is_some() => Attempt::Retryable(Temporary(message)),
+        // Without a proxy, the following errors usually mean that the host has no internet access.
         Error::HostNotFound | Error::Timeout(Timeout::Connect | Timeout::Resolve) => {
-            Attempt::Repeatable(Unavailable(message))
+            Attempt::Retryable(Unavailable(message))
         }
         _ if text.contains("not known") => Attempt::Final(Unavailable(message)),
-        Error::Io(cause) if is_unreachable(cause) => Attempt::Repeatable(Unavailable(message)),
-        _ => Attempt::Repeatable(Temporary(message)),
+        Error::Io(cause) if is_unreachable(cause) => Attempt::Retryable(Unavailable(message)),
+        _ => Attempt::Retryable(Temporary(message)),
     }
 }
 

@@ -1,4 +1,4 @@
-//! A small release site on the loopback interface, for tests.
+//! A fake release server on the loopback interface, for tests.
 
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader, Write};
@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-/// An archive with these programs.
+/// Builds a `.tar.gz` archive of executables from (path, contents) pairs.
 pub(in crate::artifact) fn archive(
     binaries: impl IntoIterator<Item = (String, String)>,
 ) -> Vec<u8> {
@@ -24,17 +24,17 @@ pub(in crate::artifact) fn archive(
     archive.into_inner().unwrap().finish().unwrap()
 }
 
-/// The files of the site and the requests that it received.
+/// The files to serve and the requests received so far.
 #[derive(Default)]
 pub(in crate::artifact) struct Site {
     pub(in crate::artifact) files: HashMap<String, Vec<u8>>,
-    /// Responses for paths with this suffix break off after this many bytes of the body.
+    /// Truncates the response body after this many bytes, for paths with this suffix.
     pub(in crate::artifact) breaks_after: Mutex<Option<(&'static str, usize)>>,
-    /// Whether it always sends whole files.
+    /// Whether to ignore `Range` headers and always send whole files.
     pub(in crate::artifact) ignores_ranges: bool,
-    /// How many of the first requests get the status 503.
+    /// The number of initial requests that fail with status 503.
     pub(in crate::artifact) failures: usize,
-    asked: Mutex<Vec<String>>,
+    requests: Mutex<Vec<String>>,
 }
 
 impl Site {
@@ -47,12 +47,12 @@ impl Site {
             listener
                 .incoming()
                 .flatten()
-                .for_each(|stream| served.answer(stream));
+                .for_each(|stream| served.respond(stream));
         });
         (url, site)
     }
 
-    fn answer(&self, mut stream: TcpStream) {
+    fn respond(&self, mut stream: TcpStream) {
         let lines = BufReader::new(&stream)
             .lines()
             .map_while(Result::ok)
@@ -68,7 +68,7 @@ impl Site {
                 .parse()
                 .ok()
         });
-        self.asked.lock().unwrap().push(format!(
+        self.requests.lock().unwrap().push(format!(
             "{path}{}",
             range
                 .map(|from: usize| format!(" from {from}"))
@@ -76,7 +76,7 @@ impl Site {
         ));
         let range = range.filter(|_| !self.ignores_ranges);
         let (status, extra, body): (_, _, &[u8]) = match (self.files.get(path), range) {
-            _ if self.asked.lock().unwrap().len() <= self.failures => {
+            _ if self.requests.lock().unwrap().len() <= self.failures => {
                 ("503 Service Unavailable", String::new(), b"")
             }
             (None, _) => ("404 Not Found", String::new(), b"no such file"),
@@ -107,8 +107,8 @@ impl Site {
             .and_then(|()| stream.write_all(&body[..end]));
     }
 
-    pub(in crate::artifact) fn asked_for(&self, part: &str) -> Vec<String> {
-        self.asked
+    pub(in crate::artifact) fn requests_matching(&self, part: &str) -> Vec<String> {
+        self.requests
             .lock()
             .unwrap()
             .iter()

@@ -1,4 +1,4 @@
-//! Finds the images in an archive, in the format of `docker save`.
+//! Lists the images in a `docker save` archive.
 
 use std::fmt::Display;
 use std::fs::File;
@@ -12,9 +12,9 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 const SAVE_HINT: &str =
-    "write it with `docker save --output FILE NAME:TAG`, and do not compress it";
-/// The size limit for the list of images in an archive.
-const LIST: u64 = 1 << 20;
+    "create the archive with `docker save --output FILE NAME:TAG`, and do not compress it";
+/// The maximum size of an archive's `manifest.json`, in bytes.
+const MAX_MANIFEST_SIZE: u64 = 1 << 20;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -22,15 +22,16 @@ struct Saved {
     repo_tags: Option<Vec<String>>,
 }
 
-/// The images in an archive, once for each name, with their index. Fails unless there is one.
+/// Returns each tag in an archive with the index of its image. Fails if the archive is unreadable
+/// or has no tagged image.
 pub fn images(archive: &Path) -> Result<Vec<(ImageName, usize)>, Problem> {
     let path = archive.display();
     let unreadable = |reason: &dyn Display| {
-        let fix = "check the path, which is relative to the file that names it";
+        let fix = "check the path, which is relative to the file that references it";
         Problem::new(format!("cannot read the archive {path}: {reason}"), fix)
     };
     if !archive.is_file() {
-        return Err(unreadable(&"there is no file with this path"));
+        return Err(unreadable(&"no such file"));
     }
     let file = File::open(archive).map_err(|error| unreadable(&error))?;
     let Ok(Some(images)) = list(&file) else {
@@ -38,7 +39,7 @@ pub fn images(archive: &Path) -> Result<Vec<(ImageName, usize)>, Problem> {
         return Err(Problem::new(problem, SAVE_HINT));
     };
     if images.is_empty() {
-        let problem = format!("no image in {path} has a name");
+        let problem = format!("{path} contains no tagged images");
         return Err(Problem::new(problem, SAVE_HINT));
     }
     Ok(images)
@@ -53,14 +54,14 @@ fn list(archive: &File) -> io::Result<Option<Vec<(ImageName, usize)>>> {
     Ok(saved.map(|saved| saved.into_iter().enumerate().flat_map(named).collect()))
 }
 
-/// Reads a JSON file at the top of an archive.
+/// Reads the top-level JSON file `name` from an archive.
 fn read<T: DeserializeOwned>(mut archive: &File, name: &str) -> io::Result<Option<T>> {
     archive.rewind()?;
     for entry in tar::Archive::new(archive).entries_with_seek()? {
         let entry = entry?;
         let path = entry.path()?;
         if path.strip_prefix(".").unwrap_or(&path) == Path::new(name) {
-            let json = BufReader::new(entry.take(LIST));
+            let json = BufReader::new(entry.take(MAX_MANIFEST_SIZE));
             return Ok(Some(serde_json::from_reader(json)?));
         }
     }

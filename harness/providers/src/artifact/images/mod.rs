@@ -1,5 +1,5 @@
-//! The container images that pods use. They come from registries, from Docker on this host, or
-//! from archives, and each is copied into the cache once. The crate `cluster` serves them.
+//! Caches the container images that pods use. Images come from registries, the host's Docker
+//! daemon, or archives. `quorate-builder` serves them to the cluster from this cache.
 
 pub mod archive;
 mod skopeo;
@@ -25,34 +25,34 @@ use super::cache::Cache;
 use super::context::Context;
 use super::error::{ArtifactError, Result};
 
-/// How long a registry may take to say whether a tag in the cache has moved.
-const RECHECK: Duration = Duration::from_secs(5);
-/// How long it may take to answer for any other image.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(45);
-/// How long Docker may take to write an image to a file.
+/// Timeout for checking whether a cached tag has been updated in its registry.
+const RECHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for resolving an image that is not cached.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(45);
+/// Timeout for `docker save`.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(1800);
-/// How many images are downloaded at once.
+/// The maximum number of concurrent image downloads.
 const PARALLEL: usize = 4;
 
-/// An entry of `images` in a topology.
+/// An entry in a topology's `images` list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LocalImage {
-    /// An image that Docker has on this host.
+    /// An image in the host's Docker daemon.
     Docker(ImageName),
     /// All images in an archive.
     Archive(PathBuf),
 }
 
-/// The digests of images, by their full names.
+/// Image digests, keyed by fully qualified image name.
 pub type Digests = BTreeMap<String, String>;
 
-/// The images of a run. A name stands for the same image from its first use to the end of the run.
+/// The images of one run. Each name is pinned to the digest that it first resolves to.
 #[derive(Debug, Clone)]
 pub struct Images {
     recorder: Recorder,
-    /// The directory of the cache.
+    /// The cache directory.
     cache: PathBuf,
-    /// The address of the registry that takes the place of all others.
+    /// The URL of a registry mirror that replaces all other registries.
     mirror: Option<String>,
     known: Arc<Mutex<Known>>,
 }
@@ -60,21 +60,21 @@ pub struct Images {
 #[derive(Debug, Default)]
 struct Known {
     digests: Digests,
-    /// The locks that keep these images in the cache.
+    /// Shared locks that prevent these images from being deleted.
     held: Vec<File>,
-    /// The registries that did not answer. They are not asked again about tags in the cache.
-    silent: BTreeSet<String>,
+    /// Registries that did not respond. Their cached tags are not rechecked again.
+    unresponsive: BTreeSet<String>,
 }
 
 impl Images {
-    /// The images in the user's cache, and in the registries that this host can reach.
+    /// Uses the current user's cache, and `QUORATE_REGISTRY_MIRROR` if it is set.
     pub fn new(recorder: &Recorder) -> Self {
         let mirror = std::env::var(skopeo::MIRROR).ok();
         let mirror = mirror.filter(|mirror| !mirror.is_empty());
         Self::at(quorate_model::paths::cache(), mirror, recorder)
     }
 
-    /// The same with another cache and another mirror.
+    /// Like [`Images::new`], but with an explicit cache directory and mirror.
     pub fn at(cache: PathBuf, mirror: Option<String>, recorder: &Recorder) -> Self {
         Self {
             recorder: recorder.clone(),
@@ -84,20 +84,21 @@ impl Images {
         }
     }
 
-    /// The images that were used so far.
+    /// Returns the images used so far.
     pub fn digests(&self) -> Digests {
         self.known().digests.clone()
     }
 
-    /// Lets names stand for the images that an earlier process has used, unless they are in use here.
+    /// Adopts the digests that an earlier process pinned. Names already pinned here take
+    /// precedence.
     pub fn adopt(&self, mut digests: Digests) {
         let mut known = self.known();
         digests.append(&mut known.digests);
         known.digests = digests;
     }
 
-    /// Copies images from Docker and from archives. They hide images of the same name in
-    /// registries.
+    /// Imports images from Docker and from archives. They take precedence over registry images with
+    /// the same name.
     pub async fn bring(
         &self,
         images: &[Placed<LocalImage>],
@@ -109,19 +110,19 @@ impl Images {
         let step = self.context(cancel)?.step("copy the images");
         let work = async {
             for image in images {
-                let brought = match &image.value {
-                    LocalImage::Docker(name) => self.bring_from_docker(name, &step).await,
-                    LocalImage::Archive(path) => self.bring_from_archive(path, &step).await,
+                let imported = match &image.value {
+                    LocalImage::Docker(name) => self.import_from_docker(name, &step).await,
+                    LocalImage::Archive(path) => self.import_from_archive(path, &step).await,
                 };
-                brought.map_err(|error| error.at(&image.place))?;
+                imported.map_err(|error| error.at(&image.place))?;
             }
             Ok(())
         };
         step.end(work.await)
     }
 
-    /// Downloads images before machines ask for them, and returns their digests. An error names
-    /// the place of its image, if that has one.
+    /// Downloads images ahead of time, and returns their digests. Errors are prefixed with the
+    /// image's file location, if one is given.
     pub async fn fetch(
         &self,
         names: &[(ImageName, Option<Place>)],
@@ -143,30 +144,33 @@ impl Images {
         step.end(all.try_collect().await)
     }
 
-    /// The digest of an image that a machine asks for. Downloads the image if necessary.
+    /// Resolves an image that a machine is pulling to its digest, downloading the image if
+    /// necessary.
     pub async fn pull(&self, name: &ImageName, cancel: &CancellationToken) -> Result<String> {
         let context = self.context(cancel)?;
         self.resolve(name, &context, |message| self.recorder.notice(message))
             .await
     }
 
-    /// The digest in a name, if it is that of an image in use or of a part of one.
+    /// Returns the digest in `name` if it identifies a manifest or layer of an image that is in
+    /// use.
     pub fn part(&self, name: &ImageName) -> Option<String> {
         let file = self.file(&name.reference)?;
-        let is_beside =
-            |digest: &str| digits_of(digest).is_some_and(|it| file.with_file_name(it).exists());
-        let is_used = self.digests().values().any(|digest| is_beside(digest));
+        let is_same_image = |digest: &str| {
+            digits_of(digest).is_some_and(|digits| file.with_file_name(digits).exists())
+        };
+        let is_used = self.digests().values().any(|digest| is_same_image(digest));
         is_used.then(|| name.reference.clone())
     }
 
-    /// Deletes an image from the cache, unless a name still stands for it or a run uses it.
+    /// Deletes an image from the cache, unless a name still refers to it or a run is using it.
     pub fn discard(&self, digest: &str) {
         if let Some(store) = self.store() {
             store.discard(digest);
         }
     }
 
-    /// The file of a manifest or a layer, if the cache has it.
+    /// Returns the path of a cached manifest or layer.
     pub fn file(&self, digest: &str) -> Option<PathBuf> {
         self.store()?.file(digest)
     }
@@ -196,7 +200,7 @@ impl Images {
                 .unwrap_or(cached)
         } else {
             origin
-                .inspect(&entry, ANSWER_TIMEOUT, &context.cancel)
+                .inspect(&entry, RESOLVE_TIMEOUT, &context.cancel)
                 .await?
         };
         if store.file(&digest).is_none() {
@@ -209,7 +213,7 @@ impl Images {
         Ok(digest)
     }
 
-    /// What a tag in the cache stands for now. `None` if its registry does not say.
+    /// Resolves a cached tag again. Returns `None`, with a notice, if the registry lookup fails.
     async fn recheck(
         &self,
         name: &ImageName,
@@ -218,31 +222,35 @@ impl Images {
         context: &Context,
     ) -> Result<Option<String>> {
         let host = origin.host();
-        if !self.known().silent.contains(host) {
-            match origin.inspect(entry, RECHECK, &context.cancel).await {
+        if !self.known().unresponsive.contains(host) {
+            match origin
+                .inspect(entry, RECHECK_TIMEOUT, &context.cancel)
+                .await
+            {
                 Ok(digest) => return Ok(Some(digest)),
                 Err(ArtifactError::Cancelled) => return Err(ArtifactError::Cancelled),
                 Err(ArtifactError::Unavailable(_) | ArtifactError::Temporary(_)) => {
-                    self.known().silent.insert(host.to_owned());
+                    self.known().unresponsive.insert(host.to_owned());
                 }
                 Err(ArtifactError::Failed(error) | ArtifactError::NeedsRoot(error)) => {
-                    tracing::debug!(%error, "a tag is unknown");
+                    tracing::debug!(%error, "failed to recheck a cached tag");
                 }
             }
         }
         self.recorder.notice(format!(
-            "using {name} from the cache, because {host} does not say whether there is a newer one"
+            "using the cached {name}, because checking {host} for a newer version failed"
         ));
         Ok(None)
     }
 
-    async fn bring_from_docker(&self, name: &ImageName, step: &Context) -> Result<()> {
+    async fn import_from_docker(&self, name: &ImageName, step: &Context) -> Result<()> {
         let cancel = &step.cancel;
         let full = name.to_string();
         let Some(id) = super::node::image_id(&full, cancel).await? else {
             return Err(ArtifactError::new(
                 format!("Docker has no image {name} on this host"),
-                "build it first. If it is in a registry, remove it from `images`: machines pull it by its name",
+                "build the image first. If it is in a registry, remove it from `images`, because \
+                 machines pull such images automatically",
             ));
         };
         let entry = Store::new(&step.cache)
@@ -253,7 +261,8 @@ impl Images {
             Some(digest) => digest,
             None => {
                 step.span().progress(&full);
-                // skopeo's own client is too old for new releases of Docker, and ignores contexts.
+                // skopeo's Docker client is too old for recent daemons, and ignores Docker
+                // contexts.
                 let save = Command::new("docker")
                     .args(["save", "--output"])
                     .arg(entry.work().join(skopeo::ARCHIVE))
@@ -269,12 +278,13 @@ impl Images {
         Ok(())
     }
 
-    async fn bring_from_archive(&self, path: &Path, step: &Context) -> Result<()> {
+    async fn import_from_archive(&self, path: &Path, step: &Context) -> Result<()> {
         let unreadable = || ArtifactError::file("read", path);
         let absolute = path.canonicalize().map_err(unreadable())?;
         let file = path.metadata().map_err(unreadable())?;
         let modified = file.modified().map_err(unreadable())?;
-        let images = archive::images(path).map_err(|it| ArtifactError::Failed(it.into()))?;
+        let images =
+            archive::images(path).map_err(|problem| ArtifactError::Failed(problem.into()))?;
         for (name, position) in images {
             let version = format!("{} {modified:?} {position:?}", file.len());
             let entry = Store::new(&step.cache)
@@ -307,7 +317,7 @@ impl Images {
             source: source.to_owned(),
             sha256: [("manifest".to_owned(), digits.to_owned())].into(),
         }));
-        let held = self.store().and_then(|it| it.hold(&digest));
+        let held = self.store().and_then(|store| store.hold(&digest));
         let mut known = self.known();
         known.held.extend(held);
         known.digests.insert(name.to_string(), digest);

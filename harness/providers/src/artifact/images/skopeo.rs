@@ -1,5 +1,5 @@
-//! Copies images with skopeo. It knows the protocols of registries, the user's logins, proxies and
-//! certificates, and the formats of archives. It also verifies every digest.
+//! Copies images with skopeo, which handles registry protocols, the user's credentials, proxies,
+//! certificates and archive formats, and verifies every digest.
 
 use std::fmt;
 use std::path::Path;
@@ -15,19 +15,20 @@ use super::store::Entry;
 use crate::artifact::error::{ArtifactError, Result};
 use crate::artifact::tools;
 
-/// The variable with the address of a registry that takes the place of all others.
+/// The environment variable that redirects all pulls to one registry.
 pub(super) const MIRROR: &str = "QUORATE_REGISTRY_MIRROR";
-/// The name of an archive in the work directory. skopeo cannot read a path with a colon.
+/// A fixed name for the archive in the work directory, because skopeo rejects paths with colons.
 pub(super) const ARCHIVE: &str = "archive.tar";
-/// The manifest that a name stands for, in the work directory. It may list one for each platform.
+/// The file in the work directory for an image's top-level manifest, which may be a multi-platform
+/// index.
 const MANIFEST: &str = "manifest.json";
-/// How long a copy may take.
+/// Timeout for copying one image.
 const COPY_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// Where an image comes from.
+/// The source of an image: a registry or an archive.
 #[derive(Debug)]
 pub(super) struct Origin {
-    /// Its name in messages.
+    /// The name that was requested, for use in messages.
     wanted: ImageName,
     place: Place,
 }
@@ -43,17 +44,17 @@ enum Place {
 }
 
 impl Origin {
-    /// The registry in the name of the image, or else the mirror.
+    /// Pulls from `mirror` if one is set, and otherwise from the registry in the image name.
     pub(super) fn registry(wanted: &ImageName, mirror: Option<&str>) -> Result<Self> {
         let mut name = wanted.clone();
-        // Docker needs no TLS for a registry on this host either.
+        // Like Docker, do not require TLS for a registry on localhost.
         let host = name.registry.split(':').next();
         let mut has_tls = !matches!(host, Some("localhost" | "127.0.0.1"));
         if let Some(mirror) = mirror {
             let Some((scheme @ ("http" | "https"), address)) = mirror.split_once("://") else {
                 return Err(ArtifactError::new(
-                    format!("{MIRROR} is `{mirror}`, which is not the address of a registry"),
-                    "start it with `http://` or `https://`, as in `http://127.0.0.1:5000`",
+                    format!("{MIRROR} is `{mirror}`, which is not a registry URL"),
+                    "include `http://` or `https://`, as in `http://127.0.0.1:5000`",
                 ));
             };
             address.trim_end_matches('/').clone_into(&mut name.registry);
@@ -65,7 +66,7 @@ impl Origin {
         })
     }
 
-    /// The archive in the work directory.
+    /// Reads image `index` from the archive in the work directory.
     pub(super) fn archive(wanted: &ImageName, index: usize) -> Self {
         Self {
             wanted: wanted.clone(),
@@ -73,7 +74,7 @@ impl Origin {
         }
     }
 
-    /// The same image even if its tag moves meanwhile.
+    /// Pins the origin to `digest`, in case the tag is updated during the copy.
     pub(super) fn with_digest(&self, digest: &str) -> Self {
         let place = match &self.place {
             Place::Archive(index) => Place::Archive(*index),
@@ -91,7 +92,7 @@ impl Origin {
         }
     }
 
-    /// The registry that is asked.
+    /// Returns the registry host, or a description of the archive, for use in messages.
     pub(super) fn host(&self) -> &str {
         match &self.place {
             Place::Registry { name, .. } => &name.registry,
@@ -106,7 +107,7 @@ impl Origin {
         Ok(digest)
     }
 
-    /// Gets only the manifest, and returns its digest.
+    /// Downloads only the manifest, and returns its digest.
     pub(super) async fn inspect(
         &self,
         entry: &Entry,
@@ -117,7 +118,7 @@ impl Origin {
         let manifest = entry.work().join(MANIFEST);
         let inspect = skopeo(entry)
             .args(["inspect", "--raw"])
-            .args(self.is_plain().then_some("--tls-verify=false"))
+            .args(self.is_plain_http().then_some("--tls-verify=false"))
             .arg(self.to_string())
             .stdout_to(&manifest);
         let inspected = inspect.deadline(deadline).run_async(cancel).await;
@@ -125,7 +126,7 @@ impl Origin {
         digest_of(&manifest)
     }
 
-    /// Adds the image that [`Self::inspect`] has found to the store, for the platform of this host
+    /// Copies the image that [`Self::inspect`] resolved into the store, for the host's platform
     /// only.
     pub(super) async fn copy(
         &self,
@@ -135,7 +136,7 @@ impl Origin {
     ) -> Result<()> {
         let copy = skopeo(entry)
             .args(["copy", "--quiet", "--preserve-digests", "--retry-times=2"])
-            .args(self.is_plain().then_some("--src-tls-verify=false"))
+            .args(self.is_plain_http().then_some("--src-tls-verify=false"))
             .args([&self.to_string(), "dir:image"]);
         let copied = copy.deadline(COPY_TIMEOUT).run_async(cancel).await;
         copied.map_err(|error| self.explain(error))?;
@@ -147,43 +148,46 @@ impl Origin {
         entry.add(&image, digest)
     }
 
-    fn is_plain(&self) -> bool {
+    fn is_plain_http(&self) -> bool {
         matches!(self.place, Place::Registry { has_tls: false, .. })
     }
 
-    /// Says what went wrong, in one line. A registry that does not answer is `Unavailable`.
+    /// Converts a skopeo failure to a one-line error with a fix. An unreachable registry is
+    /// reported as `Unavailable`.
     fn explain(&self, error: ProcessError) -> ArtifactError {
         let host = self.host();
         let reason = match &error {
-            ProcessError::Deadline { deadline, .. } => format!("not done after {deadline:?}"),
+            ProcessError::Deadline { deadline, .. } => format!("timed out after {deadline:?}"),
             ProcessError::Status { tail, .. } if !error.mentions("space left") => message(tail),
             _ => return ArtifactError::command(&format!("copy {}", self.wanted))(error),
         };
         let problem = format!("cannot get the image {} from {host}: {reason}", self.wanted);
-        let says = |words: &[&str]| words.iter().any(|word| reason.contains(word));
+        let mentions_any = |words: &[&str]| words.iter().any(|word| reason.contains(word));
         if matches!(self.place, Place::Archive(_)) {
-            ArtifactError::new(problem, "write the archive again, with `docker save`")
-        } else if says(&["unauthorized", "denied", "authentication", "credentials"]) {
+            ArtifactError::new(problem, "recreate the archive with `docker save`")
+        } else if mentions_any(&["unauthorized", "denied", "authentication", "credentials"]) {
             let fix = format!(
-                "check its name. If it is private, run `skopeo login {host}`. If you have built it, add it to `images` in the topology"
+                "check the image name. For a private image, run `skopeo login {host}`. For a \
+                 locally built image, add it to `images` in the topology"
             );
             ArtifactError::new(problem, fix)
-        } else if says(&["no image found"]) {
-            ArtifactError::new(problem, "use an image for the processor of this host")
-        } else if says(&["manifest unknown", "name unknown", "not found"]) {
-            let fix =
-                "check its name and tag. If you have built it, add it to `images` in the topology";
+        } else if mentions_any(&["no image found"]) {
+            ArtifactError::new(problem, "use an image built for this host's architecture")
+        } else if mentions_any(&["manifest unknown", "name unknown", "not found"]) {
+            let fix = "check the image name and tag. For a locally built image, add it to `images` in \
+                 the topology";
             ArtifactError::new(problem, fix)
         } else {
             let fix = format!(
-                "check its name, and that this host can reach {host}. {MIRROR} sends all pulls to another registry"
+                "check the image name, and that this host can reach {host}. To pull through \
+                 another registry, set {MIRROR}"
             );
             ArtifactError::Unavailable(Problem::new(problem, fix).into())
         }
     }
 }
 
-/// The image, as skopeo names it.
+/// Formats the origin as a skopeo image reference.
 impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.place {
@@ -207,7 +211,7 @@ fn digest_of(file: &Path) -> Result<String> {
     Ok(format!("sha256:{:x}", Sha256::digest(content)))
 }
 
-/// The message in skopeo's last line, without the name that it repeats.
+/// Extracts the message from skopeo's last log line, without the repeated image name.
 fn message(tail: &[String]) -> String {
     let line = tail.last().map_or("skopeo failed", String::as_str);
     let message = line.split_once(" msg=\"").map_or(line, |(_, rest)| rest);

@@ -1,9 +1,9 @@
-//! The images in the cache, which several processes may use at once.
+//! A content-addressed image store in the cache, safe for concurrent use by several processes.
 //!
-//! An image is a directory `sha256-DIGITS`, which appears only when it is complete. Its manifests and
-//! layers are named after their digests too. A file `name-HASH` holds the digest that a name last
-//! stood for, and then the version of its source. Both can be deleted at any time: then the image is
-//! copied again.
+//! Each image is a `sha256-DIGITS` directory, which appears atomically and contains manifests and
+//! layers named after their digests. A `name-HASH` file records the digest that an image name last
+//! resolved to, followed by the version of its source. Either can be deleted at any time, in which
+//! case the image is copied again.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -16,19 +16,19 @@ use crate::artifact::cache;
 use crate::artifact::cache::{Cache, IMAGES};
 use crate::artifact::error::{ArtifactError, Result};
 
-/// All images in the cache.
+/// The image store in a cache.
 #[derive(Debug, Clone)]
 pub(super) struct Store {
     cache: Cache,
 }
 
-/// A name in the store. Nobody else works on it until this is dropped.
+/// An exclusive lock on one image name, with a work directory. Both are released on drop.
 #[derive(Debug)]
 pub(super) struct Entry {
     store: Store,
     path: PathBuf,
     work: PathBuf,
-    /// Changes whenever the source of the image does. Empty for a registry.
+    /// Identifies the version of a local source, such as a Docker image ID. Empty for registries.
     version: String,
     _lock: File,
 }
@@ -40,7 +40,7 @@ impl Store {
         }
     }
 
-    /// The file with this digest, in any complete image.
+    /// Finds the manifest or layer with this digest in any complete image.
     pub(super) fn file(&self, digest: &str) -> Option<PathBuf> {
         let digits = digits_of(digest)?;
         std::fs::read_dir(self.cache.directory(IMAGES))
@@ -52,21 +52,22 @@ impl Store {
             .find(|file| file.is_file())
     }
 
-    /// Keeps [`Store::discard`] from deleting an image until the result is dropped.
+    /// Prevents [`Store::discard`] from deleting an image until the returned file is dropped.
     pub(super) fn hold(&self, digest: &str) -> Option<File> {
         let directory = File::open(self.file(digest)?.parent()?).ok()?;
         directory.try_lock_shared().ok().map(|()| directory)
     }
 
-    /// Deletes an image, unless a name stands for it or a run holds it.
+    /// Deletes an image, unless a name refers to it or a run holds it.
     pub(super) fn discard(&self, digest: &str) {
         let directory = self.cache.directory(IMAGES);
         let mut entries = std::fs::read_dir(&directory)
             .into_iter()
             .flatten()
             .flatten();
-        let is_named = entries
-            .any(|it| std::fs::read_to_string(it.path()).is_ok_and(|it| it.starts_with(digest)));
+        let is_named = entries.any(|entry| {
+            std::fs::read_to_string(entry.path()).is_ok_and(|text| text.starts_with(digest))
+        });
         let Some(digits) = digits_of(digest).filter(|_| !is_named) else {
             return;
         };
@@ -76,17 +77,17 @@ impl Store {
             std::fs::remove_dir_all(&image)
         });
         if let Err(error) = deleted {
-            tracing::debug!(%error, "an old image stays in the cache");
+            tracing::debug!(%error, "an old image was not removed from the cache");
         }
     }
 
-    /// Waits until no other task or process works on a name.
+    /// Locks an image name, waiting for any other task or process that holds it.
     pub(super) async fn lock(&self, name: &str, cancel: &CancellationToken) -> Result<Entry> {
         let file = format!("name-{:.32x}", Sha256::digest(name));
         let path = self.cache.directory(IMAGES).join(file);
         let lock = cache::lock(&path.with_extension("lock"), cancel, || {}).await?;
         let work = path.with_extension("work");
-        // A process that was killed may have left it.
+        // Clean up after a process that was killed.
         let _ = std::fs::remove_dir_all(&work);
         cache::create_directory(&work)?;
         Ok(Entry {
@@ -100,25 +101,25 @@ impl Store {
 }
 
 impl Entry {
-    /// Ignores what the name stood for when its source had another version.
+    /// Sets the source version. A digest recorded for a different version is then ignored.
     pub(super) fn with_version(mut self, version: &str) -> Self {
         self.version = format!(" {version}");
         self
     }
 
-    /// An empty directory for temporary files.
+    /// Returns a directory for temporary files, which is initially empty.
     pub(super) fn work(&self) -> &Path {
         &self.work
     }
 
-    /// The digest that the name last stood for, if the store still has that image.
+    /// Returns the digest that the name last resolved to, if that image is still in the store.
     pub(super) fn digest(&self) -> Option<String> {
         let text = std::fs::read_to_string(&self.path).ok()?;
         let digest = text.strip_suffix(&self.version)?;
         self.store.file(digest).map(|_| digest.to_owned())
     }
 
-    /// Lets the name stand for an image in the store.
+    /// Points the name at an image in the store.
     pub(super) fn set_digest(&self, digest: &str) -> Result<()> {
         let part = self.work.join("digest");
         std::fs::write(&part, [digest, &self.version].concat())
@@ -126,11 +127,11 @@ impl Entry {
         std::fs::rename(&part, &self.path).map_err(ArtifactError::file("rename", &part))
     }
 
-    /// Moves a directory with the manifests and layers of an image into the store.
+    /// Moves a directory of manifests and layers into the store as the image `digest`.
     pub(super) fn add(&self, directory: &Path, digest: &str) -> Result<()> {
         let image = self.path.with_file_name(digest.replace(':', "-"));
         match std::fs::rename(directory, &image) {
-            // Somebody else has added the same image under another name.
+            // The same image was already added under another name.
             Err(_) if image.is_dir() => Ok(()),
             renamed => renamed.map_err(ArtifactError::file("rename", directory)),
         }
@@ -140,7 +141,7 @@ impl Entry {
 impl Drop for Entry {
     fn drop(&mut self) {
         if let Err(error) = std::fs::remove_dir_all(&self.work) {
-            tracing::debug!(%error, "the temporary files of an image were not removed");
+            tracing::debug!(%error, "failed to remove an image's temporary files");
         }
     }
 }
@@ -150,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_image_is_not_discarded_while_a_run_holds_it() {
+    fn discard_keeps_images_that_a_run_holds() {
         let root = tempfile::tempdir().unwrap();
         let cache = Cache::at(root.path());
         let digits = "a".repeat(64);
@@ -163,7 +164,7 @@ mod tests {
         let held = store.hold(&digest).unwrap();
         store.discard(&digest);
         assert!(image.exists());
-        // A child of another test may share the file for a moment, so closing it is not enough.
+        // Unlock explicitly, because a process forked by another test may briefly share the file.
         held.unlock().unwrap();
         store.discard(&digest);
         assert!(!image.exists());

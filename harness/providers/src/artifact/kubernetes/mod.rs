@@ -1,4 +1,4 @@
-//! Kubernetes: a directory with its programs, and the version and images that they report.
+//! Fetches the Kubernetes binaries, and queries them for their version and required images.
 
 pub(super) mod release;
 
@@ -20,7 +20,7 @@ use super::{cache, conda, parse_version};
 /// <https://kubernetes.io/releases/download/#binaries>
 pub(super) const UPSTREAM: &str = "https://dl.k8s.io";
 
-/// The programs that machines and their container images contain.
+/// The binaries that go into machines and control plane images.
 const BINARIES: [&str; 7] = [
     "kubeadm",
     "kubelet",
@@ -31,22 +31,22 @@ const BINARIES: [&str; 7] = [
     "kube-proxy",
 ];
 
-/// The image of the workload. It is built like the images of the control plane.
+/// The default workload's image, which Quorate builds along with the control plane images.
 const WORKLOAD_IMAGE: &str = "docker.io/hectorvido/sh-cgi:latest";
 
-/// A Kubernetes release that machines can run.
+/// A Kubernetes release that is available on this host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kubernetes {
-    /// Its programs, such as kubeadm and kubelet.
+    /// The release's binaries, such as kubeadm and kubelet.
     pub binaries: Binaries,
-    /// The container images that kubeadm needs, and that of the workload.
+    /// The container images that kubeadm needs, plus the default workload's image.
     pub images: Vec<String>,
 }
 
-/// The version that the user asks for, if any.
+/// The version that the user requested, if any.
 pub(super) type Wanted = Option<KubernetesVersion>;
 
-/// Whether a version is supported, and is what the user asked for.
+/// Whether `version` satisfies the request. Without a request, any supported version does.
 fn is_wanted(wanted: &Wanted, version: &Version) -> bool {
     wanted.as_ref().map_or_else(
         || Release::of(version).is_some(),
@@ -86,7 +86,7 @@ impl Component for Wanted {
     }
 }
 
-/// Uses a directory of the user, without copying it.
+/// Uses the user's directory of binaries in place.
 async fn in_directory(path: &Path, wanted: &Wanted, context: &Context) -> Result<Kubernetes> {
     require_files(path, &BINARIES)?;
     let (path, source) = user_directory(path)?;
@@ -97,7 +97,7 @@ async fn in_directory(path: &Path, wanted: &Wanted, context: &Context) -> Result
     }
 }
 
-/// The newest release in the cache.
+/// Returns the newest cached release that satisfies the request.
 fn in_cache(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
     context
         .cache
@@ -117,7 +117,7 @@ fn in_cache(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
         })
 }
 
-/// Gets a release from conda-forge.
+/// Installs a release from conda-forge, and returns its cache directory.
 async fn from_conda(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
     let newest = Release::newest(|release| release.conda_forge);
     let version = wanted.clone().unwrap_or(KubernetesVersion {
@@ -126,33 +126,33 @@ async fn from_conda(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
     });
     if !version.release.conda_forge {
         return Err(ArtifactError::Unavailable(format!(
-            "has no {version}, only releases up to {newest}"
+            "does not have {version}, only releases up to {newest}"
         )));
     }
-    // There may be a newer patch release than in the cache.
+    // Use the cache only for exact versions, because a newer patch release may be available.
     let is_exact = |found: &Version| version.exact.as_ref() == Some(found);
     if let Some(release) = context.cache.newest("kubernetes", conda::CHANNEL, is_exact) {
         return Ok(release);
     }
     let packages =
         ["kubernetes-server", "kubernetes-client"].map(|name| format!("{name}={version}"));
-    let version = async |binaries: &Path| ask_version(binaries, &context.cancel).await;
+    let version = async |binaries: &Path| query_version(binaries, &context.cancel).await;
     conda::install("kubernetes", &packages, &BINARIES, context, version).await
 }
 
 impl Kubernetes {
-    /// What its minor release needs.
+    /// Returns the requirements of this minor release.
     pub fn release(&self) -> &'static Release {
-        Release::of(&self.binaries.version).expect("other versions are refused when they are found")
+        Release::of(&self.binaries.version).expect("unsupported versions are rejected by `inspect`")
     }
 
-    /// Whether it was downloaded from the project's own site, now or earlier.
+    /// Whether the binaries came from the official download site, directly or through the cache.
     pub(super) fn is_from_upstream(&self) -> bool {
         self.binaries.source == upstream_url(UPSTREAM)
     }
 
-    /// The version of an image that kubeadm needs. Tags of etcd also have a build number, as in
-    /// `3.6.8-0`.
+    /// Returns the version of an image that kubeadm needs, without the build number in etcd tags
+    /// such as `3.6.8-0`.
     pub(super) fn image_version(&self, name: &str) -> Option<Version> {
         let tag = |image: &String| {
             image
@@ -165,23 +165,24 @@ impl Kubernetes {
         parse_version(self.images.iter().find_map(tag)?.split('-').next()?)
     }
 
-    /// A release in the cache.
+    /// Loads the cached release in `directory`.
     pub(super) async fn in_cache(directory: &Path, cancel: &CancellationToken) -> Result<Self> {
         let inspect = async { Self::inspect(directory, cache::origin(directory)?, cancel).await };
-        let mut kubernetes = cache::remembered(&directory.join("kubernetes.json"), inspect).await?;
+        let mut kubernetes = cache::memoize(&directory.join("kubernetes.json"), inspect).await?;
         kubernetes.binaries.directory = Some(directory.to_owned());
         Ok(kubernetes)
     }
 
-    /// Asks the programs in a directory.
+    /// Runs the binaries in `directory` to get their version and images. Fails for unsupported
+    /// versions.
     async fn inspect(directory: &Path, source: String, cancel: &CancellationToken) -> Result<Self> {
-        let version = ask_version(directory, cancel).await?;
+        let version = query_version(directory, cancel).await?;
         if Release::of(&version).is_none() {
             return Err(ArtifactError::Failed(
                 Release::unsupported(&version).to_string(),
             ));
         }
-        let images = ask_images(directory, &version, cancel).await?;
+        let images = query_images(directory, &version, cancel).await?;
         let sha256 = checksums(&BINARIES.map(|name| directory.join(name)), cancel).await?;
         Ok(Self {
             binaries: Binaries {
@@ -195,7 +196,7 @@ impl Kubernetes {
     }
 }
 
-async fn ask_version(directory: &Path, cancel: &CancellationToken) -> Result<Version> {
+async fn query_version(directory: &Path, cancel: &CancellationToken) -> Result<Version> {
     let kubeadm = Command::new(directory.join("kubeadm"))
         .args(["version", "--output", "short"])
         .run_async(cancel)
@@ -215,14 +216,15 @@ async fn ask_version(directory: &Path, cancel: &CancellationToken) -> Result<Ver
     let same = kubelet.strip_prefix("Kubernetes ") == Some(kubeadm);
     parse_version(kubeadm).filter(|_| same).ok_or_else(|| {
         let problem = format!(
-            "the programs in {} come from different releases: kubeadm reports `{kubeadm}`, kubelet `{kubelet}`",
+            "the binaries in {} come from different releases: kubeadm reports `{kubeadm}`, but \
+             kubelet reports `{kubelet}`",
             directory.display()
         );
-        ArtifactError::new(problem, "take all of them from the same release")
+        ArtifactError::new(problem, "use binaries from a single release")
     })
 }
 
-async fn ask_images(
+async fn query_images(
     directory: &Path,
     version: &Version,
     cancel: &CancellationToken,
@@ -251,16 +253,16 @@ async fn ask_images(
 pub(super) mod tests {
     use super::*;
     use crate::artifact::cache::Cache;
-    use crate::artifact::source::tests::{obtain_from, refusal};
+    use crate::artifact::source::tests::{obtain_from, unavailable_reason};
 
-    /// Creates scripts that answer like the programs of a release.
+    /// Creates scripts that imitate the binaries of a release.
     pub(in crate::artifact) fn fake_binaries(directory: &Path, version: &str) {
         let staged = tempfile::tempdir().unwrap();
         for name in BINARIES {
             std::fs::write(staged.path().join(name), fake_binary(name, version)).unwrap();
         }
-        // Let `install` copy them: a file cannot be executed while this process has it open for
-        // writing.
+        // Copy them with `install`. Writing them from this process could make executing them fail
+        // with ETXTBSY.
         let files = BINARIES.map(|name| staged.path().join(name));
         let install = Command::new("install")
             .args(["-D", "-m", "755", "-t"])
@@ -295,13 +297,13 @@ pub(super) mod tests {
         }
     }
 
-    /// The version that a user asks for.
+    /// Parses a version request.
     pub(in crate::artifact) fn wanted(version: &str) -> Wanted {
         Some(version.parse().unwrap())
     }
 
     #[tokio::test]
-    async fn a_release_in_the_cache_is_inspected_once_and_a_directory_every_time() {
+    async fn inspection_is_memoized_for_the_cache_but_not_for_directories() {
         let directory = tempfile::tempdir().unwrap();
         let bin = directory.path().join("bin");
         let cancel = CancellationToken::new();
@@ -326,20 +328,20 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn a_directory_must_have_all_programs_of_one_supported_release() {
+    async fn directory_source_requires_one_complete_supported_release() {
         let temp = tempfile::tempdir().unwrap();
         let cache = Cache::at(&temp.path().join("cache"));
         let path = temp.path().join("bin");
         let source = SoftwareSource::Directory(path.clone());
         assert_eq!(
-            refusal(source.clone(), &None, &cache).await,
+            unavailable_reason(source.clone(), &None, &cache).await,
             "is not a directory"
         );
         fake_binaries(&path, "1.32.2");
         std::fs::remove_file(path.join("kubelet")).unwrap();
         assert_eq!(
-            refusal(source.clone(), &None, &cache).await,
-            "lacks kubelet"
+            unavailable_reason(source.clone(), &None, &cache).await,
+            "is missing kubelet"
         );
         let other = temp.path().join("other");
         fake_binaries(&other, "1.33.0");
@@ -352,7 +354,7 @@ pub(super) mod tests {
             "{error}"
         );
         fake_binaries(&path, "1.99.4");
-        // The next source is not tried: the user named this directory first.
+        // An unsupported version in the user's directory is fatal, so the cache is not tried.
         let error = obtain_from(&[source, SoftwareSource::Cache], &None, &cache)
             .await
             .unwrap_err();
@@ -365,11 +367,11 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn the_newest_release_in_the_cache_is_used() {
+    async fn cache_source_uses_the_newest_supported_release() {
         let temp = tempfile::tempdir().unwrap();
         let cache = Cache::at(temp.path());
         assert_eq!(
-            refusal(SoftwareSource::Cache, &None, &cache).await,
+            unavailable_reason(SoftwareSource::Cache, &None, &cache).await,
             "has nothing"
         );
         for version in ["1.31.9", "1.31.10", "1.99.0"] {
@@ -390,7 +392,7 @@ pub(super) mod tests {
             "1.31.10"
         );
         assert_eq!(
-            refusal(SoftwareSource::Cache, &wanted("1.32"), &cache).await,
+            unavailable_reason(SoftwareSource::Cache, &wanted("1.32"), &cache).await,
             "has 1.31.9, 1.31.10, 1.99.0"
         );
     }

@@ -1,6 +1,7 @@
-//! Downloads a release of Kubernetes from a site with the same layout as the project's own:
-//! `URL/release/v1.31.2/bin/linux/amd64/kubeadm`, a `.sha256` beside each file, and the newest
-//! patch release in `URL/release/stable-1.31.txt`.
+//! Downloads Kubernetes from a site with the layout of dl.k8s.io:
+//!
+//! - `URL/release/v1.31.2/bin/linux/amd64/kubeadm`, with a `.sha256` file next to each binary
+//! - `URL/release/stable-1.31.txt`, which names the newest patch release
 
 use std::path::{Path, PathBuf};
 
@@ -15,10 +16,10 @@ use crate::artifact::error::{ArtifactError, Result};
 use crate::artifact::release::RemoteRelease;
 use crate::artifact::{download, parse_version};
 
-/// The space that a release needs, rounded up.
+/// The disk space needed for a release, in bytes.
 const SPACE: u64 = 1 << 30;
 
-/// Downloads the wanted release, and returns its directory in the cache.
+/// Downloads the requested release, and returns its cache directory.
 pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> Result<PathBuf> {
     let release = wanted
         .as_ref()
@@ -63,7 +64,7 @@ pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> R
         .await
 }
 
-/// The newest patch release of a minor release.
+/// Looks up the newest patch release of a minor release.
 pub(in crate::artifact) async fn newest_patch(
     url: &str,
     release: &Release,

@@ -1,8 +1,8 @@
-//! The node image for containers, and the Vagrant box and the bundle for virtual machines. The
-//! scripts beside this file build them.
+//! Builds the node image in one of three formats: a container image, a Vagrant box, or a bundle for
+//! a user's own box. The shell scripts in this directory do the work.
 //!
-//! Their names contain a hash of all inputs. **A change in any of these scripts and files, even in
-//! a comment, causes a new build on every host.**
+//! Artifact names include a hash of all inputs, so **any change to these scripts and files, even to
+//! a comment, triggers a rebuild on every host.**
 
 use std::ffi::OsString;
 use std::os::unix::fs::PermissionsExt;
@@ -21,22 +21,22 @@ use super::error::ArtifactError;
 use super::script::as_root;
 use super::{Software, apt, script, tools};
 
-/// The space that the Debian tree, its packages and its archive need, rounded up.
+/// Bytes needed for the Debian tree, its packages and its archive.
 const TREE_SPACE: u64 = 2 << 30;
-/// The space that the node image needs in the cache, and again in the docker engine.
+/// Bytes needed for the node image, both in the cache and in Docker's storage.
 const IMAGE_SPACE: u64 = 1 << 30;
-/// The space that the box needs: the files, their disk, and the archive.
+/// Bytes needed for a box's files, disk image and archive.
 const BOX_SPACE: u64 = 6 << 30;
-/// The space that the bundle needs: packages and images, and again as an archive.
+/// Bytes needed for a bundle's packages and images, plus their archive.
 const BUNDLE_SPACE: u64 = 3 << 29;
-/// The prefix of the names of all node images.
+/// The name prefix of node images.
 const REPOSITORY: &str = "quorate/node:";
-/// The prefix of the names of all boxes.
+/// The name prefix of boxes.
 const BOX: &str = "quorate-node-";
-/// The length of the hash in names.
+/// The number of hash digits in a name.
 const KEY: usize = 16;
 
-/// The files that the Debian tree is built from.
+/// The inputs of the Debian tree, which is the base system for all formats.
 const TREE_FILES: &[(&str, &str)] = &[
     ("tree.sh", include_str!("tree.sh")),
     ("hand-over.sh", include_str!("hand-over.sh")),
@@ -44,7 +44,7 @@ const TREE_FILES: &[(&str, &str)] = &[
     ("packages.txt", include_str!("packages.txt")),
     ("files.txt", include_str!("files.txt")),
     ("crictl.yaml", include_str!("files/crictl.yaml")),
-    // From Debian's package debian-archive-keyring: the keys of the machines' release.
+    // The archive keys for the machines' release, from the debian-archive-keyring package.
     ("debian-keys.asc", include_str!("files/debian-keys.asc")),
     ("dpkg-quorate", include_str!("dpkg-quorate")),
     ("journald.conf", include_str!("files/journald.conf")),
@@ -64,7 +64,7 @@ const TREE_FILES: &[(&str, &str)] = &[
     ("system.conf", include_str!("files/system.conf")),
 ];
 
-/// The files that an image is built from, in addition to the tree.
+/// The additional inputs of every image format.
 const IMAGE_FILES: &[(&str, &str)] = &[
     ("image.sh", include_str!("image.sh")),
     ("images.sh", include_str!("images.sh")),
@@ -76,14 +76,14 @@ const IMAGE_FILES: &[(&str, &str)] = &[
     ("sh-cgi-index", include_str!("files/sh-cgi-index")),
 ];
 
-/// The files for virtual machines that both a box and a bundle contain.
+/// The additional inputs of both boxes and bundles.
 const VM_FILES: &[(&str, &str)] = &[
     ("vm-files.txt", include_str!("vm-files.txt")),
     ("modules.conf", include_str!("files/modules.conf")),
     ("sysctl.conf", include_str!("files/sysctl.conf")),
 ];
 
-/// The files that a box is built from, in addition to those of an image.
+/// The additional inputs of a box.
 const BOX_FILES: &[(&str, &str)] = &[
     ("box.sh", include_str!("box.sh")),
     ("box.ovf", include_str!("files/box.ovf")),
@@ -91,17 +91,17 @@ const BOX_FILES: &[(&str, &str)] = &[
     ("dhcp.network", include_str!("files/dhcp.network")),
 ];
 
-/// The files that a bundle is built from, in addition to those of an image.
+/// The additional inputs of a bundle.
 const BUNDLE_FILES: &[(&str, &str)] = &[
     ("bundle.sh", include_str!("bundle.sh")),
     ("install.sh", include_str!("install.sh")),
 ];
 
-/// The hash in a name.
+/// Hashes (name, content) pairs into the key used in artifact names.
 fn key<'a>(parts: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
     let mut digest = Sha256::new();
     for (name, content) in parts {
-        // The lengths distinguish lists whose concatenations are the same.
+        // Include the lengths, so that different lists cannot concatenate to the same bytes.
         digest.update(format!("{} {} ", name.len(), content.len()));
         digest.update(name);
         digest.update(content);
@@ -109,7 +109,7 @@ fn key<'a>(parts: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
     format!("{:.KEY$x}", digest.finalize())
 }
 
-/// The name of the Debian tree in the cache.
+/// Returns the name of the Debian tree in the cache.
 fn tree_name() -> String {
     format!("tree-{}", tree_key())
 }
@@ -121,15 +121,15 @@ fn tree_key() -> String {
     ]))
 }
 
-/// How the software gets onto machines.
+/// The format in which software is delivered to machines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ImageFormat {
     /// A container image.
     Image,
     /// A Vagrant box for this provider.
     Box(&'static str),
-    /// An archive of packages, programs and container images, which a virtual machine from another
-    /// box installs without a network.
+    /// An archive of packages, binaries and container images, installed offline on a virtual
+    /// machine that boots from the user's own box.
     Bundle,
 }
 
@@ -142,16 +142,16 @@ impl ImageFormat {
         }
     }
 
-    /// The name of the image, box or bundle with this software.
+    /// Returns the content-addressed name of the image, box or bundle for `software`.
     pub(super) fn reference(self, software: &Software) -> String {
-        let own: &[&[(&str, &str)]] = match self {
+        let format_files: &[&[(&str, &str)]] = match self {
             Self::Image => &[],
             Self::Box(_) => &[VM_FILES, BOX_FILES],
             Self::Bundle => &[VM_FILES, BUNDLE_FILES],
         };
         let files = IMAGE_FILES
             .iter()
-            .chain(own.iter().copied().flatten())
+            .chain(format_files.iter().copied().flatten())
             .copied();
         let tree = tree_key();
         let images = software.images().join("\n");
@@ -169,7 +169,7 @@ impl ImageFormat {
         }
     }
 
-    /// The file of the box or bundle with this name.
+    /// Returns the cache path of a box or bundle.
     pub(super) fn file(self, reference: &str, cache: &Cache) -> PathBuf {
         let extension = if self == Self::Bundle {
             "tar.gz"
@@ -181,8 +181,8 @@ impl ImageFormat {
             .join(format!("{reference}.{extension}"))
     }
 
-    /// Whether this is a box or bundle of which the user's cache has no version yet. Getting one
-    /// then requires a build as root, whichever software is requested.
+    /// Whether this is a box or bundle that the user has never built. If so, any run needs a build,
+    /// which requires root.
     pub fn needs_first_build(self) -> bool {
         Cache::of_user().is_ok_and(|cache| self.needs_first_build_in(&cache))
     }
@@ -201,7 +201,8 @@ impl ImageFormat {
             .any(|entry| entry.file_name().to_string_lossy().ends_with(&suffix))
     }
 
-    /// The SHA-256 sum of the image, box or bundle with this name, if it exists.
+    /// Returns the SHA-256 checksum of the named image, box or bundle, or `None` if it does not
+    /// exist.
     pub(super) async fn checksum(
         self,
         reference: &str,
@@ -218,7 +219,7 @@ impl ImageFormat {
         Ok(sum.and_then(|sum| sum.split_whitespace().next().map(str::to_owned)))
     }
 
-    /// Builds it from the Debian tree.
+    /// Builds the image, box or bundle from the Debian `tree`.
     pub(super) async fn build(
         self,
         reference: &str,
@@ -238,7 +239,7 @@ impl ImageFormat {
             .filter_map(|archive| Some(std::fs::metadata(archive).ok()?.len()))
             .sum();
         let file = self.file(reference, &context.cache).into_os_string();
-        // The arguments are the provider, if the script has several, and the place of the result.
+        // `out` holds the provider (for `image.sh` only) and the output name or path.
         let (script, tools, space, out): (_, _, _, Vec<OsString>) = match self {
             Self::Image => (
                 "image",
@@ -290,7 +291,7 @@ impl ImageFormat {
     }
 }
 
-/// The id of the image with this name, if it exists.
+/// Returns the ID of a Docker image, or `None` if the image does not exist.
 pub(crate) async fn image_id(
     reference: &str,
     cancel: &CancellationToken,
@@ -314,8 +315,7 @@ pub(crate) async fn image_id(
     }
 }
 
-/// Builds the Debian tree that images are made from, unless it is in the cache. Returns the path
-/// of its tar archive.
+/// Builds the Debian base system unless it is cached, and returns the path of its tar archive.
 pub(super) async fn tree(apt: &Apt, context: &Context) -> Result<PathBuf, ArtifactError> {
     let directory = context.cache.directory(NODE);
     let name = tree_name();
@@ -344,8 +344,8 @@ pub(super) async fn tree(apt: &Apt, context: &Context) -> Result<PathBuf, Artifa
     Ok(out)
 }
 
-/// The directories with the programs of Kubernetes, containerd, etcd, CoreDNS and crictl. Empty for
-/// Debian's programs, which are in the tree, and for those that the machines do without.
+/// Returns the binary directories of Kubernetes, containerd, etcd, CoreDNS and crictl. A path is
+/// empty if the component is omitted, or comes from Debian and is already in the tree.
 fn binary_directories(software: &Software) -> [&Path; 5] {
     let binaries = [
         Some(&software.kubernetes.binaries),
@@ -354,13 +354,14 @@ fn binary_directories(software: &Software) -> [&Path; 5] {
         software.coredns.as_ref(),
         software.crictl.as_ref(),
     ];
-    binaries.map(|it| {
-        it.and_then(|binaries| binaries.directory.as_deref())
+    binaries.map(|component| {
+        component
+            .and_then(|binaries| binaries.directory.as_deref())
             .unwrap_or(Path::new(""))
     })
 }
 
-/// The directory where the docker engine keeps its images, if it is on this host.
+/// Returns Docker's data directory, if it is on this host.
 async fn docker_root(cancel: &CancellationToken) -> Result<Option<PathBuf>, ArtifactError> {
     let info = Command::new("docker")
         .args(["info", "--format", "{{.DockerRootDir}}"])
@@ -372,7 +373,7 @@ async fn docker_root(cancel: &CancellationToken) -> Result<Option<PathBuf>, Arti
     Ok(Some(PathBuf::from(info.stdout.trim())).filter(|root| root.is_dir()))
 }
 
-/// Writes the scripts to a temporary directory in the cache.
+/// Writes the build scripts to a temporary directory in the cache.
 fn write_scripts(cache: &Cache) -> Result<TempDir, ArtifactError> {
     let directory = tempfile::Builder::new()
         .prefix("scripts-")
@@ -398,7 +399,7 @@ fn write_scripts(cache: &Cache) -> Result<TempDir, ArtifactError> {
 #[cfg(test)]
 mod bundle_tests;
 #[cfg(test)]
-mod stand_in_tests;
+mod crictl_shim_tests;
 
 #[cfg(test)]
 mod tests {
@@ -431,26 +432,27 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_an_image_depends_only_on_its_content() {
+    fn reference_depends_only_on_content() {
         let name = ImageFormat::Image.reference(&software(|_| {}));
         assert!(
             name.starts_with("quorate/node:") && name.len() == "quorate/node:".len() + KEY,
             "{name}"
         );
-        let elsewhere = software(|it| {
-            it.kubernetes.binaries.directory = Some("/other".into());
-            it.kubernetes.binaries.source = "elsewhere".into();
-            it.etcd.directory = Some("/e".into());
+        let elsewhere = software(|software| {
+            software.kubernetes.binaries.directory = Some("/other".into());
+            software.kubernetes.binaries.source = "elsewhere".into();
+            software.etcd.directory = Some("/e".into());
         });
         assert_eq!(ImageFormat::Image.reference(&elsewhere), name);
         let coredns = |version| {
-            software(|it| {
-                it.kubernetes
+            software(|software| {
+                software
+                    .kubernetes
                     .images
                     .push("r/coredns/coredns:v1.12.1".into());
-                it.coredns = Some(Binaries {
+                software.coredns = Some(Binaries {
                     version,
-                    ..it.etcd.clone()
+                    ..software.etcd.clone()
                 });
             })
         };
@@ -460,18 +462,23 @@ mod tests {
         );
         let others = [
             coredns(Version::new(1, 8, 4)),
-            software(|it| {
-                it.crictl = Some(Binaries {
+            software(|software| {
+                software.crictl = Some(Binaries {
                     sha256: [("crictl".to_owned(), "ae".to_owned())].into(),
-                    ..it.etcd.clone()
+                    ..software.etcd.clone()
                 });
             }),
-            software(|it| {
-                it.kubernetes.binaries.sha256 = [("kubelet".to_owned(), "ab".to_owned())].into();
+            software(|software| {
+                software.kubernetes.binaries.sha256 =
+                    [("kubelet".to_owned(), "ab".to_owned())].into();
             }),
-            software(|it| it.kubernetes.images = vec!["r/pause:3.6".into()]),
-            software(|it| it.etcd.sha256 = [("etcd".to_owned(), "ac".to_owned())].into()),
-            software(|it| it.containerd.sha256 = [("ctr".to_owned(), "ad".to_owned())].into()),
+            software(|software| software.kubernetes.images = vec!["r/pause:3.6".into()]),
+            software(|software| {
+                software.etcd.sha256 = [("etcd".to_owned(), "ac".to_owned())].into()
+            }),
+            software(|software| {
+                software.containerd.sha256 = [("ctr".to_owned(), "ad".to_owned())].into()
+            }),
         ];
         assert!(
             others
@@ -481,7 +488,7 @@ mod tests {
     }
 
     #[test]
-    fn each_provider_needs_a_first_build_until_its_box_is_cached() {
+    fn needs_first_build_until_the_provider_box_is_cached() {
         let directory = tempfile::tempdir().unwrap();
         let cache = Cache::at(directory.path());
         let format = ImageFormat::Box("virtualbox");
@@ -494,13 +501,13 @@ mod tests {
     }
 
     #[test]
-    fn inputs_with_the_same_concatenation_have_different_keys() {
+    fn key_distinguishes_inputs_with_the_same_concatenation() {
         assert_ne!(key([("a", "bc")]), key([("ab", "c")]));
         assert_ne!(key([("a", "b"), ("c", "d")]), key([("a", "bc"), ("", "d")]));
     }
 
     #[test]
-    fn all_files_of_the_tree_are_embedded() {
+    fn tree_files_include_everything_in_files_txt() {
         let text = |name: &str| {
             TREE_FILES
                 .iter()

@@ -1,8 +1,7 @@
-//! The network cable of a container: the host's end of the veth pair that connects it to the run's
-//! network.
+//! Simulates a container's network cable by controlling the host end of its veth pair.
 //!
-//! `docker network disconnect` is no alternative: the interface would get a new name and lose its
-//! routes.
+//! `docker network disconnect` is unsuitable: after reconnecting, the container's interface has a
+//! new name and no routes.
 
 use ipnet::Ipv4Net;
 use quorate_remote::error::MachineError;
@@ -13,11 +12,11 @@ use serde::Deserialize;
 use super::docker;
 use crate::root;
 
-// The states of a bridge's port, see bridge(8).
+// Bridge port states, from bridge(8).
 const PORT_DISABLED: &str = "0";
 const PORT_FORWARDING: &str = "3";
 
-/// An interface as `ip -json` prints it.
+/// A network interface, as reported by `ip -json`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Interface {
@@ -30,7 +29,7 @@ pub(super) struct Interface {
 }
 
 impl Interface {
-    /// Finds the host's interface that connects a container to a network.
+    /// Finds the host interface that connects container `id` to `network`.
     pub(super) async fn find(id: &str, network: Ipv4Net) -> Result<Self, MachineError> {
         let network = network.to_string();
         let show = [
@@ -45,12 +44,12 @@ impl Interface {
             .await?
             .into_iter();
         host.find(|interface| Some(interface.ifindex) == end).ok_or_else(|| {
-            let fix = "make sure that the Docker daemon runs on this host, not in a container or a virtual machine";
-            MachineError::new(format!("no interface of this host connects container {id} to {network}"), fix)
+            let fix = "run the Docker daemon directly on this host, not in a container or virtual machine";
+            MachineError::new(format!("cannot find the host interface that connects container {id} to {network}"), fix)
         })
     }
 
-    /// Plugs in or pulls the cable.
+    /// Sets the link up or down, like plugging in or unplugging a cable.
     pub(super) async fn set(&self, up: bool) -> Result<(), MachineError> {
         let state = if up { "up" } else { "down" };
         root::command("ip")
@@ -60,10 +59,10 @@ impl Interface {
         Ok(())
     }
 
-    /// Lets the host's bridge forward or drop the machine's packets. Unlike a pulled cable, this is
-    /// not visible on the machine.
+    /// Makes the host's bridge forward or drop the machine's packets. Unlike unplugging, this does
+    /// not change the link state that the machine sees.
     pub(super) async fn set_forwarding(&self, forwards: bool) -> Result<(), MachineError> {
-        // The bridge forwards again by itself when a link comes up.
+        // The bridge resumes forwarding automatically when the link comes back up.
         if self.operstate != "UP" {
             return Ok(());
         }
@@ -72,7 +71,7 @@ impl Interface {
         } else {
             PORT_DISABLED
         };
-        // After `ip link set`, the kernel would enable the port again at once.
+        // Use `bridge`: after `ip link set`, the kernel would re-enable the port immediately.
         root::command("bridge")
             .args(["link", "set", "dev", &self.ifname, "state", state])
             .output()
@@ -80,7 +79,7 @@ impl Interface {
         Ok(())
     }
 
-    /// Whether the cable is plugged in.
+    /// Returns the current link state.
     pub(super) fn link(&self) -> Link {
         let Self {
             ifname,
@@ -88,7 +87,10 @@ impl Interface {
             flags,
             ..
         } = self;
-        let proof = format!("the host's {ifname} is {operstate} ({})", flags.join(","));
+        let proof = format!(
+            "host interface {ifname} is {operstate} ({})",
+            flags.join(",")
+        );
         Link {
             up: flags.iter().any(|flag| flag == "UP"),
             proof,
@@ -100,7 +102,7 @@ async fn interfaces(command: Command) -> Result<Vec<Interface>, MachineError> {
     let output = command.output().await?;
     serde_json::from_str(&output.stdout).map_err(|error| {
         MachineError::new(
-            format!("cannot read the network interfaces: {error}"),
+            format!("cannot parse the list of network interfaces: {error}"),
             "check the output of `ip -json link`",
         )
     })

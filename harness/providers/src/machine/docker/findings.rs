@@ -1,5 +1,5 @@
-//! Checks whether Docker can be used on a host (daemon, control groups, memory), and which faults
-//! containers do not support.
+//! Host checks for the Docker provider: the daemon, cgroups, memory, and the kernel features that
+//! individual faults need.
 
 use quorate_model::Cluster;
 use quorate_remote::capability::Capability;
@@ -12,9 +12,9 @@ use crate::machine::host::{Host, parse_version};
 use crate::machine::{memory, tools};
 use crate::root::ROOT_IMAGE;
 
-/// The first Docker with `--cgroupns`.
-const OLDEST: Version = Version::new(20, 10, 0);
-/// kubelet does not start without these controllers.
+/// The first Docker version that supports `--cgroupns`.
+const MIN_VERSION: Version = Version::new(20, 10, 0);
+/// The cgroup controllers that kubelet requires.
 const CONTROLLERS: &[&str] = &["cpu", "cpuset", "memory", "pids"];
 /// The faults that need an optional capability.
 const FAULTS: [(&str, Capability); 5] = [
@@ -26,7 +26,7 @@ const FAULTS: [(&str, Capability); 5] = [
 ];
 
 const LOCAL_ENGINE: &str = "use Docker Engine on this host: install docker.io, unset DOCKER_HOST, and run `docker context use default`";
-/// What `docker info` says about daemons that cannot run machines, what is wrong, and the fix.
+/// Unsupported Docker setups, as (marker in `docker info` output, problem, fix).
 const UNSUITABLE: [(&str, &str, &str); 5] = [
     (
         "Operating System: Docker Desktop",
@@ -40,18 +40,19 @@ const UNSUITABLE: [(&str, &str, &str); 5] = [
     ),
     (
         " rootless\n",
-        "rootless Docker cannot give containers disks, or addresses that this host reaches",
+        "rootless Docker cannot give containers disks or addresses that are reachable from this \
+         host",
         LOCAL_ENGINE,
     ),
     (
         " userns\n",
         "with `userns-remap`, containers cannot mount their disks",
-        "remove it from /etc/docker/daemon.json, or use `--provider libvirt`",
+        "remove `userns-remap` from /etc/docker/daemon.json, or use `--provider libvirt`",
     ),
     (
         "Dir: /var/snap/",
-        "the snap of Docker cannot read the files of Quorate",
-        "replace it with the package docker.io, or use `--provider libvirt`",
+        "the Docker snap cannot read Quorate's files",
+        "replace the snap with the docker.io package, or use `--provider libvirt`",
     ),
 ];
 
@@ -80,8 +81,8 @@ pub(super) async fn all(host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> 
         findings.push(Finding::new(
             "br_netfilter",
             Status::Limited,
-            "this kernel lacks the module br_netfilter, which network plugins such as Flannel need",
-            "install all modules of your kernel, and reboot if it was upgraded",
+            "the kernel has no br_netfilter module, which network plugins such as Flannel need",
+            "install your kernel's full set of modules, and reboot if the kernel was upgraded",
         ));
     }
     findings.extend(control_groups(host));
@@ -89,56 +90,58 @@ pub(super) async fn all(host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> 
     findings
 }
 
-/// What the Docker daemon says to this user.
+/// The state of the Docker daemon, as seen by the current user.
 #[derive(Debug)]
 pub(in crate::machine) enum Daemon {
-    /// Its version.
-    Answers(String),
-    Forbidden,
-    Silent,
+    /// The daemon responded with this version.
+    Running(String),
+    PermissionDenied,
+    Unresponsive,
 }
 
 impl Daemon {
-    pub(in crate::machine) async fn ask(host: &Host) -> Self {
+    pub(in crate::machine) async fn probe(host: &Host) -> Self {
         let info = ["info", "--format", "{{.ServerVersion}}"];
         match host.run("docker", &info).await {
             Ok(output) if !output.stdout.trim().is_empty() => {
-                Self::Answers(output.stdout.trim().to_owned())
+                Self::Running(output.stdout.trim().to_owned())
             }
-            // Some clients succeed in spite of this error.
-            Ok(output) if output.stderr.contains("permission denied") => Self::Forbidden,
-            Err(error) if error.mentions("permission denied") => Self::Forbidden,
-            _ => Self::Silent,
+            // Some clients exit with status 0 despite this error.
+            Ok(output) if output.stderr.contains("permission denied") => Self::PermissionDenied,
+            Err(error) if error.mentions("permission denied") => Self::PermissionDenied,
+            _ => Self::Unresponsive,
         }
     }
 }
 
 async fn daemon(host: &Host) -> Finding {
     let problem = |status, found: &str, fix: &str| Finding::new("docker", status, found, fix);
-    match Daemon::ask(host).await {
-        Daemon::Forbidden => problem(
+    match Daemon::probe(host).await {
+        Daemon::PermissionDenied => problem(
             Status::Unusable,
-            "you have no permission to use the Docker daemon",
-            "join the group docker with `quorate setup`, or with `sudo usermod -aG docker $USER` and a new login. \
-             Members of this group can become root",
+            "permission denied while connecting to the Docker daemon",
+            "join the docker group with `quorate setup`, or run `sudo usermod -aG docker $USER` \
+             and log in again. Members of this group can become root",
         ),
-        Daemon::Silent => problem(
+        Daemon::Unresponsive => problem(
             Status::Unusable,
-            "the Docker daemon does not answer",
+            "the Docker daemon is not responding",
             "start it with `quorate setup`, or with `sudo systemctl start docker`",
         ),
-        Daemon::Answers(version) if parse_version(&version).is_some_and(|it| it < OLDEST) => {
+        Daemon::Running(version)
+            if parse_version(&version).is_some_and(|parsed| parsed < MIN_VERSION) =>
+        {
             problem(
                 Status::TooOld,
                 &format!("Docker {version} is too old"),
                 "install Docker 20.10 or newer",
             )
         }
-        Daemon::Answers(version) => Finding::ok("docker", format!("Docker {version}")),
+        Daemon::Running(version) => Finding::ok("docker", format!("Docker {version}")),
     }
 }
 
-/// Recognizes the daemons that are known not to work, so that the advice can be exact.
+/// Detects Docker setups that are known not to work, in order to suggest a specific fix.
 async fn unsuitable(host: &Host) -> Option<Finding> {
     let context = [
         "context",
@@ -148,19 +151,19 @@ async fn unsuitable(host: &Host) -> Option<Finding> {
     ];
     let (address, info) = tokio::join!(host.run("docker", &context), host.run("docker", &["info"]));
     let address = address.unwrap_or_default().stdout;
-    let is_here = ["//127.", "//localhost"]
+    let is_local = ["//127.", "//localhost"]
         .iter()
-        .any(|it| address.contains(it));
-    if address.starts_with("ssh:") || address.starts_with("tcp:") && !is_here {
+        .any(|marker| address.contains(marker));
+    if address.starts_with("ssh:") || address.starts_with("tcp:") && !is_local {
         let found = format!(
-            "Docker runs at {}, where Quorate cannot reach its containers",
+            "the Docker daemon is remote ({}), so Quorate cannot reach its containers",
             address.trim()
         );
         return Some(Finding::new(
             "docker",
             Status::Unusable,
             found,
-            format!("run Quorate there, or {LOCAL_ENGINE}"),
+            format!("run Quorate on the Docker host, or {LOCAL_ENGINE}"),
         ));
     }
     let info = info.ok()?.stdout;
@@ -170,23 +173,24 @@ async fn unsuitable(host: &Host) -> Option<Finding> {
     Some(Finding::new("docker", Status::Unusable, found, fix))
 }
 
-/// Starts a container that does what machines do.
-async fn trial(host: &Host) -> Finding {
+/// Starts a test container that exercises the privileges that machines need.
+async fn smoke_test(host: &Host) -> Finding {
     let part = "test container";
     let script = [ROOT_IMAGE, include_str!("trial.sh")].concat();
     let Err(error) = host.run("bash", &["-c", &script]).await else {
         return Finding::ok(part, "works");
     };
-    let said = error.tail().iter().rfind(|line| !line.contains("--help"));
+    let reason = error.tail().iter().rfind(|line| !line.contains("--help"));
     Finding::new(
         part,
         Status::Unusable,
-        said.map_or("it did not end in time", String::as_str),
-        "change that on this host, use `--provider libvirt`, or run Quorate in a virtual machine with Debian",
+        reason.map_or("the test container timed out", String::as_str),
+        "lift this restriction on the host, use `--provider libvirt`, or run Quorate in a Debian \
+         virtual machine",
     )
 }
 
-/// Checks the controllers of cgroup v1 and v2 together. `None` if neither can be read.
+/// Checks for the required controllers in cgroup v1 or v2. Returns `None` if neither is readable.
 fn control_groups(host: &Host) -> Option<Finding> {
     let v1 = host.read("/proc/cgroups");
     let v2 = host.read("/sys/fs/cgroup/cgroup.controllers");
@@ -213,7 +217,7 @@ fn control_groups(host: &Host) -> Option<Finding> {
         return Some(Finding::ok(part, "available"));
     }
     let found = format!(
-        "this kernel has no control groups for {}, and kubelet needs them",
+        "kubelet requires cgroup controllers that are not enabled: {}",
         missing.join(", ")
     );
     let fix = format!(
@@ -223,10 +227,10 @@ fn control_groups(host: &Host) -> Option<Finding> {
     Some(Finding::new(part, Status::Missing, found, fix))
 }
 
-/// Tries a container, and checks what only some runs need: tools to build the node image, and kernel
-/// features for faults.
+/// Runs the slower checks: the test container, the tools for building the node image, and the
+/// kernel features that individual faults need.
 pub(super) async fn limits(host: &Host) -> Vec<Finding> {
-    let mut findings = vec![trial(host).await, tools::build(host, &[])];
+    let mut findings = vec![smoke_test(host).await, tools::build(host, &[])];
     for (fault, capability) in FAULTS {
         findings.push(match kernel::lacks(capability, host).await {
             None => Finding::ok(fault, "available"),

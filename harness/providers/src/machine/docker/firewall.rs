@@ -1,7 +1,8 @@
-//! The fence around containers: a table in the packet filter of the host, where the machines cannot
-//! change it. See docs/decisions/0050.
+//! The egress firewall for containers. It is an nftables table on the host, so that machines cannot
+//! modify or flush it.
 //!
-//! Its rules are saved in the run's directory before they are loaded, and deleted after the table is gone.
+//! The rules file is written to the run directory before loading, and deleted only after the table
+//! is removed. Cleanup uses the file to tell whether a table may exist.
 
 use std::path::{Path, PathBuf};
 
@@ -26,24 +27,27 @@ pub(in crate::machine) async fn enable(
         private => Network::Private.bridge(site),
         allowed => Serde(allowed),
     };
-    let rules = render(include_str!("firewall.nft"), values).map_err(cannot("render the fence"))?;
-    std::fs::write(file(&site.directory), rules).map_err(cannot("save the fence"))?;
+    let rules = render(include_str!("firewall.nft"), values)
+        .map_err(cannot("render the egress firewall rules"))?;
+    std::fs::write(file(&site.directory), rules)
+        .map_err(cannot("save the egress firewall rules"))?;
     load(site).await
 }
 
 /// Loads the saved rules, for example after the host has reloaded its firewall.
 pub(in crate::machine) async fn load(site: &MachineSite) -> Result<(), MachineError> {
-    let rules = std::fs::read_to_string(file(&site.directory)).map_err(cannot("read the fence"))?;
+    let rules = std::fs::read_to_string(file(&site.directory))
+        .map_err(cannot("read the egress firewall rules"))?;
     let loaded = root::command("nft").arg(rules).label("nft").output().await;
     loaded.map(drop).map_err(|error| {
         MachineError::new(
-            format!("cannot fence the machines in: {error}"),
+            format!("cannot load the egress firewall: {error}"),
             "run `quorate setup`. If the kernel was upgraded, reboot this host",
         )
     })
 }
 
-/// Removes the fence of the run in `directory`, if it has one. Its machines must be gone.
+/// Removes the firewall of the run in `directory`, if any. Remove the run's machines first.
 pub(in crate::machine) async fn remove(directory: &Path, table: &str) -> Result<(), MachineError> {
     if !file(directory).exists() {
         return Ok(());
@@ -54,9 +58,10 @@ pub(in crate::machine) async fn remove(directory: &Path, table: &str) -> Result<
         .await
     {
         Err(error) if !error.mentions("No such file") && !error.mentions("not supported") => {
-            Err(cannot("remove the fence")(error))
+            Err(cannot("remove the egress firewall")(error))
         }
-        _ => std::fs::remove_file(file(directory)).map_err(cannot("delete the rules of the fence")),
+        _ => std::fs::remove_file(file(directory))
+            .map_err(cannot("delete the egress firewall rules")),
     }
 }
 

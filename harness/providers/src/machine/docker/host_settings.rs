@@ -1,8 +1,8 @@
-//! The kernel settings that Quorate changes on the host while containers run.
+//! Changes host kernel settings for the Docker provider, and restores them afterwards.
 //!
-//! A run records each change before making it. When the last cluster is removed, the recorded
-//! changes are undone, unless someone else has changed the same setting in the meantime. Machines
-//! cannot change the host's settings themselves: see `protect_sysctls` in `node-init`.
+//! Each change is recorded before it is made. When the last cluster is removed, the recorded
+//! changes are undone, except for settings that someone else has since modified. Machines cannot
+//! change host settings themselves: see `protect_sysctls` in `node-init`.
 
 use std::fs::File;
 use std::io::ErrorKind;
@@ -16,18 +16,18 @@ use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
 use super::kernel::BRIDGE_FILTER;
-use super::objects;
+use super::resource_kinds;
 use crate::artifact::{ArtifactError, cache};
 use crate::machine::host::Host;
 use crate::machine::site;
 use crate::root;
 
-/// The number of inotify instances that a user can have. All machines share this limit. Each needs
-/// about twelve instances, and kubelet does not start without them. The kernel's default is 128.
+/// The per-user limit on inotify instances, 128 by default. All machines share the limit, each
+/// needs about 12 instances, and kubelet fails to start if they run out.
 const INOTIFY: &str = "fs.inotify.max_user_instances";
 /// Enough for 80 machines.
 const INOTIFY_LIMIT: u64 = 1024;
-/// The kinds of traffic that br_netfilter can filter. `bridge-filter.sh` turns all of them off.
+/// The traffic types that br_netfilter can filter. `bridge-filter.sh` disables all of them.
 const BRIDGE_TABLES: [&str; 3] = ["arptables", "ip6tables", "iptables"];
 
 /// The changes that Quorate has made.
@@ -84,32 +84,32 @@ impl Changes {
                 removed => removed,
             };
         }
-        // The file stays intact if this process is killed.
+        // Write atomically, in case this process is killed.
         let new = path().with_extension("new");
         std::fs::write(&new, serde_json::to_vec(&self)?)?;
         std::fs::rename(new, path())
     }
 }
 
-/// The file with the recorded changes. It is outside the state directory, because the last cluster
-/// on the host may belong to a run with a different one.
+/// Returns the path of the change record. It is outside the state directory, because the last
+/// cluster on the host may belong to a run with a different `QUORATE_STATE`.
 fn path() -> PathBuf {
-    let own = || {
+    let user_directory = || {
         std::env::var_os("XDG_RUNTIME_DIR")
-            // After `su`, it is still that of the other user.
+            // After `su`, the variable still points to the previous user's directory.
             .filter(|path| rustix::fs::access(path, rustix::fs::Access::WRITE_OK).is_ok())
             .map_or_else(paths::cache, PathBuf::from)
     };
     let directory = if rustix::process::geteuid().is_root() {
         PathBuf::from("/run")
     } else {
-        own()
+        user_directory()
     };
     directory.join("quorate-host-changes.json")
 }
 
-/// Keeps other processes from changing and restoring settings until the file is dropped. A run
-/// creates its network meanwhile: as long as any run has one, nothing is restored.
+/// Prevents other processes from changing or restoring settings until the file is dropped. Runs
+/// create their networks under this lock, and settings are restored only if no such network exists.
 pub(super) async fn lock(cancel: &CancellationToken) -> Result<File, ArtifactError> {
     cache::lock(&path().with_extension("lock"), cancel, || {}).await
 }
@@ -156,43 +156,43 @@ pub(super) async fn apply() -> Result<Option<String>, MachineError> {
     Ok(warning)
 }
 
-/// Docker loaded br_netfilter until version 27.3, and containers cannot load modules.
+/// Loads br_netfilter. Docker stopped doing so after 27.3, and machines cannot load modules.
 fn load_bridge_filter() -> Command {
     with_modules(include_str!("bridge-filter.sh")).label("modprobe br_netfilter")
 }
 
-/// A shell script that runs as root and may load and unload kernel modules.
+/// Returns a command that runs `script` as root, with permission to load and unload modules.
 fn with_modules(script: &str) -> Command {
     root::command("bash")
         .args(["-c", script])
         .env("QUORATE_CAPABILITY", "SYS_MODULE")
 }
 
-/// Whether changes are recorded although no run has machines or is creating any.
+/// Whether changes are still recorded even though no run has any machines or networks.
 async fn is_restore_due() -> bool {
-    let [_, networks] = objects();
-    // If Docker does not answer, its containers may still run.
+    let [_, networks] = resource_kinds();
+    // An unresponsive Docker daemon may still have running containers, so only trust an empty list.
     path().exists() && matches!(networks.names(&site::prefix("")).await.as_deref(), Ok([]))
 }
 
-/// Undoes the changes if no machine of any run is left. [`advice`] lists those that remain.
+/// Undoes the changes if no run has machines left. [`advice`] reports any that could not be undone.
 pub(super) async fn restore_if_unused(_lock: File) -> Result<(), Error> {
     if !is_restore_due().await {
         return Ok(());
     }
     for command in Changes::load()?.undo_commands() {
-        // The kernel tools are not on the PATH of an ordinary user.
+        // An ordinary user's PATH does not include sysctl or rmmod.
         let script = format!("PATH=$PATH:/usr/sbin:/sbin {command}");
         if let Err(error) = with_modules(&script).output().await {
             tracing::debug!(%error, command, "cannot undo a host change");
         }
     }
-    // Loading again drops what has just been undone.
+    // `load` filters out the changes that were just undone.
     Changes::load()?.store()?;
     Ok(())
 }
 
-/// Tells the user how to undo the changes that Quorate could not undo, if there are any.
+/// Returns instructions for manually undoing any changes that Quorate failed to undo.
 pub(super) async fn advice() -> Option<String> {
     if !path().exists() {
         return None;
@@ -201,7 +201,7 @@ pub(super) async fn advice() -> Option<String> {
     let commands = Changes::load().ok()?.undo_commands();
     (!commands.is_empty() && is_restore_due().await).then(|| {
         format!(
-            "Quorate could not restore kernel settings of this host. Restore them: sudo {}",
+            "Quorate could not restore this host's kernel settings. To restore them, run: sudo {}",
             commands.join("; sudo ")
         )
     })
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn restore_keeps_settings_that_someone_else_has_changed_since() {
+    fn restore_keeps_settings_modified_by_others() {
         assert!(undo_commands(BOTH, "8192", "1").is_empty());
     }
 

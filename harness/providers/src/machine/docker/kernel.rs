@@ -1,4 +1,4 @@
-//! What containers cannot do because they share the kernel of the host.
+//! Detects which capabilities containers lack because they share the host's kernel.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use crate::machine::host::Host;
 /// Exists once br_netfilter is loaded.
 pub(super) const BRIDGE_FILTER: &str = "/proc/sys/net/bridge";
 
-/// Why containers on a host lack a capability, if they do.
+/// Returns the reason that containers on `host` lack `capability`, or `None` if it is available.
 pub(super) async fn lacks(capability: Capability, host: &Host) -> Option<Problem> {
     let (reason, alternative) = match capability {
         Capability::OwnClock => (
@@ -18,50 +18,50 @@ pub(super) async fn lacks(capability: Capability, host: &Host) -> Option<Problem
             "use virtual machines, for example `--provider libvirt`",
         ),
         Capability::EgressFilter if lacks_egress_hook(host) => (
-            "the kernel of this host lacks the egress hook of nftables".to_owned(),
+            "the host kernel does not support the nftables egress hook".to_owned(),
             "boot Linux 5.16 or newer (on Ubuntu 22.04, install `linux-generic-hwe-22.04`), or use virtual machines",
         ),
         Capability::NetworkDelay => {
-            let error = try_queue(host, &["netem", "delay", "1ms"]).await?;
-            let reason = format!("this kernel cannot delay or drop packets: {error}");
+            let error = probe_qdisc(host, &["netem", "delay", "1ms"]).await?;
+            let reason = format!("the host kernel cannot delay or drop packets: {error}");
             (
                 reason,
-                "use only `rate`, load the kernel module sch_netem, or use virtual machines",
+                "use only `rate`, load the sch_netem kernel module, or use virtual machines",
             )
         }
         Capability::NetworkRate => {
             let queue = ["tbf", "rate", "1mbit", "burst", "16kb", "latency", "400ms"];
-            let error = try_queue(host, &queue).await?;
-            let reason = format!("this kernel cannot limit network traffic: {error}");
+            let error = probe_qdisc(host, &queue).await?;
+            let reason = format!("the host kernel cannot rate-limit network traffic: {error}");
             (
                 reason,
-                "load the kernel module sch_tbf, or use virtual machines",
+                "load the sch_tbf kernel module, or use virtual machines",
             )
         }
         Capability::SeparateDisk | Capability::Volumes | Capability::PowerLoss
             if !host.has_file("/dev/loop-control") =>
         {
             (
-                "this kernel has no loop devices, which the disks of containers need".to_owned(),
-                "load the kernel module loop, or use virtual machines",
+                "the host kernel has no loop devices, which container disks require".to_owned(),
+                "load the loop kernel module, or use virtual machines",
             )
         }
-        Capability::DiskRate if !throttles(&host.file("/sys/fs/cgroup")) => (
-            "the control groups of this host cannot limit disk writes".to_owned(),
-            "boot the host with the cgroup controller `io` (or `blkio`), or use virtual machines",
+        Capability::DiskRate if !can_throttle_writes(&host.file("/sys/fs/cgroup")) => (
+            "this host's cgroups cannot throttle disk writes".to_owned(),
+            "boot the host with the `io` (or `blkio`) cgroup controller, or use virtual machines",
         ),
         _ => return None,
     };
     Some(Problem::new(reason, alternative))
 }
 
-/// Whether the kernel can filter the packets on a bridge, at least after loading br_netfilter.
+/// Whether br_netfilter is loaded or can be loaded.
 pub(super) fn has_bridge_filter(host: &Host) -> bool {
     host.has_file(BRIDGE_FILTER) || has_module(host, "br_netfilter")
 }
 
-/// Whether the running kernel is known to lack the egress hook of nftables. Linux 5.16 added it, but
-/// some distributions have backported it, so the kernel's configuration counts first.
+/// Whether the running kernel is known to lack the nftables egress hook. The hook was added in
+/// Linux 5.16, but some distributions backport it, so the kernel config takes precedence.
 fn lacks_egress_hook(host: &Host) -> bool {
     let release = host.read("/proc/sys/kernel/osrelease").unwrap_or_default();
     if let Some(config) = host.read(&format!("/boot/config-{}", release.trim())) {
@@ -74,15 +74,15 @@ fn lacks_egress_hook(host: &Host) -> bool {
     }
 }
 
-/// Tries a queueing discipline in a temporary network namespace. Returns the error if it fails.
-async fn try_queue(host: &Host, queue: &[&str]) -> Option<String> {
-    // Users may be unable to try, because Ubuntu restricts user namespaces.
+/// Tries to add a qdisc in a temporary network namespace. Returns the error message on failure.
+async fn probe_qdisc(host: &Host, queue: &[&str]) -> Option<String> {
+    // Look for the module first, because Ubuntu restricts the user namespaces that the probe needs.
     if has_module(host, &format!("sch_{}", queue[0])) {
         return None;
     }
-    // On Debian, it is not on the PATH of users.
+    // On Debian, tc is not on an ordinary user's PATH.
     let tc = if host.has("tc") { "tc" } else { "/sbin/tc" };
-    // Without root, this needs a user namespace.
+    // The first two arguments create a user namespace, which root does not need.
     let add = [
         "--user",
         "--map-root-user",
@@ -100,15 +100,15 @@ async fn try_queue(host: &Host, queue: &[&str]) -> Option<String> {
         &add[..]
     };
     let error = host.run("unshare", &[add, queue].concat()).await.err()?;
-    let why = error
+    let reason = error
         .tail()
         .first()
         .cloned()
         .unwrap_or_else(|| error.to_string());
-    Some(format!("`tc qdisc add … {}` failed: {why}", queue[0]))
+    Some(format!("`tc qdisc add … {}` failed: {reason}", queue[0]))
 }
 
-/// Whether the running kernel has a module, loadable or built in.
+/// Whether the running kernel has the module `name`, either loadable or built in.
 fn has_module(host: &Host, name: &str) -> bool {
     let release = host.read("/proc/sys/kernel/osrelease").unwrap_or_default();
     let list = |kind| host.read(&format!("/lib/modules/{}/modules.{kind}", release.trim()));
@@ -119,9 +119,9 @@ fn has_module(host: &Host, name: &str) -> bool {
 }
 
 /// Whether cgroup v2 or v1 can limit disk writes.
-fn throttles(mounted: &Path) -> bool {
+fn can_throttle_writes(mounted: &Path) -> bool {
     let unified = std::fs::read_to_string(mounted.join("cgroup.controllers")).unwrap_or_default();
-    // In cgroup v1, the root group may lack the file that its children have.
+    // In cgroup v1, the throttle file may exist only in child groups.
     let root = mounted.join("blkio");
     let children = std::fs::read_dir(&root)
         .into_iter()
@@ -141,22 +141,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn either_version_of_control_groups_can_limit_writes() {
+    fn can_throttle_writes_detects_cgroup_v1_and_v2() {
         let directory = tempfile::tempdir().unwrap();
         let at = directory.path();
-        assert!(!throttles(at));
+        assert!(!can_throttle_writes(at));
         std::fs::write(at.join("cgroup.controllers"), "cpu memory\n").unwrap();
-        assert!(!throttles(at));
+        assert!(!can_throttle_writes(at));
         std::fs::write(at.join("cgroup.controllers"), "cpu io memory\n").unwrap();
-        assert!(throttles(at));
+        assert!(can_throttle_writes(at));
         std::fs::write(at.join("cgroup.controllers"), "hugetlb\n").unwrap();
         std::fs::create_dir_all(at.join("blkio/child")).unwrap();
         std::fs::write(at.join("blkio/child/blkio.throttle.write_bps_device"), "").unwrap();
-        assert!(throttles(at));
+        assert!(can_throttle_writes(at));
     }
 
     #[tokio::test]
-    async fn users_who_cannot_run_tc_may_use_the_modules_of_their_kernel() {
+    async fn lacks_uses_the_module_list_when_tc_cannot_run() {
         let root = tempfile::tempdir().unwrap();
         let host = Host::at(root.path(), "");
         for (path, text) in [
@@ -197,11 +197,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn containers_have_no_clock_of_their_own() {
-        let refused = lacks(Capability::OwnClock, &Host::here()).await.unwrap();
+    async fn lacks_reports_that_containers_share_the_host_clock() {
+        let problem = lacks(Capability::OwnClock, &Host::here()).await.unwrap();
         assert!(
-            refused.what.contains("clock") && refused.fix.contains("virtual machines"),
-            "{refused:?}"
+            problem.what.contains("clock") && problem.fix.contains("virtual machines"),
+            "{problem:?}"
         );
     }
 }

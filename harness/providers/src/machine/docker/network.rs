@@ -1,4 +1,4 @@
-//! The two Docker networks of a run.
+//! Creates and names the two Docker networks of a run.
 
 use ipnet::Ipv4Net;
 use quorate_remote::error::MachineError;
@@ -7,17 +7,18 @@ use sha2::{Digest, Sha256};
 use super::{LABEL, docker};
 use crate::machine::site::MachineSite;
 
-/// A network that all machines of a run are on, and no other container.
+/// A Docker network that connects all machines of one run, and no other containers.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Network {
-    /// Quorate logs in through this one. No fault acts on it.
+    /// Carries Quorate's ssh connections. Faults never affect this network.
     Login,
-    /// The cluster uses this one.
+    /// Carries the cluster's traffic.
     Private,
 }
 
 impl Network {
-    /// Its name, as in containers.rb.tmpl. Docker gives the default route to the name that sorts first.
+    /// Returns the network's name, which must match `containers.rb.tmpl`. Docker assigns the
+    /// default route to the network whose name sorts first.
     pub(super) fn name(self, site: &MachineSite) -> String {
         match self {
             Self::Login => format!("{}-login", site.prefix()),
@@ -25,7 +26,7 @@ impl Network {
         }
     }
 
-    /// The name of its interface on this host.
+    /// Returns the name of the network's bridge interface on the host.
     pub(super) fn bridge(self, site: &MachineSite) -> String {
         format!("br-{:.12x}", Sha256::digest(self.name(site)))
     }
@@ -45,7 +46,8 @@ impl Network {
             Ok(_) => Ok(()),
             Err(error) if error.mentions("overlaps") => Err(MachineError::new(
                 format!("{subnet} is in use by another Docker network"),
-                "remove it (`docker network ls` lists all networks), or choose another one with `--network`",
+                "remove that network (see `docker network ls`), or choose another subnet with \
+                 `--network`",
             )),
             Err(error) => Err(error.into()),
         }

@@ -1,7 +1,8 @@
-# Does to a container of Quorate's what a power cut does to a computer, so that killing it afterwards saves and sends nothing.
-# Prints `ready`, waits for a line of input, and then prints the proof: power-cut.pl NETWORK
+# Simulates a power cut inside a container, so that a subsequent `docker kill` flushes no data and
+# sends no packets. Usage: power-cut.pl NETWORK
 #
-# This is Perl because a shell cannot call ioctl, and because no program can be started once the disks have stopped.
+# Prints `ready`, waits for a line on stdin, cuts the power, and prints what it stopped. Written in
+# Perl because a shell cannot call ioctl, and no program can be started once the disks are down.
 use strict;
 use warnings;
 use Fcntl qw(O_RDONLY O_DIRECTORY);
@@ -19,8 +20,9 @@ use constant {
     IFF_UP                      => 1,
 };
 
-# Opens the directory of a disk. The shutdown stops whatever file system is behind the descriptor, even the host's. So this proves on the
-# descriptor itself that it belongs to a loop device, and that the device reads this machine's image.
+# Opens a disk's mount point. EXT4_IOC_SHUTDOWN stops whichever file system is behind the
+# descriptor, even the host's, so verify that the descriptor is on a loop device backed by this
+# machine's image.
 sub open_disk {
     my ($link) = @_;
     my $refusal = 'refusing to stop ' . readlink($link) . ": it is not on this machine's disk $link.img\n";
@@ -36,7 +38,8 @@ sub open_disk {
 
 sub stop_disk {
     my ($link, $directory) = @_;
-    # After `fsfreeze`, the kernel would keep the disk forever. This fails if it is not frozen.
+    # Thaw first, or the kernel would never release a disk frozen by `fsfreeze`. Errors are
+    # harmless.
     ioctl($directory, FITHAW, 0);
     ioctl($directory, EXT4_IOC_SHUTDOWN, my $how = pack 'L', EXT4_GOING_FLAGS_NOLOGFLUSH) or die "cannot stop $link: $!\n";
     die "$link still accepts writes\n" if utime undef, undef, $directory;
@@ -50,12 +53,12 @@ sub take_down {
     die "$interface is still up\n" if unpack('x16 S', $request) & IFF_UP;
 }
 
--e '/run/boot-id' or die "this is not a machine of Quorate's\n";
+-e '/run/boot-id' or die "refusing to run outside a Quorate machine\n";
 my %disks = map { $_ => open_disk($_) } grep { -l } glob '/disks/*';
 my @directories = sort map { readlink } keys %disks;
-# The other interface only carries Quorate's own logins.
+# Leave the login interface up: it only carries Quorate's own ssh connections.
 my @interfaces = uniq map { (split)[1] } `ip -oneline -4 address show to $ARGV[0]`;
-# A custom fault may have taken the address away.
+# A custom fault may have removed the address.
 @interfaces = map { s|.*/||r } glob '/sys/class/net/eth*' unless @interfaces;
 
 $| = 1;

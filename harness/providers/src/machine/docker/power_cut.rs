@@ -1,5 +1,7 @@
-//! Cuts the power to a container. `docker kill` alone is a polite death: the kernel closes the
-//! container's connections, and saves all that it has not synced. See docs/decisions/0046.
+//! Simulates a power cut on a container.
+//!
+//! `docker kill` alone is too graceful: the host kernel closes the container's connections and
+//! writes its unsynced data to disk, which would hide both timeouts and data loss.
 
 use ipnet::Ipv4Net;
 use quorate_remote::error::{MachineError, cannot};
@@ -12,7 +14,8 @@ use crate::machine::provider::{Provider, Switch};
 
 const SCRIPT: &str = include_str!("power-cut.pl");
 
-/// Stops the container's processes, its network and its disks, and then kills it. Returns the proof.
+/// Stops the container's processes, network and disks, then kills it. Returns the script's
+/// description of what was stopped.
 pub(super) async fn cut(
     id: &str,
     network: Ipv4Net,
@@ -31,16 +34,17 @@ pub(super) async fn cut(
     }
     together.ready().await;
     let id = id.to_owned();
-    // A task goes on if the run is interrupted. A container without its disks must not stay on.
-    let rest = tokio::spawn(async move {
-        let told = lines.get_mut().write_all(b"now\n").await;
+    // Spawn a task so that this completes even if the run is interrupted. A container must not keep
+    // running without its disks.
+    let power_off = tokio::spawn(async move {
+        let sent = lines.get_mut().write_all(b"now\n").await;
         let ended = script.await;
         Docker.switch(&id, Switch::Off).await?;
         ended.map_err(cannot("run power-cut.pl"))??;
-        let proof = told.and(lines.next_line().await);
+        let proof = sent.and(lines.next_line().await);
         proof
-            .map_err(cannot("talk to power-cut.pl"))?
-            .ok_or_else(|| MachineError("power-cut.pl printed no proof".to_owned()))
+            .map_err(cannot("communicate with power-cut.pl"))?
+            .ok_or_else(|| MachineError("power-cut.pl printed no result".to_owned()))
     });
-    rest.await.map_err(cannot("cut the power"))?
+    power_off.await.map_err(cannot("cut the power"))?
 }

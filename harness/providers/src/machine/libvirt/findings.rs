@@ -1,4 +1,4 @@
-//! Whether libvirt can be used on a host: its tool and daemon, the storage pool, Vagrant's plugin,
+//! Host checks for the libvirt provider: virsh, the daemon, the storage pool, the Vagrant plugin,
 //! KVM and memory.
 
 use quorate_model::Cluster;
@@ -41,27 +41,28 @@ async fn daemon(host: &Host) -> Finding {
         .run("virsh", &["--connect", URI, "version", "--daemon"])
         .await
     else {
-        return Finding::ok(part, format!("the daemon answers at {URI}"));
+        return Finding::ok(part, format!("the daemon is running at {URI}"));
     };
     let message = error.tail().join(" ");
     let (found, fix) =
         if message.contains("Permission denied") || message.contains("authentication") {
-            let fix = "join the group libvirt and log in again: `sudo usermod -aG libvirt $USER`";
+            let fix = "run `sudo usermod -aG libvirt $USER` and log in again";
             (
-                format!("you have no permission to use libvirt at {URI}: {message}"),
+                format!("permission denied while connecting to libvirt at {URI}: {message}"),
                 fix,
             )
         } else {
             let fix = "start it, for example with `sudo systemctl start libvirtd`";
             (
-                format!("the libvirt daemon does not answer at {URI}: {message}"),
+                format!("the libvirt daemon is not responding at {URI}: {message}"),
                 fix,
             )
         };
     Finding::new(part, Status::Unusable, found, fix)
 }
 
-/// Vagrant's plugin creates the pool `default` if it is missing, but does not start it.
+/// Checks the `default` pool. vagrant-libvirt creates a missing pool, but does not start an
+/// inactive one.
 async fn pool(host: &Host) -> Option<Finding> {
     let part = "storage pool";
     let output = host
@@ -76,7 +77,7 @@ async fn pool(host: &Host) -> Option<Finding> {
     if state == "running" {
         return Some(Finding::ok(part, "the pool `default` is active"));
     }
-    let fix = format!("`virsh --connect {URI} pool-start default`");
+    let fix = format!("run `virsh --connect {URI} pool-start default`");
     Some(Finding::new(
         part,
         Status::Unusable,
@@ -87,8 +88,9 @@ async fn pool(host: &Host) -> Option<Finding> {
 
 pub(in crate::machine) async fn has_plugin(host: &Host) -> bool {
     let plugins = host.run("vagrant", &["plugin", "list"]).await;
-    plugins.is_ok_and(|it| {
-        it.stdout
+    plugins.is_ok_and(|output| {
+        output
+            .stdout
             .lines()
             .any(|line| line.trim().starts_with(PLUGIN))
     })
@@ -102,12 +104,12 @@ async fn plugin(host: &Host) -> Finding {
     Finding::new(
         PLUGIN,
         Status::Missing,
-        format!("Vagrant has no plugin {PLUGIN}"),
+        format!("the Vagrant plugin {PLUGIN} is not installed"),
         fix,
     )
 }
 
-/// KVM needs its device and a processor that supports it. Some hosts have only one of them.
+/// Checks both `/dev/kvm` and CPU support, because some hosts have one without the other.
 fn kvm(host: &Host) -> Finding {
     let disabled = tools::virtualization(host).filter(Finding::blocks);
     if host.has_file("/dev/kvm") && disabled.is_none() {
@@ -115,6 +117,6 @@ fn kvm(host: &Host) -> Finding {
     }
     let fix = disabled
         .and_then(|finding| finding.fix)
-        .unwrap_or_else(|| "`sudo modprobe kvm_intel` (or `kvm_amd`)".into());
+        .unwrap_or_else(|| "run `sudo modprobe kvm_intel` (or `kvm_amd`)".into());
     Finding::new("KVM", Status::Unusable, "KVM is not available", fix)
 }

@@ -1,4 +1,5 @@
-//! The groups whose members can use Docker and libvirt.
+//! Handles membership in the `docker` and `libvirt` groups, so that users do not have to log in
+//! again after `quorate setup`.
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -7,26 +8,28 @@ use rustix::process::{Gid, getegid, geteuid, getgroups};
 
 use super::SetupProvider;
 
-/// The variable with the group that Quorate has tried to enter. It never tries that twice.
+/// Names the group that Quorate has already tried to enter, to prevent an `exec` loop.
 const ENTERED: &str = "QUORATE_ENTERED_GROUP";
 
-/// A user other than root.
+/// A non-root user.
 #[derive(Debug)]
 pub struct User {
     /// The login name.
     pub name: String,
-    /// The groups that a new login would have.
+    /// The groups that the user would have after logging in again.
     pub groups: Vec<String>,
-    /// Whether they have called `sudo`, so that Quorate is root.
+    /// Whether the user started Quorate through `sudo`.
     pub uses_sudo: bool,
 }
 
 impl User {
-    /// The user who runs Quorate, or who has called `sudo` to run it.
+    /// Returns the user who started Quorate, directly or through `sudo`. Returns `None` for root.
     pub fn current() -> Option<Self> {
         let uses_sudo = geteuid().is_root();
         let name = if uses_sudo {
-            std::env::var("SUDO_USER").ok().filter(|it| it != "root")?
+            std::env::var("SUDO_USER")
+                .ok()
+                .filter(|name| name != "root")?
         } else {
             id(&["--user"])?.pop()?
         };
@@ -39,32 +42,34 @@ impl User {
     }
 
     pub(super) fn is_in(&self, group: &str) -> bool {
-        self.groups.iter().any(|it| it == group)
+        self.groups.iter().any(|name| name == group)
     }
 }
 
-/// The names that `id` prints.
+/// Runs `id --name` with `arguments`, and returns the names that it prints.
 fn id(arguments: &[&str]) -> Option<Vec<String>> {
     let output = Command::new("id").arg("--name").args(arguments).output();
-    let output = output.ok().filter(|it| it.status.success())?;
+    let output = output.ok().filter(|output| output.status.success())?;
     let names = String::from_utf8_lossy(&output.stdout);
     Some(names.split_whitespace().map(str::to_owned).collect())
 }
 
-/// Starts Quorate again if the user has joined the group of its provider since they logged in. So
-/// nobody has to log in again after `quorate setup`. Returns if that is not needed, or fails.
+/// Re-executes Quorate under `sg` if the user joined the provider's group after logging in. Returns
+/// only if that is unnecessary or fails.
 pub fn enter_new_groups() {
     let Some(group) = new_group() else { return };
-    // Try it first, because there is no way back from `exec`. It fails in a sandbox, for example.
-    let trial = Command::new("sg").args([group, "-c", "true"]).output();
-    if !trial.is_ok_and(|it| it.status.success()) {
+    // Test `sg` first, because `exec` cannot be undone. For example, `sg` fails in sandboxes.
+    let probe = Command::new("sg").args([group, "-c", "true"]).output();
+    if !probe.is_ok_and(|output| output.status.success()) {
         return;
     }
-    let words = std::env::args_os().skip(1);
+    let arguments = std::env::args_os().skip(1);
     let program = std::env::current_exe().unwrap_or_default().into_os_string();
-    let words = [program].into_iter().chain(words);
-    let words: Option<Vec<String>> = words.map(|it| it.into_string().ok()).collect();
-    let command = words.and_then(|all| shlex::try_join(all.iter().map(String::as_str)).ok());
+    let arguments = [program].into_iter().chain(arguments);
+    let arguments: Option<Vec<String>> = arguments
+        .map(|argument| argument.into_string().ok())
+        .collect();
+    let command = arguments.and_then(|all| shlex::try_join(all.iter().map(String::as_str)).ok());
     if let Some(command) = command {
         let error = Command::new("sg")
             .args([group, "-c", &format!("exec {command}")])
@@ -74,27 +79,30 @@ pub fn enter_new_groups() {
     }
 }
 
-/// The group of the provider, if the user has joined it, but this process does not have it. On some
-/// systems, `sg` can add only one.
+/// Returns the provider's group if the user is a member but this process is not. Only one group is
+/// considered, because on some systems `sg` cannot add more.
 fn new_group() -> Option<&'static str> {
     let libvirt = SetupProvider::Libvirt.name();
-    let mut words = std::env::args_os().chain(std::env::var_os("QUORATE_PROVIDER"));
-    let wants_libvirt = words.any(|it| it == libvirt || it == "--provider=libvirt");
+    let mut arguments = std::env::args_os().chain(std::env::var_os("QUORATE_PROVIDER"));
+    let wants_libvirt =
+        arguments.any(|argument| argument == libvirt || argument == "--provider=libvirt");
     let name = if wants_libvirt {
         libvirt
     } else {
         SetupProvider::Docker.name()
     };
-    if geteuid().is_root() || std::env::var_os(ENTERED).is_some_and(|it| it == name) {
+    if geteuid().is_root() || std::env::var_os(ENTERED).is_some_and(|entered| entered == name) {
         return None;
     }
     let gid = gid(&std::fs::read_to_string("/etc/group").ok()?, name)?;
-    let has_it = getegid() == gid || getgroups().ok()?.contains(&gid);
-    (!has_it && User::current()?.is_in(name)).then_some(name)
+    let is_active = getegid() == gid || getgroups().ok()?.contains(&gid);
+    (!is_active && User::current()?.is_in(name)).then_some(name)
 }
 
-/// The id of a group in `/etc/group`, whose lines are `NAME:PASSWORD:ID:MEMBERS`.
+/// Looks up a group ID in the contents of `/etc/group` (`NAME:PASSWORD:ID:MEMBERS`).
 fn gid(file: &str, name: &str) -> Option<Gid> {
-    let line = file.lines().find(|it| it.split(':').next() == Some(name))?;
+    let line = file
+        .lines()
+        .find(|line| line.split(':').next() == Some(name))?;
     Some(Gid::from_raw(line.split(':').nth(2)?.parse().ok()?))
 }

@@ -1,7 +1,7 @@
-//! `quorate setup`: finds out what a host lacks, and installs it.
+//! Implements `quorate setup`, which detects missing host requirements and installs them.
 //!
-//! Unlike all other programs, these share the terminal with Quorate: `sudo` may ask for a password,
-//! and apt shows what it does.
+//! Unlike Quorate's other child processes, these commands inherit the terminal, so that `sudo` can
+//! prompt for a password and apt can show its progress.
 
 mod group;
 #[cfg(test)]
@@ -27,22 +27,24 @@ use crate::artifact::tools::Tool;
 use crate::artifact::{tools, vagrant};
 use crate::root::SudoSession;
 
-/// Exists as long as a Docker daemon runs that `quorate setup` has started.
+/// A directory that exists while a Docker daemon started by `quorate setup` is running.
 const STARTED_DOCKER: &str = "/run/quorate-docker";
 
 /// A provider that Quorate can prepare a host for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SetupProvider {
-    /// Machines are containers.
+    /// Containers.
     Docker,
-    /// Machines are virtual, with KVM.
+    /// KVM virtual machines.
     Libvirt,
-    /// Machines are virtual. Debian has no package of VirtualBox, so the user installs that.
+    /// VirtualBox virtual machines. Debian does not package VirtualBox, so users install it
+    /// themselves.
     VirtualBox,
 }
 
 impl SetupProvider {
-    /// The name of the provider, and of the group whose members can use it. VirtualBox needs none.
+    /// Returns the provider's name. For Docker and libvirt, this is also the group that grants
+    /// access.
     pub fn name(self) -> &'static str {
         match self {
             Self::Docker => "docker",
@@ -52,21 +54,21 @@ impl SetupProvider {
     }
 }
 
-/// What has to change on a host, in this order.
+/// The changes that a host needs, in the order in which they are applied.
 #[derive(Debug)]
 pub struct Plan {
     provider: SetupProvider,
-    /// One tool of each package that is missing.
+    /// One representative tool for each missing package.
     packages: Vec<Tool>,
     downloads_vagrant: bool,
     builds_plugin: bool,
     starts_docker: bool,
-    /// The user who has to join the group of the provider.
+    /// The user to add to the provider's group, if any.
     joins: Option<String>,
 }
 
 impl Plan {
-    /// Finds out what a host lacks. Fails if Quorate cannot install that here.
+    /// Determines what `host` is missing. Fails if Quorate cannot install it on this system.
     pub async fn new(
         host: &Host,
         provider: SetupProvider,
@@ -94,20 +96,21 @@ impl Plan {
             SetupProvider::Libvirt => plan.need_libvirt(host, system).await,
             SetupProvider::VirtualBox => plan.need(host, tools::BOX),
         }
-        // Runs prefer VirtualBox.
+        // Runs prefer VirtualBox when it is installed, so they will need to build a box.
         if host.has("VBoxManage") {
             plan.need(host, tools::BOX);
         }
         if plan.downloads_vagrant && !cfg!(target_arch = "x86_64") {
             return Err(Problem::new(
-                "HashiCorp has no Vagrant for Linux on this processor, and this system has no package of it",
-                "use Debian 13, perhaps in a virtual machine",
+                "no Vagrant package is available for this architecture, from either HashiCorp or \
+                 your distribution",
+                "use Debian 13, for example in a virtual machine",
             ));
         }
         if plan.builds_plugin && user.is_some_and(|user| user.uses_sudo) {
             return Err(Problem::new(
-                "Vagrant would install its plugin for root, and not for you",
-                "run `quorate setup` without `sudo`: it calls `sudo` itself",
+                "under sudo, Vagrant would install its plugin for root instead of your user",
+                "run `quorate setup` without `sudo`; it calls `sudo` when needed",
             ));
         }
         if plan.joins.is_some() {
@@ -115,7 +118,7 @@ impl Plan {
         }
         if plan.joins.is_some()
             || provider == SetupProvider::Docker
-                && matches!(Daemon::ask(host).await, Daemon::Forbidden)
+                && matches!(Daemon::probe(host).await, Daemon::PermissionDenied)
         {
             plan.need(
                 host,
@@ -128,23 +131,27 @@ impl Plan {
         }
         if system == System::Unknown && !plan.packages.is_empty() {
             let lines = plan.packages.iter();
-            let lines = lines.map(|it| format!("\n  {:<24}to {}", it.package, it.purpose));
+            let lines = lines.map(|tool| format!("\n  {:<24}to {}", tool.package, tool.purpose));
             return Err(Problem::new(
                 format!(
-                    "Quorate can install packages only on Debian and Ubuntu. This host lacks:{}",
+                    "Quorate can install packages only on Debian and Ubuntu. This host is \
+                     missing:{}",
                     lines.collect::<String>()
                 ),
-                "install what your distribution has for these Debian packages, and run \
+                "install your distribution's equivalents of these Debian packages, then run \
                  `quorate setup` again",
             ));
         }
         Ok(plan)
     }
 
-    /// Adds the packages of those tools that the host lacks.
+    /// Adds the packages for any of `tools` that are not installed.
     fn need(&mut self, host: &Host, tools: &[Tool]) {
         for tool in tools {
-            let is_planned = self.packages.iter().any(|it| it.package == tool.package)
+            let is_planned = self
+                .packages
+                .iter()
+                .any(|planned| planned.package == tool.package)
                 || self.downloads_vagrant && *tool == tools::VAGRANT;
             if !is_planned && !host.has_tool(tool) {
                 self.packages.push(*tool);
@@ -154,15 +161,15 @@ impl Plan {
 
     async fn need_docker(&mut self, host: &Host, user: Option<&User>) -> Result<(), Problem> {
         self.need(host, &[tools::DOCKER, tools::NFT, tools::SYSCTL]);
-        match Daemon::ask(host).await {
-            // Root can use it in any case, but the user who has called sudo may not.
-            Daemon::Answers(_) if user.is_some_and(|it| !it.uses_sudo) => self.joins = None,
-            Daemon::Answers(_) | Daemon::Forbidden => {}
-            Daemon::Silent => {
+        match Daemon::probe(host).await {
+            // Under sudo, a response only shows that root has access, not that the user does.
+            Daemon::Running(_) if user.is_some_and(|user| !user.uses_sudo) => self.joins = None,
+            Daemon::Running(_) | Daemon::PermissionDenied => {}
+            Daemon::Unresponsive => {
                 if let Ok(address) = std::env::var("DOCKER_HOST") {
                     return Err(Problem::new(
-                        format!("no Docker daemon answers at DOCKER_HOST={address}"),
-                        "start it, or unset DOCKER_HOST",
+                        format!("no Docker daemon is responding at DOCKER_HOST={address}"),
+                        "start the daemon, or unset DOCKER_HOST",
                     ));
                 }
                 self.need(host, &[tools::DOCKER_DAEMON]);
@@ -178,7 +185,7 @@ impl Plan {
         if has_plugin(host).await {
             return;
         }
-        // HashiCorp's Vagrant has a Ruby of its own, which does not see Debian's plugin.
+        // HashiCorp's Vagrant bundles its own Ruby, which cannot load Debian's plugin package.
         if system == System::Debian && !self.downloads_vagrant && !host.has_file("/opt/vagrant") {
             self.packages.push(tools::PLUGIN);
         } else {
@@ -187,16 +194,18 @@ impl Plan {
         }
     }
 
-    /// Whether the host has everything.
+    /// Whether the host needs no changes.
     pub fn is_empty(&self) -> bool {
         self.lines().is_empty()
     }
 
-    /// A line for each change.
+    /// Describes each change on one line.
     fn lines(&self) -> Vec<String> {
         let install = |what: &str, purpose: &str| format!("install {what:<23} to {purpose}");
         let packages = self.packages.iter();
-        let mut lines: Vec<_> = packages.map(|it| install(it.package, it.purpose)).collect();
+        let mut lines: Vec<_> = packages
+            .map(|tool| install(tool.package, tool.purpose))
+            .collect();
         if self.downloads_vagrant {
             let purpose = format!("{}, from {}", tools::VAGRANT.purpose, vagrant::site());
             lines.push(install(&format!("Vagrant {}", vagrant::VERSION), &purpose));
@@ -210,24 +219,27 @@ impl Plan {
         }
         lines.extend(self.joins.iter().map(|user| {
             let group = self.provider.name();
-            format!("add     {user} to the group {group}, whose members can become root")
+            format!("add     {user} to the {group} group, whose members can become root")
         }));
         lines
     }
 
-    /// Makes the changes. If it is interrupted, a new plan has the rest.
+    /// Applies the changes. After an interruption, a new plan contains only the remaining ones.
     pub async fn carry_out(&self) -> Result<(), Box<dyn Error>> {
-        let names = self.packages.iter().map(|it| OsString::from(it.package));
+        let names = self
+            .packages
+            .iter()
+            .map(|tool| OsString::from(tool.package));
         let mut packages: Vec<OsString> = names.collect();
         let _sudo = (self.downloads_vagrant || !packages.is_empty())
             .then(|| SudoSession::authenticate("install packages"))
             .transpose()?;
         if self.downloads_vagrant {
             let package = vagrant::package().await.map_err(|error| {
-                let fix = format!("try again, or install it as {VAGRANT_SITE} describes");
+                let fix = format!("try again, or install Vagrant manually: {VAGRANT_SITE}");
                 let error = error.to_string();
                 let reason = error.lines().next().unwrap_or_default();
-                Problem::new(format!("failed to get Vagrant: {reason}"), fix)
+                Problem::new(format!("failed to download Vagrant: {reason}"), fix)
             })?;
             packages.push(package.into());
         }
@@ -258,7 +270,7 @@ impl fmt::Display for Plan {
     }
 }
 
-/// Stops the Docker daemon if [`Plan::carry_out`] has started it, and says whether it had.
+/// Stops the Docker daemon if `quorate setup` started it. Returns whether it was stopped.
 pub fn stop_docker() -> Result<bool, Box<dyn Error>> {
     let was_started = Path::new(STARTED_DOCKER).is_dir();
     if was_started {
@@ -267,12 +279,12 @@ pub fn stop_docker() -> Result<bool, Box<dyn Error>> {
     Ok(was_started)
 }
 
-/// What a Linux distribution has packages for.
+/// Classifies Linux distributions by the packages that they provide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum System {
-    /// Everything.
+    /// Debian 12 or 13, which packages everything.
     Debian,
-    /// Everything but Vagrant: Ubuntu, and Debian after 13.
+    /// Ubuntu, or another Debian release, which is assumed not to package Vagrant.
     WithoutVagrant,
     Unknown,
 }
@@ -283,7 +295,7 @@ impl System {
         let has = |keys: &[&str], word: &str| {
             let fields = release.lines().filter_map(|line| line.split_once('='));
             let mut values = fields.filter(|(key, _)| keys.contains(key));
-            values.any(|(_, value)| value.split(['"', ' ']).any(|it| it == word))
+            values.any(|(_, value)| value.split(['"', ' ']).any(|token| token == word))
         };
         let is_like = |id| has(&["ID", "ID_LIKE"], id);
         let is_release = |name| has(&["VERSION_CODENAME", "DEBIAN_CODENAME"], name);
@@ -316,12 +328,12 @@ async fn needs_upstream_vagrant(host: &Host, system: System, provider: SetupProv
             wants_virtualbox && vagrant_version(host).await.as_ref().is_some_and(is_too_old)
         }
         System::WithoutVagrant => true,
-        // A user who has yet to install VirtualBox will get a current version.
+        // If VirtualBox is not installed yet, assume that the user will install a recent version.
         System::Debian => is_too_old(&DEBIAN_VAGRANT) || wants_virtualbox && virtualbox.is_none(),
     }
 }
 
-/// Runs a command of `setup.sh` as root.
+/// Runs the `setup.sh` subcommand `verb` as root.
 fn script(
     what: &str,
     verb: &str,
@@ -341,8 +353,8 @@ fn as_root(program: &str) -> Result<Command, Problem> {
     }
     if !Host::here().has("sudo") {
         return Err(Problem::new(
-            "this needs root, and sudo is not installed",
-            "run `quorate setup` as root, and then `usermod -aG docker USER` for your own user",
+            "this step requires root, but sudo is not installed",
+            "run `quorate setup` as root, then run `usermod -aG docker USER` for your own user",
         ));
     }
     let mut sudo = Command::new("sudo");
@@ -354,15 +366,15 @@ fn as_root(program: &str) -> Result<Command, Problem> {
     Ok(sudo)
 }
 
-/// `what` is the work as a phrase that fits after "failed to".
+/// Runs a command in the foreground. `what` completes the error message "failed to ...".
 fn run(what: &str, command: &mut Command) -> Result<(), Problem> {
     let reason = match command.status() {
         Ok(status) if status.success() => return Ok(()),
-        Ok(_) => "see the lines above".to_owned(),
+        Ok(_) => "see the output above".to_owned(),
         Err(error) => error.to_string(),
     };
     Err(Problem::new(
         format!("failed to {what}: {reason}"),
-        "remove the cause, and run the command again: it continues where it stopped",
+        "fix the problem and run the command again to resume",
     ))
 }

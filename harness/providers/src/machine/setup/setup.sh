@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# The changes of `quorate setup`, which need root:
+# The privileged steps of `quorate setup`:
 #
 #   setup.sh install PACKAGE...
 #   setup.sh start-docker DIRECTORY
 #   setup.sh stop-docker DIRECTORY
 #
-# DIRECTORY exists as long as a Docker daemon runs that this script has started.
+# DIRECTORY exists while a Docker daemon started by this script is running.
 # shellcheck disable=SC2016 # messages quote commands
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
-# Ubuntu would restart services of the user's after an installation.
+# Prevent Ubuntu from restarting the user's services after an installation.
 export NEEDRESTART_SUSPEND=1
 umask 022
 
@@ -20,12 +20,12 @@ die() {
 
 apt_get() { apt-get --yes --quiet=2 -o DPkg::Lock::Timeout=300 -o Dpkg::Use-Pty=0 "$@"; }
 
-# apt would silently finish these along with Quorate's packages.
+# Otherwise, apt would silently configure these packages along with Quorate's.
 refuse_unfinished_packages() {
   local unfinished
   unfinished=$(dpkg-query --show --showformat '${db:Status-Status} ${Package}\n' | sed -nE 's/^(half-[a-z]+|unpacked) //p')
-  [[ -z $unfinished ]] || die "an earlier installation of these packages is unfinished: ${unfinished//$'\n'/ }" \
-    'finish it with `sudo dpkg --configure --pending`, or with `sudo apt-get --fix-broken install`'
+  [[ -z $unfinished ]] || die "these packages are only partially installed: ${unfinished//$'\n'/ }" \
+    'to finish installing them, run `sudo dpkg --configure --pending` or `sudo apt-get --fix-broken install`'
 }
 
 starts_at_boot() { systemctl is-enabled --quiet "$1" 2> /dev/null; }
@@ -35,12 +35,13 @@ install_packages() {
   for unit in docker.service containerd.service; do
     starts_at_boot "$unit" || disabled+=("$unit")
   done
-  # The package lists may be missing, or so old that the files are gone. A source that fails may not be one that is needed.
+  # Update the package lists only if they are missing or stale. Ignore update errors, which may come
+  # from an unrelated source.
   apt_get install --no-install-recommends --no-remove --download-only "$@" 2> /dev/null || apt_get update || true
-  # Check only now: apt has waited for any installation that was still running.
+  # By now, apt has waited for any concurrent installation to finish.
   refuse_unfinished_packages
   apt_get install --no-install-recommends --no-remove "$@"
-  # Debian enables the services that it installs. docker.socket stays enabled, and starts them on first use.
+  # Debian enables services on installation. Undo that, and let docker.socket start them on demand.
   for unit in "${disabled[@]}"; do
     if starts_at_boot "$unit"; then systemctl disable --quiet "$unit"; fi
   done
@@ -48,9 +49,9 @@ install_packages() {
   if [[ " $* " == *' docker.io '* ]] && ! command -v docker > /dev/null; then install_packages docker-cli; fi
 }
 
-answers() { docker version > /dev/null 2>&1; }
+docker_responds() { docker version > /dev/null 2>&1; }
 
-# Prints the process id of a daemon that was started without systemd, if it still runs.
+# Prints the PID of the daemon that this script started without systemd, if it is still running.
 own_daemon() {
   local pid
   pid=$(cat "$directory/pid" 2> /dev/null) && grep -qsF "$directory/pid" "/proc/$pid/cmdline" && echo "$pid"
@@ -64,13 +65,13 @@ start_docker() {
     return
   fi
   mkdir -p "$directory"
-  # Installing the package may have started it.
-  if answers; then return; fi
+  # Installing the package may already have started the daemon.
+  if docker_responds; then return; fi
   own_daemon > /dev/null || rm -f "$directory/pid"
   setsid --fork dockerd --pidfile "$directory/pid" > "$directory/log" 2>&1 < /dev/null
   for tries in $(seq 300); do
-    if answers; then return; fi
-    # A daemon that cannot start ends within seconds.
+    if docker_responds; then return; fi
+    # A daemon that fails to start exits within seconds.
     if [[ $tries -gt 15 ]] && ! own_daemon > /dev/null; then break; fi
     sleep 0.2
   done
@@ -79,8 +80,8 @@ start_docker() {
 
 stop_docker() {
   local pid
-  if answers && [[ -n $(docker container ls --quiet) ]]; then
-    die 'containers are still running: `quorate runs --machines` lists those of Quorate, `quorate clean --all` removes them'
+  if docker_responds && [[ -n $(docker container ls --quiet) ]]; then
+    die 'containers are still running: list the Quorate ones with `quorate runs --machines`, and remove them with `quorate clean --all`'
   fi
   if [[ -d /run/systemd/system ]]; then
     systemctl stop docker.socket docker.service
@@ -90,7 +91,7 @@ stop_docker() {
       own_daemon > /dev/null || break
       sleep 0.2
     done
-    ! own_daemon > /dev/null || die "the daemon (process $pid) does not stop"
+    ! own_daemon > /dev/null || die "timed out waiting for the Docker daemon (PID $pid) to stop"
   elif [[ ! -e $directory/log ]]; then
     service docker stop > /dev/null
   fi

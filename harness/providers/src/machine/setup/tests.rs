@@ -8,10 +8,10 @@ use super::*;
 const DEBIAN: &str = "ID=debian\nVERSION_CODENAME=trixie\n";
 const UBUNTU: &str = "ID=ubuntu\nID_LIKE=debian\nVERSION_CODENAME=noble\n";
 
-/// A host with only the programs that every Debian has.
-struct Fake(TempDir);
+/// A fake host with only the tools of a minimal Debian installation.
+struct FakeHost(TempDir);
 
-impl Fake {
+impl FakeHost {
     fn bare(release: &str) -> Self {
         let fake = Self(tempfile::tempdir().unwrap());
         fake.write("etc/os-release", release);
@@ -44,7 +44,7 @@ impl Fake {
 }
 
 #[tokio::test]
-async fn a_bare_host_gets_all_that_its_provider_needs() {
+async fn plan_lists_all_requirements_on_a_bare_host() {
     let mut text = String::new();
     for (release, provider) in [
         (DEBIAN, SetupProvider::Docker),
@@ -59,7 +59,7 @@ async fn a_bare_host_gets_all_that_its_provider_needs() {
             release.lines().next().unwrap(),
             provider.name()
         );
-        text += &match Fake::bare(release).plan(provider, &[]).await {
+        text += &match FakeHost::bare(release).plan(provider, &[]).await {
             Ok(plan) => plan.to_string(),
             Err(problem) => problem.to_string(),
         };
@@ -68,8 +68,8 @@ async fn a_bare_host_gets_all_that_its_provider_needs() {
 }
 
 #[tokio::test]
-async fn only_what_is_missing_is_changed() {
-    let fake = Fake::bare("ID=fedora\n");
+async fn plan_contains_only_missing_requirements() {
+    let fake = FakeHost::bare("ID=fedora\n");
     let all = [
         tools::MACHINES,
         tools::TREE,
@@ -95,7 +95,7 @@ async fn only_what_is_missing_is_changed() {
     let plan = fake.plan(SetupProvider::Docker, &[]).await.unwrap();
     assert!(matches!(&plan.lines()[..], [only] if only.starts_with("add ")));
 
-    // A client alone proves nothing.
+    // An installed client does not imply an installed daemon.
     fake.program("docker", "echo Cannot connect >&2; exit 1");
     let problem = fake
         .plan(SetupProvider::Docker, &["docker"])
@@ -109,8 +109,8 @@ async fn only_what_is_missing_is_changed() {
 }
 
 #[tokio::test]
-async fn a_host_with_virtualbox_gets_what_its_box_needs() {
-    let fake = Fake::bare(DEBIAN);
+async fn plan_includes_box_tools_if_virtualbox_is_installed() {
+    let fake = FakeHost::bare(DEBIAN);
     fake.program("VBoxManage", "");
     let plan = fake
         .plan(SetupProvider::Docker, &[])
@@ -134,7 +134,7 @@ async fn plan_installs_a_vagrant_that_supports_virtualbox() {
         (DEBIAN, VirtualBox, "7.1.4", Some("2.4.3"), "installed"),
         (DEBIAN, Libvirt, "7.2.6", Some("2.3.7"), "installed"),
     ] {
-        let fake = Fake::bare(release);
+        let fake = FakeHost::bare(release);
         fake.program("VBoxManage", &format!("echo {virtualbox}r1"));
         if let Some(version) = vagrant {
             fake.program("vagrant", &format!("echo Vagrant {version}"));

@@ -1,5 +1,5 @@
-//! Whether VirtualBox can be used on a host: versions, kernel modules, processor, host-only network
-//! and memory.
+//! Host checks for the VirtualBox provider: versions, kernel modules, CPU support, the host-only
+//! network and memory.
 
 use quorate_model::Cluster;
 use semver::Version;
@@ -9,25 +9,25 @@ use crate::machine::finding::{Finding, Status};
 use crate::machine::host::{Host, parse_version};
 use crate::machine::{memory, tools};
 
-/// The oldest and newest versions of VirtualBox that Quorate knows.
-const KNOWN: (Version, Version) = (Version::new(6, 1, 0), Version::new(7, 2, u64::MAX));
+/// The oldest and newest supported versions of VirtualBox.
+const SUPPORTED: (Version, Version) = (Version::new(6, 1, 0), Version::new(7, 2, u64::MAX));
 
-/// The first version of Vagrant that supports each version of VirtualBox, according to Vagrant's
-/// changelog.
-const VAGRANTS: &[(Version, Version)] = &[
+/// Each VirtualBox version with the first Vagrant that supports it, from Vagrant's changelog.
+const MIN_VAGRANT: &[(Version, Version)] = &[
     (Version::new(7, 2, 0), Version::new(2, 4, 9)),
     (Version::new(7, 1, 0), Version::new(2, 4, 2)),
     (Version::new(7, 0, 0), Version::new(2, 3, 2)),
     (Version::new(6, 1, 0), Version::new(2, 2, 7)),
 ];
 
-/// From this kernel on, KVM takes over the processor's virtualization when its module is loaded,
-/// not when its first machine starts. See `kvm.enable_virt_at_load` in <https://docs.kernel.org/admin-guide/kernel-parameters.html>.
+/// Since this kernel version, KVM claims hardware virtualization as soon as its module is loaded,
+/// rather than when its first VM starts. See `kvm.enable_virt_at_load` in
+/// <https://docs.kernel.org/admin-guide/kernel-parameters.html>.
 const KVM_AT_LOAD: Version = Version::new(6, 12, 0);
-/// From these versions of VirtualBox and Linux on, VirtualBox can share virtualization with KVM
-/// (`SUPDrv-linux.c`).
+/// The minimum VirtualBox and Linux versions that can share hardware virtualization with KVM (see
+/// `SUPDrv-linux.c`).
 const SHARED: (Version, Version) = (Version::new(7, 2, 0), Version::new(6, 16, 0));
-/// On AMD processors, sharing only works from this version of VirtualBox on:
+/// The minimum VirtualBox version for sharing on AMD processors:
 /// <https://github.com/VirtualBox/virtualbox/issues/81>.
 const SHARED_ON_AMD: Version = Version::new(7, 2, 6);
 
@@ -51,17 +51,17 @@ pub(super) async fn all(host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> 
             "VirtualBox",
             Status::Unusable,
             found,
-            "install VirtualBox again",
+            "reinstall VirtualBox",
         )];
     };
-    let mut findings = vec![known(&version)];
+    let mut findings = vec![check_version(&version)];
     findings.extend(vagrant(host, &version).await);
     findings.extend(
         [
             ("/dev/vboxdrv", "vboxdrv"),
             ("/dev/vboxnetctl", "vboxnetadp"),
         ]
-        .map(|it| module(host, it)),
+        .map(|driver| module(host, driver)),
     );
     findings.extend(tools::virtualization(host));
     findings.extend(kvm(host, &version));
@@ -87,12 +87,12 @@ pub(in crate::machine) async fn vagrant_version(host: &Host) -> Option<Version> 
 
 /// The oldest Vagrant that supports a version of VirtualBox. `None` before VirtualBox 6.1.
 pub(in crate::machine) fn required_vagrant(virtualbox: &Version) -> Option<&'static Version> {
-    let (_, required) = VAGRANTS.iter().find(|(since, _)| virtualbox >= since)?;
+    let (_, required) = MIN_VAGRANT.iter().find(|(since, _)| virtualbox >= since)?;
     Some(required)
 }
 
-/// Finds the version on the last line that starts with one, for example `7.0.20r163906`. Warnings
-/// may come first.
+/// Parses the last line that starts with a version, such as `7.0.20r163906`. VBoxManage may print
+/// warnings first.
 fn version_in(output: &str) -> Option<Version> {
     output
         .lines()
@@ -100,9 +100,9 @@ fn version_in(output: &str) -> Option<Version> {
         .find_map(|line| parse_version(line.trim()))
 }
 
-fn known(version: &Version) -> Finding {
+fn check_version(version: &Version) -> Finding {
     let part = "VirtualBox";
-    let (oldest, newest) = KNOWN;
+    let (oldest, newest) = SUPPORTED;
     if *version < oldest {
         let found = format!("VirtualBox {version} is too old");
         Finding::new(
@@ -113,19 +113,19 @@ fn known(version: &Version) -> Finding {
         )
     } else if *version > newest {
         let found =
-            format!("this version of Quorate does not know VirtualBox {version}, only 6.1 to 7.2");
+            format!("VirtualBox {version} is newer than the supported versions (6.1 to 7.2)");
         Finding::new(
             part,
             Status::Limited,
             found,
-            "if machines do not start, look for a newer version of Quorate",
+            "if machines fail to start, upgrade Quorate",
         )
     } else {
         Finding::ok(part, format!("VirtualBox {version}"))
     }
 }
 
-/// Whether Vagrant supports this VirtualBox.
+/// Checks that the installed Vagrant supports this version of VirtualBox.
 async fn vagrant(host: &Host, virtualbox: &Version) -> Option<Finding> {
     let vagrant = vagrant_version(host).await?;
     let needed = required_vagrant(virtualbox)?;
@@ -147,14 +147,15 @@ fn module(host: &Host, (device, module): (&str, &str)) -> Finding {
     if host.has_file(device) {
         return Finding::ok(module, "the kernel module is loaded");
     }
-    // Only Oracle's packages have vboxconfig. Those of distributions use DKMS.
+    // Only Oracle's packages include vboxconfig. Distribution packages use DKMS.
     let build = if host.has_file("/sbin/vboxconfig") {
         "`sudo /sbin/vboxconfig`"
     } else {
         "`sudo apt-get install --reinstall linux-headers-$(uname -r) virtualbox-dkms`"
     };
-    let mut fix =
-        format!("`sudo modprobe {module}`; if there is no such module, build it with {build}");
+    let mut fix = format!(
+        "run `sudo modprobe {module}`; if the module does not exist, build it with {build}"
+    );
     if host
         .read(SECURE_BOOT)
         .is_some_and(|variable| variable.ends_with('\u{1}'))
@@ -171,7 +172,7 @@ fn module(host: &Host, (device, module): (&str, &str)) -> Finding {
     )
 }
 
-/// Whether KVM uses the processor's virtualization, so that VirtualBox cannot.
+/// Checks whether KVM holds hardware virtualization, which prevents VirtualBox from using it.
 fn kvm(host: &Host, virtualbox: &Version) -> Option<Finding> {
     let module = ["kvm_intel", "kvm_amd"]
         .into_iter()
@@ -193,10 +194,10 @@ fn kvm(host: &Host, virtualbox: &Version) -> Option<Finding> {
     if shared || !(machines || at_load) {
         return Some(Finding::ok("KVM", "does not block VirtualBox"));
     }
-    let found = "KVM is using the processor's virtualization, so VirtualBox cannot use it";
+    let found = "KVM is using hardware virtualization, so VirtualBox cannot start machines";
     let fix = format!(
-        "shut down all KVM machines (`virsh list`), then `sudo modprobe -r {module} kvm`. To make this permanent, boot with \
-         `kvm.enable_virt_at_load=0`"
+        "shut down all KVM machines (see `virsh list`), then run `sudo modprobe -r {module} kvm`. \
+         To make this permanent, boot with `kvm.enable_virt_at_load=0`"
     );
     Some(Finding::new("KVM", Status::Conflict, found, fix))
 }
@@ -205,10 +206,10 @@ fn kvm(host: &Host, virtualbox: &Version) -> Option<Finding> {
 mod tests {
     use super::*;
 
-    /// Recorded with Debian's 7.2.22 without its kernel module, the others from public logs.
-    /// Warnings are on standard output.
+    /// `warned` was recorded from Debian's 7.2.22 without its kernel module. The other samples are
+    /// from public logs. VBoxManage prints warnings to stdout.
     #[test]
-    fn the_version_is_found_after_warnings() {
+    fn version_in_skips_warnings() {
         let warned = "WARNING: The character device /dev/vboxdrv does not exist.\n\t Please install the virtualbox-dkms \
                       package and the appropriate\n\t headers, most likely linux-headers-v669.\n\n\t You will not be able to \
                       start VMs until this problem is fixed.\n7.2.22_Debianr175245\n";

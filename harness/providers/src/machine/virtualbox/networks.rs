@@ -1,5 +1,8 @@
-//! Whether VirtualBox allows a host-only network. Since 6.1.28, the administrator lists the allowed
-//! networks in a file: <https://www.virtualbox.org/manual/topics/networkingdetails.html#network_hostonly>. This parser matches VBoxNetAdpCtl 7.2.22.
+//! Checks whether VirtualBox permits a host-only network. Since 6.1.28, the [allowed ranges] are
+//! listed in `/etc/vbox/networks.conf`. The parser here matches VBoxNetAdpCtl 7.2.22.
+//!
+//! [allowed ranges]:
+//! https://www.virtualbox.org/manual/topics/networkingdetails.html#network_hostonly
 
 use ipnet::Ipv4Net;
 use semver::Version;
@@ -10,7 +13,7 @@ use crate::machine::host::Host;
 const FILE: &str = "/etc/vbox/networks.conf";
 /// Older versions allow all networks.
 const SINCE: Version = Version::new(6, 1, 28);
-/// The allowed network if there is no file.
+/// The allowed range if the file does not exist.
 const DEFAULT: &str = "192.168.56.0/21";
 
 pub(super) fn finding(host: &Host, version: &Version, network: Ipv4Net) -> Finding {
@@ -25,8 +28,8 @@ pub(super) fn finding(host: &Host, version: &Version, network: Ipv4Net) -> Findi
         .collect::<Vec<_>>()
         .join(", ");
     let found =
-        format!("VirtualBox does not allow host-only network {network}, only these: {ranges}");
-    // The file replaces the default, which other virtual machines may need.
+        format!("VirtualBox does not allow host-only network {network} (allowed ranges: {ranges})");
+    // Creating the file overrides the default range, which other virtual machines may rely on.
     let lines = if host.has_file(FILE) {
         format!("the line `* {network}`")
     } else {
@@ -36,7 +39,7 @@ pub(super) fn finding(host: &Host, version: &Version, network: Ipv4Net) -> Findi
     Finding::new(part, Status::Conflict, found, fix)
 }
 
-/// The allowed IPv4 networks. They are on lines that start with an asterisk and a space.
+/// Returns the allowed IPv4 ranges, from lines such as `* 10.0.0.0/8 192.168.0.0/16`.
 pub(super) fn allowed(host: &Host) -> Vec<Ipv4Net> {
     let text = host.read(FILE).unwrap_or_else(|| format!("* {DEFAULT}"));
     let of = |line: &str| -> Vec<Ipv4Net> {
@@ -78,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_with_an_asterisk_allows_a_network() {
+    fn finding_follows_networks_conf_syntax() {
         let new = Version::new(6, 1, 28);
         for (written, version, allowed) in [
             (None, &Version::new(6, 1, 26), true),
@@ -108,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fix_keeps_the_default_network() {
+    fn fix_preserves_the_default_range() {
         let fix = |written| finding_with(written, &Version::new(7, 0, 0)).fix.unwrap();
         assert!(fix(None).contains("`* 192.168.56.0/21` and `* 172.27.11.0/24`"));
         assert!(fix(Some("* 10.0.0.0/8\n")).starts_with("add the line `* 172.27.11.0/24`"));

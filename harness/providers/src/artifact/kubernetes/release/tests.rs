@@ -45,7 +45,7 @@ async fn get(url: &str, version: &str, context: &Context) -> Result<String> {
     ))
 }
 
-async fn refusal(url: &str, version: &str, context: &Context) -> String {
+async fn unavailable_reason(url: &str, version: &str, context: &Context) -> String {
     match get(url, version, context).await {
         Err(ArtifactError::Unavailable(reason)) => reason,
         other => panic!("{other:?}"),
@@ -53,7 +53,7 @@ async fn refusal(url: &str, version: &str, context: &Context) -> String {
 }
 
 #[tokio::test]
-async fn a_release_is_downloaded_once_and_then_found_in_the_cache() {
+async fn get_downloads_a_release_once() {
     let (url, site) = with_release("1.31.2").serve();
     let (_temp, context) = cache();
     for version in ["1.31.2", "1.31"] {
@@ -63,15 +63,15 @@ async fn a_release_is_downloaded_once_and_then_found_in_the_cache() {
         );
     }
     assert_eq!(
-        site.asked_for("/kubelet").len(),
+        site.requests_matching("/kubelet").len(),
         2,
         "{:?}",
-        site.asked_for("/kubelet")
+        site.requests_matching("/kubelet")
     );
 }
 
 #[tokio::test]
-async fn without_a_version_you_get_the_newest_proven_release() {
+async fn get_defaults_to_the_newest_tested_release() {
     let version = format!("{}.3", Release::newest(|_| true));
     let (url, _site) = with_release(&version).serve();
     let (_temp, context) = cache();
@@ -83,16 +83,16 @@ async fn without_a_version_you_get_the_newest_proven_release() {
 }
 
 #[tokio::test]
-async fn a_site_without_the_release_or_without_an_answer_is_skipped() {
+async fn get_reports_missing_releases_and_unreachable_sites_as_unavailable() {
     let (url, _site) = with_release("1.31.2").serve();
     let (_temp, context) = cache();
     let missing = format!(
         "{url}/release/v1.33.0/bin/linux/{}/kubeadm.sha256: 404 Not Found",
         architecture()
     );
-    assert_eq!(refusal(&url, "1.33.0", &context).await, missing);
+    assert_eq!(unavailable_reason(&url, "1.33.0", &context).await, missing);
     assert_eq!(
-        refusal(&url, "1.33", &context).await,
+        unavailable_reason(&url, "1.33", &context).await,
         format!("{url}/release/stable-1.33.txt: 404 Not Found")
     );
     let url = format!(
@@ -102,7 +102,7 @@ async fn a_site_without_the_release_or_without_an_answer_is_skipped() {
             .local_addr()
             .unwrap()
     );
-    let reason = refusal(&url, "1.31", &context).await;
+    let reason = unavailable_reason(&url, "1.31", &context).await;
     assert!(
         reason.starts_with(&format!("cannot download {url}/release/stable-1.31.txt: ")),
         "{reason}"
@@ -110,7 +110,7 @@ async fn a_site_without_the_release_or_without_an_answer_is_skipped() {
 }
 
 #[tokio::test]
-async fn a_file_with_a_wrong_checksum_is_an_error_and_is_deleted() {
+async fn get_rejects_and_deletes_a_file_with_a_wrong_checksum() {
     let mut site = with_release("1.31.2");
     let path = format!("/release/v1.31.2/bin/linux/{}/kubectl", architecture());
     site.files.insert(path.clone(), b"tampered".to_vec());
@@ -135,7 +135,7 @@ async fn a_file_with_a_wrong_checksum_is_an_error_and_is_deleted() {
 }
 
 #[tokio::test]
-async fn an_interrupted_download_continues_where_it_stopped() {
+async fn get_resumes_an_interrupted_download() {
     let (url, site) = with_release("1.31.2").serve();
     *site.breaks_after.lock().unwrap() = Some(("/kubelet", 2));
     let (_temp, context) = cache();
@@ -146,9 +146,9 @@ async fn an_interrupted_download_continues_where_it_stopped() {
     );
     *site.breaks_after.lock().unwrap() = None;
     get(&url, "1.31.2", &context).await.unwrap();
-    assert_eq!(site.asked_for("/kubelet from 6").len(), 1);
+    assert_eq!(site.requests_matching("/kubelet from 6").len(), 1);
     assert_eq!(
-        site.asked_for("/kubeadm").len(),
+        site.requests_matching("/kubeadm").len(),
         3,
         "the complete file is not downloaded again"
     );

@@ -1,10 +1,10 @@
-//! Tests which calls the stand-in for crictl accepts.
+//! Tests the argument handling of the crictl shim, which machines use if crictl is unavailable.
 
-const STAND_IN: &str = include_str!("files/crictl");
+const SHIM: &str = include_str!("files/crictl");
 
-/// What the stand-in prints to its standard error, on a machine without containers.
+/// Runs the shim as if on a machine without containers, and returns its stderr.
 fn errors(call: &str) -> String {
-    let script = format!("ctr() {{ :; }}; jq() {{ cat; }}; {STAND_IN}");
+    let script = format!("ctr() {{ :; }}; jq() {{ cat; }}; {SHIM}");
     let args = ["-c", &script, "crictl"].into_iter();
     let output = duct::cmd("bash", args.chain(call.split_whitespace()))
         .stdin_null()
@@ -19,7 +19,7 @@ fn errors(call: &str) -> String {
 }
 
 #[test]
-fn the_calls_of_our_scripts_and_docs_are_accepted() {
+fn shim_accepts_calls_used_by_scripts_and_docs() {
     for call in [
         "--runtime-endpoint unix:///c.sock ps -a",
         "--runtime-endpoint=unix:///c.sock logs 1f",
@@ -41,7 +41,7 @@ fn the_calls_of_our_scripts_and_docs_are_accepted() {
 }
 
 #[test]
-fn everything_else_is_refused() {
+fn shim_rejects_unsupported_calls() {
     for (call, refused) in [
         ("", "a call without a command"),
         ("exec 1f date", "exec 1f date"),
