@@ -1,9 +1,9 @@
-# For scripts that take several steps, and go on if one fails. Load it with `source`.
+# Helpers for scripts that run several steps and continue after a failure. Load with `source`.
 
 results=()
 failed=0
 
-# step NAME COMMAND...
+# step NAME COMMAND...: runs a command, and records its result and duration.
 step() {
   local name=$1 started=$SECONDS result=ok
   shift
@@ -13,7 +13,7 @@ step() {
   printf '=== %s: %s after %d s\n' "$name" "$result" $((SECONDS - started))
 }
 
-# Lists all steps, and fails if one of them did.
+# Prints the result of each step, and fails if any step failed.
 summarize() {
   printf '\n=== all steps of %s: %d s\n' "$0" "$SECONDS"
   printf '%s\n' "${results[@]}"

@@ -1,7 +1,8 @@
-# Runs the suite on VirtualBox every night, without root. The runner needs Rust and the preparation described in
-# docs/how-to/run-every-night.md. Set the repository variable QUORATE_NIGHTLY to `true` to enable the job.
+# Runs the scenario suite on VirtualBox every night, without root. To enable the job, set the
+# repository variable QUORATE_NIGHTLY to `true`. The runner needs Rust and the setup described in
+# docs/guides/ci.md.
 #
-# Attach a self-hosted runner only to a private repository or mirror: see docs/how-to/test-in-a-pipeline.md.
+# Attach self-hosted runners only to a private repository or mirror.
 name: nightly
 
 on:
@@ -26,5 +27,5 @@ jobs:
           persist-credentials: false
       - run: cargo build --release --locked --package quorate-cli
       - run: target/release/quorate clean
-      # The full reports stay on the runner, where `quorate runs` lists them.
+      # Full reports stay on the runner. List them with `quorate runs`.
       - run: target/release/quorate run --suite --summary "$GITHUB_STEP_SUMMARY"

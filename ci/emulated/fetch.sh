@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Builds the box or the node image for the emulated host: fetch.sh PROVIDER [OPTION...]. Runs natively, because emulation is slow.
-# Afterwards, the user ada can use that provider, but not sudo.
+# Builds the box or node image for the emulated host: fetch.sh PROVIDER [OPTION...]
+# Runs natively, because emulation is slow. Afterwards, the user ada can use the provider but not
+# sudo.
 set -euo pipefail
 provider=$1
 shift
@@ -10,7 +11,7 @@ password=$(head --bytes 18 /dev/urandom | base64)
 # Runs a command as ada, with the PATH and umask of an ordinary user.
 as_ada() { (cd /home/ada && umask 002 && runuser --user ada -- env PATH=/usr/local/bin:/usr/bin:/bin "$@"); }
 
-# Types the password at the first prompt only, and keeps the terminal's input open.
+# Types the password at the first prompt only, then keeps stdin open.
 type_password() {
   until grep --quiet 'password for ada' "$log"; do sleep 1; done
   sleep 1
@@ -18,7 +19,7 @@ type_password() {
   sleep infinity
 }
 
-# Builds the box as a user would: in a terminal, with a sudo that needs a password.
+# Builds the box the way a user would: in a terminal, with sudo prompting for a password.
 fetch_box() {
   echo "ada:$password" | chpasswd
   printf '%s\n' 'ada ALL=(ALL) ALL' 'Defaults passwd_timeout=1' > /etc/sudoers.d/ada
@@ -27,7 +28,8 @@ fetch_box() {
   as_ada script --quiet --return --flush --command "quorate setup fetch ${*@Q}" "$log" < <(type_password 2> /dev/null)
 }
 
-# With its own network, this Docker daemon does not disturb the real host's. Its containers cannot download anything, so root builds.
+# Run dockerd in its own network namespace to avoid disturbing the real host's daemon. Its
+# containers then have no network access, so the build must run as root.
 fetch_image() {
   unshare --net dockerd --bridge none --iptables=false &> /var/log/dockerd.log < /dev/null &
   dockerd=$!
@@ -38,7 +40,7 @@ fetch_image() {
   chown --recursive ada: /home/ada
 }
 
-# The groups docker and libvirt are equivalent to root, so ada is only in those that the provider needs.
+# The docker and libvirt groups are equivalent to root, so grant only what the provider needs.
 case $provider in
   virtualbox) usermod --groups vboxusers ada && fetch=fetch_box ;;
   libvirt) usermod --groups kvm,libvirt ada && fetch=fetch_box ;;

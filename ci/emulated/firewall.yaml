@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: firewall
-description: A virtual machine and its pods cannot reach the ssh server of their host, even after a power cut. Without the fence, the machine can.
+description: The egress firewall blocks a virtual machine and its pods from reaching the host's ssh server, even after a power cut. Without the firewall, the machine can connect.
 topology: single
 steps:
   - kill: master1

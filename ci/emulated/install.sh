@@ -3,7 +3,8 @@
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive
 
-# Only Debian unstable has VirtualBox. Vagrant's package breaks it, see `vagrant` below.
+# Only Debian unstable packages VirtualBox. Debian's Vagrant declares `Breaks` on it; see `vagrant`
+# below.
 virtualbox() {
   local needed
   apt-get --quiet update
@@ -31,7 +32,8 @@ modules() {
   depmod "$kernel"
 }
 
-# Debian's Vagrant knows VirtualBox up to 7.0. Vagrant 2.4.9 uses almost the same driver for newer versions.
+# Debian's Vagrant supports VirtualBox up to 7.0. Reuse its 7.0 driver, as Vagrant 2.4.9 largely
+# does.
 vagrant() {
   local directory
   directory=$(dirname "$(find /usr/lib -path '*/gems/vagrant-2*/version.txt')")
@@ -50,11 +52,11 @@ configure() {
   systemctl enable systemd-networkd ssh
   systemctl disable docker.service docker.socket containerd.service libvirtd.service virtlogd.service
   systemctl mask apt-daily.timer apt-daily-upgrade.timer man-db.timer e2scrub_all.timer
-  # KVM and VirtualBox cannot share the processor, so ci/emulated-host loads what is needed.
+  # KVM and VirtualBox cannot share hardware virtualization, so ci/emulated-host loads only one.
   echo 'blacklist kvm_amd' > /etc/modprobe.d/kvm.conf
-  # By default, VirtualBox's timer fires 16,384 times a second, and the machine hardly moves.
+  # VirtualBox's default timer rate of 16,384 Hz leaves almost no emulated CPU time for the guest.
   tune TM/HostHzMax 200
-  # Otherwise a machine stops whenever it reads its clock or first uses a page of memory, and each stop is slow to emulate.
+  # Avoid VM exits on clock reads and first page accesses, which are slow to emulate.
   tune TM/TSCMode RealTSCOffset
   tune HM/EnableLargePages 1
 }

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: mistakes
-description: Honest mistakes on a container do not hurt its host. If they did, this would reboot it, so run it only on ci/emulated-host.
+description: Accidental commands in a container cannot affect its host. A failure would reboot the host, so run this only on ci/emulated-host.
 topology: single
 always:
   - writes: { none-lost: true }

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Starts the packaged nightly service for the user ada, and prints its journal: nightly.sh PROVIDER [ARGUMENT...]
-# Runs as root on the emulated host. The arguments replace `--suite`, which would take many hours there.
+# Starts the packaged nightly service for the user ada, and prints its journal. Runs as root on the
+# emulated host: nightly.sh PROVIDER [ARGUMENT...]
+# The arguments replace `--suite`, which would take many hours under emulation.
 set -euo pipefail
 provider=$1
 shift

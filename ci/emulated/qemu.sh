@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Builds the emulator of the host: Debian's QEMU 10.0 with three changes, and only the devices that the host has.
+# Builds the emulator: Debian's QEMU 10.0 with three patches, and only the devices that the host
+# uses.
 set -euo pipefail
 
-# change FILE SED-SCRIPT: fails if the script does not apply.
+# change FILE SED-SCRIPT: patches a file, and fails if nothing changed.
 change() {
   sed --in-place=.old "$2" "$1"
   if cmp --silent "$1" "$1.old"; then
-    echo "cannot change $1: this version of QEMU differs from 10.0" >&2
+    echo "cannot patch $1: expected the sources of QEMU 10.0" >&2
     exit 1
   fi
 }
@@ -16,16 +17,17 @@ apt-get --quiet update
 apt-get --quiet source qemu
 cd qemu-*/
 
-# QEMU delivers an interrupt to a virtual machine, but also leaves it pending. If the emulation stops just then, the machine gets it again
-# while its interrupts are disabled, and hangs or crashes.
+# QEMU leaves an injected interrupt pending after delivering it. If emulation pauses at that moment,
+# the nested guest receives it again with interrupts disabled, and hangs or crashes.
 change target/i386/tcg/system/svm_helper.c '/case SVM_EVTINJ_TYPE_INTR:/ { n; /exception_index = vector/d }'
 
-# Four instructions take a nanosecond, as on a real processor. QEMU's own options allow at most one.
+# Count four instructions per nanosecond, like a real CPU. QEMU's own options allow at most one.
 change accel/tcg/icount-common.c '
   s|return \(icount << .*\);|return (\1) / 4;|
   s|return \((count + (1 << shift) - 1) >> shift\);|return (\1) * 4;|'
 
-# PAUSE takes a microsecond. It is very slow to emulate, and kernels use it to wait for the clock.
+# Advance the clock by 1 µs per PAUSE. Kernels spin on this instruction, which is very slow to
+# emulate.
 cat >> accel/tcg/icount-common.c << 'C'
 void icount_pause(void)
 {
