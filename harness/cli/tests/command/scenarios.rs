@@ -155,7 +155,7 @@ fn unknown_names_get_a_suggestion() {
             "{command}: {printed}"
         );
     }
-    assert!(error(&directory, &["run", "banana"]).contains("`quorate scenarios` lists all names"));
+    assert!(error(&directory, &["run", "banana"]).contains("to list the built-in scenarios"));
 }
 
 #[test]
@@ -169,7 +169,7 @@ fn a_name_never_hides_a_file_of_the_user() {
         fs::write(directory.path().join(file), &changed).unwrap();
         let printed = error(&directory, &["plan", file.trim_end_matches(".yaml")]);
         assert!(
-            printed.contains(&format!("for the file, write `./{file}`")),
+            printed.contains(&format!("to use the local file, write `./{file}`")),
             "{printed}"
         );
         assert!(
