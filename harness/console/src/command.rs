@@ -1,4 +1,4 @@
-//! What a line of the console asks for.
+//! Parses a line of console input into a command or a scenario step.
 
 use std::path::{Path, PathBuf};
 
@@ -7,9 +7,9 @@ use quorate_syntax::{Node, Rendering, flow};
 
 use crate::load::parse_line;
 
-/// The words that are not steps.
+/// The console's own commands, as opposed to scenario steps.
 pub(crate) const COMMANDS: [&str; 4] = ["help", "quit", "save", "why"];
-/// The keys that add a client which sends requests.
+/// The keys that start a client, as in `http: http://master1:30080/`.
 pub(crate) const PROBES: [&str; 4] = ["api", "http", "lookup", "tcp"];
 
 #[derive(Debug)]
@@ -17,16 +17,16 @@ pub(crate) enum Command {
     Nothing,
     Help,
     Quit,
-    /// Says what is broken now.
+    /// Diagnoses the current state of the cluster.
     Why,
     Save(PathBuf),
-    /// Starts a client that sends requests. This is the step that waits for its first success.
+    /// Starts a client. Holds an `expect` step that waits for its first successful request.
     Probe(Node),
     Step(Node),
 }
 
 impl Command {
-    /// Reads a line. An error is ready to be shown.
+    /// Parses a line. Errors are already formatted for display.
     pub(crate) fn parse(line: &str, directory: &Path) -> Result<Self, String> {
         let line = line.trim();
         let command = line.split(" #").next().unwrap_or(line);
@@ -36,31 +36,36 @@ impl Command {
             ("help" | "?", _) => Self::Help,
             ("quit" | "exit", "") => Self::Quit,
             ("why", "") => Self::Why,
-            ("save", "") => return Err(error("`save` needs a file", "write `save my-test.yaml`")),
+            ("save", "") => {
+                return Err(error(
+                    "`save` needs a file name",
+                    "type `save my-test.yaml`",
+                ));
+            }
             ("save", file) => Self::Save(path(file)),
             ("kubectl" | "helm", _) => {
-                let fix = format!("use another terminal, or write `run: {{ command: {line} }}`");
-                return Err(error("this is not a shell", &fix));
+                let fix = format!("use another terminal, or type `run: {{ command: {line} }}`");
+                return Err(error(
+                    "the console does not run shell commands directly",
+                    &fix,
+                ));
             }
-            _ => return Self::of_yaml(line, directory),
+            _ => return Self::from_yaml(line, directory),
         })
     }
 
-    fn of_yaml(line: &str, directory: &Path) -> Result<Self, String> {
+    fn from_yaml(line: &str, directory: &Path) -> Result<Self, String> {
         let node = yaml(line, directory)?;
         let Some([first, ..]) = node.entries() else {
             return Err(error(
-                "this is neither a step nor a command",
-                "a step has a colon and a space, as in `kill: master2`; `help` shows more",
+                "expected a step or a console command",
+                "write steps as YAML, such as `kill: master2`; type `help` for more examples",
             ));
         };
         Ok(match first.key.as_str() {
             "clients" => {
-                let fix = "add them to a scenario, and run `quorate console FILE`";
-                return Err(error(
-                    "clients that write cannot be added during a session",
-                    fix,
-                ));
+                let fix = "add `clients` to a scenario file, then run `quorate console FILE`";
+                return Err(error("`clients` cannot be added in the console", fix));
             }
             key if PROBES.contains(&key) => {
                 let client = flow::item(&node);
@@ -74,7 +79,7 @@ impl Command {
     }
 }
 
-/// A path as a shell would read it.
+/// Strips surrounding quotes and expands a leading `~/`.
 fn path(text: &str) -> PathBuf {
     let text = text.trim_matches(['"', '\'']);
     match text.strip_prefix("~/").zip(std::env::home_dir()) {
@@ -83,12 +88,12 @@ fn path(text: &str) -> PathBuf {
     }
 }
 
-/// Reads one line of YAML.
+/// Parses one line of YAML, formatting any errors for display.
 pub(crate) fn yaml(line: &str, directory: &Path) -> Result<Node, String> {
     parse_line(line, directory).map_err(|problems| problems.render(Rendering::Fancy))
 }
 
-/// A mistake as the console shows it.
+/// Formats an error and its fix for display.
 pub(crate) fn error(what: &str, fix: &str) -> String {
     format!("error: {}", Problem::new(what, fix))
 }

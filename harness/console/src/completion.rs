@@ -1,4 +1,4 @@
-//! Completes keys and values. It reads the JSON Schema of scenarios, so it knows every step.
+//! Tab completion for keys and values, driven by the scenario JSON Schema.
 
 use std::collections::BTreeSet;
 
@@ -11,17 +11,17 @@ use crate::command::{COMMANDS, PROBES};
 
 #[derive(Debug, Default)]
 pub(crate) struct Completer {
-    /// The schema of a line.
+    /// The schema of one line of input.
     schema: Json,
     targets: Vec<String>,
 }
 
-/// Where the cursor is.
+/// The cursor's position within a partial line of YAML.
 struct Position<'a> {
-    /// The keys so far of each open mapping, from the outside in.
+    /// The keys seen so far in each open mapping, outermost first.
     mappings: Vec<Vec<&'a str>>,
     is_in_value: bool,
-    /// The beginning of the word.
+    /// The partial word before the cursor.
     word: &'a str,
 }
 
@@ -29,15 +29,15 @@ impl Completer {
     pub(crate) fn new(cluster: &Cluster) -> Self {
         let scenario = &SCENARIO.schema()["properties"];
         let steps = &scenario["steps"]["items"];
-        let checks = below(&alternatives(steps), "expect");
+        let checks = value_schemas(&alternatives(steps), "expect");
         let mut clients = json!({});
         for key in PROBES {
-            clients[key] = json!({ "anyOf": below(&checks, key) });
+            clients[key] = json!({ "anyOf": value_schemas(&checks, key) });
         }
-        let machines = cluster.machines.keys().map(|it| it.as_str());
+        let machines = cluster.machines.keys().map(|name| name.as_str());
         let selections = SelectorRule::KEYWORDS
             .iter()
-            .filter(|(_, it)| *it != SelectorRule::Except)
+            .filter(|(_, rule)| *rule != SelectorRule::Except)
             .map(|(word, _)| *word);
         let targets = machines
             .chain(target::GROUPS)
@@ -49,11 +49,11 @@ impl Completer {
         }
     }
 
-    /// What can be added to a line for certain, and all words that fit.
+    /// Returns the text to append to `line` (the candidates' common prefix), and all candidates.
     pub(crate) fn complete(&self, line: &str) -> (String, Vec<String>) {
         let position = Position::after(line);
         let mut words = self.words(&position);
-        words.retain(|it| it.starts_with(position.word));
+        words.retain(|word| word.starts_with(position.word));
         let (Some(first), Some(last)) = (words.first(), words.last()) else {
             return Default::default();
         };
@@ -64,11 +64,11 @@ impl Completer {
         (
             common
                 .skip(position.word.chars().count())
-                .map(|(it, _)| it)
+                .map(|(letter, _)| letter)
                 .collect(),
             words
                 .iter()
-                .map(|it| it.trim_end_matches([':', ' ']).to_owned())
+                .map(|word| word.trim_end_matches([':', ' ']).to_owned())
                 .collect(),
         )
     }
@@ -76,29 +76,38 @@ impl Completer {
     fn words(&self, position: &Position<'_>) -> BTreeSet<String> {
         let mut schemas = alternatives(&self.schema);
         for (depth, keys) in position.mappings.iter().enumerate() {
-            schemas.retain(|schema| keys.iter().all(|key| !below(&[schema], key).is_empty()));
+            schemas.retain(|schema| {
+                keys.iter()
+                    .all(|key| !value_schemas(&[schema], key).is_empty())
+            });
             if depth + 1 == position.mappings.len() && !position.is_in_value {
                 let known = schemas
                     .iter()
-                    .filter_map(|it| it["properties"].as_object())
-                    .flat_map(|it| it.keys());
+                    .filter_map(|schema| schema["properties"].as_object())
+                    .flat_map(|properties| properties.keys());
                 let unused =
-                    known.filter(|it| !keys.contains(&it.as_str()) && *it != "known-failure");
+                    known.filter(|key| !keys.contains(&key.as_str()) && *key != "known-failure");
                 let commands = COMMANDS
                     .iter()
                     .filter(|_| depth == 0)
-                    .map(|it| format!("{it} "));
-                return unused.map(|it| format!("{it}: ")).chain(commands).collect();
+                    .map(|command| format!("{command} "));
+                return unused
+                    .map(|key| format!("{key}: "))
+                    .chain(commands)
+                    .collect();
             }
-            schemas = below(&schemas, keys.last().unwrap_or(&""));
+            schemas = value_schemas(&schemas, keys.last().unwrap_or(&""));
         }
-        schemas.into_iter().flat_map(|it| self.values(it)).collect()
+        schemas
+            .into_iter()
+            .flat_map(|schema| self.values(schema))
+            .collect()
     }
 
     fn values(&self, schema: &Json) -> Vec<String> {
         if [target::schema(), target::peers_schema()]
             .iter()
-            .any(|it| it["oneOf"][0] == *schema)
+            .any(|target_schema| target_schema["oneOf"][0] == *schema)
         {
             return self.targets.clone();
         }
@@ -114,7 +123,7 @@ impl Completer {
     }
 }
 
-/// The plain schemas that a schema allows.
+/// Flattens nested `oneOf` and `anyOf` into a list that also includes `schema` itself.
 fn alternatives(schema: &Json) -> Vec<&Json> {
     let lists = ["oneOf", "anyOf"]
         .into_iter()
@@ -126,21 +135,22 @@ fn alternatives(schema: &Json) -> Vec<&Json> {
         .collect()
 }
 
-/// The plain schemas that these allow for the value of a key.
-fn below<'a>(schemas: &[&'a Json], key: &str) -> Vec<&'a Json> {
-    let values = schemas.iter().map(|it| {
-        it["properties"]
+/// Returns the flattened schemas that `schemas` allow for the value of `key`.
+fn value_schemas<'a>(schemas: &[&'a Json], key: &str) -> Vec<&'a Json> {
+    let values = schemas.iter().map(|schema| {
+        schema["properties"]
             .get(key)
-            .unwrap_or(&it["additionalProperties"])
+            .unwrap_or(&schema["additionalProperties"])
     });
     values
-        .filter(|it| it.is_object())
+        .filter(|schema| schema.is_object())
         .flat_map(alternatives)
         .collect()
 }
 
 impl<'a> Position<'a> {
-    /// The end of an incomplete line, which no YAML parser would read.
+    /// Finds the position at the end of `line`. The line is incomplete, so a YAML parser cannot
+    /// help.
     fn after(line: &'a str) -> Self {
         let mut position = Self {
             mappings: vec![Vec::new()],
@@ -179,7 +189,7 @@ mod tests {
     use crate::view::tests::cluster;
 
     #[test]
-    fn keys_and_values_are_completed_where_they_fit() {
+    fn complete_suggests_keys_and_values_in_context() {
         let completer = Completer::new(&cluster());
         for (line, addition) in [
             ("iso", "late: "),

@@ -1,4 +1,4 @@
-//! The input and output of the console: a terminal, or a pipe.
+//! Abstracts the console's input and output over a terminal or a pipe.
 
 use std::fmt::Debug;
 
@@ -6,27 +6,27 @@ use async_trait::async_trait;
 use quorate_model::Cluster;
 use quorate_model::history::History;
 
-/// Where a person sees the cluster and types steps.
+/// Displays the cluster and reads the user's commands.
 #[async_trait(?Send)]
 pub(crate) trait Frontend: Debug {
     /// Takes over the terminal.
     fn open(&self, cluster: &Cluster) -> std::io::Result<()>;
 
-    /// Gives the terminal back.
+    /// Restores the terminal.
     fn close(&self);
 
-    /// Whether somebody sees mistakes, and can correct them.
+    /// Returns true if a user is present to see and correct errors.
     fn is_interactive(&self) -> bool;
 
-    /// Shows the cluster as it is now.
+    /// Updates the view of the cluster.
     fn show(&self, cluster: &Cluster, history: &History);
 
-    /// Shows a text that is not a part of the run's log.
+    /// Prints text without recording it in the event log.
     fn say(&self, text: &str);
 
-    /// The next line, or `None` at the end of the input. No line is lost if this is dropped.
+    /// Reads the next line, or `None` at the end of input. Cancel-safe: dropping loses no input.
     async fn read(&self) -> Option<String>;
 
-    /// Waits until the person wants to stop the step that is under way.
+    /// Resolves when the user interrupts the current step.
     async fn interruption(&self);
 }

@@ -1,13 +1,12 @@
-//! The console: a prompt below a live view of the cluster.
+//! The interactive console: a prompt for scenario steps below a live view of the cluster.
 //!
-//! `session` runs each typed `command` through the engine's [`Controls`](quorate_engine::Controls).
-//! `save` turns the typed steps into a scenario.
+//! `session` parses each line into a `command` and runs it through the engine's
+//! [`Controls`](quorate_engine::Controls). `save` turns the session into a scenario file.
 //!
-//! A session talks to a `frontend`: `terminal`, or `pipe` if there is no terminal. In a terminal,
-//! `view` turns the history into lines, and `screen` draws them above the `prompt`, which uses
-//! `completion`.
+//! Input and output go through a `frontend`, which is either `terminal` or `pipe`. In a terminal,
+//! `screen` draws the cluster `view`, the log, and a `prompt` with tab `completion`.
 //!
-//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
+//! This crate is internal to Quorate and has no stable API. To write tests, use `quorate`.
 
 mod command;
 mod completion;
@@ -28,9 +27,9 @@ pub use load::load;
 use quorate_engine::Console;
 use session::Interpreter;
 
-/// The console that fits the standard input and output of this process.
+/// Returns a full-screen console if stdin and stdout are a terminal, or a line-based one otherwise.
 pub fn here() -> Rc<dyn Console> {
-    let is_capable = std::env::var_os("TERM").is_some_and(|it| it != "dumb");
+    let is_capable = std::env::var_os("TERM").is_some_and(|term| term != "dumb");
     if is_capable && stdin().is_terminal() && stdout().is_terminal() {
         Rc::new(Interpreter(terminal::Terminal::default()))
     } else {

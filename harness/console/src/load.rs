@@ -1,5 +1,5 @@
-//! Reads what a person names and types: the cluster of `quorate up` and `quorate console`, and the
-//! lines of the console.
+//! Loads the topology or scenario argument of `quorate up` and `quorate console`, and parses
+//! console lines as YAML.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use quorate_engine::scenario::{
 use quorate_model::source::Source;
 use quorate_syntax::{Node, Problems, Resolver, Value, cluster_file, finish, overrides, yaml};
 
-/// The scenario around a topology. Its step stands for those that will be typed.
+/// The scenario that wraps a bare topology. Its topology and step are placeholders.
 const BARE: &str = "\
 name: console
 topology: single
@@ -18,11 +18,11 @@ always:
 steps: [hold: 1s]
 ";
 
-/// Reads a topology or a scenario, by its name or path. The steps of a scenario only say what the
-/// cluster must be built for.
+/// Loads a topology or scenario by name or path. A scenario's steps are not run; they only
+/// determine how the cluster is built.
 ///
 /// # Errors
-/// All errors and warnings about the files.
+/// Returns all errors and warnings if a file is invalid.
 pub fn load(subject: &Path, resolver: &dyn Resolver) -> Result<LoadedScenario, Problems> {
     let (scenario, warnings) = finish(|problems| decode(subject, resolver, problems))?;
     Ok(LoadedScenario { scenario, warnings })
@@ -31,12 +31,15 @@ pub fn load(subject: &Path, resolver: &dyn Resolver) -> Result<LoadedScenario, P
 fn decode(subject: &Path, resolver: &dyn Resolver, problems: &mut Problems) -> Option<Scenario> {
     let name = subject.display().to_string();
     if name.contains(['/', '.'])
-        || ShippedScenario::all().any(|it| it.name == name) && !resolver.ships(&name)
+        || ShippedScenario::all().any(|shipped| shipped.name == name) && !resolver.ships(&name)
     {
         let node = yaml::parse(&read(subject, problems)?, problems)?;
         if cluster_file::is_cluster(&node) {
             problems
-                .file_error(subject, "this describes a cluster that exists already")
+                .file_error(
+                    subject,
+                    "this file describes an existing cluster, not a topology or scenario",
+                )
                 .fix(format!("run `quorate console --cluster {name}`"));
             return None;
         }
@@ -65,8 +68,8 @@ fn decode(subject: &Path, resolver: &dyn Resolver, problems: &mut Problems) -> O
     Some(scenario)
 }
 
-/// Reads a line of the console. It may be copied from a file, with its dash. Its paths are relative
-/// to `directory`.
+/// Parses a console line, resolving paths against `directory`. A leading `- ` is ignored so that
+/// steps can be pasted from a file.
 pub(crate) fn parse_line(line: &str, directory: &Path) -> Result<Node, Problems> {
     let line = line.strip_prefix("- ").unwrap_or(line);
     let source = Source::new(Path::new("<console>"), line).in_directory(directory);

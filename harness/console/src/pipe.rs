@@ -1,4 +1,4 @@
-//! The console without a terminal: reads standard input, and prints plain lines.
+//! The line-based frontend, used without a terminal. Reads stdin and prints to stderr.
 
 use std::io::{BufRead, IsTerminal, Write, stdin};
 
@@ -49,12 +49,12 @@ impl Frontend for Pipe {
     }
 }
 
-/// A read cannot be cancelled, so nobody waits for this thread.
+/// Reads stdin on a detached thread, because a blocking read cannot be cancelled.
 fn read_lines() -> mpsc::Receiver<String> {
     let (sender, receiver) = mpsc::channel(1);
     std::thread::spawn(move || {
         let mut lines = stdin().lock().split(b'\n').map_while(Result::ok);
-        lines.try_for_each(|it| sender.blocking_send(String::from_utf8_lossy(&it).into_owned()))
+        lines.try_for_each(|line| sender.blocking_send(String::from_utf8_lossy(&line).into_owned()))
     });
     receiver
 }

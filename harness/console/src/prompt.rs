@@ -1,4 +1,4 @@
-//! The line that a person types, with history and completion.
+//! The input line, with history and tab completion.
 
 use quorate_model::Cluster;
 use ratatui::Frame;
@@ -15,10 +15,10 @@ use crate::completion::Completer;
 pub(crate) struct Prompt {
     input: Input,
     completer: Completer,
-    /// The words that fit, if Tab has found several.
+    /// The candidates, if the last completion was ambiguous.
     suggestions: Vec<String>,
     history: Vec<String>,
-    /// How many lines the person has gone back in the history.
+    /// The position in the history, counted from the end. Zero is a new line.
     back: usize,
 }
 
@@ -43,9 +43,9 @@ impl Prompt {
         self.recall(0);
     }
 
-    /// Takes the line, unless it is empty.
+    /// Clears the prompt and returns its contents, or `None` if it was empty.
     pub(crate) fn submit(&mut self) -> Option<String> {
-        let line = Some(self.input.value().trim().to_owned()).filter(|it| !it.is_empty());
+        let line = Some(self.input.value().trim().to_owned()).filter(|line| !line.is_empty());
         self.history.extend(line.clone());
         self.history.dedup();
         self.clear();

@@ -1,4 +1,4 @@
-//! The screen from top to bottom: the view of the cluster, the log, the prompt, and a hint.
+//! Screen layout and key handling. From top to bottom: cluster view, log, prompt and hint line.
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -15,9 +15,9 @@ use crate::view::View;
 
 /// How many lines the log keeps.
 const LOG_LINES: usize = 2000;
-/// The rows that the view must leave to the log, the prompt and the hint.
+/// The rows reserved for the log, the prompt and the hint.
 const RESERVED_ROWS: u16 = 8;
-/// How many lines one key scrolls.
+/// How many lines Page Up and Page Down scroll.
 const PAGE: usize = 5;
 
 #[derive(Debug, Default)]
@@ -27,15 +27,15 @@ pub(crate) struct Screen {
     pub(crate) has_changed: bool,
     pub(crate) is_closed: bool,
     log: VecDeque<String>,
-    /// How many of the latest lines are hidden.
+    /// The scroll offset, in lines from the end of the log.
     scrolled: usize,
-    /// The lines that wait for their turn.
+    /// Submitted lines that have not been run yet.
     queue: VecDeque<String>,
-    /// Since when the engine has been working on a line.
+    /// When the current line started running, or `None` if the console is idle.
     busy_since: Option<Instant>,
 }
 
-/// What the engine must hear of after a key.
+/// The notification that a key press sends to the session.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Reaction {
     Nothing,
@@ -54,7 +54,7 @@ impl Screen {
         self.log.iter().flat_map(|line| [line, "\n"]).collect()
     }
 
-    /// The line to work on next.
+    /// Takes the next queued line, and marks the console as busy if there is one.
     pub(crate) fn next_line(&mut self) -> Option<String> {
         let line = self.queue.pop_front();
         self.busy_since = line.as_ref().map(|_| Instant::now());
@@ -121,7 +121,7 @@ impl Screen {
         frame.render_widget(hint.dim(), bottom);
     }
 
-    /// The latest lines of the log that fit below the border.
+    /// Returns the wrapped log lines that fit into `area`, below its top border.
     fn log_in(&self, area: Rect) -> Vec<Line<'_>> {
         let options =
             textwrap::Options::new(usize::from(area.width).max(10)).subsequent_indent("    ");
@@ -139,15 +139,15 @@ impl Screen {
         match (self.prompt.suggestions(), self.busy_since) {
             (words @ [_, ..], _) => words.join("  "),
             ([], Some(since)) => {
-                let waiting = self.queue.front().map(|it| format!(" Next: {it}"));
+                let waiting = self.queue.front().map(|line| format!(" Next: {line}"));
                 format!(
-                    "Working for {} s. Ctrl-C stops waiting.{}",
+                    "Running for {} s. Press Ctrl-C to interrupt.{}",
                     since.elapsed().as_secs(),
                     waiting.unwrap_or_default()
                 )
             }
             ([], None) => {
-                "Tab completes   Up repeats   PgUp scrolls   help   save FILE   quit".to_owned()
+                "Tab: complete   Up: history   PgUp: scroll   help   save FILE   quit".to_owned()
             }
         }
     }
@@ -167,7 +167,7 @@ mod tests {
 
     fn type_in(screen: &mut Screen, text: &str) {
         text.chars()
-            .for_each(|it| _ = press(screen, KeyCode::Char(it)));
+            .for_each(|letter| _ = press(screen, KeyCode::Char(letter)));
     }
 
     fn control_c(screen: &mut Screen) -> Reaction {
@@ -190,12 +190,12 @@ mod tests {
     }
 
     #[test]
-    fn a_power_cut_is_readable_in_80_by_24_without_colors() {
+    fn draw_shows_power_cut_at_80x24() {
         insta::assert_snapshot!(drawn(80, 24));
     }
 
     #[test]
-    fn the_prompt_is_visible_at_any_size() {
+    fn draw_keeps_prompt_visible_in_small_terminals() {
         for (width, height) in [(20, 8), (40, 12), (300, 80)] {
             assert!(drawn(width, height).contains("> start: master2"));
         }
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn control_c_stops_the_step_then_clears_the_line_and_then_quits() {
+    fn ctrl_c_interrupts_then_clears_then_quits() {
         let screen = &mut Screen::default();
         for line in ["hold: 1h", "kill: masters"] {
             type_in(screen, line);

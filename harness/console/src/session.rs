@@ -1,4 +1,4 @@
-//! Runs the commands that the user types: instead of a scenario's steps, or after one has failed.
+//! The console's command loop. It runs instead of a scenario's steps, or after a failure.
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -17,9 +17,9 @@ use crate::command::{Command, error, yaml};
 use crate::frontend::Frontend;
 use crate::save::{self, TypedStep};
 
-/// After this long without a line, the console ends its faults on a cluster of the user's.
+/// On an existing cluster, faults are reverted after this long without input.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
-/// How often the console gets the state of the cluster.
+/// How often the cluster view is refreshed.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(400);
 
 /// A console that reads its commands from a frontend.
@@ -31,7 +31,7 @@ impl<F: Frontend> Console for Interpreter<F> {
     async fn instead_of_steps(&self, controls: Controls<'_>) -> Result<()> {
         let mut session = Session::new(controls, &self.0);
         let ended = match session
-            .run("Type a step, such as `kill: etcd-leader`, or `help`.")
+            .run("Type a step such as `kill: etcd-leader`, or type `help`.")
             .await
         {
             Ok(()) => session.restore().await,
@@ -43,19 +43,19 @@ impl<F: Frontend> Console for Interpreter<F> {
     async fn after_failure(&self, controls: Controls<'_>, failure: &Failure) {
         let mut session = Session::new(controls, &self.0);
         let greeting = format!(
-            "The run has stopped: {}\nIts faults are still active. Type steps, `why` or `quit`.",
+            "The run has stopped: {}\nInjected faults are still active. Type a step, `why` for a diagnosis, or `quit`.",
             failure.reason()
         );
         if let Err(Failure::Error(problem)) = session.run(&greeting).await {
             controls.recorder.notice(problem);
         }
         controls.recorder.record(EventKind::Caveat {
-            message: "the run went on by hand after this failure; outages and other times were measured only until then".to_owned(),
+            message: "the run continued in the console after this failure; measurements end at the failure".to_owned(),
         });
     }
 }
 
-/// Closes the console however the session ends.
+/// Closes the frontend on drop.
 struct CloseGuard<'a>(&'a dyn Frontend);
 
 impl Drop for CloseGuard<'_> {
@@ -64,7 +64,7 @@ impl Drop for CloseGuard<'_> {
     }
 }
 
-/// Why a line was not carried out, ready to be shown.
+/// The reason that a line was rejected, formatted for display.
 type Rejection = String;
 
 struct Session<'a> {
@@ -72,7 +72,7 @@ struct Session<'a> {
     frontend: &'a dyn Frontend,
     scope: Scope,
     typed: Vec<TypedStep>,
-    /// The files that `save` has written. It replaces no others.
+    /// The files saved in this session, which are the only ones that `save` may overwrite.
     saved: Vec<PathBuf>,
     /// The first failure.
     result: Result<()>,
@@ -95,7 +95,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Shows the cluster and follows commands, until the person quits or the run is interrupted.
+    /// Displays the cluster and runs commands until the user quits or the run is interrupted.
     async fn run(&mut self, greeting: &str) -> Result<()> {
         let Self {
             controls, frontend, ..
@@ -108,7 +108,7 @@ impl<'a> Session<'a> {
         frontend.say(greeting);
         if self.scope.is_existing_cluster {
             frontend.say(&format!(
-                "All faults end if you type nothing for {}.",
+                "All faults are reverted after {} without input.",
                 format_duration(IDLE_TIMEOUT)
             ));
         }
@@ -130,20 +130,17 @@ impl<'a> Session<'a> {
                 }
             };
             let Some(line) = line else { break };
-            let followed = self.follow(&line).await;
+            let executed = self.execute(&line).await;
             flush().await;
-            if let Err(refusal) = followed {
-                self.frontend.say(refusal.trim_end());
-                self.note(run_error(format!(
-                    "the console has refused `{}`",
-                    line.trim()
-                )));
+            if let Err(rejection) = executed {
+                self.frontend.say(rejection.trim_end());
+                self.record_failure(run_error(format!("the console rejected `{}`", line.trim())));
             }
         }
         Ok(())
     }
 
-    async fn follow(&mut self, line: &str) -> Result<(), Rejection> {
+    async fn execute(&mut self, line: &str) -> Result<(), Rejection> {
         match Command::parse(line, self.controls.scenario.directory())? {
             Command::Nothing => {}
             Command::Help => self.frontend.say(include_str!("help.txt").trim_end()),
@@ -160,9 +157,9 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// Remembers a failure for the verdict. A person sees that a step could not be taken, but
-    /// a script would go on without it.
-    fn note(&mut self, failure: Failure) {
+    /// Keeps the first failure for the verdict. Errors count only for piped input: a user can
+    /// correct a rejected step, but a script would silently continue without it.
+    fn record_failure(&mut self, failure: Failure) {
         let counts = match failure {
             Failure::Failed(_) | Failure::Violated(_) => true,
             Failure::Unhealthy(_) | Failure::Error(_) => !self.frontend.is_interactive(),
@@ -173,14 +170,17 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Runs a step and returns its result, or refuses a step that cannot work.
+    /// Validates and runs a step. The outer error is a rejection; the inner one is the step's
+    /// result.
     async fn take(&mut self, node: Node, adds_client: bool) -> Result<Result<()>, Rejection> {
         let controls = self.controls;
-        let (step, warnings) = controls.parse(&node, &mut self.scope).map_err(shown)?;
+        let (step, warnings) = controls
+            .parse(&node, &mut self.scope)
+            .map_err(render_problems)?;
         if !warnings.is_empty() {
-            self.frontend.say(shown(warnings).trim_end());
+            self.frontend.say(render_problems(warnings).trim_end());
         }
-        controls.admit(&step).await.map_err(refused)?;
+        controls.admit(&step).await.map_err(render_failure)?;
         let began = controls.recorder.now();
         let result = self.run_step(&step).await;
         self.typed.push(TypedStep {
@@ -191,13 +191,13 @@ impl<'a> Session<'a> {
             adds_client,
         });
         if let Err(failure) = &result {
-            self.note(failure.clone());
+            self.record_failure(failure.clone());
         }
         Ok(result)
     }
 
-    /// Runs a step. One interruption stops a check or a command. A fault is never left half done: it
-    /// continues, and a second interruption ends the run, which reverts it.
+    /// Runs a step. The first Ctrl-C stops a check or a command, but lets a fault finish injecting.
+    /// A second Ctrl-C ends the run, which reverts the fault.
     async fn run_step(&self, step: &Step) -> Result<()> {
         let cancel = self.controls.cancel;
         let stop = cancel.child_token();
@@ -205,7 +205,7 @@ impl<'a> Session<'a> {
             self.frontend.interruption().await;
             if matches!(step.action, Action::Fault(_)) {
                 self.frontend.say(
-                    "This step cannot stop halfway. Press Ctrl-C again to revert it and quit.",
+                    "Fault injection cannot be interrupted. Press Ctrl-C again to revert the fault and quit.",
                 );
             } else {
                 stop.cancel();
@@ -226,7 +226,7 @@ impl<'a> Session<'a> {
         } = self.controls;
         if scenario.steps_from != StepSource::Console {
             return Err(error(
-                "this run has a file already",
+                "`save` is unavailable because this run was started from a scenario file",
                 "add your steps to that file",
             ));
         }
@@ -236,7 +236,7 @@ impl<'a> Session<'a> {
         }
         if path.symlink_metadata().is_ok() && !self.saved.contains(&path) {
             return Err(error(
-                &format!("{} exists already", path.display()),
+                &format!("{} already exists", path.display()),
                 "choose another name",
             ));
         }
@@ -253,7 +253,7 @@ impl<'a> Session<'a> {
     async fn revert_faults_when_idle(&mut self) {
         if self.has_faults() {
             self.controls.recorder.notice(format!(
-                "ending all faults, because nothing was typed for {}",
+                "reverting all faults after {} without input",
                 format_duration(IDLE_TIMEOUT)
             ));
         }
@@ -269,10 +269,10 @@ impl<'a> Session<'a> {
             .monitor
             .history()
             .injected()
-            .any(|it| it.over.is_none())
+            .any(|fault| fault.over.is_none())
     }
 
-    /// Ends all faults as a step, so that the recovery is checked.
+    /// Reverts all faults with a `restore` step, so that the final health check verifies recovery.
     async fn restore(&mut self) -> Result<()> {
         if !self.has_faults() {
             return Ok(());
@@ -289,17 +289,17 @@ async fn refresh_view(controls: Controls<'_>, frontend: &dyn Frontend) -> Infall
     }
 }
 
-/// Lets the task that prints events catch up, so that the console's own lines come after them.
+/// Yields to the task that prints events, so that the console's output appears after them.
 async fn flush() {
     tokio::task::yield_now().await;
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
-fn shown(problems: Problems) -> Rejection {
+fn render_problems(problems: Problems) -> Rejection {
     problems.render(Rendering::Fancy)
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
-fn refused(failure: Failure) -> Rejection {
+fn render_failure(failure: Failure) -> Rejection {
     format!("error: {}", failure.reason())
 }

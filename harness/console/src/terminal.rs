@@ -1,5 +1,5 @@
-//! The console in a terminal. A thread reads the keys and draws, so that a slow terminal never delays
-//! the observers.
+//! The full-screen frontend. Input and drawing run on a dedicated thread, so that a slow terminal
+//! never delays the observers.
 
 use std::cell::RefCell;
 use std::io::{self, BufWriter, Write};
@@ -24,18 +24,18 @@ use crate::prompt::Prompt;
 use crate::screen::{Reaction, Screen};
 use crate::view::View;
 
-/// How long the thread waits for a key before it looks for other changes.
+/// How long the thread waits for a key before checking whether to redraw.
 const KEY_TIMEOUT: Timespec = Timespec {
     tv_sec: 0,
     tv_nsec: 100_000_000,
 };
-/// How long the thread may take to restore the terminal. If that hangs, faults must still end.
+/// The timeout for restoring the terminal. A hung terminal must not prevent reverting faults.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(crate) struct Terminal {
     shared: Arc<Shared>,
-    /// Disconnects when the thread has ended.
+    /// Disconnects when the thread exits.
     thread: RefCell<Option<mpsc::Receiver<()>>>,
 }
 
@@ -69,7 +69,7 @@ impl Frontend for Terminal {
         let Some(ended) = self.thread.take() else {
             return;
         };
-        // Otherwise, output stays diverted, because writing to this terminal would hang too.
+        // On timeout, leave stderr redirected, because writing to the terminal would also hang.
         if ended.recv_timeout(CLOSE_TIMEOUT) == Err(mpsc::RecvTimeoutError::Disconnected) {
             output::redirect_stderr(None);
             let transcript = self.shared.screen().transcript();
@@ -111,7 +111,7 @@ impl Shared {
         self.screen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The screen, which is drawn again afterwards.
+    /// Locks the screen and marks it for redrawing.
     fn change(&self) -> MutexGuard<'_, Screen> {
         let mut screen = self.screen();
         screen.has_changed = true;
@@ -127,7 +127,7 @@ impl Shared {
     }
 }
 
-/// Restores the terminal and ends the session, however the thread ends.
+/// Restores the terminal and ends the session when the thread exits, even by panic.
 struct Restorer {
     shared: Arc<Shared>,
     _running: mpsc::Sender<()>,
@@ -137,7 +137,7 @@ impl Restorer {
     fn interact(self) -> io::Result<()> {
         let shared = &self.shared;
         execute!(io::stdout(), EnterAlternateScreen)?;
-        // Its destructor panics if the terminal is gone.
+        // The destructor of ratatui's `Terminal` panics if the terminal has been closed.
         let mut terminal = ManuallyDrop::new(ratatui::Terminal::new(CrosstermBackend::new(
             BufWriter::new(io::stdout()),
         ))?);
@@ -164,7 +164,7 @@ impl Drop for Restorer {
     }
 }
 
-/// Waits a moment for a key. Fails if the terminal is gone: crossterm would spin then.
+/// Waits briefly for input. Fails if the terminal has hung up, because crossterm would busy-loop.
 fn await_key() -> io::Result<()> {
     let stdin = io::stdin();
     let mut watched = [PollFd::new(&stdin, PollFlags::IN)];

@@ -1,4 +1,4 @@
-//! The verdicts of sessions in the console, and the scenarios that they save.
+//! Tests of console sessions against the fake cluster: their verdicts and the scenarios they save.
 
 #[path = "../../engine/src/tests/fake_cluster.rs"]
 #[allow(dead_code, reason = "these tests use only a part of the fake cluster")]
@@ -32,7 +32,7 @@ struct ScriptedFrontend {
     lines: RefCell<VecDeque<(u64, String)>>,
     due: RefCell<Option<Instant>>,
     is_script: bool,
-    heard: RefCell<String>,
+    output: RefCell<String>,
 }
 
 #[async_trait(?Send)]
@@ -50,7 +50,7 @@ impl Frontend for &ScriptedFrontend {
     fn show(&self, _: &Cluster, _: &History) {}
 
     fn say(&self, text: &str) {
-        self.heard.borrow_mut().extend([text, "\n"]);
+        self.output.borrow_mut().extend([text, "\n"]);
     }
 
     async fn read(&self) -> Option<String> {
@@ -77,7 +77,7 @@ impl ScriptedFrontend {
         }
     }
 
-    fn works_on(&self, scenario: &Scenario, timeline: &Timeline) -> Summary {
+    fn run_session(&self, scenario: &Scenario, timeline: &Timeline) -> Summary {
         run(scenario, timeline, Some(&Interpreter(self)))
     }
 }
@@ -98,24 +98,24 @@ fn cluster() -> Scenario {
         .scenario
 }
 
-/// The scenario that is saved a minute after these lines, and the output of the console.
+/// Types `lines`, waits a minute and saves. Returns the saved scenario and the console output.
 fn saved(lines: &[(u64, &str)], timeline: &Timeline) -> (Scenario, String) {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("My Test.yaml");
-    let typist =
+    let frontend =
         ScriptedFrontend::new(&[lines, &[(60, &format!("save {}", file.display()))]].concat());
-    typist.works_on(&cluster(), timeline);
+    frontend.run_session(&cluster(), timeline);
     assert!(
-        !typist.heard.borrow().contains("error:"),
+        !frontend.output.borrow().contains("error:"),
         "{}",
-        typist.heard.borrow()
+        frontend.output.borrow()
     );
     let loaded = plan::load(&file, &LoadOptions::default()).unwrap();
-    (loaded.scenario, typist.heard.take())
+    (loaded.scenario, frontend.output.take())
 }
 
 #[test]
-fn a_mistake_never_ends_a_session_but_breaks_a_script() {
+fn invalid_input_is_an_error_only_in_scripts() {
     let lines = [
         "kil: master2",
         "kill master2",
@@ -124,40 +124,40 @@ fn a_mistake_never_ends_a_session_but_breaks_a_script() {
         "retry",
         "kill: master2",
     ]
-    .map(|it| (1, it));
+    .map(|line| (1, line));
     for (is_script, verdict) in [(false, Passed), (true, Error)] {
         let summary = ScriptedFrontend {
             is_script,
             ..ScriptedFrontend::new(&lines)
         }
-        .works_on(&cluster(), &[]);
+        .run_session(&cluster(), &[]);
         assert_eq!(summary.verdict, verdict, "{}", summary.reason);
-        let faults = Vec::from_iter(summary.faults.iter().map(|it| it.title.as_str()));
+        let faults = Vec::from_iter(summary.faults.iter().map(|fault| fault.title.as_str()));
         assert_eq!(faults, ["kill master2", "start master2"]);
         assert!(Baseline::of([&summary]).is_err());
     }
 }
 
 #[test]
-fn a_false_check_or_a_lost_write_fails_a_session_at_its_end() {
+fn session_fails_on_failed_check_or_lost_write() {
     let false_check = (1, "expect: { api: unreachable, within: 30s }");
     let summary = ScriptedFrontend::new(&[false_check, false_check, (1, "hold: 1s")])
-        .works_on(&cluster(), &[]);
+        .run_session(&cluster(), &[]);
     assert_eq!((summary.verdict, summary.steps.len()), (Failed, 3));
     assert_eq!(summary.failure.unwrap().step, Some(0));
 
-    let summary =
-        ScriptedFrontend::new(&[(1, "hold: 20s")]).works_on(&cluster(), &[(5.0..900.0, WriteLost)]);
+    let summary = ScriptedFrontend::new(&[(1, "hold: 20s")])
+        .run_session(&cluster(), &[(5.0..900.0, WriteLost)]);
     assert_eq!(summary.verdict, Failed);
 }
 
 #[test]
-fn a_forgotten_console_ends_its_faults_only_on_a_cluster_of_the_users() {
-    for (attached, minutes) in [(true, 30), (false, 32)] {
+fn idle_timeout_reverts_faults_only_on_existing_clusters() {
+    for (is_existing, minutes) in [(true, 30), (false, 32)] {
         let mut scenario = cluster();
-        scenario.scope.is_existing_cluster = attached;
+        scenario.scope.is_existing_cluster = is_existing;
         let summary = ScriptedFrontend::new(&[(1, "isolate: master2"), (32 * 60, "quit")])
-            .works_on(&scenario, &[]);
+            .run_session(&scenario, &[]);
         assert_eq!(
             (summary.faults[1].begun - summary.faults[0].begun).as_secs() / 60,
             minutes
@@ -166,7 +166,7 @@ fn a_forgotten_console_ends_its_faults_only_on_a_cluster_of_the_users() {
 }
 
 #[test]
-fn steps_after_a_failure_run_but_the_run_stays_failed() {
+fn steps_after_failure_keep_failed_verdict() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("a.yaml");
     let text = "name: a\ntopology: stacked-3\nsteps:\n- kill: one-master\n- expect: { node: chosen, is: not-ready, within: 20s }\n- start: chosen";
@@ -177,8 +177,8 @@ fn steps_after_a_failure_run_but_the_run_stays_failed() {
         (1, "expect: { node: chosen, is: not-ready, within: 2m }"),
         (1, "start: chosen"),
     ])
-    .works_on(&scenario, &[]);
-    let outcomes = Vec::from_iter(summary.steps.iter().map(|it| it.outcome.as_str()));
+    .run_session(&scenario, &[]);
+    let outcomes = Vec::from_iter(summary.steps.iter().map(|step| step.outcome.as_str()));
     assert_eq!(outcomes[3..], ["passed", "passed"], "{outcomes:?}");
     assert_eq!(
         (summary.verdict, summary.failure.unwrap().step),
@@ -187,7 +187,7 @@ fn steps_after_a_failure_run_but_the_run_stays_failed() {
 }
 
 #[test]
-fn a_saved_session_passes_on_the_same_cluster_and_fails_on_a_worse_one() {
+fn saved_scenario_detects_longer_outage() {
     let (scenario, output) = saved(
         &[
             (1, "http: http://shop.test/"),
@@ -234,26 +234,26 @@ fn save_warns_if_a_step_names_a_selected_machine() {
 }
 
 #[test]
-fn neither_a_hangup_nor_a_known_failure_excuses_a_false_check() {
+fn failed_check_outranks_interrupt_and_known_failure() {
     let known =
         "{ expect: { api: unreachable, within: 30s }, known-failure: 'https://example.com/1' }";
     let summary = ScriptedFrontend::new(&[(1, known), (600, "quit")])
-        .works_on(&cluster(), &[(99.0..999.0, Interrupt)]);
+        .run_session(&cluster(), &[(99.0..999.0, Interrupt)]);
     assert_eq!((summary.verdict, summary.known_failure), (Failed, None));
 }
 
 #[test]
-fn why_names_what_is_broken_now() {
+fn why_diagnoses_current_state() {
     for (fault, answer) in [
         ("hold: 1s", "no cause found"),
         ("kill: [master1, master2]", "etcd has lost its quorum"),
     ] {
-        let typist = ScriptedFrontend::new(&[(1, fault), (10, "why")]);
-        typist.works_on(&cluster(), &[]);
+        let frontend = ScriptedFrontend::new(&[(1, fault), (10, "why")]);
+        frontend.run_session(&cluster(), &[]);
         assert!(
-            typist.heard.borrow().contains(answer),
+            frontend.output.borrow().contains(answer),
             "{}",
-            typist.heard.borrow()
+            frontend.output.borrow()
         );
     }
 }

@@ -1,5 +1,5 @@
-//! The cluster as it is now: its machines, the active faults, and a lane for each client. Colors only
-//! repeat what the words say.
+//! The live view of the cluster: a table of machines, the active faults, and a timeline lane for
+//! each client. Colors carry no information that the text lacks.
 
 use std::time::Duration;
 
@@ -13,9 +13,9 @@ use ratatui::text::{Line, Span};
 
 /// How many seconds a lane can show.
 const LANE_SECONDS: usize = 200;
-/// A client that has reported nothing for this long is not known to work.
+/// How long a client or watch may be silent before its state is shown as uncertain.
 const SILENCE: Duration = Duration::from_secs(2);
-/// The columns for the state of a client.
+/// The width of the client state column.
 const STATE_WIDTH: usize = 20;
 
 const ALL_OK: char = '_';
@@ -30,7 +30,7 @@ pub(crate) struct View {
     lanes: Vec<Lane>,
 }
 
-/// A state in words, and whether it is as it should be.
+/// A table cell's text, and whether the state is healthy.
 type Cell = (String, bool);
 
 #[derive(Debug)]
@@ -39,19 +39,19 @@ struct MachineRow([Cell; 6]);
 #[derive(Debug)]
 struct Lane {
     name: String,
-    /// A mark for each second, the latest last.
+    /// One character per second, oldest first.
     marks: Vec<char>,
     state: Cell,
 }
 
 impl View {
     pub(crate) fn of(cluster: &Cluster, history: &History) -> Self {
-        let active = history.injected().filter(|it| it.over.is_none());
-        let faults = active.map(|it| {
+        let active = history.injected().filter(|fault| fault.over.is_none());
+        let faults = active.map(|fault| {
             format!(
                 "{} ({})",
-                shown(&it.verb.describe(&it.machine)),
-                whole_seconds(history.now - it.begun)
+                sanitize(&fault.verb.describe(&fault.machine)),
+                whole_seconds(history.now - fault.begun)
             )
         });
         let own = [App::API, App::ApiWriter];
@@ -60,14 +60,15 @@ impl View {
             machines: cluster
                 .machines
                 .keys()
-                .map(|it| MachineRow::of(it.as_str(), history))
+                .map(|name| MachineRow::of(name.as_str(), history))
                 .collect(),
             faults: faults.collect(),
             lanes: clients.map(|client| Lane::of(client, history)).collect(),
         }
     }
 
-    /// Fits the view into the given number of rows. If space is short, rows with problems come first.
+    /// Renders the view in at most `height` rows. If not everything fits, unhealthy rows come
+    /// first.
     pub(crate) fn lines(&self, width: usize, height: usize) -> Vec<Line<'static>> {
         let rows = height.saturating_sub(3);
         let for_machines = self
@@ -77,16 +78,23 @@ impl View {
         let names = self
             .machines
             .iter()
-            .map(|it| it.0[0].0.len())
+            .map(|row| row.0[0].0.len())
             .fold(8, usize::max)
             + 2;
-        let header = ["MACHINE", "POWER", "NODE", "ETCD", "API SERVER", "LEADS"]
-            .map(|it| (it.to_owned(), true));
+        let header = [
+            "MACHINE",
+            "POWER",
+            "NODE",
+            "ETCD",
+            "API SERVER",
+            "LEADER OF",
+        ]
+        .map(|title| (title.to_owned(), true));
         let mut lines = vec![MachineRow(header).line(names).bold()];
-        lines.extend(fitted(
+        lines.extend(fit_rows(
             self.machines
                 .iter()
-                .map(|it| (it.line(names), it.is_healthy()))
+                .map(|row| (row.line(names), row.is_healthy()))
                 .collect(),
             for_machines,
         ));
@@ -104,21 +112,20 @@ impl View {
         let names = self
             .lanes
             .iter()
-            .map(|it| it.name.chars().count())
+            .map(|lane| lane.name.chars().count())
             .fold(8, usize::max)
             .min(width / 3);
-        let legend = format!(
-            "each second: {ALL_OK} fine  {SOME_FAILED} some failed  {ALL_FAILED} all failed"
-        );
+        let legend =
+            format!("per second: {ALL_OK} ok  {SOME_FAILED} some failed  {ALL_FAILED} all failed");
         lines.push(Line::from(vec![
             format!("{:names$} ", "CLIENTS").bold(),
             legend.dim(),
         ]));
         let seconds = width.saturating_sub(names + STATE_WIDTH + 2);
-        lines.extend(fitted(
+        lines.extend(fit_rows(
             self.lanes
                 .iter()
-                .map(|it| (it.line(names, seconds), it.state.1))
+                .map(|lane| (lane.line(names, seconds), lane.state.1))
                 .collect(),
             rows - for_machines,
         ));
@@ -127,21 +134,21 @@ impl View {
     }
 }
 
-/// At most `room` lines. Each comes with whether all is well there.
-fn fitted(mut lines: Vec<(Line<'static>, bool)>, room: usize) -> Vec<Line<'static>> {
+/// Truncates `(line, is_healthy)` pairs to `room` rows, ending with a count of the hidden ones.
+fn fit_rows(mut lines: Vec<(Line<'static>, bool)>, room: usize) -> Vec<Line<'static>> {
     if lines.len() > room {
         lines.sort_by_key(|(_, is_healthy)| *is_healthy);
         let hidden = lines.split_off(room.saturating_sub(1));
-        let troubled = hidden.iter().filter(|(_, is_healthy)| !is_healthy).count();
+        let unhealthy = hidden.iter().filter(|(_, is_healthy)| !is_healthy).count();
         lines.push((
-            format!("and {} more, {troubled} of them in trouble", hidden.len()).into(),
+            format!("and {} more ({unhealthy} unhealthy)", hidden.len()).into(),
             true,
         ));
     }
     lines.into_iter().map(|(line, _)| line).collect()
 }
 
-fn shown(text: &str) -> String {
+fn sanitize(text: &str) -> String {
     output::safe(&secret::mask(text))
 }
 
@@ -152,47 +159,49 @@ fn painted(text: String, is_healthy: bool) -> Span<'static> {
 impl MachineRow {
     fn of(name: &str, history: &History) -> Self {
         let halted = history.halted(name);
-        // Without its watches, Quorate only knows what was.
-        let doubt = if history
+        // While a watch is disconnected, node and Lease states may be stale.
+        let stale_mark = if history
             .listed
             .values()
-            .any(|it| it.cut.is_some_and(|cut| history.now - cut > SILENCE))
+            .any(|listing| listing.cut.is_some_and(|cut| history.now - cut > SILENCE))
         {
             "?"
         } else {
             ""
         };
-        let power = halted.map_or(("on".to_owned(), true), |it| (it.to_string(), false));
-        let node = history.nodes.get(name).map(|it| match it.ready {
-            Ready::True => (format!("Ready{doubt}"), true),
-            Ready::False | Ready::Unknown => (format!("NotReady{doubt}"), false),
+        let power = halted.map_or(("on".to_owned(), true), |state| (state.to_string(), false));
+        let node = history.nodes.get(name).map(|node| match node.ready {
+            Ready::True => (format!("Ready{stale_mark}"), true),
+            Ready::False | Ready::Unknown => (format!("NotReady{stale_mark}"), false),
             Ready::Absent => ("deleted".to_owned(), false),
         });
-        let etcd = history.etcd.get(name).map(|it| match it.healthy {
-            _ if halted.is_some() || it.silence.is_some() => ("no answer", false),
-            true if it.member == it.leader => ("leader", true),
+        let etcd = history.etcd.get(name).map(|member| match member.healthy {
+            _ if halted.is_some() || member.silence.is_some() => ("no reply", false),
+            true if member.member == member.leader => ("leader", true),
             true => ("follower", true),
             false => ("unhealthy", false),
         });
-        let server = history.servers.get(name).map(|it| match it.ready {
-            _ if halted.is_some() || it.status.is_none() => ("no answer", false),
+        let server = history.servers.get(name).map(|server| match server.ready {
+            _ if halted.is_some() || server.status.is_none() => ("no reply", false),
             true => ("ready", true),
             false => ("not ready", false),
         });
         let leases = history.leaders.iter().filter(|(_, holder)| *holder == name);
-        let leases =
-            leases.map(|(it, _)| it.trim_start_matches("kube-").replace("-manager", "s") + doubt);
-        let has_address = halted.is_none() && history.addressed.get(name).is_some_and(|it| **it);
+        let leases = leases.map(|(lease, _)| {
+            lease.trim_start_matches("kube-").replace("-manager", "s") + stale_mark
+        });
+        let has_virtual_ip =
+            halted.is_none() && history.addressed.get(name).is_some_and(|held| **held);
         let leads = Vec::from_iter(
-            has_address
+            has_virtual_ip
                 .then(|| "VIP".to_owned())
                 .into_iter()
                 .chain(leases),
         );
         let [etcd, server] =
-            [etcd, server].map(|it| it.map(|(text, is_healthy)| (text.to_owned(), is_healthy)));
+            [etcd, server].map(|cell| cell.map(|(text, is_healthy)| (text.to_owned(), is_healthy)));
         let [node, etcd, server] =
-            [node, etcd, server].map(|it| it.unwrap_or(("-".to_owned(), true)));
+            [node, etcd, server].map(|cell| cell.unwrap_or(("-".to_owned(), true)));
         Self([
             (name.to_owned(), true),
             power,
@@ -230,14 +239,14 @@ impl Lane {
             };
         }
         let outages = Outage::across(&history.client_off(client), requests, from, history.now);
-        // A client that waits for an answer may send nothing meanwhile.
+        // Fill in outages, because a client may send nothing while its request hangs.
         for outage in &outages {
             let seconds = outage.start.offset_from(from).ceil() as usize
                 ..outage.end.offset_from(from) as usize;
-            seconds.for_each(|it| marks[it] = ALL_FAILED);
+            seconds.for_each(|second| marks[second] = ALL_FAILED);
         }
         Self {
-            name: shown(&short_name(client)),
+            name: sanitize(&short_name(client)),
             marks,
             state: state(client, requests, &outages, history),
         }
@@ -257,25 +266,25 @@ impl Lane {
     }
 }
 
-/// The current outage of a client, or else its longest recent one.
+/// Describes a client's current outage, or else its longest recent one.
 fn state(client: &App, requests: &[Request], outages: &[Outage], history: &History) -> Cell {
     if history.client_off(client).is_ongoing() {
-        return ("its machine is off".to_owned(), true);
+        return ("machine is off".to_owned(), true);
     }
-    let Some(answered) = requests.iter().rfind(|it| it.ok) else {
-        return ("no answer yet".to_owned(), false);
+    let Some(answered) = requests.iter().rfind(|request| request.ok) else {
+        return ("no reply yet".to_owned(), false);
     };
     let waited = history.now - answered.done;
     match outages.last() {
         Some(outage) if outage.open => (format!("DOWN for {}", time(waited)), false),
-        _ if waited > SILENCE => (format!("silent for {}", time(waited)), false),
+        _ if waited > SILENCE => (format!("no reply for {}", time(waited)), false),
         _ if requests
             .iter()
             .rev()
-            .take_while(|it| history.now - it.done < SILENCE)
-            .any(|it| !it.ok) =>
+            .take_while(|request| history.now - request.done < SILENCE)
+            .any(|request| !request.ok) =>
         {
-            ("some fail".to_owned(), false)
+            ("some requests fail".to_owned(), false)
         }
         Some(_) => (
             format!(
@@ -294,13 +303,13 @@ fn state(client: &App, requests: &[Request], outages: &[Outage], history: &Histo
     }
 }
 
-/// The name of a client, with what tells it from others in front.
+/// Returns a client's label, with the machine first so that it survives truncation.
 fn short_name(client: &App) -> String {
     let name = match client {
         _ if *client == App::API => "API reads".to_owned(),
         App::ReusedApi(_, master) => format!("API, reused to {master}"),
         App::ApiWriter => "API writes".to_owned(),
-        App::ApiFromWorker(_) => "API through balancer".to_owned(),
+        App::ApiFromWorker(_) => "API via balancer".to_owned(),
         App::Client(application, _) => application.clone(),
         App::Reader(application, _) => format!("reader of {application}"),
         App::Probe(probe) => {
@@ -338,7 +347,8 @@ pub(crate) mod tests {
         history.apply(&serde_json::from_value(event).unwrap());
     }
 
-    /// master2 has been off since 20 s. Some reads failed for 8 s, writes hang, and the shop is down.
+    /// A view at 40 s. master2 was killed at 20 s; some reads then failed for 8 s, the shop is
+    /// still down, and writes have hung since 35 s.
     pub(crate) fn during_a_power_cut() -> View {
         let history = &mut History::default();
         for name in ["master1", "master2", "master3"] {
@@ -405,7 +415,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_small_view_keeps_what_is_in_trouble_and_counts_the_rest() {
+    fn lines_keep_unhealthy_rows_when_truncated() {
         let lines = Vec::from_iter(
             during_a_power_cut()
                 .lines(80, 7)
@@ -413,7 +423,7 @@ pub(crate) mod tests {
                 .map(Line::to_string),
         );
         assert!(lines[1].starts_with("master2"), "{lines:#?}");
-        assert_eq!(lines[2], "and 3 more, 0 of them in trouble");
-        assert_eq!(lines[6], "and 2 more, 1 of them in trouble");
+        assert_eq!(lines[2], "and 3 more (0 unhealthy)");
+        assert_eq!(lines[6], "and 2 more (1 unhealthy)");
     }
 }

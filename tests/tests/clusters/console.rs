@@ -15,7 +15,7 @@ crate::case::cases! {
 
 const IMAGE: &str = "shop/console:dev";
 const LATER: &str = "registry.invalid/shop/later:1";
-const PROMPT: &str = "Tab completes";
+const PROMPT: &str = "Tab: complete";
 const FAULT: &str = "stop-service: { service: haproxy, on: balancer }";
 
 fn a_cluster_stays_until_down_even_if_its_console_is_killed(bench: Bench) {
@@ -79,14 +79,14 @@ impl Desk {
         let run = self.0.run(&self.file(name), &[]);
         run.assert(Verdict::Passed);
         assert!(
-            run.output.contains("using the cluster of `quorate up`"),
+            run.output.contains("using the persistent cluster"),
             "{}",
             run.output
         );
         run.summary()
             .caveats
             .into_iter()
-            .filter(|it| it.contains("quorate up"))
+            .filter(|it| it.contains("the persistent cluster"))
             .collect()
     }
 
@@ -137,12 +137,12 @@ impl Desk {
             .shows("DOWN for");
         terminal
             .resize(40, 12)
-            .shows("of them in trouble")
+            .shows("unhealthy)")
             .resize(120, 40)
             .shows(&"─".repeat(120));
         terminal
             .enter("hold: 1h")
-            .shows("Working for 1 s")
+            .shows("Running for 1 s")
             .press("C-c")
             .shows("interrupted: step 3")
             .shows(PROMPT);
@@ -176,7 +176,7 @@ impl Desk {
         terminal
             .enter("quit")
             .shows("exit code 1")
-            .shows("went on by hand");
+            .shows("continued in the console");
     }
 
     fn console_with_fault(&self) -> Terminal {

@@ -1,7 +1,7 @@
-//! Writes the typed steps as a scenario.
+//! Implements the `save` command, which writes a console session as a scenario file.
 //!
-//! Each pause between steps becomes a `hold`, so a run of the file repeats the session. `thresholds`
-//! proposes outage thresholds from what the clients saw.
+//! Pauses between steps become `hold` steps, so that running the file reproduces the session's
+//! timing. `thresholds` proposes outage thresholds from the measured outages.
 
 mod thresholds;
 
@@ -34,13 +34,13 @@ pub(crate) struct TypedStep {
 }
 
 impl TypedStep {
-    /// Whether it has changed the cluster.
+    /// Returns true if the step modified the cluster.
     fn is_change(&self) -> bool {
         self.has_passed && matches!(self.step.action, Action::Fault(_) | Action::Run(_))
     }
 }
 
-/// Writes the file and checks it. Returns what to tell the person.
+/// Writes and validates the scenario file. Returns a message for the user in either case.
 pub(crate) fn write(
     path: &Path,
     scenario: &Scenario,
@@ -52,8 +52,8 @@ pub(crate) fn write(
         .all(|step| step.adds_client || !step.has_passed)
     {
         return Err(error(
-            "there is no step to save",
-            "take one first, such as `kill: one-master`",
+            "there are no steps to save",
+            "run a step first, such as `kill: one-master`",
         ));
     }
     let name = path.display();
@@ -69,22 +69,22 @@ pub(crate) fn write(
         })?;
     let mut warnings = String::new();
     if secret::mask(&text) != text {
-        warnings += "warning: the file has your secrets in clear text.\n";
+        warnings += "warning: the file contains secrets in plain text.\n";
     }
     if let Some(machine) = selected_and_named(typed, history) {
         warnings += &format!(
-            "warning: a selector picked {machine}, and a step names it. The next run may pick another machine, so write `chosen` there.\n"
+            "warning: a selector picked {machine}, but a step also refers to {machine} by name. The next run may pick a different machine, so replace the name with `chosen`.\n"
         );
     }
     let existing = scenario.cluster.attachment();
     let option = existing.map(|attachment| format!(" --cluster {}", attachment.file.display()));
     match plan::load(path, scenario.resolver.as_ref()) {
         Ok(_) => Ok(format!(
-            "{text}{warnings}Saved. To run it, quit and type `quorate run {name}{}`.",
+            "{text}{warnings}Saved. To run the scenario, quit the console and run `quorate run {name}{}`.",
             option.unwrap_or_default()
         )),
         Err(problems) => Err(format!(
-            "{}{name} is saved, but needs this correction. Paths were copied unchanged, so it may belong in another directory.",
+            "{}{name} was saved, but has the errors above. Relative paths were copied unchanged, so you may need to move the file to another directory.",
             problems.render(Rendering::Fancy)
         )),
     }
@@ -112,7 +112,7 @@ fn text(path: &Path, scenario: &Scenario, typed: &[TypedStep], history: &History
     )
 }
 
-/// The keys that are copied from the scenario of the session, with the overrides of the command line.
+/// Formats the keys copied from the session's scenario, with command-line overrides applied.
 fn settings(scenario: &Scenario) -> String {
     let mut text = String::new();
     for key in [
@@ -123,7 +123,7 @@ fn settings(scenario: &Scenario) -> String {
         };
         for change in scenario.overrides.iter().filter(|_| key == "topology") {
             node = node.or_value_of("extends");
-            // The saved file is checked as a whole.
+            // Errors are reported later, when the saved file is validated.
             change.apply(&mut node, &mut Problems::default());
         }
         text += &format!("{key}: {}\n", flow::value(&node));
@@ -135,7 +135,7 @@ fn item(node: &Node) -> String {
     format!("- {}", flow::item(node))
 }
 
-/// The lines of `steps`.
+/// Formats the entries of `steps`.
 fn steps(typed: &[TypedStep], history: &History) -> Vec<String> {
     // Pauses only matter once the cluster has been changed.
     let mut idle_since: Option<Moment> = None;
@@ -165,19 +165,19 @@ fn steps(typed: &[TypedStep], history: &History) -> Vec<String> {
     lines
 }
 
-/// A machine that a selector has picked, and that a step also names. The next run may pick another.
+/// Finds a selected machine that a step also names. A later run may select a different one.
 fn selected_and_named<'a>(typed: &[TypedStep], history: &'a History) -> Option<&'a String> {
     let mut selected = history
         .selections
         .iter()
-        .flat_map(|choice| &choice.machines);
+        .flat_map(|selection| &selection.machines);
     selected.find(|machine| {
         let mut lines = typed.iter().map(|step| flow::item(&step.node));
         lines.any(|line| line.contains(machine.as_str()))
     })
 }
 
-/// The name of a file as that of a scenario.
+/// Derives a scenario name from a file name: `My Test.yaml` becomes `my-test`.
 fn name(path: &Path) -> String {
     let stem = path
         .file_stem()
@@ -186,9 +186,9 @@ fn name(path: &Path) -> String {
         .to_lowercase();
     let words = stem
         .split(|c: char| !c.is_ascii_alphanumeric())
-        .filter(|it| !it.is_empty());
+        .filter(|word| !word.is_empty());
     Some(Vec::from_iter(words).join("-"))
-        .filter(|it| !it.is_empty())
+        .filter(|name| !name.is_empty())
         .unwrap_or("saved".to_owned())
 }
 

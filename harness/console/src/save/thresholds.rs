@@ -1,4 +1,4 @@
-//! Proposes outage thresholds from what the clients saw during the session.
+//! Proposes outage thresholds based on the outages measured during a session.
 
 use std::time::Duration;
 
@@ -11,24 +11,25 @@ use quorate_syntax::flow;
 
 use super::TypedStep;
 
-pub(super) const COMMENT: &str = "# A proposed threshold is twice the measured outage, plus 5 s.";
+pub(super) const COMMENT: &str = "# Proposed thresholds are twice the measured outage, plus 5 s.";
 
-/// Returns lines of `always`: for the API unless the scenario has a threshold for it, and for each
-/// client that was added in the session.
+/// Returns entries for `always`: one for the API, unless the scenario already has an API threshold,
+/// and one for each client started in the session.
 pub(super) fn propose(scenario: &Scenario, typed: &[TypedStep], history: &History) -> Vec<String> {
     let invariants = scenario.invariants();
-    let limits_api = invariants
+    let has_api_threshold = invariants
         .iter()
         .filter(|invariant| !invariant.is_about_each_write())
         .filter_map(Invariant::traffic)
         .any(|traffic| traffic.clients().contains(&Traffic::Api));
     let mut lines = Vec::new();
-    if !limits_api {
+    if !has_api_threshold {
         let mut clients = App::reused_api_clients(&scenario.cluster);
         clients.push(App::API);
         lines.extend(threshold("api", Vec::new(), &clients, history));
     }
-    // Invariants start before the first step, but a command may have created a client's target.
+    // Skip clients started after a `run` step. The command may have created their target, and
+    // invariants apply from before the first step.
     let before_commands = typed
         .iter()
         .take_while(|typed| !matches!(typed.step.action, Action::Run(_)));
@@ -53,7 +54,7 @@ fn of_added_client(typed: &TypedStep, history: &History) -> Option<String> {
     threshold(kind, keys.map(flow::entry).collect(), clients, history)
 }
 
-/// The line that limits the outages of `clients`. `kind` and `keys` describe them in YAML.
+/// Formats an outage threshold for `clients`, which `kind` and `keys` identify in YAML.
 fn threshold(
     kind: &str,
     mut keys: Vec<String>,
@@ -73,7 +74,7 @@ fn threshold(
     ))
 }
 
-/// Returns `None` if the client has missed a fault, or is still in an outage.
+/// Returns `None` if the client first succeeded after a fault began, or is still in an outage.
 fn longest_outage(client: &App, history: &History) -> Option<Duration> {
     let requests = history.app(client);
     let from = Request::first_answered(requests)?;
