@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: balancer-lost
 description: |
-  The balancer loses power and comes back. Clients lose the API for that time, because there is only one balancer.
+  Powers off the only load balancer, then restarts it. The API is unreachable in between.
 
-  A failure means that the masters depend on the balancer, or that the cluster does not recover once it is back.
-  Kubelets use the balancer too: if it is down for more than 40 s, all nodes become NotReady at once.
+  A failure means that etcd depends on the load balancer, or that the cluster does not recover afterwards. Kubelets also
+  connect through the load balancer, so an outage of more than 40 s makes every node NotReady.
 topology: stacked-3
 always:
   - writes: { none-lost: true }

@@ -1,15 +1,15 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: balancers-on-masters
 description: |
-  The masters share the virtual address of the API. On the master that has it, first only the API server stops. Then the master
-  with the address loses power.
+  Tests a virtual IP that the masters share. First stops only the API server on the master that holds the IP, then
+  powers off the holder.
 
-  A failure in the first part means that the address stays on a master that cannot serve requests, and does not pass them on
-  either. A failure in the second part means that the address does not move.
+  A failure in the first part means that the IP stays on a master that neither serves nor forwards requests. A failure
+  in the second part means that the IP does not move to another master.
 topology: stacked-3-vip-on-masters
 always:
   - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s
-  - api: { connection: new, outage-below: 25s }  # the lease of kube-vip lasts 15 s
+  - api: { connection: new, outage-below: 25s }  # kube-vip's Lease lasts 15 s
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: control-plane-stopped
 description: |
-  The leading controller manager, the leading scheduler and one API server stop, one after the other. Each time,
-  another master takes over.
+  Stops the active controller manager, the active scheduler and one API server, one at a time. Another master must take
+  over in each case.
 
-  A failure means that a component has no replacement: its lease did not move, or the balancer kept sending requests
-  to a stopped API server.
+  A failure means that a component did not fail over: its Lease did not move, or the load balancer kept sending requests
+  to the stopped API server.
 topology: stacked-3
 always:
   - api: { outage-below: 15s }

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: crashed-master
 description: |
-  A master crashes, restarts at once, and takes part in the cluster again. This needs no power switch, so it works on
-  every cluster.
+  Crashes a random master, which reboots immediately and must rejoin the cluster. This scenario needs no power control,
+  so it works on any cluster.
 
-  A failure means that somebody has to repair a master after every kernel panic and every short power cut.
+  A failure means that a master needs manual repair after a kernel panic or a brief power loss.
 topology: stacked-3
 always:
   - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s

@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: dns-lost
 description: |
-  The node that runs the cluster's DNS loses power, and comes back. The DNS has pods on two nodes, so names resolve
-  again as soon as Kubernetes has noticed the loss: after about 50 seconds.
+  Powers off the node that runs the most cluster DNS pods, then restarts it. If DNS has pods on two nodes, names resolve
+  again as soon as Kubernetes detects the loss, after about 50 seconds.
 
-  A failure means that the dead node had all pods of the DNS. Applications cannot find each other for about six
-  minutes, until Kubernetes starts new pods elsewhere. kubeadm leaves every cluster like this. To spread the pods, run
-  this once after all nodes have joined: kubectl -n kube-system rollout restart deployment coredns
+  A failure means that all DNS pods were on the lost node, which is how kubeadm leaves a new cluster. Name resolution
+  then fails for about six minutes, until the pods are rescheduled. To spread the pods, run this command once after all
+  nodes have joined: kubectl -n kube-system rollout restart deployment coredns
 topology: stacked-3
 steps:
   - expect: { nodes: ready, within: 5m }

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: external-etcd
 description: |
-  etcd has three machines of its own. The machine of the etcd leader loses power, then etcd is killed on another
-  one, then one of the two masters loses power.
+  Tests a cluster with three dedicated etcd machines. Powers off the etcd leader, kills the etcd process on a follower,
+  and then powers off one of the two masters, recovering after each fault.
 
-  A failure means that a cluster with external etcd does not survive the loss of one machine: clients lost the API
-  for too long, or a machine did not recover by itself.
+  A failure means that the cluster does not survive the loss of one machine: the API was unavailable for too long, or a
+  machine did not recover automatically.
 topology: external-etcd
 always:
   - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s

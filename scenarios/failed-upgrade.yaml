@@ -1,13 +1,13 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: failed-upgrade
 description: |
-  The upgrade of the first master fails, because the image of the new API server is damaged there. After five minutes, kubeadm must
-  bring the old API server back. Then the image is repaired, and the upgrade goes on.
+  Makes the upgrade of master1 fail by corrupting the new API server image. After five minutes, kubeadm must roll back
+  to the old API server. The scenario then repairs the image and completes the upgrade.
 
-  A failure means that a failed upgrade costs you a master, or that it cannot be continued.
+  A failure means that a failed upgrade leaves a master unusable, or that the upgrade cannot be resumed.
 topology: stacked-3
 always:
-  - api: { outage-below: 3m }                    # open connections hang while their master has no etcd
+  - api: { outage-below: 3m }                    # open connections hang while their master's etcd is down
   - api: { connection: new, outage-below: 20s }
   - writes: { none-lost: true }
 steps:
@@ -31,9 +31,9 @@ steps:
         # repair the image
         intact=$(ctr --namespace k8s.io images list --quiet | grep -- -intact)
         ctr --namespace k8s.io images tag --force "$intact" "${intact%-intact}"
-  # kubeadm refuses to go on until master1 is Ready again.
+  # kubeadm refuses to continue until master1 is Ready again.
   - expect: { nodes: ready, within: 3m }
-  # Even then, its kubelet may take a minute to notice new pods, and kubeadm gives a test pod only 15 s. This step waits for kubelet.
+  # Wait until the kubelet handles pods again. That can take a minute, and kubeadm gives its test pod only 15 s.
   - delete-pod: { pods: name=sh-cgi, on: master1 }
   - upgrade: masters
   - expect: { nodes: ready, within: 3m }

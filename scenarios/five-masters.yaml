@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: five-masters
 description: |
-  Two of five masters lose power at the same moment and come back.
+  Powers off two of five masters simultaneously, then restarts them.
 
-  A failure means that five masters are no safer than three. They should survive a second failure while the first is
-  being repaired.
+  A failure means that five masters are no more resilient than three. The cluster should survive losing a second master
+  while the first is being repaired.
 topology: stacked-5
 always:
   - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s

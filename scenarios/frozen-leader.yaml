@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: frozen-leader
 description: |
-  The master with the etcd leader freezes until all its leases have expired, then continues as if nothing had
-  happened.
+  Freezes the master that runs the etcd leader until all of its leases have expired, then resumes it. Slow storage, live
+  migration and VM snapshots can cause such pauses.
 
-  A failure means that a host that stalls takes the cluster down, or that the master still believes it is the leader
-  when it wakes up. Slow storage, live migration and VM snapshots cause such stalls.
+  A failure means that one paused machine takes down the cluster, or that the master still acts as the leader after it
+  resumes.
 topology: stacked-3
 always:
   - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: isolated-leader
 description: |
-  The network cable of the master with the etcd leader is unplugged and plugged in again.
+  Disconnects the network cable of the master that runs the etcd leader, then reconnects it. Unlike a powered-off
+  master, a disconnected one keeps running and returns with a stale view of the cluster.
 
-  A failure means that a dead switch port is worse than a dead machine: etcd did not elect a new leader, the
-  balancer kept sending requests into the void, or the master did not recover. Unlike a dead machine, an unplugged
-  one keeps running, and comes back with an outdated view of the cluster.
+  A failure means that the cluster does not survive a dead switch port: etcd did not elect a new leader, the load
+  balancer kept sending requests to the disconnected master, or the master did not recover.
 topology: stacked-3
 always:
   - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s
@@ -21,6 +21,6 @@ steps:
   - expect: { api: reachable, within: 10s }
   - expect: { cluster: working, within: 90s }
   - restore: chosen
-  # By now, kubelet may be restarting the API server of this master: see finding 7.
+  # Recovery can take minutes, because the kubelet may be restarting this master's API server.
   - expect: { nodes: ready, within: 4m }
   - expect: { etcd: healthy, within: 1m }

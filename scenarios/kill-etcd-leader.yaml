@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: kill-etcd-leader
 description: |
-  The master with the etcd leader loses power and comes back. The other members must elect a new leader.
+  Powers off the master that runs the etcd leader, then restarts it. The other members must elect a new leader.
 
-  A failure means that clients lose the API for longer than an election should take, that a write to the API was lost
-  with the leader, or that the master did not recover by itself.
+  A failure means that the API was unavailable for longer than an election should take, that an acknowledged write was
+  lost, or that the master did not recover automatically.
 topology: stacked-3
 always:
   - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s

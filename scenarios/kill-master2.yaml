@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: kill-master2
 description: |
-  A master loses power and comes back.
+  Powers off master2, then restarts it.
 
-  A failure means that a single master is a single point of failure: clients lost the API for too long, the cluster
-  did not notice the loss, or the master did not recover by itself. A power cut, a kernel panic or a hypervisor
-  crash will then wake someone up at night.
+  A failure means that one master is a single point of failure: the API was unavailable for too long, the cluster did
+  not detect the loss, or the master did not recover automatically. In production, a power loss, kernel panic or
+  hypervisor crash would then require manual intervention.
 topology: stacked-3
 always:
   - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: kubelet-stopped
 description: |
-  kubelet stops on one master. The containers keep running, so etcd stays healthy and the API answers. The node is
-  NotReady in the meantime.
+  Stops the kubelet on a random master. The node becomes NotReady, but its containers keep running, so etcd and the API
+  must stay available.
 
-  A failure means that an upgrade or a crash of kubelet takes down more than it should, or that nobody notices it.
+  A failure means that a kubelet upgrade or crash disrupts the control plane, or that Kubernetes does not detect it.
 topology: stacked-3
 always:
   - api: { outage-below: 10s }

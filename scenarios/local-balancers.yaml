@@ -1,13 +1,13 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: local-balancers
 description: |
-  Each worker has its own balancer, as in clusters of kubespray. The master that built the cluster loses power and comes back.
+  Powers off and restarts the first master in a Kubespray-style cluster, where each worker runs its own load balancer.
 
-  A failure means that a worker lost the API for too long, or that a node still depends on that one master.
+  A failure means that a worker could not reach the API for too long, or that a node depends on the first master.
 topology: stacked-3-local-balancers
 always:
   - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s
-  - api: { connection: new, outage-below: 15s }  # on each worker, through its own balancer
+  - api: { connection: new, outage-below: 15s }  # on each worker, via its local load balancer
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

@@ -1,14 +1,14 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: minority-partition
 description: |
-  A minority of the masters is cut off from all other machines and comes back. Then it is cut off from the other
-  masters only, so the balancer keeps sending it requests.
+  Partitions a minority of the masters from all other machines, then heals the partition. A second partition separates
+  the minority only from the other masters, so the load balancer keeps sending requests to it.
 
-  A failure means that a network partition stops the majority too, or that the minority does not catch up
-  afterwards. If a write to the API was lost, the minority accepted writes without a quorum.
+  A failure means that the partition also stops the majority, or that the minority does not catch up afterwards. A lost
+  write means that the minority accepted writes without quorum.
 topology: stacked-3
 always:
-  - api: { outage-below: 3m }                    # open connections hang while their master has no etcd
+  - api: { outage-below: 3m }                    # open connections hang while their master's etcd is down
   - api: { connection: new, outage-below: 20s }
   - writes: { none-lost: true }
   - watch: { none-missed: true }
@@ -20,15 +20,15 @@ steps:
   - expect: { api: reachable, within: 10s }
   - expect: { cluster: working, within: 90s }
   - restore: chosen
-  # By now, kubelet may be restarting the API server of this master: see finding 7.
+  # Recovery can take minutes, because the kubelet may be restarting this master's API server.
   - expect: { nodes: ready, within: 4m }
   - expect: { etcd: healthy, within: 1m }
-  # Since etcd 3.5, members may need as long to reconnect as the partition lasted.
+  # Since etcd 3.5, reconnecting can take as long as the partition lasted.
   - hold: 60s
   - partition: { on: minority, from: other-masters }
   - expect: { not: { etcd: healthy }, within: 30s }
   - hold: 30s
-  # The cluster does not work now: the balancer only checks the port, so a third of all requests fail.
+  # `cluster: working` would fail here: with a TCP health check, a third of all requests go to the partitioned master.
   - restore: chosen
   - expect: { nodes: ready, within: 2m }
   - expect: { etcd: healthy, within: 1m }

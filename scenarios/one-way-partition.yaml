@@ -1,18 +1,17 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: one-way-partition
 description: |
-  The etcd leader can hear the other masters, but they cannot hear it. Later, the etcd ports of another member are
-  blocked from outside.
+  Drops traffic from the etcd leader to the other masters, but not in the opposite direction. Then blocks incoming
+  connections to a follower's etcd ports. Firewalls, faulty optics and asymmetric routes cause such one-way failures,
+  and health checks often miss them.
 
-  A failure means that half a network failure is worse than a whole one: the other members kept waiting for a leader
-  that they could not hear, two members believed that they were the leader, or the member disturbed the cluster when
-  it came back. Firewalls, broken optics and asymmetric routes cause such failures, and health checks often miss
-  them.
-# The default topology, stacked-3, fails this: its balancer only checks the port, so it keeps sending requests to the
-# master without etcd. To see that, add `--topology stacked-3`.
+  A failure means that the other members kept waiting for an unresponsive leader, that two members acted as leader, or
+  that the member disrupted the cluster when it reconnected.
+# This scenario fails on the default topology, whose TCP health check keeps sending requests to a master that has
+# lost etcd. To reproduce that failure, add `--topology stacked-3`.
 topology: stacked-3-readyz
 always:
-  - api: { outage-below: 30s }                   # open connections hang until the balancer closes them
+  - api: { outage-below: 30s }                   # open connections hang until HAProxy closes them
   - api: { connection: new, outage-below: 20s }
   - writes: { none-lost: true }
   - watch: { none-missed: true }
@@ -22,7 +21,7 @@ steps:
   - partition: { on: etcd-leader, from: other-masters, direction: out }
   - expect: { not: { etcd: healthy }, within: 30s }
   - hold: 20s
-  # A pod of the DNS that watches this API server misses new Services for minutes: see finding 15.
+  # A DNS pod that is connected to this master's API server can miss new Services for minutes.
   - expect: { cluster: working, within: 4m }
   - restore: chosen
   - expect: { etcd: healthy, within: 1m }

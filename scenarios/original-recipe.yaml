@@ -1,13 +1,13 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: original-recipe
 description: |
-  The test that Quorate began with: three masters with Calico behind HAProxy. master2 loses power and comes back. Then
-  its etcd stops and starts again.
+  Tests three masters with Calico behind HAProxy, the setup that Quorate was first written for. Powers off and restarts
+  master2, then stops and restarts its etcd member.
 
-  A failure means that one master or one etcd member is a single point of failure, or that Calico does not recover.
+  A failure means that one master or etcd member is a single point of failure, or that Calico does not recover.
 topology: { extends: stacked-3, kubernetes: { network-plugin: calico } }
 always:
-  - api: { outage-below: 3m }                    # open connections hang while their master has no etcd
+  - api: { outage-below: 3m }                    # open connections hang while their master's etcd is down
   - api: { connection: new, outage-below: 20s }
   - writes: { none-lost: true }
 steps:
@@ -19,8 +19,8 @@ steps:
   - expect: { etcd: healthy, members: 3, within: 1m }
   - expect: { daemonset: sh-cgi, pods: one-per-master, within: 2m }
   - stop-service: { service: etcd, on: master2 }
-  # This balancer only checks the port, so it keeps sending requests to master2, and `cluster: working` can fail.
-  # The scenario stop-etcd has a better one.
+  # The TCP health check keeps sending requests to master2, so `cluster: working` could fail here.
+  # The stop-etcd scenario avoids this by checking /readyz.
   - hold: 30s
   - expect: { writes: acknowledged, within: 30s }
   - restore: master2

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: pods-without-api
 description: |
-  etcd stops on all masters, and the API goes down with it. Pods on different machines must still reach each other.
+  Stops etcd on all masters, which takes down the API. Pods on different nodes must still reach each other.
 
-  A failure means that an outage of the API becomes an outage of your applications. Check what your network plugin
-  does when it cannot reach the API.
+  A failure means that an API outage also takes down your applications. Check how your network plugin behaves when it
+  cannot reach the API.
 topology: stacked-3
 always:
   - writes: { none-lost: true }

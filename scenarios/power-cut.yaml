@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: power-cut
 description: |
-  All machines lose power at once, including the balancer. Then they start again, and the cluster must recover by itself.
+  Powers off all machines simultaneously, including the load balancer, then restarts them.
 
-  A failure means that the cluster does not recover by itself after a power cut, or that it lost acknowledged writes to the API.
-  Have a written procedure for restoring etcd from a snapshot.
+  A failure means that the cluster does not recover automatically from a total power loss, or that it lost acknowledged
+  API writes. In that case, make sure that you have a procedure for restoring etcd from a snapshot.
 topology: stacked-3
 always:
   - writes: { none-lost: true }

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: quorum-lost
 description: |
-  Two of three masters lose power at once. etcd has no quorum, so the API must not answer. Then they come back.
+  Powers off two of three masters simultaneously, then restarts them. The API must be down while etcd has no quorum.
 
-  A failure means that the cluster accepted writes to the API without a quorum, lost acknowledged ones, or did not
-  recover by itself after a larger power cut. Have a written procedure for restoring etcd from a snapshot, and test it: see
-  restored-snapshot.
+  A failure means that the cluster accepted API writes without quorum, lost acknowledged writes, or did not recover
+  automatically. To test your procedure for restoring etcd from a snapshot after such a failure, see the
+  restored-snapshot scenario.
 topology: stacked-3
 always:
   - writes: { none-lost: true }

@@ -1,8 +1,8 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: renewed-certificates
 description: |
-  All certificates are renewed with kubeadm, one master after the other. Then the certificates of all API servers expire, so that
-  nobody can use the API, and they are renewed again.
+  Renews all certificates with kubeadm, one master at a time. Then expires the certificates of all API servers, which
+  makes the API unusable, and renews them again.
 
   A failure means that a server still uses its old certificate, or that the cluster does not recover.
 topology: stacked-3
@@ -17,7 +17,7 @@ steps:
         # renew all certificates, and restart the control plane
         kubeadm certs renew all
         for name in etcd kube-apiserver kube-controller-manager kube-scheduler; do
-          # A program that has lost its lease may be restarting already.
+          # A component that has lost its Lease may already be restarting.
           kill -KILL "$(static_pod_pid "$name")" || true
         done
         until curl --silent --fail --insecure --output /dev/null https://127.0.0.1:6443/readyz; do sleep 1; done

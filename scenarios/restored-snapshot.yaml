@@ -1,15 +1,15 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: restored-snapshot
 description: |
-  etcd is restored from a snapshot on all masters, while clients read and write. Afterwards, writes to the API from after the snapshot
-  must be gone, earlier ones must exist, and no pods may run that the restored cluster does not know.
+  Restores etcd from a snapshot on all masters while clients read and write. Afterwards, API writes from before the
+  snapshot must exist, later writes must be gone, and no pod may be running that the restored cluster does not list.
 
-  A failure means that the procedure loses data, or leaves writes or pods from after the snapshot behind. If writes are out of order,
-  etcd uses old revision numbers again, and clients that watch the API miss changes.
+  A failure means that the procedure loses data, or leaves behind writes or pods from after the snapshot. Out-of-order
+  writes mean that etcd is reusing revision numbers, which makes clients that watch the API miss changes.
 
-  Copy this scenario to test your own procedure. The masters need etcdctl, and from etcd 3.6 on also etcdutl.
+  Copy this scenario to test your own procedure. The masters need etcdctl, and also etcdutl with etcd 3.6 or later.
 topology: stacked-3
-# With this many writes to the API, Quorate notices if etcd uses old revision numbers again after the restore.
+# This write rate lets Quorate detect whether etcd reuses revision numbers after the restore.
 load: { writes: 50 }
 always:
   - writes: { none-lost: true }
@@ -23,7 +23,7 @@ steps:
         on() { ssh -F "$SSH_CONFIG" "$1" sudo "${@:2}"; }
         first=${MASTERS%% *}
         pki=/etc/kubernetes/pki/etcd
-        # The machine replaces \~root, not this host.
+        # The backslash makes ~root expand on the machine instead of on the host.
         on "$first" etcdctl --cacert $pki/ca.crt --cert $pki/server.crt --key $pki/server.key snapshot save \~root/saved.db
         for master in $MASTERS; do
           on "$first" cat \~root/saved.db | on "$master" tee \~root/snapshot.db > /dev/null
@@ -57,7 +57,7 @@ steps:
           members+=,$master=https://${!address}:2380
         done
         option() { sed -n "s/^ *- --$1=//p" ~root/manifests/etcd.yaml; }
-        # Since etcd 3.6, only etcdutl can do this.
+        # Since etcd 3.6, only etcdutl can restore snapshots.
         tool=$(command -v etcdutl || command -v etcdctl)
         ETCDCTL_API=3 "$tool" snapshot restore ~root/snapshot.db --data-dir /var/lib/etcd-restored \
           --name "$(option name)" --initial-advertise-peer-urls "$(option initial-advertise-peer-urls)" \
@@ -74,8 +74,8 @@ steps:
   - expect: { api: { is: reachable, on: masters }, within: 5m }
   - expect: { writes: acknowledged, within: 1m }
   - expect: { writes: present, within: 1m }
-  # Until kubelet restarts, it may run pods that are no longer in the cluster. If it restarted before the API is back, it could take
-  # minutes to start etcd.
+  # Until it restarts, a kubelet may run pods that the restored cluster does not list. Restart it only after the API is
+  # back, because it could otherwise take minutes to start etcd.
   - run: { command: systemctl restart kubelet, on: nodes, within: 1m }
   - run:
       on: masters
@@ -84,7 +84,7 @@ steps:
         # wait until each master runs only the pods that the API lists
         here=spec.nodeName=$(hostname --short),status.phase=Running
         wanted() { kubectl get pods --all-namespaces --no-headers --field-selector "$here" | awk '{ print $1, $2 }'; }
-        # The time in the second column consists of several words.
+        # Search for the state, because the age in the second column has a variable number of words.
         running() { crictl pods | awk '{ for (i = 3; i < NF - 1; i++) if ($i == "Ready") print $(i + 2), $(i + 1) }'; }
         until diff <(wanted | sort) <(running | sort); do sleep 2; done
   - expect: { nodes: ready, within: 3m }

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: rolling-reboot
 description: |
-  Three masters are rebooted one after the other while clients read and write. Each reboot waits until nodes and etcd
-  are healthy again.
+  Reboots the masters one at a time while clients read and write. After each reboot, the scenario waits for all nodes
+  and etcd to become healthy.
 
-  A failure means that a rolling upgrade of the masters causes an outage or loses data. The failed step shows which
-  reboot it was.
+  A failure means that rolling maintenance of the masters causes an outage or loses data. The failed step shows which
+  reboot was responsible.
 topology: stacked-3
 always:
   - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: single
 description: |
-  The only master is rebooted, and the cluster recovers.
+  Reboots the only master of a single-master cluster, which must then recover.
 
-  A failure means that the cluster does not survive a planned reboot, so there is no point in testing failover yet.
-  This is the fastest scenario: run it first after a change to machines or Kubernetes.
+  A failure means that the cluster does not survive a planned reboot, which you should fix before testing failover. This
+  is the fastest scenario, so run it first after changing the machines or the Kubernetes version.
 topology: single
 always:
   - writes: { none-lost: true }

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: slow-member
 description: |
-  One etcd member writes to a slow disk, then one has a slow network.
+  Throttles the disk of an etcd follower, and then the network of a follower.
 
-  A failure means that the slowest machine slows everyone down: clients waited for a member that is not needed for a
-  quorum. Look for slow requests in the log of the etcd leader.
+  A failure means that one slow machine slows down the whole cluster, even though etcd has a quorum without it. Look for
+  slow requests in the etcd leader's log.
 topology: stacked-3
 always:
   - api: { outage-below: 20s }

@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: split-balancers
 description: |
-  Two balancers cannot hear each other, so both take the virtual address. When they hear each other again, one must give it up.
+  Partitions the two load balancers, so that both claim the virtual IP. When the partition heals, one must release it.
 
-  An outage after `restore` means that clients still send their requests to the balancer that gave it up.
+  An outage after `restore` means that clients still send requests to the load balancer that released the IP.
 topology: stacked-3-vip
 always:
-  - api: { outage-below: 20s }                  # open connections notice the move at their next TCP retransmission
+  - api: { outage-below: 20s }                  # open connections fail over on the next TCP retransmission
   - api: { connection: new, outage-below: 8s }
   - writes: { none-lost: true }
 steps:

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: two-balancers
 description: |
-  The virtual address of the API moves to the other balancer when its holder loses power, and when only HAProxy dies there.
+  Powers off the virtual IP holder, and later stops only its HAProxy. The other load balancer must take over each time.
 topology: stacked-3-vip
 always:
-  - api: { outage-below: 20s }                  # open connections notice the move at their next TCP retransmission
+  - api: { outage-below: 20s }                  # open connections fail over on the next TCP retransmission
   - api: { connection: new, outage-below: 8s }
   - writes: { none-lost: true }
 steps:
@@ -15,7 +15,7 @@ steps:
   - hold: { api: reachable, for: 10s }
   - expect: { cluster: working, within: 90s }
   - start: dead
-  - hold: 20s                       # it may take the address back
+  - hold: 20s                       # it may reclaim the virtual IP
   - stop-service: { service: haproxy, on: vip-holder }
   - expect: { api: reachable, within: 10s }
   - hold: { api: reachable, for: 10s }

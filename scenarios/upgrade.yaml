@@ -1,13 +1,13 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: upgrade
 description: |
-  Kubernetes is upgraded on three masters, one after the other, while clients read and write. The cluster starts with the
-  minor release before the one that the run asks for.
+  Upgrades Kubernetes on three masters, one at a time, while clients read and write. By default, the cluster starts one
+  minor version below the requested version.
 
-  The report says how many requests failed while each master was upgraded.
+  The report shows how many requests failed during the upgrade of each master.
 topology: stacked-3
 always:
-  - api: { outage-below: 3m }                    # open connections hang while their master has no etcd
+  - api: { outage-below: 3m }                    # open connections hang while their master's etcd is down
   - api: { connection: new, outage-below: 20s }
   - writes: { none-lost: true }
   - watch: { none-missed: true }

@@ -1,16 +1,16 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: worker-lost
 description: |
-  A worker loses power, and its pods move to another worker. Then it comes back. Clients use the application on
-  these pods throughout.
+  Powers off a worker while a client sends requests to an application. The worker's pods must move to the other worker.
+  The scenario then restarts the lost worker.
 
-  A failure means that losing a worker costs more than its capacity: the application was down, its pods did not move,
-  the API suffered, or the worker did not recover.
+  A failure means that the application or the API was unavailable for too long, that the pods were not rescheduled, or
+  that the worker did not recover.
 topology: stacked-3-workers
 workload: web
 always:
   - http: { url: "http://one-master:30081/", outage-below: 10s }
-  - api: { outage-below: 10s }                  # on a busy host, a single API server can pause for a few seconds
+  - api: { outage-below: 10s }                  # on a busy host, one API server can stall for seconds
   - api: { connection: new, outage-below: 5s }
   - writes: { none-lost: true }
 steps:

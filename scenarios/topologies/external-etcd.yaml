@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema/topology.json
 #
-# Two masters behind one HAProxy, with etcd on three machines of its own.
-# Survives the loss of one master and one etcd machine, but not of the balancer.
+# Two masters behind one HAProxy, with etcd on three dedicated machines.
+# Survives the loss of one master and one etcd machine, but not of the load balancer.
 name: external-etcd
 machines:
   balancer: { role: balancer, ip: 172.27.11.200, memory: 256MiB, cpus: 1 }

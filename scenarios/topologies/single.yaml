@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema/topology.json
 #
-# One master behind the balancer. Survives no failure. The fastest to start.
+# One master behind one HAProxy. Not highly available, but the fastest topology to start.
 name: single
 machines:
   balancer: { role: balancer, ip: 172.27.11.200, memory: 256MiB, cpus: 1 }

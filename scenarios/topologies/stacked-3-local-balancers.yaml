@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema/topology.json
 #
-# Three masters and two workers, as kubespray builds them: each worker reaches the API through its own nginx on localhost, and each
+# Three masters and two workers in Kubespray's layout: each worker reaches the API through a local nginx, and each
 # master uses its own API server. Survives the loss of one master and one worker.
 name: stacked-3-local-balancers
 machines:

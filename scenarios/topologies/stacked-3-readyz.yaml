@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../schema/topology.json
 #
-# stacked-3 with a balancer that checks /readyz and keeps quiet watches open.
+# stacked-3 with a load balancer that checks /readyz and keeps idle watches open.
 #
-# A TCP check does not notice when an API server has lost its etcd: see finding 2 in docs/explanation/findings.md.
-# API servers send something on every watch about once a minute, so a watch that is silent for two minutes is dead.
+# Unlike a TCP check, /readyz detects an API server that has lost its etcd member.
+# API servers send data on every watch about once a minute, so a 2m idle timeout closes only dead connections.
 name: stacked-3-readyz
 extends: stacked-3
 load-balancer:

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema/topology.json
 #
-# Three masters that are their own balancers: each runs HAProxy on port 8443, and keepalived moves the virtual address between them.
+# Three masters that each run HAProxy on port 8443. keepalived moves the virtual IP between them.
 # Survives the loss of one master.
 name: stacked-3-vip-on-masters
 virtual-ip: 172.27.11.200

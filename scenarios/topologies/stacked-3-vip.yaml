@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema/topology.json
 #
-# stacked-3 with two balancers. keepalived moves the virtual address to the one that works.
-# Survives the loss of one master and one balancer.
+# stacked-3 with two load balancers. keepalived keeps the virtual IP on a healthy one.
+# Survives the loss of one master and one load balancer.
 name: stacked-3-vip
 virtual-ip: 172.27.11.200
 machines:

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema/topology.json
 #
-# stacked-3 and two workers.
-# Survives the loss of one master and one worker. By default, Kubernetes moves the pods of a lost worker after five minutes.
+# stacked-3 with two workers.
+# Survives the loss of one master and one worker. By default, a lost worker's pods are evicted after five minutes.
 name: stacked-3-workers
 extends: stacked-3
 machines:

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema/topology.json
 #
-# Three masters with etcd behind one HAProxy.
-# Survives the loss of one master, but not of the balancer.
+# Three masters with stacked etcd behind one HAProxy.
+# Survives the loss of one master, but not of the load balancer.
 name: stacked-3
 machines:
   balancer: { role: balancer, ip: 172.27.11.200, memory: 256MiB, cpus: 1 }

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema/topology.json
 #
-# Five masters with etcd behind one HAProxy.
-# Survives the loss of two masters at once, but not of the balancer.
+# Five masters with stacked etcd behind one HAProxy.
+# Survives the loss of two masters at once, but not of the load balancer.
 name: stacked-5
 extends: stacked-3
 machines:

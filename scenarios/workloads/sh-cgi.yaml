@@ -11,13 +11,13 @@ spec:
       labels: {name: sh-cgi}
     spec:
       terminationGracePeriodSeconds: 2
-      # Nodes with taints of the topology get a pod too.
+      # Tolerate every taint, so that each node gets a pod.
       tolerations: [{operator: Exists}]
       containers:
       - name: sh-cgi
         image: hectorvido/sh-cgi
         imagePullPolicy: IfNotPresent
-        # Without a request, a pod gets almost no CPU time while its machine is busy.
+        # Without a CPU request, the pod is starved while its machine is busy.
         resources: {requests: {cpu: 50m}}
         ports:
         - containerPort: 8080
@@ -33,7 +33,7 @@ metadata:
   namespace: default
 spec:
   type: NodePort
-  # Each node answers with its own pod.
+  # Each node serves requests from its local pod.
   externalTrafficPolicy: Local
   selector: {name: sh-cgi}
   ports:

@@ -1,4 +1,4 @@
-# Four pods on workers. They leave a lost worker after 20 s instead of the default of five minutes.
+# Four replicas on the workers. Pods are evicted from a lost worker after 20 s instead of the default five minutes.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -38,7 +38,7 @@ spec:
           periodSeconds: 1
           timeoutSeconds: 5
 ---
-# Clients reach the pods at port 30081 of every node.
+# Exposes the pods on port 30081 of every node.
 apiVersion: v1
 kind: Service
 metadata:
