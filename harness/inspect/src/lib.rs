@@ -1,9 +1,11 @@
-//! Reads the state of a cluster into a [`Snapshot`], without changing anything.
+//! Reads the state of a cluster into a [`Snapshot`] without modifying the cluster.
 //!
-//! The snapshot has two halves. One comes from the Kubernetes API, and needs only a client. The other
-//! comes from the machines, and needs ssh. Either half works when the other is unavailable.
+//! `quorate check` predicts failures from a snapshot, and a failed run uses snapshots for its
+//! diagnosis. A snapshot combines two independent sources: the Kubernetes API, which needs only a
+//! client, and the machines, which need ssh. Either source works when the other is unavailable.
 //!
-//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
+//! This crate is internal to Quorate and has no stable API. To write tests, use the `quorate`
+//! crate.
 
 mod api;
 mod machine;
@@ -21,17 +23,17 @@ pub use self::machine::{Activity, Machines};
 pub struct Inspection<'a> {
     /// The URL at which clients reach the API.
     pub url: String,
-    /// The API servers.
+    /// Clients for the cluster's API servers.
     pub api: ApiServers,
-    /// The namespaces whose pod settings and messages may be stored. `*` stands for all.
+    /// The namespaces whose pod settings and messages may be stored. `*` matches all namespaces.
     pub namespaces: BTreeSet<&'a str>,
     /// The machines, if Quorate has ssh access.
     pub machines: Option<Machines<'a>>,
 }
 
 impl Inspection<'_> {
-    /// Reads the snapshot, and also returns the API objects behind it. Parts that cannot be read are
-    /// listed in [`Snapshot::unknown`].
+    /// Returns the snapshot and the API objects that it was computed from. Anything that cannot be
+    /// read is listed in [`Snapshot::unknown`].
     pub async fn read(&self) -> (Snapshot, Objects) {
         let objects = Box::pin(Objects::list(&self.api));
         let machines = OptionFuture::from(self.machines.as_ref().map(machine::read));
@@ -39,7 +41,7 @@ impl Inspection<'_> {
         let mut snapshot = api::snapshot(&objects, &self.namespaces);
         snapshot.api.clone_from(&self.url);
         if let Some(from_machines) = machines {
-            // Machines show the flags of static pods too, and many more settings.
+            // The machines report a superset of the settings that the API shows.
             if !from_machines.machines.is_empty() {
                 snapshot.differences = from_machines.differences;
             }
@@ -50,8 +52,8 @@ impl Inspection<'_> {
         (snapshot, objects)
     }
 
-    /// Reads the snapshot, and then finds the pods that could not be recreated. This sends one
-    /// server-side dry run for each Deployment and StatefulSet, if the user may create pods.
+    /// Reads the snapshot, then looks for running pods that could not be recreated. Sends one
+    /// server-side dry run per Deployment and StatefulSet if the user is allowed to create pods.
     pub async fn read_with_dry_runs(&self) -> Snapshot {
         let (mut snapshot, objects) = self.read().await;
         if !snapshot.pods.is_empty() {

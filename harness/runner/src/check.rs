@@ -1,6 +1,6 @@
 //! Connects to a cluster for `quorate check`, and reads its snapshot.
 //!
-//! This takes no lock, creates no run, and writes only to a temporary directory on this host.
+//! Unlike a run, this takes no lock and writes only to a temporary directory on this host.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -25,15 +25,15 @@ use tokio_util::sync::CancellationToken;
 use crate::attach;
 use crate::cluster::persistent::PersistentCluster;
 
-/// The time limit for one API request. It exceeds the default timeout of admission webhooks.
+/// The timeout for one API request. It exceeds the default admission webhook timeout of 10 s.
 const API_TIMEOUT: Duration = Duration::from_secs(12);
-/// The time limit for reading all machines.
+/// The timeout for reading all machines.
 const MACHINES_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Machines with their connections, and the layout of their files.
+/// The machines with their ssh connections, and the distribution's file layout.
 type Connections<'a> = (Vec<(&'a Machine, Option<Ssh>)>, &'static Layout);
 
-/// The user's choice of a kubeconfig and a context. By default, both are chosen as kubectl would.
+/// The kubeconfig and context to use. Both default to what kubectl would use.
 #[derive(Debug, Default)]
 pub struct Credentials {
     /// The path of the kubeconfig.
@@ -65,8 +65,9 @@ async fn load_file(path: &Path) -> Result<Config, KubeconfigError> {
     Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await
 }
 
-/// Reads the cluster of a kubeconfig. If that is the persistent cluster, this also reads its machines.
-/// Without any kubeconfig, it reads the cluster that this process runs in, or the persistent cluster.
+/// Reads the cluster that a kubeconfig points to. For the persistent cluster, also reads the
+/// machines. If no kubeconfig exists, falls back to in-cluster credentials, and then to the
+/// persistent cluster.
 ///
 /// # Errors
 /// Fails if there are no usable credentials. Failed requests are listed in the snapshot instead.
@@ -87,7 +88,7 @@ pub async fn with_kubeconfig(credentials: &Credentials) -> Result<Snapshot, Erro
         }
         loaded => loaded,
     };
-    let config = config.map_err(|error| unusable(&error))?;
+    let config = config.map_err(|error| kubeconfig_problem(&error))?;
 
     let is_persistent = persistent_config.is_some_and(|other| other.root_cert == config.root_cert);
     let Some((cluster, _, logins)) = persistent.filter(|_| is_persistent) else {
@@ -105,8 +106,8 @@ pub async fn with_kubeconfig(credentials: &Credentials) -> Result<Snapshot, Erro
     snapshot
 }
 
-/// Reads the machines of a cluster file over ssh, and the cluster's API. Unless `credentials` names a
-/// kubeconfig or a context, the credentials come from the cluster file or from a master.
+/// Reads a cluster's API and, over ssh, the machines in its cluster file. Unless `credentials` sets
+/// a kubeconfig or context, the credentials come from the cluster file or from a master.
 ///
 /// # Errors
 /// Fails if there are no usable credentials, or if they belong to another cluster.
@@ -114,7 +115,7 @@ pub async fn with_cluster_file(
     cluster: &Cluster,
     credentials: &Credentials,
 ) -> Result<Snapshot, Error> {
-    let attachment = cluster.attachment().ok_or("this is not a cluster file")?;
+    let attachment = cluster.attachment().ok_or("expected a cluster file")?;
     let temp = tempfile::tempdir()?;
     let machines = ExistingMachines::new(attachment, cluster.network)?;
     let fleet = attach::visited(machines, cluster, temp.path())?;
@@ -137,15 +138,18 @@ async fn read_fleet(
     let first_error = first_error.map(ToString::to_string);
 
     let config = if credentials.is_explicit() {
-        credentials.load().await.map_err(|error| unusable(&error))?
+        credentials
+            .load()
+            .await
+            .map_err(|error| kubeconfig_problem(&error))?
     } else {
-        let config = config_of_file(fleet, attachment).await?;
+        let config = config_from_cluster_file(fleet, attachment).await?;
         config.ok_or_else(|| first_error.clone().unwrap_or_default())?
     };
     let machines = fleet.machines().zip(logins.into_iter().map(Result::ok));
     let mut snapshot = read(config, Some((machines.collect(), fleet.cluster().layout))).await?;
     if !credentials.is_explicit() && attachment.api.is_none() {
-        // Quorate picked this master, so its address says nothing about the cluster's clients.
+        // Quorate picked this master, so its URL does not show which endpoint clients use.
         snapshot.api.clear();
     }
     let reason = first_error
@@ -158,14 +162,20 @@ async fn read_fleet(
     Ok(snapshot)
 }
 
-/// Returns `None` if the credentials must come from a master, and no master accepts ssh connections.
-async fn config_of_file(fleet: &Fleet, attachment: &Attachment) -> Result<Option<Config>, Error> {
+/// Loads the cluster file's kubeconfig, or else a master's. Returns `None` if a master is needed
+/// and none is reachable over ssh.
+async fn config_from_cluster_file(
+    fleet: &Fleet,
+    attachment: &Attachment,
+) -> Result<Option<Config>, Error> {
     let cluster = fleet.cluster();
     let reachable = cluster
         .masters()
         .find(|master| fleet.ssh(&master.name).is_ok());
     let mut config = match (&attachment.kubeconfig, reachable) {
-        (Some(path), _) => load_file(path).await.map_err(|error| unusable(&error))?,
+        (Some(path), _) => load_file(path)
+            .await
+            .map_err(|error| kubeconfig_problem(&error))?,
         (None, Some(master)) => {
             let text = attach::read(fleet, &master.name, cluster.layout.kubeconfig).await?;
             let kubeconfig = Kubeconfig::from_yaml(&only_certificates(&text)?)?;
@@ -183,7 +193,7 @@ async fn config_of_file(fleet: &Fleet, attachment: &Attachment) -> Result<Option
 async fn read(config: Config, machines: Option<Connections<'_>>) -> Result<Snapshot, Error> {
     let cancel = CancellationToken::new();
     let url = config.cluster_url.to_string();
-    // An exec plugin may wait for the user, so this comes before any deadline starts.
+    // An exec plugin may prompt the user, so create the client before any deadline starts.
     let client = client_for(config)?;
     let inspection = Inspection {
         url: url.trim_end_matches('/').to_owned(),
@@ -200,7 +210,8 @@ async fn read(config: Config, machines: Option<Connections<'_>>) -> Result<Snaps
     Ok(inspection.read_with_dry_runs().await)
 }
 
-/// Rules would draw wrong conclusions from the machines of one cluster and the objects of another.
+/// Fails if the API and the machines belong to different clusters, which would cause false
+/// findings.
 fn require_same_cluster(snapshot: &Snapshot) -> Result<(), Problem> {
     let mut addresses = snapshot.nodes.iter().flat_map(|node| &node.addresses);
     let is_known = |address: &String| {
@@ -212,8 +223,8 @@ fn require_same_cluster(snapshot: &Snapshot) -> Result<(), Problem> {
         return Ok(());
     }
     Err(Problem::new(
-        "none of the nodes in the API is a machine of the cluster file",
-        "use the kubeconfig and the context of the cluster that the file describes",
+        "no node in the API matches a machine in the cluster file",
+        "use the kubeconfig and context of the cluster that the file describes",
     ))
 }
 
@@ -224,8 +235,8 @@ fn is_missing(error: &KubeconfigError) -> bool {
     }
 }
 
-fn unusable(error: &KubeconfigError) -> Problem {
-    // The later lines of a syntax error quote the file, including its keys.
+fn kubeconfig_problem(error: &KubeconfigError) -> Problem {
+    // Keep only the first line: a syntax error goes on to quote the file, which may contain keys.
     let text = error.to_string();
     Problem::new(
         format!(

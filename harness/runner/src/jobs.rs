@@ -14,15 +14,16 @@ use quorate_providers::machine::memory;
 use crate::cluster::software;
 use crate::options::Options;
 
-/// The highest default. More cores do not help beyond this, because all etcd members share a disk.
+/// The upper bound of the default. More cores do not help, because all etcd members share a disk.
 const MAX_DEFAULT: usize = 4;
-/// The stack size of a main thread in bytes. The futures of a run overflow a smaller stack.
+/// The stack size in bytes, matching a main thread. A run's futures overflow a smaller stack.
 const STACK: usize = 8 << 20;
 
-/// How many runs like this one may be in flight: `requested`, or else what suits this host.
+/// Returns the maximum number of concurrent runs: `requested`, or a default based on the host's
+/// cores and free memory.
 ///
 /// # Errors
-/// The reason why the run cannot overlap with others, as a clause that fits after "because".
+/// Fails if runs of this scenario cannot overlap. The reason is worded to follow "because".
 pub fn limit(
     requested: Option<NonZeroUsize>,
     scenario: &Scenario,
@@ -39,9 +40,9 @@ pub fn limit(
     if jobs == 1 {
         Ok(1)
     } else if cluster.attachment().is_some() {
-        Err("the cluster already exists")
+        Err("the scenario uses an existing cluster")
     } else if !cluster.any_network {
-        Err("a cluster needs a fixed network")
+        Err("the cluster requires a fixed network")
     } else if software::request_for_new_cluster(scenario, options).is_none() {
         Err("the persistent cluster is in use; `--fresh` builds separate clusters")
     } else {
@@ -49,8 +50,9 @@ pub fn limit(
     }
 }
 
-/// One core for each machine, and enough free memory (in bytes) for one more cluster. The spare
-/// memory matters for virtual machines: a run does not start unless its whole cluster would fit.
+/// Allows one core per machine, and reserves memory for one extra cluster. The reserve matters for
+/// virtual machines, because a run does not start unless its whole cluster fits. `free_memory` is
+/// in bytes.
 fn default_limit(cluster: &Cluster, cores: usize, free_memory: u64) -> usize {
     let by_cores = cores / cluster.machines.len().max(2);
     let by_memory = (free_memory / cluster.memory().max(1)).saturating_sub(1);
@@ -58,7 +60,7 @@ fn default_limit(cluster: &Cluster, cores: usize, free_memory: u64) -> usize {
 }
 
 /// Starts `work` on a new thread with its own runtime, so that blocking code elsewhere cannot delay
-/// a run's observers. Fails if the operating system refuses the thread or the runtime.
+/// a run's observers. Fails if the thread or the runtime cannot be created.
 pub fn spawn<T: Send + 'static>(
     work: impl AsyncFnOnce() -> T + Send + 'static,
 ) -> std::io::Result<JoinHandle<T>> {
@@ -104,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn limit_honours_a_request_unless_the_network_is_fixed() {
+    fn limit_honors_a_request_unless_the_network_is_fixed() {
         let limit_with = |options: &LoadOptions| {
             let scenario = scenario("single", options);
             limit(NonZeroUsize::new(9), &scenario, &Options::default())

@@ -1,22 +1,26 @@
-//! Joins the builder and the tester: gets a real cluster, runs a scenario on it, and cleans up.
+//! Connects the builder to the tester: acquires a real cluster, runs a scenario, and cleans up.
 //!
-//! A [`Session`] is one run. It passes through these modules:
+//! A [`Session`] is one run, which has three stages:
 //!
-//! 1. [`cluster`] builds a cluster, reuses one, or connects to a persistent or an existing one.
-//!    Each way yields a `testbed`, and knows how to clean up afterwards.
-//! 2. `execute` runs the scenario on the testbed, without knowing where the cluster came from.
-//!    `render` and `workload` install the applications, and `artifacts` collects logs and snapshots.
+//! 1. [`cluster`] builds or reuses a cluster, or connects to a persistent or existing one. Each
+//!    path produces a `Testbed` and has its own cleanup.
+//! 2. `execute` runs the scenario on the testbed, regardless of where the cluster came from.
+//!    `render` and `workload` install applications, and `artifacts` collects logs and snapshots.
 //! 3. [`results`] writes the reports.
 //!
-//! [`state`] keeps the directory and the ledger of each run. [`attach`] writes the cluster file of an
-//! existing cluster, [`support`] finds the steps that the machines cannot take, and [`outline`]
-//! describes a run without starting it. [`check`] reads a cluster for `quorate check`. [`jobs`] decides how many runs fit on this host.
+//! The other modules support runs and commands:
 //!
-//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
+//! - [`state`] manages each run's directory and its ledger of created resources.
+//! - [`support`] finds steps that the machines do not support.
+//! - [`jobs`] limits the number of concurrent runs.
+//! - [`attach`], [`check`] and [`outline`] implement `quorate attach`, `check` and `plan`.
+//!
+//! This crate is internal to Quorate and has no stable API. To write tests, use the `quorate`
+//! crate.
 
 #![allow(
     rustdoc::private_intra_doc_links,
-    reason = "maintainers read it with `--document-private-items`"
+    reason = "maintainers build these docs with `--document-private-items`"
 )]
 
 mod artifacts;

@@ -1,34 +1,33 @@
-//! The options of a run.
+//! Run options that come from the command line or a Rust test, rather than from the scenario.
 
 use quorate_observers::client::Driver;
 use quorate_providers::artifact::Sources;
 
-/// The options of a run.
+/// Options that control how a run acquires and releases its cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
-    /// The provider. By default, the first one that works on this host.
+    /// The provider name. Defaults to the first provider that works on this host.
     pub provider: Option<String>,
-    /// The Vagrant box of virtual machines.
+    /// The Vagrant box to use for virtual machines.
     pub vm_box: Option<String>,
-    /// The sources of the cluster's software.
+    /// Where to get Kubernetes and the cluster's other software.
     pub sources: Sources,
-    /// Whether to use the cluster of `quorate up` if it fits. That one is never removed.
+    /// Whether to use the persistent cluster if it matches the scenario. A run never removes it.
     pub uses_persistent: bool,
     /// What to do with the cluster when the run ends.
     pub ending: Ending,
-    /// The name of the test, if `cargo test` has started the run. Tests share clusters only with
-    /// each other.
+    /// The test name, if this run is a Rust test. Tests share clusters only with other tests.
     pub test: Option<String>,
-    /// The seed for random choices. By default, a new one.
+    /// The seed for random selections. Defaults to a random seed.
     pub seed: Option<u64>,
     /// The database drivers that were compiled in.
     pub drivers: &'static [Driver],
-    /// How the command line said all this, as far as it influences how the cluster is built. It
-    /// begins with the command, unless that is `run`.
+    /// The command-line arguments that affect how the cluster is built, as the user wrote them.
+    /// Starts with the subcommand, unless the subcommand is `run`.
     pub as_written: Vec<String>,
 }
 
-/// What a run does with its cluster when it ends.
+/// The action to take on a cluster when its run ends.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Ending {
     /// Removes the machines.
@@ -36,9 +35,8 @@ pub enum Ending {
     Remove,
     /// Keeps the machines until `quorate down`.
     Persist,
-    /// Leaves the cluster for the next run if it is as it was built, and removes the machines
-    /// otherwise.
+    /// Leaves the cluster for the next run if it is unchanged, and removes the machines otherwise.
     Leave,
-    /// Restores a cluster that somebody else built.
+    /// Restores an existing cluster to its state before the run.
     Restore,
 }

@@ -1,4 +1,4 @@
-//! The output of `quorate plan`.
+//! Formats the output of `quorate plan`, which describes a run without starting it.
 
 use std::fmt;
 
@@ -52,7 +52,7 @@ impl<'a> Outline<'a> {
         }
         writeln!(f, ")")?;
         for machine in cluster.machines.values() {
-            // These types ignore the width of a column.
+            // Convert to strings first, because these `Display` implementations ignore padding.
             let name = machine.name.to_string();
             let role = machine.role.to_string();
             write!(f, "  {name:<12} {role:<9} {:<15}", machine.ip)?;
@@ -95,14 +95,14 @@ impl<'a> Outline<'a> {
         if let Some(Changes { how, ends_itself }) = changes
             && !self.scenario.cluster.disposable
         {
-            let fate = match ends_itself {
+            let outcome = match ends_itself {
                 true => format!(
-                    "the machine reverts it after {}",
+                    "the machine reverts the fault after {}",
                     format_duration(fault::LEASE)
                 ),
-                false => "it stays until `quorate clean`".to_owned(),
+                false => "the fault remains until `quorate clean`".to_owned(),
             };
-            writeln!(f, "      {how}. If this host fails, {fate}")?;
+            writeln!(f, "      {how}. If this host fails, {outcome}")?;
         }
         Ok(())
     }
@@ -111,10 +111,10 @@ impl<'a> Outline<'a> {
 fn firewall(recipe: &Recipe) -> String {
     let allowed = Vec::from_iter(recipe.allowed_egress.iter().map(ToString::to_string));
     if allowed.is_empty() {
-        "machines and pods reach nothing outside of the cluster".to_owned()
+        "machines and pods cannot reach anything outside the cluster".to_owned()
     } else {
         format!(
-            "outside of the cluster, machines and pods reach only {}",
+            "outside the cluster, machines and pods can reach only {}",
             allowed.join(", ")
         )
     }
@@ -157,7 +157,7 @@ impl fmt::Display for Outline<'_> {
         let finally = finally.map(|step| format!("{step} (line {})", step.line()));
         write_section(
             f,
-            "finally, whatever has happened",
+            "finally (runs even after a failure)",
             &Vec::from_iter(finally),
         )
     }
@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_outline_of_a_shipped_scenario_stays_the_same() {
+    fn outline_of_five_masters_matches_snapshot() {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios/five-masters.yaml");
         let scenario = load(&file, &LoadOptions::default()).unwrap().scenario;
         let outline = Outline::of(&scenario);

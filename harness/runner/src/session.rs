@@ -1,4 +1,4 @@
-//! A run from its first event to its last.
+//! The lifecycle of a single run: opens the event log, runs the scenario, and records the verdict.
 
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
@@ -18,16 +18,16 @@ use crate::cluster::{self, Context, Outcome, ReusableCluster};
 use crate::state::{RunDirectory, StoreError};
 use crate::{Link, Options};
 
-/// A run of a scenario.
+/// A single run of a scenario. Create it with [`Session::open`], then call [`Session::run`].
 #[derive(Debug)]
 pub struct Session {
-    /// The run's log.
+    /// The recorder for the run's event log.
     pub recorder: Recorder,
     context: Context,
 }
 
 impl Session {
-    /// Creates the run's directory and log.
+    /// Creates and locks the run directory, and creates the event log in it.
     pub fn open(
         scenario: Scenario,
         options: Options,
@@ -45,32 +45,32 @@ impl Session {
         })
     }
 
-    /// Lets the code of a Rust test decide the steps.
+    /// Takes the run's steps from a Rust test, if `link` is set.
     #[must_use]
     pub fn linked_to(self, link: Option<Link>) -> Self {
         self.context.input.link.replace(link);
         self
     }
 
-    /// Gives it the console for a scenario whose steps may come from there.
+    /// Sets the console for a scenario that accepts interactive steps.
     #[must_use]
     pub fn with_console(mut self, console: Option<Rc<dyn Console>>) -> Self {
         self.context.input.console = console;
         self
     }
 
-    /// The run's directory.
+    /// Returns the path of the run directory.
     pub fn path(&self) -> &Path {
         self.context.directory().path()
     }
 
-    /// Runs to the end. When cancelled, the run stops, collects logs and removes the machines.
+    /// Runs the scenario to completion. A canceled run still collects logs and cleans up.
     ///
-    /// `left` is the cluster of an earlier run. It is reused if it is healthy and identical to the
-    /// one that this run would build, and removed otherwise. Returns the cluster that is left
-    /// for the next run.
+    /// `left` is the cluster left by an earlier run. It is reused if it is healthy and identical to
+    /// the one this run would build, and removed otherwise. Returns the cluster that the next run
+    /// may reuse.
     pub async fn run(mut self, left: Option<ReusableCluster>) -> Option<ReusableCluster> {
-        self.announce();
+        self.record_start();
         let outcome = AssertUnwindSafe(cluster::run(&mut self.context, left)).catch_unwind();
         let outcome = outcome
             .await
@@ -88,7 +88,7 @@ impl Session {
         self.context.into_next_cluster(ending)
     }
 
-    fn announce(&self) {
+    fn record_start(&self) {
         let Context {
             scenario,
             options,
@@ -107,16 +107,16 @@ impl Session {
             cluster: scenario
                 .cluster
                 .attachment()
-                .map(|it| it.file.display().to_string()),
+                .map(|attachment| attachment.file.display().to_string()),
             options: options.as_written.clone(),
             test: options.test.clone(),
             directory: scenario
                 .external_base_dir()
-                .map(|it| it.display().to_string()),
+                .map(|directory| directory.display().to_string()),
         });
         if let times @ 2.. = slowness() {
             let notice = format!(
-                "this host is slow (QUORATE_TIMEOUT_MULTIPLIER), so all deadlines are {times} times longer"
+                "QUORATE_TIMEOUT_MULTIPLIER is set, so all timeouts are {times} times longer"
             );
             self.recorder.notice(notice);
         }

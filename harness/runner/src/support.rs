@@ -1,4 +1,5 @@
-//! Finds the steps that the machines do not support, or make milder than they are in reality.
+//! Checks before a run that the machines support each step, and warns about faults that are milder
+//! on these machines than on real hardware.
 
 use quorate_engine::plan::planner::Planner;
 use quorate_engine::scenario::{Scenario, Step};
@@ -16,24 +17,26 @@ use tokio_util::sync::CancellationToken;
 use crate::attach::{Needs, lacks};
 
 const SSH: u16 = 22;
-/// The need in `attach/lacks.sh` that containers lack.
+/// The `attach/lacks.sh` requirement that containers do not meet.
 const DEDICATED_KERNEL: &str = "own-kernel";
 
 type Result<T> = std::result::Result<T, Error>;
 
-/// A step with a fault, and what it needs.
+/// A fault step and its requirements.
 struct FaultStepRequirements<'a> {
     step: &'a Step,
     verb: &'a FaultAction,
-    /// The machines that it may act on.
+    /// The machines that the step may target.
     machines: Vec<MachineName>,
-    /// What they must have if somebody else built them.
+    /// The `attach/lacks.sh` requirements to check on an existing cluster.
     needed: Vec<&'static str>,
 }
 
-/// The steps that the machines do not support, with the reason and a fix. `provider` names the creator of the
-/// machines, unless somebody else built the cluster. In that case, this logs in to the machines,
-/// but changes nothing. Steps that work, but are milder than in reality, get a warning.
+/// Returns an error for each unsupported step, and a warning for each fault that is milder than on
+/// real hardware.
+///
+/// `provider` is `None` for an existing cluster, whose machines are then inspected over ssh without
+/// being modified.
 pub async fn unsupported(
     scenario: &Scenario,
     provider: Option<&str>,
@@ -41,17 +44,17 @@ pub async fn unsupported(
 ) -> Result<Problems> {
     let provider = provider.map(providers::by_name).transpose()?;
     let provider = provider.as_deref();
-    let attached = scenario
+    let existing = scenario
         .cluster
         .attachment()
         .map(|attachment| ExistingMachines::new(attachment, scenario.cluster.network))
         .transpose()?;
     let mut problems = Problems::default();
     let mut reported = Vec::new();
-    let mut walk = Planner::new(&scenario.cluster);
-    let mut uses = Vec::new();
+    let mut planner = Planner::new(&scenario.cluster);
+    let mut fault_steps = Vec::new();
     for step in &scenario.steps {
-        let machines = walk.machines(step);
+        let machines = planner.machines(step);
         let Some(Fault { verb, .. }) = step.fault() else {
             continue;
         };
@@ -59,15 +62,15 @@ pub async fn unsupported(
         let mut needed = spec.programs.to_vec();
         let optional = spec
             .acts_on
-            .filter(|it| it.is_balancer() || *it == Service::Containerd);
+            .filter(|service| service.is_balancer() || *service == Service::Containerd);
         needed.extend(optional.map(Service::as_str));
         needed.extend(spec.milder_in_containers.map(|_| DEDICATED_KERNEL));
-        let (who, lacks) = match (&attached, provider, spec.requires) {
+        let (who, lacks) = match (&existing, provider, spec.requires) {
             (_, _, None) | (None, None, _) => ("", None),
             (None, Some(provider), Some(capability)) => {
                 (provider.name(), provider.lacks(capability).await)
             }
-            // Only the machines know whether etcd has a disk of its own.
+            // Whether etcd has a dedicated disk can be checked only on the machine.
             (Some(_), _, Some(Capability::SeparateDisk)) => {
                 needed.push("etcd-disk");
                 ("", None)
@@ -75,21 +78,21 @@ pub async fn unsupported(
             (Some(_), _, Some(Capability::Volumes)) => (
                 "this cluster",
                 Some(Problem::new(
-                    "a volume may be shared, or move to another node while it has the fault",
+                    "a volume may be shared, or may move to another node while the fault is active",
                     "run this scenario on a cluster that Quorate builds",
                 )),
             ),
-            (Some(attached), _, Some(capability)) => {
-                // Without power from outside, a machine restarts itself.
+            (Some(existing), _, Some(capability)) => {
+                // Without external power control, a machine must be able to reboot itself.
                 if capability == Capability::Restart
-                    && attached.lacks(&machines, Capability::Power).await.is_some()
+                    && existing.lacks(&machines, Capability::Power).await.is_some()
                 {
                     needed.push("restart");
                 }
-                ("this cluster", attached.lacks(&machines, capability).await)
+                ("this cluster", existing.lacks(&machines, capability).await)
             }
         };
-        // `start` lacks the same as `kill`.
+        // Report each reason once. For example, `start` has the same requirements as `kill`.
         if let Some(Problem { what: reason, fix }) = lacks
             && !reported.contains(&reason)
         {
@@ -101,16 +104,16 @@ pub async fn unsupported(
                 .fix(fix);
             reported.push(reason);
         }
-        if attached.is_some()
+        if existing.is_some()
             && let Some((ports, Direction::Both | Direction::In)) = verb.blocked_ports()
             && ports.contains(&SSH)
         {
-            let problem = format!("this would cut off Quorate, which logs in through port {SSH}");
+            let problem = format!("blocking port {SSH} would cut off Quorate's ssh connection");
             problems
                 .error(&step.place, problem)
                 .fix("block other ports");
         }
-        uses.push(FaultStepRequirements {
+        fault_steps.push(FaultStepRequirements {
             step,
             verb,
             machines,
@@ -120,10 +123,10 @@ pub async fn unsupported(
     if !problems.is_empty() {
         return Ok(problems);
     }
-    if attached.is_some() {
-        return missing(scenario, &uses, cancel).await;
+    if existing.is_some() {
+        return missing(scenario, &fault_steps, cancel).await;
     }
-    for FaultStepRequirements { step, verb, .. } in uses {
+    for FaultStepRequirements { step, verb, .. } in fault_steps {
         if let Some(provider) = provider
             && let Some((capability, difference)) = fault::spec(verb).milder_without
             && let Some(Problem { what, fix }) = provider.lacks(capability).await
@@ -135,14 +138,14 @@ pub async fn unsupported(
     Ok(problems)
 }
 
-/// Looks for what steps need in a cluster that somebody else built: programs, disks and workloads.
+/// Checks that an existing cluster has the programs, disks and workloads that the steps require.
 async fn missing(
     scenario: &Scenario,
-    uses: &[FaultStepRequirements<'_>],
+    fault_steps: &[FaultStepRequirements<'_>],
     cancel: &CancellationToken,
 ) -> Result<Problems> {
-    // A Rust test may create its workloads itself. So may the workload of the scenario. The run
-    // then checks the names at its end.
+    // A Rust test or the scenario's workload may create workloads during the run. In that case,
+    // their names are checked at the end of the run instead.
     let workloads = if scenario.planned_steps().is_empty() || !scenario.workload.parts.is_empty() {
         Vec::new()
     } else {
@@ -154,7 +157,7 @@ async fn missing(
         .extend(workloads.iter().map(|(_, workload)| workload.clone()));
     for FaultStepRequirements {
         machines, needed, ..
-    } in uses.iter().filter(|it| !it.needed.is_empty())
+    } in fault_steps.iter().filter(|usage| !usage.needed.is_empty())
     {
         for machine in machines {
             needs
@@ -171,7 +174,7 @@ async fn missing(
         verb,
         machines,
         needed,
-    } in uses
+    } in fault_steps
     {
         let name = &verb.name;
         let (kernels, others): (Vec<_>, Vec<_>) = lacks
@@ -183,7 +186,7 @@ async fn missing(
             let problem = format!("this cluster cannot `{name}`: on {on}, {reason}");
             problems
                 .error(&step.place, problem)
-                .fix("change the machine, or remove the step");
+                .fix("reconfigure the machine, or remove the step");
         } else if let Some(difference) = fault::spec(verb)
             .milder_in_containers
             .filter(|_| !kernels.is_empty())
@@ -201,13 +204,13 @@ async fn missing(
             let problem = format!("this cluster has no {kind} `{name}`");
             problems
                 .error(&step.place, problem)
-                .fix("name a workload that it has, or remove the check");
+                .fix("use the name of an existing workload, or remove the check");
         }
     }
     Ok(problems)
 }
 
-/// The kinds and names of the workloads that checks name, each with its step.
+/// Returns the kind and name of each workload that a check refers to, with the check's step.
 fn workloads(scenario: &Scenario) -> Vec<(&Step, (&'static str, String))> {
     let workload = |check: &Check| {
         check

@@ -18,7 +18,7 @@ const PROGRAMS: [&str; 4] = [
     "kube-scheduler",
 ];
 
-/// The flags that rules read. The values of other flags may be secret, and are never stored.
+/// The flags that diagnosis rules use. Other flags may contain secrets and are never stored.
 const STORED_FLAGS: [&str; 7] = [
     "--controllers",
     "--election-timeout",
@@ -50,7 +50,7 @@ pub(super) fn differences(objects: &Objects) -> Vec<Difference> {
     flags::differences(&Vec::from_iter(each))
 }
 
-/// Returns each instance with the address of its node.
+/// Returns each control plane instance with its unfiltered flags and its node's IP address.
 fn with_all_flags(objects: &Objects) -> impl Iterator<Item = (Instance, String)> {
     let is_static = |pod: &&Pod| {
         let mut owners = pod.owner_references().iter();
@@ -65,9 +65,13 @@ fn with_all_flags(objects: &Objects) -> impl Iterator<Item = (Instance, String)>
             let status = json!(pod.status);
             let container = items(&spec["containers"])
                 .find(|container| PROGRAMS.iter().any(|name| container["name"] == *name))?;
-            let words = items(&container["command"]).chain(items(&container["args"]));
-            let flags = words
-                .filter_map(|word| word.as_str().filter(|word| word.starts_with("--")))
+            let arguments = items(&container["command"]).chain(items(&container["args"]));
+            let flags = arguments
+                .filter_map(|argument| {
+                    argument
+                        .as_str()
+                        .filter(|argument| argument.starts_with("--"))
+                })
                 .map(|flag| flag.split_once(['=', ' ']).unwrap_or((flag, "")))
                 .map(|(name, value)| (name.to_owned(), value.to_owned()));
             let instance = Instance {
@@ -81,13 +85,13 @@ fn with_all_flags(objects: &Objects) -> impl Iterator<Item = (Instance, String)>
 }
 
 pub(super) fn leases(objects: &Objects) -> BTreeMap<String, LeaseSnapshot> {
-    let of_components = objects.leases.iter().filter(|lease| {
+    let component_leases = objects.leases.iter().filter(|lease| {
         lease.metadata.namespace.as_deref() == Some("kube-system")
             && PROGRAMS.contains(&lease.name_any().as_str())
     });
-    let each = of_components.filter_map(|lease| {
+    let each = component_leases.filter_map(|lease| {
         let spec = json!(lease.spec);
-        // The identity is `HOST_UUID`.
+        // The holder identity has the form `HOST_UUID`.
         let host = spec["holderIdentity"].as_str()?.split('_').next()?;
         let snapshot = LeaseSnapshot {
             holder: objects.machine(host),

@@ -1,7 +1,8 @@
 //! Finds running pods that could not be created again.
 //!
-//! Admission runs only when a pod is created, so a running pod can hide a policy that now rejects it.
-//! A server-side dry run asks the real admission chain, and stores nothing.
+//! Admission control runs only when a pod is created, so a running pod can hide a policy that would
+//! reject its replacement. A server-side dry run exercises the real admission chain without
+//! persisting anything.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,14 +20,14 @@ use tokio::time::sleep;
 use super::objects::known;
 use super::{ApiError, ApiServers, Objects, full_name, items, text, walk};
 
-/// The number of dry runs in flight. Each one may call the cluster's webhooks.
+/// The maximum number of dry runs in flight. Each one may call the cluster's webhooks.
 const CONCURRENCY: usize = 8;
-/// The time limit for all dry runs together.
-const TIME_LIMIT: Duration = Duration::from_secs(30);
-/// Shorter values, such as `true`, are too common to be removed from messages.
+/// The total timeout for all dry runs.
+const TOTAL_TIMEOUT: Duration = Duration::from_secs(30);
+/// The minimum length of a value to mask. Shorter values, such as `true`, are too common.
 const MIN_SECRET_LENGTH: usize = 8;
 
-/// Adds the obstacles that keep the API or kubelet from recreating pods.
+/// Adds an obstacle to `snapshot` for each pod that the API or kubelet would refuse to recreate.
 pub(crate) async fn recreate_pods(api: &ApiServers, objects: &Objects, snapshot: &mut Snapshot) {
     let (config_maps, may_create) = tokio::join!(
         api.list::<PartialObjectMeta<ConfigMap>>(""),
@@ -40,24 +41,25 @@ pub(crate) async fn recreate_pods(api: &ApiServers, objects: &Objects, snapshot:
     }
     let reason = match may_create {
         Ok(true) => return add_rejections(api, snapshot).await,
-        Ok(false) => "a dry run needs permission to create pods".to_owned(),
+        Ok(false) => "dry runs require permission to create pods".to_owned(),
         Err(error) => error.to_string(),
     };
-    let what = "whether the API admits replacement pods";
+    let what = "admission of replacement pods";
     snapshot.unknown.push(Unknown::new(what, reason));
 }
 
-/// Asks once, because a forbidden request for each workload would look like an attack.
+/// Checks the permission up front, because one forbidden request per workload would look like an
+/// attack in the audit log.
 async fn may_create_pods(api: &ApiServers) -> Result<bool, ApiError> {
     let review = json!({
         "apiVersion": "authorization.k8s.io/v1",
         "kind": "SelfSubjectAccessReview",
         "spec": { "resourceAttributes": { "verb": "create", "resource": "pods" } },
     });
-    let answer = api
+    let response = api
         .dry_run::<SelfSubjectAccessReview>(None, &review)
         .await?;
-    Ok(answer["status"]["allowed"] == true)
+    Ok(response["status"]["allowed"] == true)
 }
 
 pub(super) fn add_missing_config_maps(
@@ -97,17 +99,17 @@ async fn add_rejections(api: &ApiServers, snapshot: &mut Snapshot) {
         .flat_map(items)
         .filter(|controller| controller["spec"]["replicas"] != 0);
     let controllers = Vec::from_iter(running);
-    let answers: Vec<_> = stream::iter(&controllers)
+    let responses: Vec<_> = stream::iter(&controllers)
         .map(|&controller| async move { (controller, obstacle(api, controller).await) })
         .buffer_unordered(CONCURRENCY)
-        .take_until(sleep(TIME_LIMIT))
+        .take_until(sleep(TOTAL_TIMEOUT))
         .collect()
         .await;
 
-    let mut unanswered = controllers.len() - answers.len();
+    let mut unanswered = controllers.len() - responses.len();
     let mut reason = ApiError::Timeout;
-    for (controller, answer) in answers {
-        match answer {
+    for (controller, response) in responses {
+        match response {
             Ok(None) => {}
             Ok(Some(obstacle)) => {
                 let obstacles = snapshot.obstacles.entry(owner(controller)).or_default();
@@ -146,15 +148,15 @@ async fn obstacle(api: &ApiServers, controller: &Value) -> Result<Option<Obstacl
     }
 }
 
-/// Returns the owner of a controller's pods, as in a snapshot.
+/// Returns the snapshot's owner key for a controller's pods, such as `deployment/shop/web`.
 fn owner(controller: &Value) -> String {
     let [namespace, name] = ["namespace", "name"].map(|key| text(&controller["metadata"][key]));
     let kind = text(&controller["kind"]).to_lowercase();
     format!("{kind}/{}", qualified_name(&namespace, &name))
 }
 
-/// Builds a pod from a controller's template. A running pod would not do, because admission has
-/// already changed it.
+/// Builds a pod from a controller's template. A running pod cannot be used, because admission has
+/// already mutated it.
 pub(super) fn replacement(controller: &Value) -> Value {
     let metadata = &controller["metadata"];
     let template = &controller["spec"]["template"];

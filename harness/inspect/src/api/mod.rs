@@ -1,4 +1,4 @@
-//! Reads the half of a snapshot that comes from the Kubernetes API.
+//! Builds the API half of a snapshot: nodes, pods, Services, webhooks and control plane settings.
 
 mod control_plane;
 mod dry_run;
@@ -20,7 +20,7 @@ pub(crate) use self::dry_run::recreate_pods;
 pub use self::objects::Objects;
 pub use self::servers::{ApiError, ApiServers};
 
-/// Summarizes the objects. Pod settings and messages are kept only for the `visible` namespaces.
+/// Summarizes `objects`. Pod settings and messages are kept only for the `visible` namespaces.
 pub(crate) fn snapshot(objects: &Objects, visible: &BTreeSet<&str>) -> Snapshot {
     let webhooks = objects.webhooks.iter().map(|webhook| {
         let service = &webhook["clientConfig"]["service"];
@@ -28,7 +28,7 @@ pub(crate) fn snapshot(objects: &Objects, visible: &BTreeSet<&str>) -> Snapshot 
         let name = text(&service["name"]);
         (text(&webhook["name"]), format!("{namespace}/{name}"))
     });
-    let nodes = objects.nodes.iter().map(|one| node(one, objects));
+    let nodes = objects.nodes.iter().map(|object| node(object, objects));
     let pods = pods::pods(objects, visible);
     Snapshot {
         nodes: nodes.collect(),
@@ -62,7 +62,8 @@ fn node(node: &Node, objects: &Objects) -> NodeSnapshot {
     }
 }
 
-/// Whether the settings and messages of a namespace may be stored. `None` is for cluster-wide objects.
+/// Returns whether a namespace's settings and messages may be stored. `namespace` is `None` for
+/// cluster-scoped objects, which are always visible.
 fn is_visible(visible: &BTreeSet<&str>, namespace: Option<&str>) -> bool {
     namespace.is_none_or(|name| visible.contains("*") || visible.contains(name))
 }
@@ -73,7 +74,7 @@ fn full_name(object: &impl ResourceExt) -> String {
     format!("{namespace}/{}", object.name_any())
 }
 
-/// Returns the condition of this type from the status of an object, or null.
+/// Returns the condition of type `kind` from an object's status, or null if there is none.
 fn condition<'a>(status: &'a Value, kind: &str) -> &'a Value {
     items(&status["conditions"])
         .find(|condition| condition["type"] == kind)

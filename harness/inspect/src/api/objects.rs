@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::{ApiError, ApiServers, is_visible, items};
 
-/// These fields may hold secrets under any name.
+/// Free-form fields, which may contain secrets under any key.
 const FREE_TEXT: [&str; 6] = [
     "annotations",
     "args",
@@ -27,7 +27,7 @@ const FREE_TEXT: [&str; 6] = [
     "managedFields",
 ];
 
-/// The API objects behind a snapshot.
+/// The raw API objects that a snapshot is computed from.
 #[derive(Debug, Default)]
 pub struct Objects {
     pub(super) nodes: Vec<Node>,
@@ -40,9 +40,9 @@ pub struct Objects {
     /// The admission webhooks with `failurePolicy: Fail`.
     pub(super) webhooks: Vec<Value>,
     pub(super) kube_proxy: Option<ConfigMap>,
-    /// Whether nodes cannot be told apart without their domains.
+    /// Whether short node names are ambiguous, so that machines need fully qualified names.
     pub(super) needs_full_names: bool,
-    /// The lists that failed. Their fields above are empty.
+    /// The list requests that failed. The corresponding fields above are empty.
     pub(super) unknown: Vec<Unknown>,
 }
 
@@ -105,8 +105,8 @@ impl Objects {
         }
     }
 
-    /// Returns a JSON array of the objects that people need to debug a run. It has only the `visible`
-    /// namespaces, and no fields that may contain secrets.
+    /// Returns a JSON array of the objects that help to debug a run. Includes only the `visible`
+    /// namespaces, and omits fields that may contain secrets.
     pub fn readable(&self, visible: &BTreeSet<&str>) -> Value {
         let lists = json!([
             self.nodes,
@@ -124,14 +124,14 @@ impl Objects {
     }
 }
 
-/// Returns the objects of a list. If the list failed, records its kind as unknown.
+/// Unwraps a list result. On failure, adds the kind to `unknown` and returns no objects.
 pub(super) fn known<K: Resource<DynamicType = ()>>(
     list: Result<Vec<K>, ApiError>,
     unknown: &mut Vec<Unknown>,
 ) -> Vec<K> {
     list.unwrap_or_else(|error| {
         let reason = match error {
-            // The server's message repeats the kind, which would keep reports from grouping these.
+            // The server's message names the kind, which would prevent grouping by reason.
             ApiError::Status { code: 403, .. } => "no permission to list them".to_owned(),
             other => other.to_string(),
         };

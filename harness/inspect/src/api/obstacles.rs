@@ -1,7 +1,7 @@
-//! Finds the reasons, visible in API objects, why a pod could not be replaced on another node.
+//! Finds obstacles that would prevent a pod from being replaced on another node.
 //!
-//! Only necessary conditions are tested. Resources, affinities and spread constraints are left to the
-//! scheduler.
+//! This is not a scheduler simulation: resource requests, affinities and topology spread
+//! constraints are ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,10 +16,10 @@ use serde_json::{Value, json};
 use super::pods::{claims, mounted_claim, toleration};
 use super::{Objects, condition, items, text};
 
-/// By default, a node lists at most this many of its images.
+/// The default limit on the number of images in a node's status.
 const MAX_LISTED_IMAGES: usize = 50;
 
-/// `snapshots` has one entry for each pod of `objects`, in the same order.
+/// Groups obstacles by pod owner. `snapshots` must have one entry per pod, in the same order.
 pub(super) fn by_owner(
     objects: &Objects,
     snapshots: &[PodSnapshot],
@@ -53,7 +53,7 @@ pub(super) fn by_owner(
     by_owner
 }
 
-/// Whether a node is ready and schedulable, and matches a pod's `nodeSelector` and tolerations.
+/// Returns whether a node is ready, schedulable, and fits a pod's `nodeSelector` and tolerations.
 fn admits(node: &Value, pod: &Value) -> bool {
     let mut selector = pod["nodeSelector"].as_object().into_iter().flatten();
     let is_tolerated = |taint: &Value| {
@@ -73,20 +73,20 @@ fn never_pulled(pod: &Value) -> impl Iterator<Item = String> {
         .map(|container| text(&container["image"]))
 }
 
-/// Whether a node lists an image, or its list is missing or may be truncated.
+/// Returns whether a node lists an image, or has an image list that is missing or may be truncated.
 fn may_have(node: &Value, image: &str) -> bool {
     let listed = Vec::from_iter(items(&node["status"]["images"]));
-    // A node adds the default registry and tag to the name in the pod.
-    let endings = [format!("/{image}"), format!("/{image}:latest")];
+    // The node reports normalized names, which include the default registry and tag.
+    let suffixes = [format!("/{image}"), format!("/{image}:latest")];
     let mut names = listed.iter().flat_map(|entry| items(&entry["names"]));
     !(1..MAX_LISTED_IMAGES).contains(&listed.len())
         || names.any(|name| {
             let name = format!("/{}", text(name));
-            endings.iter().any(|ending| name.ends_with(ending))
+            suffixes.iter().any(|suffix| name.ends_with(suffix))
         })
 }
 
-/// Returns the claims of attached CSI volumes that no second node can attach.
+/// Returns the claims of attached CSI volumes that only one node can attach at a time.
 fn attached_claims(objects: &Objects, nodes: &[Value]) -> BTreeSet<String> {
     let volumes = nodes
         .iter()
@@ -100,7 +100,7 @@ fn attached_claims(objects: &Objects, nodes: &[Value]) -> BTreeSet<String> {
     })
 }
 
-/// Returns the name of a webhook that a pod serves, and that must also admit the pod's replacement.
+/// Returns the name of a webhook that `pod` serves and that must admit the pod's own replacement.
 fn own_webhook(objects: &Objects, pod: &Pod, services: &[String]) -> Option<String> {
     let own = objects.webhooks.iter().find(|webhook| {
         let service = &webhook["clientConfig"]["service"];
@@ -110,7 +110,7 @@ fn own_webhook(objects: &Objects, pod: &Pod, services: &[String]) -> Option<Stri
     own.map(|webhook| text(&webhook["name"]))
 }
 
-/// Whether the API certainly calls a webhook to create this pod.
+/// Returns whether creating `pod` is certain to call `webhook`.
 fn intercepts(webhook: &Value, pod: &Pod, objects: &Objects) -> bool {
     let includes = |list: &Value, wanted: &str| {
         items(list).any(|item| item == wanted || item == "*" || item == "*/*")

@@ -1,4 +1,4 @@
-//! Summarizes pods and Services.
+//! Converts pods and Services to their snapshot form.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 use super::{Objects, condition, full_name, is_visible, items, text};
 
-/// The kinds of volume whose data is deleted with the pod.
+/// Volume types whose data is deleted with the pod.
 const EPHEMERAL_VOLUMES: [&str; 7] = [
     "configMap",
     "downwardAPI",
@@ -28,14 +28,14 @@ pub(super) fn pods(objects: &Objects, visible: &BTreeSet<&str>) -> Vec<PodSnapsh
     let local_claims = claims(objects, |volume| {
         selects_one_node(&volume["nodeAffinity"]["required"])
     });
-    let each = objects.pods.iter().map(|one| {
-        let is_visible = is_visible(visible, one.metadata.namespace.as_deref());
-        pod(one, objects, &local_claims, is_visible)
+    let each = objects.pods.iter().map(|object| {
+        let is_visible = is_visible(visible, object.metadata.namespace.as_deref());
+        pod(object, objects, &local_claims, is_visible)
     });
     each.collect()
 }
 
-/// The settings and messages of a pod are kept only if its namespace `is_visible`.
+/// Summarizes a pod. Its settings and messages are kept only if `is_visible` is true.
 fn pod(
     pod: &Pod,
     objects: &Objects,
@@ -55,7 +55,7 @@ fn pod(
             None => text(&state["reason"]),
         },
     );
-    // The scheduler goes on to explain why it evicts no other pod.
+    // Keep only the first sentence of the scheduler's message. The rest is about preemption.
     let unscheduled = condition(&status, "PodScheduled")
         [if is_visible { "message" } else { "reason" }]
     .as_str()
@@ -82,7 +82,7 @@ fn pod(
             items(&spec["volumes"])
                 .any(|volume| EPHEMERAL_VOLUMES.iter().all(|kind| volume[*kind].is_null())),
         ),
-        tie: tie(pod, &spec, local_claims),
+        tie: node_constraint(pod, &spec, local_claims),
         services: objects
             .services
             .iter()
@@ -107,7 +107,7 @@ pub(super) fn toleration<'a>(
     })
 }
 
-/// Returns the claims, as `NAMESPACE/NAME`, of the volumes whose spec matches a predicate.
+/// Returns the claims, as `NAMESPACE/NAME`, of the volumes whose spec satisfies `matches`.
 pub(super) fn claims(objects: &Objects, matches: impl Fn(&Value) -> bool) -> BTreeSet<String> {
     let specs = objects.volumes.iter().map(|volume| json!(volume.spec));
     let claims = specs.filter(|spec| matches(spec)).map(|spec| {
@@ -117,7 +117,7 @@ pub(super) fn claims(objects: &Objects, matches: impl Fn(&Value) -> bool) -> BTr
     claims.collect()
 }
 
-/// Returns the name of the first of these `claims` that a pod mounts.
+/// Returns the name of the first claim in `claims` that `pod` mounts.
 pub(super) fn mounted_claim(pod: &Pod, spec: &Value, claims: &BTreeSet<String>) -> Option<String> {
     let namespace = pod.namespace().unwrap_or_default();
     items(&spec["volumes"])
@@ -125,7 +125,12 @@ pub(super) fn mounted_claim(pod: &Pod, spec: &Value, claims: &BTreeSet<String>) 
         .find(|claim| claims.contains(&format!("{namespace}/{claim}")))
 }
 
-fn tie(pod: &Pod, spec: &Value, local_claims: &BTreeSet<String>) -> Option<NodeConstraint> {
+/// Returns the volume claim or spec field that pins a pod to a single node, if any.
+fn node_constraint(
+    pod: &Pod,
+    spec: &Value,
+    local_claims: &BTreeSet<String>,
+) -> Option<NodeConstraint> {
     let required =
         &spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
     if let Some(claim) = mounted_claim(pod, spec, local_claims) {

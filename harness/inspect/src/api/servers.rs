@@ -1,4 +1,4 @@
-//! The only two kinds of request that an inspection sends: lists and dry runs.
+//! Sends list and dry-run requests, the only API requests that an inspection makes.
 
 use std::error::Error;
 use std::fmt::{self, Debug};
@@ -12,27 +12,27 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
-/// How long one API server is asked alone, before the next one is asked too.
+/// The delay before a request is also sent to the next API server.
 const HEAD_START: Duration = Duration::from_millis(300);
 /// The number of objects per page, as in kubectl.
 const PAGE_SIZE: u32 = 500;
 
-/// The reason why a request failed.
+/// An error from a Kubernetes API request.
 #[derive(Debug, thiserror::Error)]
 pub enum ApiError {
-    /// An API server answered with an error.
+    /// The API server returned an error status.
     #[error("{message}")]
     Status {
         /// The HTTP status code.
         code: u16,
-        /// The server's explanation.
+        /// The server's error message.
         message: String,
     },
-    /// The connection failed for this reason.
+    /// The connection failed. Contains the root cause.
     #[error("cannot reach the API: {0}")]
     Connection(String),
-    /// No API server answered in time.
-    #[error("no API server answered in time")]
+    /// No API server responded before the timeout.
+    #[error("the API request timed out")]
     Timeout,
 }
 
@@ -52,8 +52,8 @@ impl From<kube::Error> for ApiError {
     }
 }
 
-/// Clients for the API servers of one cluster. The first answer counts, so a fault may affect any of
-/// them.
+/// Clients for a cluster's API servers. The first successful response wins, so requests keep
+/// working while some servers are down.
 pub struct ApiServers {
     clients: Vec<Client>,
     timeout: Duration,
@@ -66,16 +66,16 @@ impl Debug for ApiServers {
 }
 
 impl ApiServers {
-    /// Asks `clients` in this order, and waits at most `timeout` for each answer.
+    /// Creates a set that tries `clients` in order. `timeout` applies to each request.
     pub fn new(clients: Vec<Client>, timeout: Duration) -> Self {
         Self { clients, timeout }
     }
 
-    /// Lists the objects in all namespaces that match a field selector. If etcd has no quorum, they
-    /// come from the cache of an API server, and may be out of date.
+    /// Lists the objects in all namespaces that match a field selector. If etcd has lost quorum,
+    /// the objects come from an API server's cache and may be stale.
     ///
     /// # Errors
-    /// Fails unless the list is complete.
+    /// Fails if any page cannot be read. A partial list is never returned.
     pub async fn list<K>(&self, fields: &str) -> Result<Vec<K>, ApiError>
     where
         K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug,
@@ -83,7 +83,7 @@ impl ApiServers {
         let all = ListParams::default().fields(fields);
         match self.pages(all.clone().limit(PAGE_SIZE)).await {
             result @ (Ok(_) | Err(ApiError::Status { code: 400..500, .. })) => result,
-            // The cache ignores page sizes, so it is only the fallback.
+            // The watch cache ignores page sizes, so use it only as a fallback.
             Err(_) => self.pages(all.match_any()).await,
         }
     }
@@ -96,7 +96,7 @@ impl ApiServers {
         loop {
             let current = &parameters;
             let request = |client| async move { Api::<K>::all(client).list(current).await };
-            let page = self.ask(request).await?;
+            let page = self.send_hedged(request).await?;
             objects.extend(page.items);
             parameters.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
             if parameters.continue_token.is_none() {
@@ -105,7 +105,7 @@ impl ApiServers {
         }
     }
 
-    /// Asks the API what it would answer if this object were created. Nothing is stored.
+    /// Submits `object` with `dryRun=All` and returns the response. Nothing is persisted.
     pub(super) async fn dry_run<K: Resource<DynamicType = ()>>(
         &self,
         namespace: Option<&str>,
@@ -121,25 +121,27 @@ impl ApiServers {
                 .map_err(kube::Error::BuildRequest)?;
             client.request::<Value>(request).await
         };
-        self.ask(request).await
+        self.send_hedged(request).await
     }
 
-    async fn ask<T, F>(&self, request: impl Fn(Client) -> F) -> Result<T, ApiError>
+    async fn send_hedged<T, F>(&self, request: impl Fn(Client) -> F) -> Result<T, ApiError>
     where
         F: Future<Output = kube::Result<T>>,
     {
         if self.clients.is_empty() {
-            return Err(ApiError::Connection("there are no credentials".to_owned()));
+            return Err(ApiError::Connection(
+                "no credentials are available".to_owned(),
+            ));
         }
         let attempts = (0..).zip(&self.clients).map(|(index, client)| {
-            let answer = request(client.clone());
+            let response = request(client.clone());
             Box::pin(async move {
                 sleep(HEAD_START * index).await;
-                answer.await
+                response.await
             })
         });
         let first = timeout(self.timeout, select_ok(attempts)).await;
-        let (answer, _) = first.map_err(|_| ApiError::Timeout)??;
-        Ok(answer)
+        let (response, _) = first.map_err(|_| ApiError::Timeout)??;
+        Ok(response)
     }
 }

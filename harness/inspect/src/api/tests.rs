@@ -17,7 +17,7 @@ fn ready_node(name: &str) -> Value {
     })
 }
 
-/// A ready pod on the node `a`, with these additional fields in its spec.
+/// Returns a ready pod on node `a` with the given spec.
 fn web(mut spec: Value) -> Value {
     spec["nodeName"] = json!("a");
     json!({
@@ -27,7 +27,7 @@ fn web(mut spec: Value) -> Value {
     })
 }
 
-/// The nodes `a` and `b`, and one pod.
+/// Returns a cluster with the nodes `a` and `b`, and one pod.
 fn cluster(pod: Value) -> Objects {
     Objects {
         nodes: parse(json!([ready_node("a"), ready_node("b")])),
@@ -49,7 +49,7 @@ fn mounts(claim: &str) -> Value {
 }
 
 #[test]
-fn a_pod_is_tied_to_a_node_only_if_no_other_one_will_do() {
+fn node_constraint_requires_a_single_eligible_node() {
     let on = |nodes: &[&str]| {
         let expression =
             json!({ "key": "kubernetes.io/hostname", "operator": "In", "values": nodes });
@@ -85,7 +85,7 @@ fn a_pod_is_tied_to_a_node_only_if_no_other_one_will_do() {
 }
 
 #[test]
-fn settings_and_messages_are_kept_only_for_visible_namespaces() {
+fn snapshot_keeps_pod_details_only_for_visible_namespaces() {
     for status in [
         json!({ "conditions": [
             { "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no private volume" },
@@ -109,7 +109,7 @@ fn settings_and_messages_are_kept_only_for_visible_namespaces() {
 }
 
 #[test]
-fn nodes_keep_their_domains_if_short_names_are_ambiguous() {
+fn needs_full_names_detects_ambiguous_short_names() {
     for (names, expected) in [
         (["a.east.test", "b.east.test"], false),
         (["a.east.test", "a.west.test"], true),
@@ -121,7 +121,7 @@ fn nodes_keep_their_domains_if_short_names_are_ambiguous() {
 }
 
 #[test]
-fn mirror_pods_yield_failover_flags_and_differences_but_no_other_values() {
+fn snapshot_stores_only_failover_flag_values() {
     let mirror = |node: &str, token: &str| {
         let owner = json!({ "apiVersion": "v1", "kind": "Node", "name": node, "uid": "" });
         let command = json!([
@@ -149,7 +149,7 @@ fn mirror_pods_yield_failover_flags_and_differences_but_no_other_values() {
 }
 
 #[test]
-fn no_other_node_follows_cordons_taints_and_selectors() {
+fn no_other_node_respects_cordons_taints_and_selectors() {
     let tainted = json!({ "taints": [{ "key": "gpu", "value": "yes", "effect": "NoSchedule" }] });
     for (other_node, spec, is_alone) in [
         (json!({}), json!({}), false),
@@ -174,7 +174,7 @@ fn no_other_node_follows_cordons_taints_and_selectors() {
 }
 
 #[test]
-fn an_image_is_an_obstacle_only_if_it_is_never_pulled_and_missing_elsewhere() {
+fn local_image_requires_never_pull_and_no_other_copy() {
     for (image, policy, is_obstacle) in [
         ("web:local", "Never", true),
         ("web:local", "IfNotPresent", false),
@@ -188,7 +188,7 @@ fn an_image_is_an_obstacle_only_if_it_is_never_pulled_and_missing_elsewhere() {
 }
 
 #[test]
-fn an_attached_volume_is_an_obstacle_unless_it_is_shared() {
+fn attached_volume_is_an_obstacle_unless_shared() {
     for (mode, is_obstacle) in [("ReadWriteOnce", true), ("ReadWriteMany", false)] {
         let mut objects = cluster(web(mounts("data")));
         let attached = json!([{ "name": "kubernetes.io/csi/disk^7", "devicePath": "" }]);
@@ -204,7 +204,7 @@ fn an_attached_volume_is_an_obstacle_unless_it_is_shared() {
 }
 
 #[test]
-fn a_webhook_blocks_its_own_pod_unless_its_namespace_is_excluded() {
+fn own_webhook_is_an_obstacle_unless_namespace_is_excluded() {
     for (excluded, is_obstacle) in [("kube-system", true), ("shop", false)] {
         let mut objects = cluster(web(json!({})));
         objects.namespaces =
@@ -225,7 +225,7 @@ fn a_webhook_blocks_its_own_pod_unless_its_namespace_is_excluded() {
 }
 
 #[test]
-fn only_required_config_maps_that_do_not_exist_are_obstacles() {
+fn missing_config_maps_ignores_optional_references() {
     let objects = cluster(web(json!({
         "containers": [{ "name": "web", "envFrom": [{ "configMapRef": { "name": "deleted" } }] }],
         "volumes": [
@@ -243,7 +243,7 @@ fn only_required_config_maps_that_do_not_exist_are_obstacles() {
 }
 
 #[test]
-fn replacement_of_a_stateful_set_mounts_its_claims() {
+fn replacement_mounts_stateful_set_claims() {
     let pod = dry_run::replacement(&json!({
         "kind": "StatefulSet",
         "metadata": { "name": "db" },
@@ -259,7 +259,7 @@ fn replacement_of_a_stateful_set_mounts_its_claims() {
 }
 
 #[test]
-fn rejections_do_not_quote_environment_values_or_arguments() {
+fn without_values_masks_environment_and_arguments() {
     let container =
         json!({ "args": ["--key=private1"], "env": [{ "name": "A", "value": "private2" }] });
     let pod = web(json!({ "containers": [container] }));

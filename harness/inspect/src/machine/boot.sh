@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Prints the differences between the running operating system and its boot configuration.
-# See records.rs for the output format. This changes nothing. Only tests set FAKE_ROOT.
+# Read-only. See records.rs for the output format. FAKE_ROOT is for tests.
 shopt -s nullglob globstar extglob
 export LC_ALL=C
 exec 2> /dev/null
@@ -13,8 +13,8 @@ is_enabled() { # UNIT
   ((${#links[@]}))
 }
 
-# The effect of a boot script cannot be predicted. An item therefore counts as persistent if the
-# network configuration, a cron job, an enabled unit or a script of such a unit mentions it.
+# Boot scripts are searched, not interpreted. A setting counts as persistent if it is mentioned in
+# the network configuration, a cron job, an enabled unit or a script that one of them runs.
 boot_text=$(grep --recursive --no-filename -I '^[^#]' /dev/null ./etc/{rc.local,rc.d/rc.local,crontab,cron.d} ./var/spool/cron \
   ./etc/systemd/system/{*.wants/*,*.requires/*,*.d/*.conf} ./etc/{network,netplan,networkd-dispatcher,systemd/network,sysconfig/network-scripts} \
   ./etc/NetworkManager/{system-connections,dispatcher.d})
@@ -23,7 +23,7 @@ boot_text+=$'\n'$(grep --no-filename --devices skip -I '^[^#]' /dev/null "${scri
 is_set_at_boot() { echo "$boot_text" | grep --quiet --extended-regexp --word-regexp -- "$1"; } # PATTERN
 
 is_node() { [ -e ./var/lib/kubelet/config.yaml ]; }
-# The runtime of a container provides its mounts, kernel modules and initial sysctls.
+# In a container, the runtime provides the mounts, kernel modules and initial sysctls.
 is_container() { [[ -e ./.dockerenv || -e ./run/systemd/container ]]; }
 
 is_swap_harmless() {
@@ -54,7 +54,8 @@ check_fstab() {
   done < ./proc/mounts
 }
 
-# Prints the value that a sysctl gets at boot, and the file that sets it. Files apply in the order of their names, and /etc overrides /usr.
+# Prints a sysctl's value at boot and the file that sets it. Files apply in lexical order, and /etc
+# overrides /usr.
 sysctl_at_boot() { # NAME
   local file paths=()
   declare -A by_name
@@ -98,7 +99,8 @@ check_addresses() {
   done < <(grep --with-filename -E '^\s*(bind|listen)\s' "${files[@]}" | sed -nE '/\stransparent/d; s/^([^:]*):\s*\w+\s+([0-9.]{7,}):.*/\2 \1/p')
 }
 
-# Routes from DHCP, routing daemons and network managers have another protocol than `boot`. Some network plugins use `boot` too.
+# Routes from DHCP, routing daemons and network managers do not use the `boot` protocol. Some
+# network plugins do, so skip this check if one of them is running.
 check_routes() {
   local destination rest
   grep -qxE 'flanneld|kindnetd|cilium-agent|antrea-agent|kube-router|ovnkube|weaver|k3s.*' /dev/null ./proc/[0-9]*/comm && return
@@ -107,7 +109,8 @@ check_routes() {
   done < <(ip -4 -oneline route show proto boot)
 }
 
-# Reads the format of iptables-save, and prints the rules and policies that match a pattern. Those of Kubernetes, network plugins and Quorate are excluded.
+# Filters iptables-save output for rules and policies that match PATTERN, excluding those of
+# Kubernetes, network plugins and Quorate.
 rules() { # PATTERN
   sed -E 's/^\[[0-9:]+\] //; s/^:([A-Z]+) ([A-Z]+).*/-P \1 \2/; s/ +$//' | grep -E -- "$1" | grep -vE 'KUBE-|cali[-:]|CILIUM|CNI-|DOCKER|FLANNEL|quorate'
 }
@@ -121,7 +124,7 @@ check_firewall() {
     while read -r rule; do
       change new-firewall-rule "$rule" "$file"
     done < <(rules "$drops" < "$file" | grep -vxF -f <(echo "$running" | rules "$drops"))
-    # A missing rule that accepts packets matters only if another one drops them.
+    # Losing an ACCEPT rule matters only if the saved rules drop packets.
     rules "$drops" < "$file" > /dev/null || continue
     while read -r rule; do
       change lost-firewall-rule "$rule" "$file"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Prints what HAProxy thinks of its servers, and for SECONDS the connections that get no answer: calls.sh SECONDS
-# See records.rs for the output format. Lines may repeat. This changes nothing.
+# Prints the status of HAProxy's backends, then samples unanswered connections for SECONDS.
+# Read-only. Lines may repeat. See records.rs for the output format.
+# Usage: calls.sh SECONDS
 exec 2> /dev/null
 
 backends() {
@@ -11,10 +12,10 @@ backends() {
     NR > 1 && $column["addr"] ~ /:/ { print "backend", $column["addr"], $column["status"] }'
 }
 
-# Prints the peer, the process id and the program for each connection that is being opened, or has to repeat its packets.
-unanswered() { # TABLE...: the TCP sockets of each network namespace, in /proc
+# Prints the peer, PID and process name of each connection that is in SYN-SENT or retransmitting.
+unanswered() { # TABLE...: each network namespace's TCP socket table in /proc
   local pid previous=''
-  # `ss --processes` reads the open files of all processes, so it runs only in the namespaces that have such a connection.
+  # `ss --processes` scans every process, so run it only in namespaces with a matching connection.
   grep --files-with-matches --extended-regexp ':[0-9A-F]{4} (02 |01 [0-9A-F:]{17} 01:[0-9A-F]{8} 0*[1-9A-F])' "$@" | while IFS=/ read -r _ _ pid _; do
     [ "$pid" = "$previous" ] || nsenter --target "$pid" --net ss --no-header --tcp --numeric --processes --options state syn-sent state established
     previous=$pid

@@ -1,15 +1,15 @@
-//! Finds the flags that differ between machines. A setting that somebody has changed on only one of
-//! them often stays unnoticed until a failover.
+//! Finds flags that differ between machines of the same role. A setting that was changed on only
+//! one machine often goes unnoticed until a failover.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::Role;
 use quorate_model::snapshot::Difference;
 
-/// These depend on the order in which the members of etcd have joined.
+/// Flags that normally differ, because they depend on the order in which etcd members joined.
 const EXPECTED: [&str; 2] = ["--initial-cluster", "--initial-cluster-state"];
 
-/// The flags on one machine: their values, by program and flag.
+/// One machine's flag values, keyed by program and then by flag name.
 pub(crate) type Flags = BTreeMap<String, BTreeMap<String, String>>;
 
 /// A machine and its flags. The values may be secret, so this type is never stored or logged.
@@ -20,7 +20,7 @@ pub(crate) struct MachineFlags {
     pub(crate) flags: Flags,
 }
 
-/// Compares the machines of each role.
+/// Returns the flags that are missing or different on some machines of a role.
 pub(crate) fn differences(machines: &[MachineFlags]) -> Vec<Difference> {
     let mut peers: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for machine in machines {
@@ -38,7 +38,8 @@ pub(crate) fn differences(machines: &[MachineFlags]) -> Vec<Difference> {
                 .iter()
                 .filter_map(|(machine, flags)| Some((*machine, flags.get(flag)?)));
             let values = Vec::from_iter(values);
-            // A file's digest is also absent if its program does not run, or reading timed out.
+            // A missing digest is not a difference: the program may be stopped, or the read may
+            // have timed out.
             let is_digest =
                 flag.starts_with('/') && values.iter().any(|(_, value)| !value.is_empty());
             let without = peers
@@ -56,7 +57,8 @@ pub(crate) fn differences(machines: &[MachineFlags]) -> Vec<Difference> {
     differences
 }
 
-/// Groups machines by their values. It is no difference if each has its own name or address there.
+/// Groups machines by flag value. Values that differ only in the machine's own name or address
+/// count as equal.
 fn by_value(values: &[(&MachineFlags, &String)]) -> Vec<Vec<String>> {
     let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (machine, value) in values {
@@ -79,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flags_differ_unless_they_are_equal_or_name_their_own_machine() {
+    fn differences_ignores_own_name_and_address() {
         let machines = [1, 2, 3].map(|number| {
             let name = format!("master{number}");
             let address = format!("192.0.2.{number}");

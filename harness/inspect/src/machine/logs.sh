@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Prints the logs of the last SECONDS, without the lines that are marked as informational: logs.sh SECONDS NAMESPACE...
-# See records.rs for the output format. This changes nothing. Only tests set FAKE_ROOT.
+# Prints service and pod logs from the last SECONDS, excluding info-level lines.
+# Read-only. See records.rs for the output format. FAKE_ROOT is for tests.
+# Usage: logs.sh SECONDS NAMESPACE...
 shopt -s nullglob
 export LC_ALL=C
 exec 2> /dev/null
 since=$(($(date +%s) - $1))
 shift
-# A program that keeps crashing can log megabytes per minute, so only the end of each pod's log is read.
+# A crash-looping container can log megabytes per minute, so read only the end of each log.
 tail_bytes=400000
 
 journal() {
@@ -18,7 +19,7 @@ journal() {
 
 pods() { # NAMESPACE...
   local namespace files=()
-  # shellcheck disable=SC2206 # it may be a pattern
+  # shellcheck disable=SC2206 # the namespace may be a glob
   for namespace; do files+=("${FAKE_ROOT-}"/var/log/pods/${namespace}_*/*/*.log); done
   find -L /dev/null "${files[@]}" -type f -newermt "@$since" -exec tail --verbose --bytes "$tail_bytes" {} + |
     awk -v from="$(date --date "@$since" +%FT%T)" '

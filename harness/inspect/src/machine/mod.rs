@@ -1,6 +1,6 @@
-//! The part of a snapshot that comes from the machines.
+//! Builds the machine half of a snapshot over ssh.
 //!
-//! Each machine runs a few read-only scripts at the same time, and `records` parses their output.
+//! Each machine runs several read-only scripts concurrently, and `records` parses their output.
 
 pub(crate) mod flags;
 mod records;
@@ -29,25 +29,25 @@ const BOOT: &str = include_str!("boot.sh");
 const CALLS: &str = include_str!("calls.sh");
 const LOGS: &str = include_str!("logs.sh");
 
-/// The number of machines that are read at once. Each one needs about twenty file descriptors.
+/// The number of machines to read concurrently. Each one needs about twenty file descriptors.
 const CONCURRENCY: usize = 32;
-/// An error that was logged this long before the fault is not new.
+/// How much log history to read from before the fault, to tell new errors from existing ones.
 const BEFORE_FAULT: Duration = Duration::from_secs(20);
-/// For how many seconds to look for connections that get no answer during a fault.
+/// How many seconds to sample unanswered connections while a fault is active.
 const WATCH_CALLS: &str = "6";
 
 /// The machines to inspect, and how to reach them.
 #[derive(Debug)]
 pub struct Machines<'a> {
-    /// Every machine of the cluster, with its connection if it can be reached.
+    /// Every machine in the cluster, with its ssh connection if it is reachable.
     pub all: Vec<(&'a Machine, Option<Ssh>)>,
-    /// Where the distribution keeps its files.
+    /// The distribution's file layout.
     pub layout: &'static Layout,
     /// Set after a failure, to also read logs and unanswered connections.
     pub activity: Option<Activity<'a>>,
-    /// When to stop reading.
+    /// The deadline for all scripts.
     pub deadline: Instant,
-    /// Stops reading early.
+    /// Cancels the scripts before the deadline.
     pub cancel: &'a CancellationToken,
 }
 
@@ -58,11 +58,11 @@ pub struct Activity<'a> {
     pub age_of_fault: Duration,
     /// Whether that fault is still active.
     pub is_active: bool,
-    /// Patterns of the namespaces whose pod logs may be read.
+    /// Glob patterns for the namespaces whose pod logs may be read.
     pub namespaces: BTreeSet<&'a str>,
 }
 
-/// Returns a snapshot that has only the parts that come from machines.
+/// Returns a snapshot with only the machine-derived fields set.
 pub(crate) async fn read(machines: &Machines<'_>) -> Snapshot {
     let each = machines.all.iter().map(async |(machine, ssh)| match ssh {
         Some(ssh) => (*machine, read_machine(machines, ssh).await),
@@ -70,7 +70,7 @@ pub(crate) async fn read(machines: &Machines<'_>) -> Snapshot {
     });
     let mut snapshot = Snapshot::default();
     let mut all_flags = Vec::new();
-    // The machines on which a part is unknown, by that part and the reason.
+    // Machine names, keyed by what is unknown and why.
     let mut unknown: BTreeMap<(String, String), Vec<&str>> = BTreeMap::new();
     let mut readings = stream::iter(each).buffered(CONCURRENCY);
     while let Some((machine, reading)) = readings.next().await {
@@ -78,7 +78,7 @@ pub(crate) async fn read(machines: &Machines<'_>) -> Snapshot {
         let address = machine.ip.to_string();
         snapshot.addresses.insert(name.to_owned(), address.clone());
         let Some(reading) = reading else {
-            let key = ("everything".to_owned(), "no answer over ssh".to_owned());
+            let key = ("all settings".to_owned(), "no ssh response".to_owned());
             unknown.entry(key).or_default().push(name);
             continue;
         };
@@ -101,8 +101,8 @@ pub(crate) async fn read(machines: &Machines<'_>) -> Snapshot {
     snapshot
 }
 
-/// Returns `None` if the settings are incomplete, because a missing line would look like a missing
-/// setting. Every record of the other scripts is valid on its own.
+/// Reads one machine. Returns `None` if `settings.sh` did not finish, because a missing line would
+/// look like a missing setting. Partial output from the other scripts is still valid.
 async fn read_machine(machines: &Machines<'_>, ssh: &Ssh) -> Option<Reading> {
     let activity = machines.activity.as_ref();
     let (settings, programs, boot, observed) = join4(
@@ -116,11 +116,11 @@ async fn read_machine(machines: &Machines<'_>, ssh: &Ssh) -> Option<Reading> {
         return None;
     }
     let mut reading = Reading::default();
-    for printed in [&settings, &programs, &boot] {
-        reading.add(&printed.lines);
+    for output in [&settings, &programs, &boot] {
+        reading.add(&output.lines);
     }
     if !programs.is_complete || !boot.is_complete {
-        let unknown = Unknown::new("some effects of a reboot", "reading timed out");
+        let unknown = Unknown::new("some reboot checks", "timed out");
         reading.unknown.push(unknown);
     }
     if let Some((activity, (calls, logs))) = activity.zip(observed) {
@@ -152,7 +152,7 @@ async fn observe(
     .await
 }
 
-/// The output of a script until its deadline.
+/// The lines that a script printed before it finished or timed out.
 struct ScriptOutput {
     lines: Vec<String>,
     is_complete: bool,
@@ -166,10 +166,10 @@ async fn run(machines: &Machines<'_>, ssh: &Ssh, script: &str, args: &[&str]) ->
         .label(format!("reading the state of {}", ssh.machine()))
         .deadline(deadline - Instant::now())
         .on_line(move |line| _ = sender.send(line.to_owned()));
-    let ended = timeout_at(deadline, script.run_async(machines.cancel)).await;
-    // An error is not logged, because it quotes the output, which may have secrets.
+    let result = timeout_at(deadline, script.run_async(machines.cancel)).await;
+    // Do not log the error: it quotes the script's output, which may contain secrets.
     ScriptOutput {
         lines: lines.try_iter().collect(),
-        is_complete: matches!(ended, Ok(Ok(_))),
+        is_complete: matches!(result, Ok(Ok(_))),
     }
 }

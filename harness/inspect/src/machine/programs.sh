@@ -1,20 +1,22 @@
 #!/usr/bin/env bash
-# Compares the running programs of the cluster with the files that they would load after a restart, and asks etcd for its members.
-# See records.rs for the output format. This changes nothing, and prints no keys. Only tests set FAKE_ROOT.
+# Compares each running cluster component with the files that it would load after a restart, and
+# queries etcd for its members.
+# Read-only, and never prints keys. See records.rs for the output format. FAKE_ROOT is for tests.
 #
-# The machine may be overloaded, so this avoids starting a process for each file. Here-strings are avoided, because they can create temporary files.
+# The machine may be overloaded, so avoid starting a process per file. Also avoid here-strings,
+# which can create temporary files.
 shopt -s nullglob extglob
 export LC_ALL=C
 exec 2> /dev/null
 cd "${FAKE_ROOT-}/" || exit
 
-# A program may write its own files for this many seconds after it has started.
+# Grace period in seconds, during which a newly started program may write its own files.
 startup=5
-# By program: its process and executable, and when it started and last loaded its files, in seconds since 1970.
+# Keyed by program: PID, executable, start time and last reload time (Unix seconds).
 declare -A pids executables started loaded
-# By "PROGRAM FLAG": the value of the flag.
+# Flag values, keyed by "PROGRAM FLAG".
 declare -A flags
-# By "PROGRAM PATH": `required`, `optional`, or `live` for a required file that the program reloads by itself.
+# Keyed by "PROGRAM PATH": `required`, `optional`, or `live` (required and reloaded automatically).
 declare -A files
 
 record() {
@@ -52,13 +54,14 @@ add_files() { # PROGRAM KIND PATH...
   for path in "${@:3}"; do
     path=${path#.}
     [[ $path == /* ]] || continue
-    # The file may be a part of the container's image, or be mounted from another path.
+    # The file may be part of the container image, or mounted from another path.
     [[ -e .$path || ! -e ./proc/${pids[$1]}/root$path ]] || continue
     [[ $2 == optional && ${files["$1 $path"]-} ]] || files["$1 $path"]=$2
   done
 }
 
-# Prints only the first certificate of a PEM file, which may also contain a key. URL is the address that it must be valid for.
+# Prints the first certificate in a PEM file, skipping any key. URL, if given, is an address that
+# the certificate must be valid for.
 certificate() { # PROGRAM PATH [URL]
   local line text=''
   while read -r line; do
@@ -70,7 +73,7 @@ certificate() { # PROGRAM PATH [URL]
   done
 }
 
-# Adds the files that a kubeconfig or a KubeletConfiguration names.
+# Adds the files referenced by a kubeconfig or KubeletConfiguration.
 add_references() { # PROGRAM PATH
   local key value
   while read -r key value; do
@@ -94,15 +97,16 @@ add_flag() { # PROGRAM FLAG VALUE
   *' --kubeconfig' | 'kubelet --config') add_references "$1" "$3" ;;
   'etcd --peer-cert-file') certificate "$1" "$3" "${flags["etcd --initial-advertise-peer-urls"]-}" < ".$3" ;;
   *' --cert-file' | *' --tls-cert-file' | *' --etcd-certfile' | *-client-cert-file | *-client-certificate) certificate "$1" "$3" < ".$3" ;;
-  # These files must be equal on all masters. Their digests are compared like flags, and are not stored.
+  # These files must match on all masters. Their digests are compared like flags, but not stored.
   'kube-apiserver --'@(encryption-provider-config|service-account-key-file|client-ca-file) | 'etcd --peer-trusted-ca-file') shared+=("$1 $3") ;;
   esac
 }
 
-# Prints the error if a program would reject the configuration on disk. `nginx -t` is not used, because it creates files.
+# Prints the error if a program would reject its on-disk configuration. nginx is skipped, because
+# `nginx -t` creates files.
 validate() { # PROGRAM
   local output arguments executable=(timeout 5 ".${executables[$1]}")
-  # A wrapper might start something.
+  # Never run a wrapper script, which could have side effects.
   [[ ${executables[$1]} == */"$1" ]] || return
   case $1 in
   haproxy)
@@ -110,7 +114,7 @@ validate() { # PROGRAM
     output=$("${executable[@]}" -c "${arguments[@]}" 2>&1) || echo "$output" | grep -F ALERT
     ;;
   keepalived)
-    # Its exit status also reports mere advice.
+    # keepalived also exits with an error on warnings, so check its output instead.
     "${executable[@]}" -t --use-file "${flags["keepalived -f"]-/etc/keepalived/keepalived.conf}" 2>&1 |
       grep -E 'Line [0-9]+\)|^Disabling track script' | grep -v auth_pass
     ;;
@@ -131,7 +135,7 @@ validate() { # PROGRAM
   esac
 }
 
-# Uses the member's own peer certificate. Neither request needs a quorum.
+# Queries etcd with the local member's peer certificate. The endpoints used here need no quorum.
 ask_etcd() { # URL [CURL-OPTION]...
   local certificate=${flags["etcd --peer-cert-file"]-}
   curl --disable --silent --fail --insecure --noproxy '*' --max-time 3 \
@@ -141,7 +145,7 @@ ask_etcd() { # URL [CURL-OPTION]...
 while read -r key value; do [ "$key" != btime ] || booted=$value; done < ./proc/stat
 record now "$(date --iso-8601=seconds)"
 
-# Paragraphs of KEY=VALUE lines, one for each unit.
+# systemctl prints one block of KEY=VALUE lines per unit, separated by blank lines.
 declare -A unit
 while IFS='=' read -r key value; do
   if [ -n "$key" ]; then
@@ -153,7 +157,7 @@ while IFS='=' read -r key value; do
     read -ra paths < <(echo "${executables[$program]} ${unit[FragmentPath]} ${unit[DropInPaths]} ${unit[EnvironmentFiles]}")
     add_files "$program" optional "${paths[@]}" ./etc/"$program"/{,*.d/}*.{cfg,conf,toml}
     [[ $program != @(k3s|rke2)* ]] || add_files "$program" optional ./etc/rancher/*/config.yaml{,.d/*}
-    # A reload keeps the main process, but changes the state of the unit.
+    # A reload keeps the main PID, but updates the unit's state change timestamp.
     reloaded=$((booted + ${unit[StateChangeTimestampMonotonic]:-0} / 1000000))
     ((reloaded < loaded[$program])) || loaded[$program]=$reloaded
   fi
@@ -171,7 +175,7 @@ for key in "${shared[@]}"; do
   digest=$(sha256sum < ".${key#* }") && record flag "${key%% *}" "${key#* }=${digest%% *}"
 done
 
-# By path: when the file was changed, and the type of its file system.
+# Keyed by path: the file's ctime and file system type.
 declare -A changed stored_on
 paths=()
 for key in "${!files[@]}"; do paths+=(".${key#* }"); done
@@ -192,7 +196,7 @@ for key in "${!files[@]}"; do
   fi
   [ "$kind" != live ] || continue
   ((${changed[$path]} <= loaded[$program] + startup)) || record edited "$program" "$path"
-  # A failed reload looks like a successful one, so this starts from the older time.
+  # A failed reload looks like a successful one, so compare with the start time instead.
   ((${changed[$path]} <= started[$program] + startup)) || to_validate[$program]=1
 done
 for program in "${!to_validate[@]}"; do
@@ -211,7 +215,7 @@ if [ -n "${pids[etcd]-}" ]; then
     done
     wait
   else
-    record unknown 'the member list of etcd' 'curl is missing, or etcd did not answer'
+    record unknown 'the etcd member list' 'curl is missing, or etcd did not respond'
   fi
 fi
 exit 0

@@ -1,8 +1,8 @@
-//! Parses the output of the scripts.
+//! Parses the output of the inspection scripts.
 //!
-//! Each line is a record of up to four fields, separated by tabs. The first field is the record's
-//! type, and the patterns in [`Reading::add`] and [`errors`] list the others. Unknown lines, such as
-//! warnings from ssh, are ignored.
+//! Each line is a record of up to four tab-separated fields. The first field is the record type;
+//! see the patterns in [`Reading::add`] and [`errors`] for the rest. Unrecognized lines, such as
+//! ssh warnings, are ignored.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,11 +21,11 @@ use serde_json::Value;
 
 use super::flags::Flags;
 
-/// Everything that the scripts have reported about one machine.
+/// The parsed script output for one machine.
 #[derive(Default)]
 pub(super) struct Reading {
     pub(super) machine: MachineSnapshot,
-    /// Kept apart from `machine`, because their values must not be stored.
+    /// Separate from `machine`, because flag values may be secret and must not be stored.
     pub(super) flags: Flags,
     pub(super) unknown: Vec<Unknown>,
 }
@@ -47,8 +47,8 @@ impl Reading {
                 }
                 ["flag", program, setting, _] => {
                     let (flag, value) = setting.split_once(['=', ' ']).unwrap_or((setting, ""));
-                    let of_program = self.flags.entry(program.to_owned()).or_default();
-                    of_program.insert(flag.to_owned(), value.to_owned());
+                    let program_flags = self.flags.entry(program.to_owned()).or_default();
+                    program_flags.insert(flag.to_owned(), value.to_owned());
                 }
                 ["unit", name, state, at_boot] => {
                     let unit = UnitSnapshot {
@@ -104,7 +104,7 @@ impl Reading {
     }
 }
 
-/// Splits a record. Fields that it lacks are empty.
+/// Splits a record into its fields. Missing fields are empty.
 fn fields(line: &str) -> [&str; 4] {
     let mut fields = line.splitn(4, '\t');
     std::array::from_fn(|_| fields.next().unwrap_or_default())
@@ -117,8 +117,8 @@ fn file(program: &str, path: &str) -> ProgramFile {
     }
 }
 
-/// `details` is the certificate in base64, and optionally the URLs that its program advertises.
-/// `now` is the time on the machine.
+/// Records `file` as expired or misnamed if its certificate is invalid at the machine's time `now`.
+/// `details` is the base64 certificate, optionally followed by the program's advertised URLs.
 fn add_certificate(
     machine: &mut MachineSnapshot,
     file: ProgramFile,
@@ -135,8 +135,8 @@ fn add_certificate(
     }
 }
 
-/// Converts a response of `/v3/cluster/member/list`. `peers` says whether the responding member's
-/// machine can connect to each peer URL.
+/// Parses a `/v3/cluster/member/list` response. `peers` maps each peer URL to whether it is
+/// reachable from the responding member's machine.
 fn etcd_members(response: &Value, peers: &BTreeMap<&str, bool>) -> Vec<EtcdMember> {
     let members = response["members"].as_array().into_iter().flatten();
     let converted = members.map(|member| {
@@ -155,7 +155,7 @@ fn etcd_members(response: &Value, peers: &BTreeMap<&str, bool>) -> Vec<EtcdMembe
 
 /// Finds the new errors in the output of `logs.sh`.
 pub(super) fn errors(lines: &[String], age_of_fault: Duration) -> Vec<LoggedError> {
-    // The machine has a clock of its own.
+    // Use the machine's clock, which may differ from the host's.
     let mut now = Timestamp::now();
     let mut logs = Vec::new();
     for line in lines {
@@ -168,6 +168,6 @@ pub(super) fn errors(lines: &[String], age_of_fault: Duration) -> Vec<LoggedErro
             _ => {}
         }
     }
-    // Some of these times are whole seconds.
+    // Add a margin, because some timestamps are truncated to whole seconds.
     new_errors(logs.into_iter(), age_of_fault + Duration::from_secs(2))
 }

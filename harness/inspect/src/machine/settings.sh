@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# Prints this machine's units, routes and firewall, and the settings that matter for failover: settings.sh MANIFESTS
-# Other lines of these files may contain secrets, and so may the values of flags. See records.rs for the output format.
-# This changes nothing. Only tests set FAKE_ROOT.
+# Prints this machine's units, routes, firewall rules and failover-related settings. Only selected
+# lines of each file are printed, because the rest may contain secrets. Flag values may be secret
+# too, and must not be stored.
+# Read-only. See records.rs for the output format. FAKE_ROOT is for tests.
+# Usage: settings.sh MANIFESTS
 shopt -s nullglob globstar
 export LC_ALL=C
 exec 2> /dev/null
@@ -25,7 +27,8 @@ show '^[^#]' ./etc/hosts ./proc/sys/{kernel/hostname,net/ipv4/ip_forward,net/bri
 grep --with-filename '^ *- --' "$manifests"/*.yaml /dev/null | sed -E 's#^[^:]*/([^:]*)\.yaml: *- #flag\t\1\t#'
 grep --no-filename '^KUBELET' ./var/lib/kubelet/kubeadm-flags.env ./etc/{default,sysconfig}/kubelet |
   grep --only-matching --perl-regexp '[ "=]\K--[^ "]*' | sed 's/^/flag\tkubelet\t/'
-# Settings in files are compared like flags. kubelet reads every file among the manifests, even a backup.
+# Settings in files are compared like flags. So are the manifest file names, because kubelet also
+# loads stray files such as backups.
 for file in "$manifests"/*; do printf 'flag\tkubelet\t%s\n' "${file#.}"; done
 sed -nE 's/^ *(\w+): (.+)/flag\tkubelet\t\1=\2/p' ./var/lib/kubelet/config.yaml
 sed -nE 's/^\s*(\w+) *= *(.+)/flag\tcontainerd\t\1=\2/p' ./etc/containerd/config.toml
@@ -33,12 +36,13 @@ sed -nE 's/^\s*(virtual_router_id|auth_pass|advert_int)\s+(.+)/flag\tkeepalived\
 
 ip -4 -oneline route show | sed -nE 's/ +$//; s/^[0-9]/route\t&/p'
 
-# The rules and policies that drop packets, with their counters. Those of Kubernetes, network plugins and Quorate are excluded.
+# Rules and policies that drop packets, with their counters, excluding those of Kubernetes, network
+# plugins and Quorate.
 iptables-save --counters | grep -vE 'KUBE-|cali-|CILIUM|quorate' |
   sed -nE 's/^:([A-Z]+) DROP (\[.*)/\2 -P \1 DROP/; s/^\[([0-9]+):[0-9]+\] (-P .*|.* -j (DROP|REJECT).*)/drop\t\1\t\2/p'
 [ "${PIPESTATUS[0]}" = 0 ] || printf 'unknown\tthe firewall\tiptables-save is missing or failed\n'
 
-# The core units are always reported. Supporting units and the administrator's own matter only if a reboot would start or stop them.
+# Core units are always reported. Other units matter only if a reboot would start or stop them.
 core=({containerd,crio,etcd,haproxy,keepalived,kubelet,nginx,k3s,k3s-agent,rke2-server,rke2-agent,k0scontroller,k0sworker}.service)
 others=({cri-docker,docker,firewalld,iptables,netfilter-persistent,nftables,systemd-resolved,ufw}.service)
 for file in ./etc/systemd/system/*[^@].service; do

@@ -8,7 +8,7 @@ use quorate_model::snapshot::{BootChangeKind, MachineSnapshot, ProgramFile};
 use super::records::{Reading, errors};
 use super::{BOOT, LOGS, PROGRAMS, SETTINGS};
 
-/// The output of scripts, after the shell commands in `change` have modified the healthy machine.
+/// Applies the shell commands in `change` to a healthy fake machine, then runs `scripts` on it.
 fn output(change: &str, scripts: &[&str], args: &[&str]) -> Vec<String> {
     let root = tempfile::tempdir().unwrap();
     let machine = include_str!("tests/fake-machine.sh");
@@ -42,7 +42,7 @@ fn paths(files: &[ProgramFile]) -> Vec<&str> {
 }
 
 #[test]
-fn a_healthy_machine_has_no_restart_hazards_and_reveals_no_secrets() {
+fn healthy_machine_reports_no_hazards_or_secrets() {
     let reading = read("", &[SETTINGS, PROGRAMS, BOOT]);
     let machine = reading.machine;
     assert!(reading.unknown.is_empty());
@@ -65,18 +65,18 @@ fn a_healthy_machine_has_no_restart_hazards_and_reveals_no_secrets() {
 }
 
 #[test]
-fn programs_script_prints_no_key_from_a_certificate_file() {
+fn programs_script_never_prints_private_keys() {
     assert!(!output("", &[PROGRAMS], &[]).concat().contains("hunter2"));
 }
 
 #[test]
-fn missing_tools_are_reported_as_unknown() {
+fn scripts_report_missing_tools_as_unknown() {
     let change = "systemctl() { false; }; iptables-save() { false; }; curl() { false; }";
     assert_eq!(read(change, &[SETTINGS, PROGRAMS]).unknown.len(), 3);
 }
 
 #[test]
-fn etcd_members_are_read_with_their_connections() {
+fn programs_script_reads_etcd_members_and_connectivity() {
     let members = programs("").etcd_members;
     let states = members.iter().map(|member| {
         let address = member.address.as_str();
@@ -98,7 +98,7 @@ fn etcd_members_are_read_with_their_connections() {
 }
 
 #[test]
-fn edited_files_are_reported_and_validated() {
+fn programs_script_reports_and_validates_edited_files() {
     let machine = programs("started_long_ago");
     assert_eq!(
         paths(&machine.edited),
@@ -116,7 +116,7 @@ fn edited_files_are_reported_and_validated() {
 }
 
 #[test]
-fn missing_and_volatile_files_are_reported() {
+fn programs_script_reports_missing_and_volatile_files() {
     let machine = programs("rm var/lib/kubelet/client.key");
     assert_eq!(paths(&machine.missing), ["/var/lib/kubelet/client.key"]);
 
@@ -127,7 +127,7 @@ fn missing_and_volatile_files_are_reported() {
 }
 
 #[test]
-fn expired_and_misnamed_certificates_are_reported() {
+fn programs_script_reports_expired_and_misnamed_certificates() {
     let machine = programs("date() { echo 2200-01-01T00:00:00+00:00; }");
     assert_eq!(paths(&machine.expired), ["/pki/peer.pem"]);
     let machine = programs("sed -i s/192.0.2.10/192.0.2.20/ proc/12/cmdline");
@@ -135,7 +135,7 @@ fn expired_and_misnamed_certificates_are_reported() {
 }
 
 #[test]
-fn differences_from_the_boot_configuration_are_reported() {
+fn scripts_report_differences_from_boot_configuration() {
     use BootChangeKind as Kind;
 
     let swap = "sed -i 's/^#//' etc/fstab";

@@ -1,20 +1,22 @@
 #!/usr/bin/env bash
-# Prints what does not run on this machine, with its last errors: kubelet or the first such part of the control plane, and other
-# containers that keep crashing. Each gets a paragraph. Its first line is `NAME POD ENDED STARTED RESTARTS`, with `-` for what is unknown
-# and for the pods of the control plane.
-# Tests set ROOT: crashed.sh [ROOT]
+# Reports crashed components with their last errors: kubelet or the first failing control plane
+# component, and any other crash-looping containers.
+#
+# Each crash is a paragraph whose first line is `NAME POD ENDED STARTED RESTARTS`. Unknown fields,
+# and POD for the control plane, are `-`. A one-line headline and the errors follow.
+# Usage: crashed.sh [ROOT] (ROOT is for tests)
 set -euo pipefail
 root=${1-}
 now=$(date --utc +%FT%TZ)
-# Each of them needs the ones before it.
+# In dependency order.
 control_plane=(etcd kube-apiserver kube-controller-manager kube-scheduler)
-# A container that has run for this many seconds has recovered.
+# A container counts as recovered after running for this many seconds.
 recovered=60
-# kubelet waits at most five minutes before it starts a container again. One that ended earlier is no longer wanted.
+# kubelet's restart backoff is at most five minutes, so an older exit will not be restarted.
 abandoned=360
 
-# Prints the panic or the fatal error of a Go program, or else the last lines with errors, or else the last lines: a usage message or a stack trace may
-# follow the error.
+# Prints a Go panic or fatal error, else the last error lines, else the last lines. The end of the
+# log alone is not enough, because a usage message or stack trace may follow the error.
 errors() {
   local text
   text=$(grep --text '[^[:space:]]' | cut --characters -400 || true)
@@ -29,22 +31,24 @@ kubelet() { journalctl --quiet --no-pager --output cat --lines 5000 _SYSTEMD_UNI
 # Prints how many seconds ago a time was: age TIME
 age() { echo $(($(date --date "$now" +%s) - $(date --date "$1" +%s))); }
 
-# Reads the attempts to run one container, newest first, and prints the last one that ended. Prints nothing if the container has recovered.
+# Reads one container's attempts, newest first, and prints the latest one that exited. Prints
+# nothing if the container has recovered.
 last_crash() {
   local attempts running_since
   attempts=$(cat)
   running_since=$(jq --raw-output '.[0] | select(.state == "CONTAINER_RUNNING") | .createdAt' <<< "$attempts")
   if [ -n "$running_since" ] && [ "$(age "$running_since")" -ge "$recovered" ]; then return; fi
-  # A container that keeps crashing may run for a moment.
+  # A crash-looping container may be running briefly between crashes.
   jq 'select(.[0].state != "CONTAINER_RUNNING" or .[0].metadata.attempt >= 2)
     | first(.[] | select(.state == "CONTAINER_EXITED" and .finishedAt))' <<< "$attempts"
 }
 
-# Prints the paragraph about a container that has ended: describe CONTAINER POD
+# Prints the paragraph for an exited container: describe CONTAINER POD
 describe() {
   jq --raw-output --arg pod "$2" '.metadata as {$name, $attempt} | "\($name) \($pod) \(.finishedAt) \(.createdAt) \($attempt)",
     "\($name)\(if $pod == "-" then "" else " in pod \($pod)" end) exited with \(.exitCode // 0) after \($attempt) restarts:"' <<< "$1"
-  # Only a container that could not be started has a message. kubelet may just have removed the container.
+  # `.message` is set only if the container failed to start. Reading the log can fail, because
+  # kubelet may have just removed the container.
   {
     jq --exit-status --raw-output '.message // "" | select(. != "")' <<< "$1" ||
       crictl logs --tail 2000 "$(jq --raw-output .id <<< "$1")" 2>&1 || true
@@ -52,7 +56,7 @@ describe() {
   echo
 }
 
-# Until kubeadm has configured kubelet, it is normal that kubelet does not run.
+# kubelet is expected to crash until kubeadm has configured it.
 if [ -e "$root/var/lib/kubelet/config.yaml" ] && [ "$(systemctl show --property NRestarts --value kubelet)" -gt 1 ] &&
   [ "$(ps -o etimes= -C kubelet || echo 0)" -lt 30 ]; then
   echo "kubelet - $now - -"
@@ -62,7 +66,7 @@ if [ -e "$root/var/lib/kubelet/config.yaml" ] && [ "$(systemctl show --property 
   exit
 fi
 
-# See docs/explanation/findings.md.
+# See docs/project/case-studies.md.
 if [ -n "$(find "$root/var/lib/cni/results" -type f -empty 2> /dev/null)" ]; then
   echo "containerd - $now - -"
   echo "containerd cannot restart the pods that started just before a power cut:"
@@ -70,18 +74,19 @@ if [ -n "$(find "$root/var/lib/cni/results" -type f -empty 2> /dev/null)" ]; the
   echo
 fi
 
-# Other distributions may lack the tools, and a fault may have stopped the container runtime.
+# Other distributions may lack these tools, and a fault may have stopped the container runtime.
 type crictl jq > /dev/null 2>&1 || exit 0
-# Without one, as on a balancer, crictl would wait for ten seconds.
+# Without a runtime, as on a load balancer, crictl would hang for ten seconds.
 ps -C containerd,crio > /dev/null || exit 0
-# kubelet removes a container as soon as its successor has crashed. If one goes while we look, list them again to find the successor.
-for look in 1 2 3; do
+# kubelet removes a container as soon as its successor crashes. If one disappears between listing
+# and inspecting, list again to find the successor.
+for attempt in 1 2 3; do
   ids=$(crictl ps --all --quiet 2> /dev/null) || exit 0
   # Newer versions of crictl print a list.
   containers=$(xargs --no-run-if-empty crictl inspect <<< "$ids" | jq --slurp 'flatten | map(.status)') &&
     [ "$(jq length <<< "$containers")" -eq "$(wc --words <<< "$ids")" ] && break
-  # An incomplete list would blame the containers that it lacks.
-  [ "$look" -lt 3 ] || exit 0
+  # With an incomplete list, the missing containers would be reported as not starting.
+  [ "$attempt" -lt 3 ] || exit 0
 done
 
 for name in "${control_plane[@]}"; do
@@ -102,7 +107,7 @@ for name in "${control_plane[@]}"; do
   fi
 done
 
-# The other containers that were started again. It is normal that those of jobs and init containers end with 0.
+# Other restarted containers. Exit code 0 is normal for Jobs and init containers.
 restarted=$(jq --compact-output --arg control_plane "${control_plane[*]}" '
   map(select(.labels["io.kubernetes.pod.namespace"] != "kube-system" or (.metadata.name | IN($control_plane | splits(" ")) | not)))
   | group_by([.labels["io.kubernetes.pod.uid"], .metadata.name])[] | sort_by(-.metadata.attempt)

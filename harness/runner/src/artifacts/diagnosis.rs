@@ -1,6 +1,6 @@
-//! Looks for the reason why a run did not pass: containers that keep crashing, and problems that
-//! Kubernetes has reported. This must happen before faults are reverted and `finally` runs, because
-//! both may repair what went wrong.
+//! Records the observations needed to diagnose a run that did not pass: crashing containers,
+//! Kubernetes warnings and a snapshot. This must happen before faults are reverted and `finally`
+//! runs, because either may repair the problem.
 
 use std::time::Duration;
 
@@ -17,16 +17,16 @@ use tokio_util::sync::CancellationToken;
 use super::snapshot;
 use crate::testbed::{Testbed, secrets};
 
-/// The time limit for connecting to a machine, which a fault may have cut off.
+/// The timeout for connecting to a machine, which a fault may have made unreachable.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Records the warnings of Kubernetes, and crashes if the run has failed or is broken. What cannot
-/// be found out does not fail the run.
+/// Records Kubernetes warnings. After a failure or error, also records crashes, and after a
+/// failure, a snapshot. Collection errors never fail the run.
 pub(crate) async fn record(testbed: &Testbed, ended: &Result<()>) {
     if matches!(ended, Ok(()) | Err(Failure::Interrupted)) || testbed.cancel.is_cancelled() {
         return record_warnings(testbed).await;
     }
-    let span = testbed.recorder.span(Phase::CleanUp, "look for the cause");
+    let span = testbed.recorder.span(Phase::CleanUp, "collect diagnostics");
     secrets::learn(testbed).await;
     let deadline = snapshot::deadline(testbed);
     let machines = testbed
@@ -36,10 +36,8 @@ pub(crate) async fn record(testbed: &Testbed, ended: &Result<()>) {
         .keys()
         .map(|name| async move {
             let recorded = timeout_at(deadline, record_crashes(testbed, name)).await;
-            let error = recorded
-                .unwrap_or_else(|_| Err("it did not answer in time".into()))
-                .err()?;
-            Some(format!("cannot look for crashes on {name}: {error}"))
+            let error = recorded.unwrap_or_else(|_| Err("timed out".into())).err()?;
+            Some(format!("cannot check {name} for crashes: {error}"))
         });
     let state = async {
         if !matches!(ended, Err(Failure::Error(_))) {
@@ -68,7 +66,7 @@ async fn record_crashes(testbed: &Testbed, name: &MachineName) -> Result<(), Err
         .split("\n\n")
         .filter_map(|paragraph| crash(name.as_str(), paragraph))
     {
-        // A scenario restarts static pods, so one may be missing for a moment without any error.
+        // A static pod that is missing but logged no error was probably just restarted by a step.
         let is_starting =
             testbed.was_healthy() && crash.restarts.is_none() && crash.message.lines().count() == 1;
         if !is_starting {
@@ -78,7 +76,7 @@ async fn record_crashes(testbed: &Testbed, name: &MachineName) -> Result<(), Err
     Ok(())
 }
 
-/// Reads a paragraph of `crashed.sh`.
+/// Parses one paragraph of `crashed.sh` output.
 fn crash(machine: &str, paragraph: &str) -> Option<Crash> {
     let (head, message) = paragraph.trim().split_once('\n')?;
     let [name, pod, ended, started, restarts] =
@@ -99,9 +97,9 @@ async fn record_warnings(testbed: &Testbed) {
     let events = testbed.list::<Event>("type=Warning");
     let pending = testbed.list::<Pod>("status.phase=Pending");
     let (Some(events), Some(pending)) = join(events, pending).await else {
-        // A cluster that was never healthy may never have had an API.
+        // If the cluster was never healthy, the API may never have started.
         if testbed.was_healthy() {
-            let message = "the events of Kubernetes are missing: no API server answers";
+            let message = "cannot collect Kubernetes events: no API server is responding";
             testbed.recorder.notice(message);
         }
         return;
@@ -113,8 +111,8 @@ async fn record_warnings(testbed: &Testbed) {
     }
 }
 
-/// A problem that Kubernetes has reported since the run `started`, or that still keeps one of the
-/// `pending` pods from starting.
+/// Converts a Kubernetes warning to a run event. Returns `None` if the warning predates `started`,
+/// unless it still applies to one of the `pending` pods.
 fn warning(event: Event, pending: &[Pod], started: Timestamp) -> Option<EventKind> {
     let Event {
         involved_object: object,
@@ -162,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paragraphs_of_the_script_are_read() {
+    fn crash_parses_script_paragraphs() {
         let found = crash(
             "worker1",
             "shop shop-a 2026-12-23T16:26:13Z 2026-12-23T17:26:11.5+01:00 3\nexited:\nno key\n",
@@ -196,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_warning_is_kept_only_if_its_pod_still_has_the_problem() {
+    fn warning_keeps_old_events_only_for_affected_pending_pods() {
         let pending: Vec<Pod> = from_value(json!([
             { "metadata": { "uid": "unscheduled" }, "spec": { "containers": [] } },
             { "metadata": { "uid": "scheduled" }, "spec": { "containers": [], "nodeName": "worker1" } },

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Prints what the kernel, systemd and the services of a cluster have logged in the last SECONDS: journal.sh SECONDS
-# The rest of the journal is not needed, and has the commands that people ran with sudo.
+# Prints the last SECONDS of the journal for the kernel, systemd and the cluster's services. The
+# rest is excluded, because it includes the commands that users ran with sudo.
+# Usage: journal.sh SECONDS
 set -euo pipefail
 services='kubelet|containerd|crio|docker|cri-docker|etcd|k0s.*|k3s.*|rke2-.*|haproxy|keepalived|nginx|chronyd?|systemd-.*'
 ours='quorate-.*|pod-routes|one-network'

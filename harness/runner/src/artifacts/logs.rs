@@ -1,5 +1,4 @@
-//! Collects the journals of the machines and the logs of their pods before the machines are
-//! removed.
+//! Copies journals and pod logs from the machines into the run directory, with secrets masked.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -22,14 +21,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::testbed::{Testbed, secrets};
 
-const DEADLINE: Duration = Duration::from_secs(30);
-/// The time limit for connecting to a machine for the first time. It is short, because the user may
-/// have interrupted the run.
-const CONNECT: Duration = Duration::from_secs(15);
-/// Logs from this long before the run are collected too. A cluster that somebody else built
-/// may have months of logs.
-const BEFORE: Duration = Duration::from_secs(3600);
-/// Only this many bytes of a log are kept.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout for the first connection to a machine. Short, because the user may be waiting after
+/// an interrupt.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
+/// How much log history to collect from before the run. An existing cluster may have months of
+/// logs.
+const LOOKBACK: Duration = Duration::from_secs(3600);
+/// The maximum number of bytes to keep from each log.
 const MAX_LOG_SIZE: u64 = 256 << 20;
 const STATIC_PODS: [&str; 4] = [
     "etcd",
@@ -38,19 +37,22 @@ const STATIC_PODS: [&str; 4] = [
     "kube-scheduler",
 ];
 
-/// Copies a file without its secrets, for the run that started at this time.
+/// Copies a file with its secrets masked. The timestamp is the start of the run.
 type MaskedCopy = fn(&File, &Path, Timestamp) -> io::Result<()>;
 
-/// Collects the logs of all machines into `machines/` of the run's directory. Missing logs are
-/// reported, but do not fail the run.
+/// Collects every machine's logs into `machines/` in the run directory. Missing logs are reported,
+/// but do not fail the run.
 pub(crate) async fn collect(testbed: &Testbed) {
     let span = testbed.recorder.span(Phase::CleanUp, "collect logs");
     let mut namespaces = visible_namespaces(testbed);
     if testbed.scenario.cluster.disposable && !secrets::learn(testbed).await {
         if testbed.was_healthy() {
-            testbed.recorder.notice("no API server answers, so Secrets that were created during the steps are not masked in the logs");
+            testbed.recorder.notice(
+                "no API server is responding, so Secrets created during the steps are not masked \
+                 in the logs",
+            );
         } else {
-            // This run may never have read the Secrets that applications have logged.
+            // Applications may have logged Secrets that this run never read and cannot mask.
             namespaces = BTreeSet::from(["kube-system"]);
         }
     }
@@ -76,12 +78,12 @@ async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) ->
     let relative = format!("machines/{name}");
     let cancel = CancellationToken::new();
     let directory = testbed.directory.path().join(&relative);
-    let deadline = fleet.timeout(DEADLINE);
+    let deadline = fleet.timeout(COMMAND_TIMEOUT);
     std::fs::create_dir_all(&directory)?;
     let observed = fleet.state(name, &cancel).await?;
     match observed.state {
         State::Running => {}
-        // Nobody else needs it, and its logs may say why it died.
+        // The machine is disposable, and its logs may explain why it stopped.
         State::Stopped if testbed.was_healthy() && testbed.scenario.cluster.disposable => {
             fleet.start(name, &cancel).await?;
         }
@@ -90,24 +92,28 @@ async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) ->
         }
         state => return Err(format!("the machine is {state} ({})", observed.proof).into()),
     }
-    let session = tokio::time::timeout(CONNECT, fleet.connect_to(name, CONNECT, &cancel)).await??;
+    let session = tokio::time::timeout(
+        CONNECT_TIMEOUT,
+        fleet.connect_to(name, CONNECT_TIMEOUT, &cancel),
+    )
+    .await??;
     let run_age = testbed.recorder.now() - Moment::START;
-    // The logs have the times of the machine's clock.
+    // Log timestamps use the machine's clock.
     let now = session
         .script("date --utc +%FT%T.%NZ", &[])
         .deadline(deadline);
     let now: Timestamp = now.run_async(&cancel).await?.stdout.trim().parse()?;
     let started = now - run_age;
     let save = async |command: Command, file: &str, role: FileRole, copy: MaskedCopy| {
-        // It is as secret as the credentials until it is masked.
+        // Keep the unmasked log in the credentials directory.
         let raw = NamedTempFile::new_in(testbed.directory.credentials())?;
         let to = directory.join(file);
         let command = command
-            .label(format!("reading {file} of {name}"))
+            .label(format!("reading {file} from {name}"))
             .stdout_to(raw.path())
             .deadline(deadline);
         command.run_async(&cancel).await?;
-        // A machine that is not a node yet has no pods.
+        // A machine that has not joined the cluster has no pod logs.
         if raw.as_file().metadata()?.len() > 0 {
             tokio::task::spawn_blocking(move || copy(raw.as_file(), &to, started)).await??;
             testbed
@@ -116,7 +122,7 @@ async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) ->
         }
         Ok::<_, Error>(())
     };
-    let age = (run_age + BEFORE).as_secs_f64().ceil().to_string();
+    let age = (run_age + LOOKBACK).as_secs_f64().ceil().to_string();
     let journal = save(
         session.script(include_str!("journal.sh"), &[&age]),
         "journal.txt",
@@ -132,8 +138,8 @@ async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) ->
     try_join(journal, pods).await.map(drop)
 }
 
-/// The patterns of the namespaces whose logs and objects become evidence. Somebody's own cluster also
-/// has pods that are none of Quorate's business.
+/// Returns glob patterns for the namespaces whose logs and objects may be saved. On an existing
+/// cluster, this excludes namespaces that are unrelated to the run.
 pub(crate) fn visible_namespaces(testbed: &Testbed) -> BTreeSet<&str> {
     if testbed.scenario.cluster.disposable {
         return BTreeSet::from(["*"]);
@@ -142,22 +148,23 @@ pub(crate) fn visible_namespaces(testbed: &Testbed) -> BTreeSet<&str> {
         .workloads
         .own
         .iter()
-        .flat_map(|it| &it.manifest.objects);
-    let with_pods = objects.filter(|it| it.has_pods() || it.is_custom());
+        .flat_map(|rendered| &rendered.manifest.objects);
+    let with_pods = objects.filter(|object| object.has_pods() || object.is_custom());
     with_pods
-        .map(|it| it.namespace.as_str())
+        .map(|object| object.namespace.as_str())
         .chain(["kube-system", "quorate-*"])
         .collect()
 }
 
-/// The patterns of the files to collect. Other people's manifests have secrets that Quorate does not know.
+/// Returns glob patterns for the files to collect. An existing cluster's static pod manifests are
+/// excluded, because they may contain secrets that Quorate cannot mask.
 fn pod_files(testbed: &Testbed, namespaces: &BTreeSet<&str>) -> Vec<String> {
     let mut files = Vec::new();
     if testbed.scenario.cluster.disposable {
         files.extend(STATIC_PODS.map(|pod| format!("etc/kubernetes/manifests/{pod}.yaml")));
     }
     for namespace in namespaces {
-        // The log before the current one has a time in its name.
+        // Rotated logs have a timestamp suffix.
         files.extend(
             ["*.log", "*.log.*[0-9]"].map(|log| format!("var/log/pods/{namespace}_*/*/{log}")),
         );
@@ -171,8 +178,8 @@ fn masked(log: impl Read) -> io::Result<String> {
     Ok(secret::mask(&String::from_utf8_lossy(&bytes)))
 }
 
-/// Masks each file of a tar archive, and compresses it. The logs of applications begin when the run has
-/// `started`: earlier lines may have Secrets that no longer exist, and that this run has never read.
+/// Masks each file in a tar archive and compresses the result. Application logs are trimmed to
+/// begin at `started`, because earlier lines may contain deleted Secrets that this run never read.
 fn copy_archive(from: &File, to: &Path, started: Timestamp) -> io::Result<()> {
     let mut copy = tar::Builder::new(GzEncoder::new(File::create(to)?, Compression::fast()));
     for entry in tar::Archive::new(from).entries()? {
@@ -191,18 +198,18 @@ fn copy_archive(from: &File, to: &Path, started: Timestamp) -> io::Result<()> {
     copy.into_inner()?.finish().map(drop)
 }
 
-/// A pod's log from its first line that was written after this time.
+/// Returns a pod log from the first line written at or after `start`.
 fn lines_since(log: &str, start: Timestamp) -> String {
     let time = |line: &str| {
-        // cri-dockerd writes JSON. Other runtimes begin each line with its time.
+        // cri-dockerd writes JSON. Other runtimes start each line with a timestamp.
         let text = line
             .strip_prefix('{')
-            .map_or(line.split(' ').next(), |it| it.rsplit('"').nth(1));
+            .map_or(line.split(' ').next(), |json| json.rsplit('"').nth(1));
         text?.parse::<Timestamp>().ok()
     };
     let lines = log.split_inclusive('\n');
     lines
-        .skip_while(|it| time(it).is_none_or(|it| it < start))
+        .skip_while(|line| time(line).is_none_or(|written| written < start))
         .collect()
 }
 
@@ -213,11 +220,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_log_of_an_application_begins_with_the_run() {
+    fn copy_archive_trims_application_logs_to_the_run() {
         let old = "2026-01-01T11:59:00.1Z stdout F old\n";
         let new = "2026-01-01T13:01:00.1+01:00 stdout F new\n";
         let json = "{\"log\":\"new\",\"time\":\"2026-01-01T12:01:00Z\"}\n";
-        // A power cut can tear a line.
+        // Power loss can leave a torn line.
         let both = format!("{old}\0\0\n{old}{new}");
         let raw = NamedTempFile::new().unwrap();
         let mut archive = tar::Builder::new(raw.reopen().unwrap());
@@ -243,7 +250,7 @@ mod tests {
         let texts = archive
             .entries()
             .unwrap()
-            .map(|it| io::read_to_string(it.unwrap()).unwrap());
+            .map(|entry| io::read_to_string(entry.unwrap()).unwrap());
         assert_eq!(Vec::from_iter(texts), [new, &both, json]);
     }
 }

@@ -1,4 +1,4 @@
-//! Collects what a run keeps for later analysis: logs, snapshots and signs of crashes.
+//! Collects a run's artifacts for later analysis: logs, snapshots and crash reports.
 
 pub(crate) mod diagnosis;
 pub(crate) mod logs;

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Prints the files that match a PATTERN and have changed in the last SECONDS as a tar file, or nothing if there are none:
-# pod-logs.sh SECONDS PATTERN...
+# Prints a tar archive of the files that match a PATTERN and changed in the last SECONDS. Prints
+# nothing if there are none.
+# Usage: pod-logs.sh SECONDS PATTERN...
 set -euo pipefail
 cd /
 # shellcheck disable=SC2068 # the patterns must expand

@@ -1,4 +1,4 @@
-//! Records the state of the cluster for a diagnosis.
+//! Records cluster snapshots before the first fault and after a failure, for use in the diagnosis.
 
 use std::time::Duration;
 
@@ -12,16 +12,16 @@ use tokio::time::Instant;
 use super::logs::visible_namespaces;
 use crate::testbed::Testbed;
 
-/// The time limit for reading the state. Reading usually takes a few seconds, but a failing cluster
-/// can starve its host.
+/// The timeout for a snapshot. One usually takes seconds, but a failing cluster can starve its
+/// host.
 const TIMEOUT: Duration = Duration::from_secs(40);
 
-/// When Quorate stops reading, if it begins now.
+/// Returns the deadline for a snapshot that starts now.
 pub(crate) fn deadline(testbed: &Testbed) -> Instant {
     Instant::now() + testbed.fleet.timeout(TIMEOUT)
 }
 
-/// Records the objects, and the settings and units of all machines, before the first fault.
+/// Records the API objects and each machine's settings and units before the first fault.
 pub(crate) async fn record_first(testbed: &Testbed) {
     let snapshot = read(testbed, "logs/objects-before.json", None, deadline(testbed)).await;
     testbed
@@ -29,7 +29,7 @@ pub(crate) async fn record_first(testbed: &Testbed) {
         .record(EventKind::FirstSnapshot(snapshot.into()));
 }
 
-/// Also records the logs and the unanswered connections of the machines.
+/// Records a snapshot that also includes each machine's recent logs and unanswered connections.
 pub(crate) async fn record(testbed: &Testbed, deadline: Instant) {
     let activity = {
         let history = testbed.monitor.history();
@@ -47,7 +47,7 @@ pub(crate) async fn record(testbed: &Testbed, deadline: Instant) {
         .record(EventKind::Snapshot(snapshot.into()));
 }
 
-/// Reads a snapshot, and saves the API objects in `file` in the run directory.
+/// Reads a snapshot and saves its API objects to `file`, relative to the run directory.
 async fn read(
     testbed: &Testbed,
     file: &str,
@@ -79,7 +79,7 @@ async fn read(
         secret::mask_output(&text),
     ) {
         Ok(()) => testbed.recorder.log_file(file, FileRole::Log, None),
-        Err(error) => tracing::debug!(%error, "the objects were not saved"),
+        Err(error) => tracing::debug!(%error, "failed to save the API objects"),
     }
     snapshot
 }

@@ -1,4 +1,4 @@
-//! The credentials of a cluster that somebody else built.
+//! Fetches the credentials for an existing cluster and determines its API address.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ use quorate_remote::fleet::Fleet;
 
 use super::balancer;
 
-/// Copies the credentials of an administrator and of a client of etcd from the machines.
+/// Copies the admin kubeconfig and the etcd client certificates from the machines into `access`.
 pub(crate) async fn credentials(
     fleet: &Fleet,
     access: &Access,
@@ -19,10 +19,10 @@ pub(crate) async fn credentials(
     let master = cluster.masters().next();
     let member = cluster.members().next();
     let Some((master, member)) = master.zip(member) else {
-        return Err("the cluster file names no master, or no machine with etcd".into());
+        return Err("the cluster file must list a master and a machine that runs etcd".into());
     };
     let kubeconfig = match &attachment.kubeconfig {
-        Some(own) => own.clone(),
+        Some(path) => path.clone(),
         None => kubeconfig(fleet, access, &master.name, cluster.layout).await?,
     };
     access.use_kubeconfig(&kubeconfig, &api(cluster, attachment).await?)?;
@@ -38,7 +38,7 @@ pub(crate) async fn credentials(
     Ok(())
 }
 
-/// Copies the certificates of an administrator from the kubeconfig on a master.
+/// Copies the admin certificates from a master's kubeconfig, and returns the path of the copy.
 pub(super) async fn kubeconfig(
     fleet: &Fleet,
     access: &Access,
@@ -52,7 +52,7 @@ pub(super) async fn kubeconfig(
     Ok(access.identity())
 }
 
-/// Reads a small file. The limit is for one that never ends.
+/// Reads up to 1 MiB of a file on a machine. The cap guards against endless files such as devices.
 pub(crate) async fn read(
     fleet: &Fleet,
     machine: &MachineName,
@@ -68,7 +68,8 @@ pub(crate) async fn read(
         .stdout)
 }
 
-/// The address that clients use for the API.
+/// Returns the API URL for clients. If the cluster file sets none, starts a local load balancer in
+/// front of the masters.
 pub(crate) async fn api(cluster: &Cluster, attachment: &Attachment) -> std::io::Result<String> {
     match &attachment.api {
         Some(address) => Ok(address.clone()),

@@ -1,5 +1,5 @@
-//! Balances connections on this host, for clusters without a balancer. Their nodes do the same:
-//! agents of k3s and RKE2 connect to the API server that answers.
+//! A TCP load balancer on this host, for clusters that have none. It mimics k3s and RKE2 agents,
+//! which connect to whichever API server is available.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -7,14 +7,14 @@ use std::time::Duration;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 
-/// How long a server has to accept a connection before the next one is tried.
+/// How long to wait for a server to accept a connection before trying the next one.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The pause after a connection that could not be accepted.
+/// The delay after `accept` fails.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Forwards connections to the first server that accepts them, until the process ends. Returns the
-/// address for clients.
+/// Starts the load balancer and returns its address. Connections are distributed round-robin,
+/// skipping unreachable servers, until the process exits.
 pub(crate) async fn start(servers: Vec<SocketAddr>) -> std::io::Result<SocketAddr> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let address = listener.local_addr()?;
@@ -23,9 +23,9 @@ pub(crate) async fn start(servers: Vec<SocketAddr>) -> std::io::Result<SocketAdd
         loop {
             match listener.accept().await {
                 Ok((client, _)) => drop(tokio::spawn(forward(client, order.clone()))),
-                // For example, too many files are open at the moment.
+                // Usually transient, for example when the process is out of file descriptors.
                 Err(error) => {
-                    tracing::warn!(%error, "the built-in balancer cannot accept a connection");
+                    tracing::warn!(%error, "the built-in load balancer cannot accept a connection");
                     tokio::time::sleep(RETRY_INTERVAL).await;
                 }
             }
@@ -40,7 +40,7 @@ async fn forward(mut client: TcpStream, servers: Vec<SocketAddr>) {
         if let Ok(Ok(mut server)) =
             tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(server)).await
         {
-            // Both sides notice if the other one ends the connection.
+            // Errors need no handling, because both peers see the connection close.
             let _ = copy_bidirectional(&mut client, &mut server).await;
             return;
         }
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn servers_take_turns_and_dead_ones_are_skipped() {
+    async fn start_rotates_servers_and_skips_dead_ones() {
         let mut servers = Vec::new();
         for name in [None, Some(b'b'), Some(b'c')] {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();

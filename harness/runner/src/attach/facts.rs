@@ -1,4 +1,4 @@
-//! What `look.sh` says about a machine.
+//! Collects and parses facts about each machine: its host name, addresses, services and files.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -10,38 +10,39 @@ use quorate_model::{Layout, MachineName};
 use quorate_remote::fleet::Fleet;
 use tokio_util::sync::CancellationToken;
 
-/// The address of the first network card of every VirtualBox machine.
+/// The address of the NAT interface, which is the same on every VirtualBox machine.
 pub(super) const NAT: Ipv4Addr = Ipv4Addr::new(10, 0, 2, 15);
 
-/// The time limit for logging in to a machine.
+/// The timeout for logging in to a machine.
 pub(super) const LOGIN: Duration = Duration::from_secs(10);
 
-/// What `look.sh` prints about a machine: lines with a key and a value.
+/// The output of `look.sh` for one machine: one `KEY VALUE` pair per line.
 #[derive(Debug)]
 pub(super) struct MachineInfo(pub(super) String);
 
-/// Logs in to all machines and looks around.
+/// Runs `look.sh` on every machine. Fails if any machine is unreachable.
 pub(super) async fn of_all(fleet: &Fleet) -> Result<IndexMap<MachineName, MachineInfo>, Error> {
     let kubeconfigs = Layout::ALL.map(|layout| layout.kubeconfig);
     let each = fleet.machines().map(async |machine| {
         let session = fleet
             .connect_to(&machine.name, LOGIN, &CancellationToken::new())
             .await?;
-        let printed = session
+        let output = session
             .script(include_str!("look.sh"), &kubeconfigs)
             .output()
             .await?;
-        Ok::<_, Error>((machine.name.clone(), MachineInfo(printed.stdout)))
+        Ok::<_, Error>((machine.name.clone(), MachineInfo(output.stdout)))
     });
     let facts = futures::future::try_join_all(each).await.map_err(|error| {
-        let fix = "start the machine, and check that you can log in to it; Quorate needs root or passwordless `sudo`";
+        let fix = "start the machine and check that you can log in to it. Quorate needs root or \
+             passwordless `sudo`";
         Problem::new(error, fix)
     });
     Ok(facts?.into_iter().collect())
 }
 
-/// The networks that all machines share. A /32 is usually a virtual IP or a Service address on a
-/// dummy interface, so it is returned only if there is no other network.
+/// Returns the networks that all machines share. A /32 is usually a virtual IP or a Service address
+/// on a dummy interface, so it is returned only if there is no other network.
 pub(super) fn shared(machines: &IndexMap<MachineName, MachineInfo>) -> Vec<Ipv4Net> {
     let of_first = machines
         .values()
@@ -57,7 +58,7 @@ pub(super) fn shared(machines: &IndexMap<MachineName, MachineInfo>) -> Vec<Ipv4N
     if subnets.is_empty() { hosts } else { subnets }
 }
 
-/// The machines that have an address on a shared network, with that address.
+/// Returns each machine that has a non-NAT address on a shared network, with that address.
 pub(super) fn reachable(
     machines: &IndexMap<MachineName, MachineInfo>,
 ) -> impl Iterator<Item = (Ipv4Addr, &MachineInfo)> {
@@ -85,22 +86,22 @@ impl MachineInfo {
             .filter_map(|address| address.parse().ok())
     }
 
-    /// The port of the API server, if one runs here in a process of its own.
+    /// Returns the API server's port, if it runs as a separate process on this machine.
     pub(super) fn api_port(&self) -> Option<u16> {
         self.all("api-port").next()?.parse().ok()
     }
 
-    /// Whether a unit or process runs here.
+    /// Returns whether the named unit or static pod is running.
     pub(super) fn runs(&self, name: &str) -> bool {
         self.all("runs").any(|known| known == name)
     }
 
-    /// Whether a file exists here.
+    /// Returns whether `look.sh` found the file.
     pub(super) fn has(&self, file: &str) -> bool {
         self.all("has").any(|known| known == file)
     }
 
-    /// The distribution whose control plane runs here.
+    /// Returns the name of the distribution whose control plane runs on this machine, if any.
     pub(super) fn distribution(&self) -> Option<&'static str> {
         const SERVERS: [(&str, &str); 3] = [
             ("rke2-server", "rke2"),

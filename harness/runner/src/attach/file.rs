@@ -1,4 +1,4 @@
-//! The cluster file that `quorate attach` writes.
+//! Renders the cluster file that `quorate attach` writes.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -11,47 +11,48 @@ use quorate_remote::template::render;
 use quorate_syntax::cluster_file::MASTERS;
 use quorate_syntax::name::is_label;
 
-/// What is known about a cluster.
+/// An existing cluster, as discovered by `quorate attach`.
 #[derive(Debug)]
 pub struct DiscoveredCluster {
     pub layout: &'static Layout,
-    /// The address that clients use for the API, if there is one.
+    /// The API URL that clients use, or `None` if they connect to any available master.
     pub api: Option<String>,
     pub(crate) api_port: u16,
     pub network: Ipv4Net,
-    /// The directory with the Vagrantfile, if it is not the directory of the cluster file.
+    /// The directory that contains the Vagrantfile, if different from the cluster file's directory.
     pub directory: Option<PathBuf>,
     pub kubeconfig: Option<PathBuf>,
     pub machines: Vec<FoundMachine>,
 }
 
-/// What is known about a machine.
+/// A machine of a [`DiscoveredCluster`].
 #[derive(Debug)]
 pub struct FoundMachine {
     pub name: String,
     pub role: Role,
     pub ip: Ipv4Addr,
     pub(crate) login: Login,
-    /// Whether Quorate can switch it off and on.
+    /// Whether Quorate can power the machine off and on.
     pub(crate) has_power: bool,
-    /// The zone in the labels of its node.
+    /// The node's `topology.kubernetes.io/zone` label.
     pub(super) zone: Option<String>,
 }
 
 impl DiscoveredCluster {
-    /// The cluster file. `name` is the name of the cluster.
+    /// Renders the cluster file for a cluster called `name`. Fails if a machine name is invalid.
     pub fn to_yaml(&self, name: &str) -> Result<String, Error> {
-        // Machines choose their names, and a cluster file can contain commands for this host.
+        // Machine names are untrusted input, and a cluster file can contain commands that run on
+        // this host.
         if let Some(FoundMachine { name, ip, .. }) = self
             .machines
             .iter()
             .find(|machine| !is_label(&machine.name))
         {
             let problem = format!(
-                "the machine at {ip} calls itself {name:?}, which is not a valid host name"
+                "the machine at {ip} reports the name {name:?}, which is not a valid host name"
             );
             return Err(
-                Problem::new(problem, "check its host name and the name of its node").into(),
+                Problem::new(problem, "check the machine's host name and node name").into(),
             );
         }
         let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());

@@ -1,5 +1,5 @@
-//! Finds out how somebody else built a cluster, and describes it in a cluster file. Changes
-//! nothing.
+//! Implements `quorate attach`: discovers an existing cluster's machines, roles and network, and
+//! describes them in a cluster file. Discovery is read-only.
 
 mod access;
 pub(crate) mod balancer;
@@ -31,8 +31,8 @@ use quorate_remote::capability::Capability;
 use quorate_remote::fleet::Fleet;
 pub(crate) use requirements::{Needs, lacks};
 
-/// Describes the cluster whose Vagrantfile is in a directory, or whose machines have these
-/// destinations for `ssh`.
+/// Discovers the cluster at the given `ssh` destinations or, if there are none, the cluster whose
+/// Vagrantfile is in `directory`. `kubeconfig` defaults to the admin kubeconfig on a master.
 pub async fn look(
     directory: &Path,
     ssh: &[String],
@@ -40,7 +40,7 @@ pub async fn look(
 ) -> Result<DiscoveredCluster, Error> {
     let temp = tempfile::tempdir()?;
     let fleet = fleet(directory, ssh, temp.path())?;
-    let look = async {
+    let discover = async {
         let machines = facts::of_all(&fleet).await?;
         let layout = layout(&machines)?;
         let api_port = machines
@@ -58,9 +58,9 @@ pub async fn look(
             .into_iter()
             .flatten()
             .collect();
-        machines.sort_by(|one, other| one.name.cmp(&other.name));
+        machines.sort_by(|left, right| left.name.cmp(&right.name));
         if !machines.iter().any(|machine| machine.role == Role::Master) {
-            let fix = "name all machines, or check that `kubectl get nodes` shows them";
+            let fix = "include all machines, and check that `kubectl get nodes` lists them";
             return Err(
                 Problem::new("none of the machines is a master of the cluster", fix).into(),
             );
@@ -76,12 +76,13 @@ pub async fn look(
             machines,
         })
     };
-    let found = look.await;
+    let found = discover.await;
     fleet.close().await;
     found
 }
 
-/// The machines, as far as they are known before anybody has logged in.
+/// Creates a fleet for discovery. Roles and addresses are placeholders, since they are not yet
+/// known.
 fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
     let logins: Vec<(MachineName, Login)> = if ssh.is_empty() {
         vagrant::created(vagrant)
@@ -110,18 +111,18 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
         let (problem, fix) = match vagrant.join("Vagrantfile").exists() {
             true => (
                 format!("Vagrant has created no machines in {directory}"),
-                "run `vagrant up` there",
+                "run `vagrant up` in that directory",
             ),
             false => (
-                format!("there is no {directory}/Vagrantfile"),
-                "name the directory of your Vagrantfile",
+                format!("{directory}/Vagrantfile does not exist"),
+                "pass the directory that contains your Vagrantfile",
             ),
         };
         let fix =
             format!("{fix}, or log in without Vagrant: `quorate attach --ssh root@10.0.0.11,…`");
         return Err(Problem::new(problem, fix).into());
     }
-    let unknown = |name: &MachineName| {
+    let placeholder = |name: &MachineName| {
         let role = Role::Worker;
         let ip = Ipv4Addr::UNSPECIFIED;
         (
@@ -137,7 +138,7 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
             },
         )
     };
-    let machines = logins.iter().map(|(name, _)| unknown(name)).collect();
+    let machines = logins.iter().map(|(name, _)| placeholder(name)).collect();
     let handles = logins
         .into_iter()
         .map(|(name, login)| (name, MachineAccess { login, power: None }))
@@ -153,15 +154,16 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
         vagrant,
         handles,
     };
-    let attached = ExistingMachines::new(&attachment, Ipv4Net::default())?;
+    let existing = ExistingMachines::new(&attachment, Ipv4Net::default())?;
     let origin = Origin::Existing(attachment);
     let cluster = Cluster::new(String::new(), Ipv4Net::default(), machines, origin);
-    Ok(visited(attached, &cluster, temp)?)
+    Ok(visited(existing, &cluster, temp)?)
 }
 
-/// Machines to look at. Their connections need the empty directory `temp`.
+/// Creates a fleet for read-only access outside a run. `temp` is an empty directory for its ssh
+/// configuration and sockets.
 pub(crate) fn visited(
-    attached: ExistingMachines,
+    existing: ExistingMachines,
     cluster: &Cluster,
     temp: &Path,
 ) -> std::io::Result<Fleet> {
@@ -170,7 +172,7 @@ pub(crate) fn visited(
         std::fs::create_dir(directory)?;
     }
     Ok(Fleet::new(
-        attached,
+        existing,
         cluster,
         temp,
         sockets,
@@ -178,14 +180,14 @@ pub(crate) fn visited(
     ))
 }
 
-/// The distribution that the machines show traces of.
+/// Detects the Kubernetes distribution from the machines' units and files.
 fn layout(machines: &IndexMap<MachineName, MachineInfo>) -> Result<&'static Layout, Problem> {
     let found = machines.values().find_map(MachineInfo::distribution);
     let found = found.and_then(|name| Layout::ALL.into_iter().find(|layout| layout.name == name));
     found.ok_or_else(|| {
         let known = Layout::ALL.map(|layout| layout.name);
         let fix = format!(
-            "bring the cluster up first; Quorate knows {}",
+            "start the cluster first. Supported distributions: {}",
             known.join(", ")
         );
         Problem::new(
@@ -195,8 +197,8 @@ fn layout(machines: &IndexMap<MachineName, MachineInfo>) -> Result<&'static Layo
     })
 }
 
-/// The nodes of the cluster, and the address that clients use for its API. Without one, they use
-/// any master that answers.
+/// Returns the cluster's nodes and its API URL. The URL is `None` if the kubeconfig points to
+/// localhost, in which case clients use any available master.
 async fn nodes(
     fleet: &Fleet,
     machines: &IndexMap<MachineName, MachineInfo>,
@@ -206,7 +208,7 @@ async fn nodes(
 ) -> Result<(Vec<Node>, Option<String>), Error> {
     let connect = async {
         let source = match kubeconfig {
-            Some(own) => own.to_owned(),
+            Some(path) => path.to_owned(),
             None => {
                 let master = machines
                     .iter()
@@ -218,10 +220,10 @@ async fn nodes(
         };
         let server = Access::server(&source)?;
         access.use_kubeconfig(&source, &server)?;
-        // Without a balancer, the kubeconfig on a master is for that master itself.
+        // Without a load balancer, a master's kubeconfig points to localhost.
         let is_local = ["//127.0.0.1:", "//localhost:"]
             .iter()
-            .any(|own| server.contains(own));
+            .any(|host| server.contains(host));
         let reachable =
             || facts::reachable(machines).find(|(_, facts)| facts.has(layout.kubeconfig));
         let client = match is_local.then(reachable).flatten() {
@@ -233,7 +235,7 @@ async fn nodes(
     let (client, server, is_local) = connect.await.map_err(|error| {
         Problem::new(
             format!("cannot use the kubeconfig: {error}"),
-            "name another one with `--kubeconfig`",
+            "pass a different one with `--kubeconfig`",
         )
     })?;
     let nodes = Api::<Node>::all(client)
@@ -245,14 +247,16 @@ async fn nodes(
             } else {
                 error.to_string()
             };
-            let problem = format!("the API at {server} does not list the nodes: {reason}");
-            Problem::new(problem, "check `kubectl get nodes` from this host")
+            let problem = format!("cannot list nodes through the API at {server}: {reason}");
+            Problem::new(
+                problem,
+                "check that `kubectl get nodes` works from this host",
+            )
         })?;
     Ok((nodes.items, (!is_local).then_some(server)))
 }
 
-/// The network that all machines share. The nodes report their addresses on it, unless these are
-/// behind NAT.
+/// Returns the shared network that contains the most node addresses, ignoring NAT addresses.
 fn network(
     machines: &IndexMap<MachineName, MachineInfo>,
     nodes: &[Node],
@@ -267,7 +271,7 @@ fn network(
     shared.iter().max_by_key(count).copied().ok_or_else(|| {
         Problem::new(
             "the machines have no network in common",
-            "name only the machines of one cluster",
+            "include only machines that belong to the same cluster",
         )
     })
 }
@@ -282,7 +286,7 @@ fn internal_ip(node: &Node) -> Option<Ipv4Addr> {
         .ok()
 }
 
-/// Finds out what a machine is. Machines that have nothing to do with the cluster are left out.
+/// Determines a machine's name, role and address. Returns `None` if it is not part of the cluster.
 async fn describe(
     fleet: &Fleet,
     machine: &MachineName,
@@ -290,12 +294,12 @@ async fn describe(
     nodes: &[Node],
     network: Ipv4Net,
 ) -> Option<FoundMachine> {
-    let is_it = |node: &&Node| {
+    let matches_machine = |node: &&Node| {
         let ip = internal_ip(node).filter(|ip| *ip != NAT);
         probe::machine(&node.name_any()) == probe::machine(facts.host())
             || ip.is_some_and(|ip| facts.addresses().any(|address| address.addr() == ip))
     };
-    let node = nodes.iter().find(is_it);
+    let node = nodes.iter().find(matches_machine);
     let is_master = |node: &Node| {
         let labels = node.labels();
         ["control-plane", "master"]
@@ -315,7 +319,7 @@ async fn describe(
         None => return None,
     };
     let name = probe::machine(&node.map_or_else(|| facts.host().to_owned(), Node::name_any));
-    // A virtual IP comes after the machine's own address, or has the prefix length 32.
+    // Take the first match: a virtual IP is listed later, or has a /32 prefix.
     let ip = facts
         .addresses()
         .find(|address| address.trunc() == network)?
@@ -334,7 +338,7 @@ async fn describe(
         ip,
         login,
         has_power,
-        zone: node.and_then(|it| it.labels().get("topology.kubernetes.io/zone").cloned()),
+        zone: node.and_then(|node| node.labels().get("topology.kubernetes.io/zone").cloned()),
     })
 }
 

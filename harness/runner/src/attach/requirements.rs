@@ -1,4 +1,4 @@
-//! What somebody else's cluster lacks of what a scenario needs.
+//! Checks an existing cluster for the programs, disks and workloads that a scenario requires.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,23 +14,24 @@ use super::access::credentials;
 use super::facts::LOGIN;
 use super::visited;
 
-/// What a scenario needs in a cluster.
+/// A scenario's requirements on an existing cluster.
 #[derive(Debug, Default)]
 pub(crate) struct Needs {
-    /// The arguments of `lacks.sh` for each machine.
+    /// The `lacks.sh` arguments for each machine.
     pub machines: BTreeMap<MachineName, BTreeSet<&'static str>>,
-    /// The kinds and names of workloads.
+    /// The workloads that must exist, as kind and name.
     pub(crate) workloads: BTreeSet<(&'static str, String)>,
 }
 
-/// What of that is missing, with the reasons.
+/// The requirements that the cluster does not meet.
 #[derive(Debug, Default)]
 pub(crate) struct UnmetRequirements {
+    /// The reason for each unmet requirement, keyed by machine and requirement.
     pub machines: BTreeMap<(MachineName, String), String>,
     pub(crate) workloads: BTreeSet<(&'static str, String)>,
 }
 
-/// Looks for what is missing. Changes nothing.
+/// Returns the `needs` that the cluster does not meet. Read-only.
 pub(crate) async fn lacks(
     cluster: &Cluster,
     needs: Needs,
@@ -46,23 +47,23 @@ pub(crate) async fn lacks(
         cluster,
         temp.path(),
     )?;
-    let look = async {
+    let check = async {
         for (machine, needs) in &needs.machines {
             let args: Vec<&str> = [cluster.layout.manifests]
                 .into_iter()
                 .chain(needs.iter().copied())
                 .collect();
             let session = fleet.connect_to(machine, LOGIN, cancel).await?;
-            let printed = session
+            let output = session
                 .script(include_str!("lacks.sh"), &args)
                 .output()
                 .await?;
-            let lines = printed
+            let lines = output
                 .stdout
                 .lines()
                 .filter_map(|line| line.split_once(' '));
             lacks.machines.extend(
-                lines.map(|(need, why)| ((machine.clone(), need.to_owned()), why.to_owned())),
+                lines.map(|(need, reason)| ((machine.clone(), need.to_owned()), reason.to_owned())),
             );
         }
         if !needs.workloads.is_empty() {
@@ -84,7 +85,7 @@ pub(crate) async fn lacks(
         }
         Ok(())
     };
-    let looked: Result<(), Error> = look.await;
+    let result: Result<(), Error> = check.await;
     fleet.close().await;
-    looked.map(|()| lacks)
+    result.map(|()| lacks)
 }

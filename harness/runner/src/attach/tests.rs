@@ -5,7 +5,7 @@ fn facts(text: &str) -> MachineInfo {
 }
 
 #[test]
-fn distributions_are_recognized_by_their_units_and_files() {
+fn distribution_is_detected_from_units_and_files() {
     for (printed, distribution) in [
         (
             "has /etc/kubernetes/admin.conf\nruns etcd\nruns kubelet\n",
@@ -26,7 +26,7 @@ fn distributions_are_recognized_by_their_units_and_files() {
 }
 
 #[test]
-fn the_network_is_the_one_with_the_addresses_of_the_nodes() {
+fn network_prefers_the_subnet_with_node_addresses() {
     let machine = |last: u8| {
         let text = format!(
             "host m{last}\naddress 10.0.2.15/24\naddress 10.5.0.{last}/24\naddress 10.6.0.{last}/24\n"
@@ -53,7 +53,7 @@ fn discovery_prefers_subnets_to_host_addresses() {
 }
 
 #[test]
-fn a_cluster_file_can_be_read_back() {
+fn to_yaml_writes_a_loadable_cluster_file() {
     let machine = |name: &str, role, last, login, has_power| FoundMachine {
         name: name.to_owned(),
         role,
@@ -96,7 +96,7 @@ fn a_cluster_file_can_be_read_back() {
 }
 
 #[test]
-fn a_machine_cannot_write_commands_into_the_cluster_file_with_its_name() {
+fn to_yaml_rejects_command_injection_in_machine_names() {
     let name =
         "m1: { role: master, ip: 167772161, ssh: m1, power: { off: id, on: id, state: id } } #"
             .to_owned();

@@ -1,4 +1,4 @@
-//! What a run does for the balancers of a cluster that Quorate built.
+//! Prepares API access through the load balancers of a cluster that Quorate built.
 
 use std::net::SocketAddr;
 
@@ -9,24 +9,28 @@ use quorate_engine::failure::{Result, run_error, stopped};
 use crate::attach;
 use crate::testbed::Testbed;
 
-/// Starts keepalived where it does not run. The check scripts of many users stop it when the
-/// balancer has stopped, so an earlier run may have left it that way.
+/// Starts keepalived if the user supplied its configuration. Many health check scripts stop
+/// keepalived when the proxy is down, so an earlier run may have left it stopped.
 pub(super) async fn revive(testbed: &Testbed) -> Result<()> {
     let Testbed { fleet, cancel, .. } = testbed;
     let cluster = &testbed.scenario.cluster;
-    let is_own = Recipe::of(cluster).is_some_and(|it| !it.load_balancer.keepalived.is_empty());
-    let each = cluster.balancers().filter(|_| is_own).map(async |machine| {
-        let ssh = fleet.ssh(&machine.name).map_err(run_error)?;
-        let start = ssh.command(["systemctl", "start", "keepalived"]);
-        start
-            .run_async(cancel)
-            .await
-            .map_err(|error| stopped(&error, cancel))
-    });
+    let has_user_config =
+        Recipe::of(cluster).is_some_and(|recipe| !recipe.load_balancer.keepalived.is_empty());
+    let each = cluster
+        .balancers()
+        .filter(|_| has_user_config)
+        .map(async |machine| {
+            let ssh = fleet.ssh(&machine.name).map_err(run_error)?;
+            let start = ssh.command(["systemctl", "start", "keepalived"]);
+            start
+                .run_async(cancel)
+                .await
+                .map_err(|error| stopped(&error, cancel))
+        });
     try_join_all(each).await.map(drop)
 }
 
-/// Lets the clients on this host use any master that answers, if only the workers have balancers.
+/// If only the workers run load balancers, starts one on this host for Quorate's own clients.
 pub(super) async fn use_all_masters(testbed: &Testbed) -> Result<()> {
     let Some(servers) = servers(testbed) else {
         return Ok(());
@@ -35,7 +39,7 @@ pub(super) async fn use_all_masters(testbed: &Testbed) -> Result<()> {
     testbed.access.use_server(address).map_err(run_error)
 }
 
-/// Gives the kubeconfig an address that still works after this process has ended.
+/// Undoes [`use_all_masters`], so that the kubeconfig still works after this process exits.
 pub(super) fn use_first_master(testbed: &Testbed) -> Result<()> {
     match servers(testbed).filter(|_| testbed.access.identity().exists()) {
         Some(servers) => testbed.access.use_server(servers[0]).map_err(run_error),
@@ -43,9 +47,11 @@ pub(super) fn use_first_master(testbed: &Testbed) -> Result<()> {
     }
 }
 
-/// The API servers, if this host has no balancer in front of them.
+/// Returns the API server addresses if only the workers run load balancers, and `None` otherwise.
 pub(super) fn servers(testbed: &Testbed) -> Option<Vec<SocketAddr>> {
     let cluster = &testbed.scenario.cluster;
-    let servers = cluster.masters().map(|it| (it.ip, cluster.api_port).into());
+    let servers = cluster
+        .masters()
+        .map(|master| (master.ip, cluster.api_port).into());
     cluster.has_local_balancers().then(|| servers.collect())
 }

@@ -1,4 +1,5 @@
-//! Runs a scenario on a new cluster: starts machines with Vagrant, and provisions them.
+//! Builds a new cluster and runs a scenario on it. Vagrant starts the machines, and the builder
+//! provisions them.
 
 use std::sync::Arc;
 
@@ -29,7 +30,7 @@ pub(super) async fn run(
     recipe: &Recipe,
     image: &NodeImage,
 ) -> Result<Outcome> {
-    // Moves the machines to a free network, unless the user has chosen one.
+    // Move the machines to a free network, unless the user chose one.
     let before = context.scenario.cluster.network;
     let _reservation =
         network::reserve(&Host::here(), provider, &mut context.scenario.cluster).await;
@@ -37,7 +38,7 @@ pub(super) async fn run(
     context.own.network = network;
     if network != before {
         context.recorder.notice(format!(
-            "the machines use the network {network}, because {before} is not available"
+            "using the network {network} because {before} is not available"
         ));
     }
     context.record_settings(None);
@@ -67,7 +68,7 @@ pub(super) async fn run(
     Ok(cluster.run(bring_up.boxed_local()).await)
 }
 
-/// Adds the machines to the ledger before they exist, and writes their Vagrantfile.
+/// Records the machines in the ledger before they are created, and writes the Vagrantfile.
 fn prepare(testbed: &Testbed, machines: &BuiltMachines) -> Result<()> {
     let Testbed {
         directory,
@@ -99,7 +100,7 @@ async fn start(testbed: &Testbed, machines: &BuiltMachines, recipe: &Recipe) -> 
         )
         .await;
     if started.is_err() {
-        // The state of each machine helps to find out why.
+        // Record each machine's state for the failure report.
         testbed.fleet.record_states(&CancellationToken::new()).await;
     }
     end(

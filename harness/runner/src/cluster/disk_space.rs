@@ -1,4 +1,4 @@
-//! Watches the free space of this host, where the disks of built machines grow.
+//! Monitors free disk space on this host, where the machines' disks grow during a run.
 
 use std::path::Path;
 use std::time::Duration;
@@ -6,13 +6,13 @@ use std::time::Duration;
 use quorate_model::problem::Problem;
 use quorate_providers::machine::provider::Provider;
 
-/// The time between two looks at the free space of the host.
+/// The polling interval for free space.
 const SPACE_INTERVAL: Duration = Duration::from_millis(200);
-/// With fewer free bytes than this, the disk of the host may have been full between two looks.
+/// The minimum free space in bytes. Below this, the disk may have filled up between two polls.
 const RESERVE: u64 = 256 << 20;
 
-/// Waits until the host runs out of space, and returns the message. Machines then get I/O errors
-/// although their own disks are not full.
+/// Waits until the host runs out of space, and returns the error message. Machines on a full host
+/// get I/O errors even though their own disks have room.
 pub(super) async fn exhausted(provider: &dyn Provider) -> String {
     let Some(directory) = provider.storage().await else {
         return std::future::pending().await;
@@ -25,18 +25,18 @@ pub(super) async fn exhausted(provider: &dyn Provider) -> String {
     }
 }
 
-/// Says so if the disk of a directory has fewer than `reserve` bytes left.
+/// Returns a problem if the file system of `directory` has fewer than `reserve` bytes free.
 fn low_space_error(directory: &Path, reserve: u64) -> Option<Problem> {
     let disk = rustix::fs::statvfs(directory).ok()?;
     let free = disk.f_bavail.saturating_mul(disk.f_frsize);
     (free < reserve).then(|| {
         Problem::new(
             format!(
-                "the disk of this host is full: {} has only {} MiB left for the machines",
+                "the host's disk is full: {} has only {} MiB left for the machines",
                 directory.display(),
                 free >> 20
             ),
-            "free some space",
+            "free up disk space",
         )
     })
 }
@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_host_lacks_space_if_less_than_the_reserve_is_free() {
+    fn low_space_error_triggers_below_the_reserve() {
         let directory = std::env::temp_dir();
         assert_eq!(low_space_error(&directory, 1), None);
         assert!(low_space_error(&directory, u64::MAX).is_some());

@@ -1,5 +1,5 @@
-//! Runs a scenario on a cluster that Quorate builds or has built. Meanwhile, this host serves the
-//! container images and the volumes of that cluster.
+//! Runs a scenario on a cluster that Quorate built, whether new, reused or persistent. During the
+//! run, this host serves the cluster's container images and provisions its volumes.
 
 use std::time::Duration;
 
@@ -19,23 +19,24 @@ use crate::testbed::{ClusterCondition, PersistentClusterState, Testbed, secrets}
 use crate::workload::clear::{ClearScope, clear_until_done};
 use crate::{Ending, workload};
 
-/// The output of Vagrant, in the run's directory.
+/// The path of Vagrant's log, relative to the run directory.
 const VAGRANT_LOG: &str = "logs/vagrant.log";
 
-/// A cluster that Quorate builds or has built, as one run uses it.
+/// A Quorate-built cluster, for the duration of one run.
 pub(super) struct DisposableCluster<'a> {
     pub(super) machines: BuiltMachines,
     pub(super) testbed: Testbed,
     /// Whether the run builds a new cluster after a [`startup_failure`](Self::startup_failure).
     pub(super) is_replaceable: bool,
     context: &'a Context,
-    /// The directory of the run that builds or has built the cluster.
+    /// The directory of the run that created the cluster. For a new cluster, this is the current
+    /// run.
     owner: &'a RunDirectory,
 }
 
 impl<'a> DisposableCluster<'a> {
-    /// Describes the cluster of the run in `owner`, without touching its machines. `persistent` is
-    /// present if the cluster stays until `quorate down`.
+    /// Creates a handle to the cluster in `owner` without touching its machines. `persistent` is
+    /// set for the persistent cluster.
     pub(super) fn new(
         context: &'a Context,
         owner: &'a RunDirectory,
@@ -97,8 +98,8 @@ impl<'a> DisposableCluster<'a> {
         let ended = images::blame(ended, registry.problem().or(volumes.problem()));
 
         if self.is_replaceable && self.startup_failure(&ended).is_some() {
-            // There is no fault to revert. This also skips the diagnosis, which would be about a
-            // cluster that does not decide the verdict.
+            // No fault has been injected yet. Marking faults as reverted also skips the diagnosis,
+            // which is pointless for a cluster that is about to be replaced.
             testbed.reverted.get_or_init(|| Ok(()));
         }
         let reverted = execution.wind_down(&ended).await;
@@ -118,8 +119,8 @@ impl<'a> DisposableCluster<'a> {
         }
     }
 
-    /// Returns the reason if the run `ended` before the cluster passed its first health check,
-    /// unless the run was interrupted.
+    /// Returns the reason if the run failed before the cluster passed its first health check. An
+    /// interrupt does not count as a failure.
     pub(super) fn startup_failure(&self, ended: &Result<()>) -> Option<String> {
         match ended {
             Err(failure @ (Failure::Failed(_) | Failure::Unhealthy(_) | Failure::Error(_)))
@@ -131,7 +132,7 @@ impl<'a> DisposableCluster<'a> {
         }
     }
 
-    /// Whether later runs will use the cluster, given that all faults were reverted.
+    /// Returns whether later runs will use the cluster, assuming that all faults were reverted.
     fn is_kept(&self, ended: &Result<()>) -> bool {
         let is_unchanged = match self.testbed.condition.get() {
             ClusterCondition::Blameless => true,
@@ -175,7 +176,7 @@ impl<'a> DisposableCluster<'a> {
     }
 }
 
-/// Makes kubelet start a container that ends as quickly as in a new cluster.
+/// Resets kubelet's restart backoff, so that containers restart as quickly as on a new cluster.
 async fn clear_restarts(Testbed { fleet, .. }: &Testbed) -> Result<()> {
     let each = fleet.machines().map(async |machine| {
         let ssh = fleet.ssh(&machine.name).map_err(run_error)?;

@@ -1,4 +1,4 @@
-//! Serves container images to the machines of a run, and remembers them for later runs.
+//! Serves container images to a run's machines, and records their digests for later runs.
 
 use std::io::ErrorKind;
 
@@ -12,10 +12,10 @@ use tokio_util::sync::CancellationToken;
 use crate::state::{RunDirectory, StoreError};
 use crate::testbed::Testbed;
 
-/// The images that a cluster has used, in the run's directory.
+/// The file in the run directory that maps the cluster's image names to digests.
 const USED: &str = "images.json";
 
-/// Serves images to the nodes that the run in `directory` builds or built.
+/// Starts the registry for the cluster created by the run in `directory`.
 pub(super) fn serve(images: &Images, testbed: &Testbed, directory: &RunDirectory) -> Registry {
     let fleet = &testbed.fleet;
     let nodes = testbed.scenario.cluster.nodes();
@@ -28,7 +28,8 @@ pub(super) fn serve(images: &Images, testbed: &Testbed, directory: &RunDirectory
     )
 }
 
-/// The cluster is not at fault if Quorate has not given it an image or a volume that it asked for.
+/// Turns a failure into an error if Quorate itself could not provide an image or a volume, as
+/// described by `problem`. The cluster is not at fault in that case.
 pub(super) fn blame(ended: Result<()>, problem: Option<String>) -> Result<()> {
     match (ended, problem) {
         (Err(failure @ (Failure::Failed(_) | Failure::Violated(_))), Some(problem)) => {
@@ -39,12 +40,12 @@ pub(super) fn blame(ended: Result<()>, problem: Option<String>) -> Result<()> {
     }
 }
 
-/// Remembers the images of a cluster that outlives its run.
+/// Records the image digests of a cluster that outlives its run.
 pub(super) fn save(images: &Images, directory: &RunDirectory) -> Result<(), StoreError> {
     write(&images.digests(), directory)
 }
 
-/// The same for new names only. The nodes still have the old images of the others.
+/// Like [`save`], but keeps the digests of known names, because the nodes still have those images.
 pub(super) fn add(images: &Images, directory: &RunDirectory) -> Result<(), StoreError> {
     let mut digests = images.digests();
     digests.extend(used(directory)?);
@@ -57,7 +58,7 @@ fn write(digests: &Digests, directory: &RunDirectory) -> Result<(), StoreError> 
     std::fs::write(&path, json).map_err(StoreError::file(&path))
 }
 
-/// The images that the cluster of the run in `directory` has used.
+/// Returns the image digests recorded for the cluster created by the run in `directory`.
 pub(super) fn used(directory: &RunDirectory) -> Result<Digests, StoreError> {
     let path = directory.path().join(USED);
     match std::fs::read(&path).and_then(|json| Ok(serde_json::from_slice(&json)?)) {
@@ -66,8 +67,8 @@ pub(super) fn used(directory: &RunDirectory) -> Result<Digests, StoreError> {
     }
 }
 
-/// Whether the names of all images that a cluster has used still stand for the same images. Its
-/// nodes would not pull a newer one.
+/// Returns whether every image that the cluster has used still resolves to the same digest. Nodes
+/// would not pull a newer image with the same name.
 pub(super) async fn are_current(
     images: &Images,
     directory: &RunDirectory,
@@ -77,7 +78,7 @@ pub(super) async fn are_current(
     let Ok(used) = used(directory) else {
         return false;
     };
-    let names = used.keys().filter_map(|it| ImageName::parse(it));
+    let names = used.keys().filter_map(|name| ImageName::parse(name));
     let names: Vec<_> = names.map(|name| (name, None)).collect();
     let Ok(current) = images.fetch(&names, cancel).await else {
         return false;
@@ -98,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_that_lacks_an_image_is_broken_and_never_failed() {
+    fn blame_turns_failures_into_errors_if_an_image_is_missing() {
         let problem = || Some("no image".to_owned());
         let no_pod = || quorate_model::Mismatch::new("no pod");
         for failure in [
@@ -107,7 +108,7 @@ mod tests {
             Failure::Error("no pod".into()),
         ] {
             let blamed = blame(Err(failure), problem());
-            assert!(matches!(blamed, Err(Failure::Error(it)) if it == "no pod\nno image"));
+            assert!(matches!(blamed, Err(Failure::Error(reason)) if reason == "no pod\nno image"));
         }
         let failed = blame(Err(Failure::Failed(no_pod())), None);
         assert!(matches!(failed, Err(Failure::Failed(_))));

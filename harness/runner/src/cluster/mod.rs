@@ -1,14 +1,14 @@
-//! Gets the cluster for a run, and releases it afterwards.
+//! Acquires a cluster for a run, and releases it afterwards.
 //!
-//! There are four ways to get one. Each yields a [`Testbed`] and hands it to [`crate::execute`]:
+//! There are four ways to acquire a cluster. Each passes a [`Testbed`] to [`crate::execute`]:
 //!
 //! - [`build`] creates a new cluster.
-//! - [`reuse`] takes the cluster that the previous run has left.
-//! - [`persistent`] borrows the cluster of `quorate up`.
-//! - [`existing`] connects to a cluster that somebody else built.
+//! - [`reuse`] takes over the cluster left by the previous run.
+//! - [`persistent`] borrows the cluster created by `quorate up`.
+//! - [`existing`] connects to a cluster that Quorate did not build.
 //!
-//! The first three share [`prepare`] and [`disposable`], and their machines are removed in the end.
-//! An existing cluster is locked and restored instead. [`teardown`] carries out either.
+//! The first three share [`prepare`] and [`disposable`], and their machines are eventually removed.
+//! An existing cluster is locked and restored instead. [`teardown`] handles both cases.
 
 mod balancer;
 mod build;
@@ -54,10 +54,10 @@ use crate::state::{RunDirectory, RunLock};
 use crate::testbed::{PersistentClusterState, Testbed};
 use crate::{Ending, Options};
 
-/// Gets a cluster and runs the scenario on it. `left` is the cluster of the previous run.
+/// Acquires a cluster and runs the scenario on it. `left` is the cluster left by the previous run.
 pub(crate) async fn run(context: &mut Context, left: Option<ReusableCluster>) -> Result<Outcome> {
     context.left = left;
-    // Without `dyn`, the futures of callers are nested more deeply than the compiler allows.
+    // Box each stage, or the callers' futures would exceed the compiler's recursion limit.
     if let Some(attachment) = context.scenario.cluster.attachment().cloned() {
         return existing::run(context, &attachment).boxed_local().await;
     }
@@ -88,8 +88,8 @@ pub(crate) async fn run(context: &mut Context, left: Option<ReusableCluster>) ->
         .await
 }
 
-/// The inputs of a run, and the clusters that it holds. Those must be stored here as soon as the
-/// run holds them, so that [`release`] finds them after an error or a panic.
+/// A run's inputs and the clusters that it holds. Store a cluster here as soon as it is acquired,
+/// so that [`release`] finds it after an error or a panic.
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(crate) scenario: Scenario,
@@ -98,28 +98,28 @@ pub(crate) struct Context {
     pub(crate) input: StepInput,
     cancel: CancellationToken,
     recorder: Recorder,
-    /// The container images that the machines get.
+    /// The container images served to the machines.
     images: Images,
-    /// The workloads to install, once they are rendered.
+    /// The workloads to install. Empty until they are rendered.
     workloads: Workloads,
-    /// The cluster that this run builds, unless it gets another. It also holds the run's lock.
+    /// The cluster that this run builds if it cannot use another. Also holds the run's lock.
     own: ReusableCluster,
     /// The cluster that an earlier run left, until it is removed.
     left: Option<ReusableCluster>,
-    /// The persistent cluster, if the run has taken it.
+    /// The persistent cluster, if this run has borrowed it.
     borrowed: Option<BorrowedCluster>,
 }
 
-/// The result of a run, and how it leaves its cluster.
+/// The result of a run, and the state of its cluster.
 pub(crate) struct Outcome {
     pub(crate) result: Result<()>,
-    /// Whether the cluster is as it was built, as far as this run knows. The health check of the next one
-    /// decides whether it is healthy.
+    /// Whether the run left no known changes in the cluster. The next run's health check decides
+    /// whether the cluster is healthy.
     pub(crate) is_intact: bool,
 }
 
 impl From<Failure> for Outcome {
-    /// The run has stopped before it could release a cluster.
+    /// Creates the outcome of a run that stopped before it could execute the scenario.
     fn from(failure: Failure) -> Self {
         Self {
             result: Err(failure),
@@ -159,12 +159,13 @@ impl Context {
         }
     }
 
-    /// The directory of this run.
+    /// Returns this run's directory.
     pub(crate) fn directory(&self) -> &RunDirectory {
         &self.own.directory
     }
 
-    /// Unlocks the run, and returns the cluster for the next one. `ending` comes from [`release`].
+    /// Releases the run's lock and returns the cluster for the next run. `ending` is the value
+    /// returned by [`release`].
     pub(crate) fn into_next_cluster(self, ending: Ending) -> Option<ReusableCluster> {
         match ending {
             Ending::Leave => Some(self.left.unwrap_or(self.own)),
@@ -173,8 +174,8 @@ impl Context {
         }
     }
 
-    /// Records the settings of the run. `origin` describes a cluster that the run has not built: a
-    /// baseline never mixes runs that differ in it.
+    /// Records the run's settings. `origin` is set if the run did not build its cluster. A baseline
+    /// never mixes runs with different origins.
     fn record_settings(&self, origin: Option<&str>) {
         let mut settings = settings::of(&self.scenario);
         settings.extend(self.workloads.settings());
@@ -191,7 +192,7 @@ impl Context {
         persistent: Option<PersistentClusterState>,
     ) -> Testbed {
         let cluster = &self.scenario.cluster;
-        // Faults end with the machines, unless those outlive the run.
+        // Active faults need to be in the ledger only if the machines outlive the run.
         let active = if persistent.is_some() || !cluster.disposable {
             owner.fault_tracker(Vec::new())
         } else {

@@ -1,5 +1,5 @@
-//! The steps before a run gets its cluster: choosing a provider, fetching software and images, and
-//! rendering the workloads. They change no machine.
+//! Preparation before a run acquires its cluster: choosing a provider, fetching software and
+//! images, and rendering workloads. No machine is touched.
 
 use std::io::IsTerminal;
 
@@ -16,8 +16,8 @@ use super::{Context, software};
 use crate::execute::require_support;
 use crate::render::Workloads;
 
-/// Chooses the provider, and checks that it supports the scenario. `running` names the provider of
-/// the persistent cluster, which needs no host checks: they take seconds.
+/// Chooses the provider and checks that it supports the scenario. `running` is the persistent
+/// cluster's provider, which skips the slow host checks.
 pub(super) async fn provider(
     context: &Context,
     running: Option<&str>,
@@ -38,7 +38,7 @@ pub(super) async fn provider(
             };
             Ok(ChosenProvider {
                 provider: providers::by_name(name)?,
-                reason: "as for `quorate up`",
+                reason: "used by the persistent cluster",
                 skipped: Vec::new(),
             })
         });
@@ -67,15 +67,15 @@ pub(super) async fn provider(
     end(&span, choose.await)
 }
 
-/// Gets the node image and the container images, and renders the workloads.
+/// Fetches the node image and the container images, and renders the workloads.
 pub(super) async fn software(
     context: &mut Context,
     provider: &dyn Provider,
     recipe: &Recipe,
 ) -> Result<NodeImage> {
     let cancel = &context.cancel.clone();
-    let brought = context.images.bring(&recipe.images, cancel).await;
-    brought.map_err(|error| stopped(&error, cancel))?;
+    let loaded = context.images.bring(&recipe.images, cancel).await;
+    loaded.map_err(|error| stopped(&error, cancel))?;
 
     let options = &context.options;
     let request = software::request(&context.scenario, &recipe.kubernetes, &options.sources);
@@ -100,13 +100,13 @@ pub(super) async fn software(
     Ok(image)
 }
 
-/// Renders the workloads, for this Kubernetes if Quorate builds the cluster.
+/// Renders the workloads. `kubernetes` is the cluster's release, or `None` for an existing cluster.
 pub(super) async fn render(context: &mut Context, kubernetes: Option<&Binaries>) -> Result<()> {
-    let takes_time = context
+    let is_slow = context
         .scenario
         .workload_parts()
         .any(|part| !part.is_shipped());
-    let span = takes_time.then(|| context.recorder.span(Phase::Prepare, "render the workload"));
+    let span = is_slow.then(|| context.recorder.span(Phase::Prepare, "render the workload"));
     let rendered = Workloads::render(&context.scenario, kubernetes, &context.cancel).await;
     let rendered = rendered.map_err(|error| stopped(&error, &context.cancel));
     context.workloads = match span {

@@ -1,4 +1,5 @@
-//! Reports the connections and lookups that the fence has refused. They show what a workload depends on.
+//! Reports the connections that the egress firewall refused, and lookups of external DNS names.
+//! Both reveal a workload's external dependencies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -17,7 +18,7 @@ use crate::testbed::Testbed;
 
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// An entry of the set `refused` in firewall.nft.
+/// An entry of the `refused` set in `firewall.nft`.
 #[derive(Debug, Deserialize)]
 struct RefusedConnection {
     from: String,
@@ -32,32 +33,38 @@ impl RefusedConnection {
     }
 }
 
-/// What a machine says about its fence.
+/// The egress firewall's state on one machine.
 struct FirewallReport {
-    /// `None` if something has removed or changed the fence.
+    /// The refused connections, or `None` if the firewall was removed or modified.
     connections: Option<Vec<RefusedConnection>>,
-    /// The address of each pod that has looked up an outside name, with that name.
+    /// External DNS lookups, as pod address and queried name.
     lookups: Vec<(String, String)>,
 }
 
-/// Notes under the verdict what each sender has tried to reach.
+/// Records a caveat for each pod or machine that tried to reach something outside the cluster.
 pub(super) async fn report(testbed: &Testbed, in_containers: bool) {
     let fleet = &testbed.fleet;
-    let note = |message| testbed.recorder.record(EventKind::Caveat { message });
+    let caveat = |message| testbed.recorder.record(EventKind::Caveat { message });
     let each = fleet
         .machines()
-        .map(async |it| Some((&it.name, query_firewall(testbed, &it.name).await?)));
+        .map(async |machine| Some((&machine.name, query_firewall(testbed, &machine.name).await?)));
     let mut refused = Vec::new();
     let mut lookups = Vec::new();
     for (machine, report) in join_all(each).await.into_iter().flatten() {
         lookups.extend(report.lookups);
         match report.connections {
-            Some(connections) => refused.extend(connections.into_iter().map(|it| (machine, it))),
-            None if in_containers => note(format!(
-                "something removed the fence inside {machine}. The fence on this host does not list what it refuses"
+            Some(connections) => refused.extend(
+                connections
+                    .into_iter()
+                    .map(|connection| (machine, connection)),
+            ),
+            None if in_containers => caveat(format!(
+                "the egress firewall inside {machine} was removed. The host's firewall still \
+                 applies, but does not list refused connections"
             )),
-            None => note(format!(
-                "something removed the fence of {machine}, so its packets could leave the cluster"
+            None => caveat(format!(
+                "the egress firewall on {machine} was removed, so its packets could leave the \
+                 cluster"
             )),
         }
     }
@@ -65,34 +72,42 @@ pub(super) async fn report(testbed: &Testbed, in_containers: bool) {
         return;
     }
     let pods = testbed.list::<Pod>("").await.unwrap_or_default();
-    // Clients call a new Service before it works.
+    // Ignore Service addresses: clients often call a new Service before its rules exist.
     refused.retain(|(_, connection)| !is_for_services(testbed, connection.to));
-    let refused = refused.into_iter().map(|(machine, it)| {
-        let sender = pod_at(&pods, &it.from).unwrap_or_else(|| format!("{machine} ({})", it.from));
-        (sender, it.destination())
+    let refused = refused.into_iter().map(|(machine, connection)| {
+        let sender = pod_at(&pods, &connection.from)
+            .unwrap_or_else(|| format!("{machine} ({})", connection.from));
+        (sender, connection.destination())
     });
     for (sender, destinations) in by_sender(refused) {
-        note(format!(
-            "the fence refused connections from {sender} to {destinations}. `allow-egress` in the topology lets them pass"
+        caveat(format!(
+            "the egress firewall refused connections from {sender} to {destinations}. To permit \
+             them, add `allow-egress` to the topology"
         ));
     }
     let lookups = lookups
         .into_iter()
         .map(|(from, name)| (pod_at(&pods, &from).unwrap_or(from), name));
     for (sender, names) in by_sender(lookups) {
-        note(format!(
-            "{sender} looked up {names}, but the cluster knows no outside names"
+        caveat(format!(
+            "{sender} looked up {names}, but the cluster cannot resolve external names"
         ));
     }
 }
 
-/// Whether an address is in the range of Services. The fence drops such packets without an answer.
+/// Returns whether `address` is in the Service subnet. The firewall drops such packets silently.
 fn is_for_services(testbed: &Testbed, address: Ipv4Addr) -> bool {
     let recipe = Recipe::of(&testbed.scenario.cluster);
-    recipe.is_some_and(|it| it.kubernetes.kubeadm.service_subnet().contains(&address))
+    recipe.is_some_and(|recipe| {
+        recipe
+            .kubernetes
+            .kubeadm
+            .service_subnet()
+            .contains(&address)
+    })
 }
 
-/// Each sender with a list of its destinations.
+/// Groups attempts by sender, joining each sender's destinations with commas.
 fn by_sender(
     attempts: impl Iterator<Item = (String, String)>,
 ) -> impl Iterator<Item = (String, String)> {
@@ -104,45 +119,46 @@ fn by_sender(
         .map(|(sender, destinations)| (sender, Vec::from_iter(destinations).join(", ")))
 }
 
-/// `None` if the machine does not answer, or has not got its fence yet.
+/// Reads a machine's firewall state. Returns `None` if it is unreachable or has no firewall yet.
 async fn query_firewall(testbed: &Testbed, machine: &MachineName) -> Option<FirewallReport> {
     let age = testbed.recorder.now().since_start().ceil().to_string();
     let ssh = testbed.fleet.ssh(machine).ok()?;
     let script = ssh.script(include_str!("refused.sh"), &[&age]);
     let output = script.deadline(testbed.fleet.timeout(DEADLINE)).output();
-    let printed = output.await.ok()?.stdout;
-    let mut lines = printed.lines();
+    let stdout = output.await.ok()?.stdout;
+    let mut lines = stdout.lines();
     Some(FirewallReport {
         connections: lines.next().and_then(parse),
         lookups: lines.filter_map(outside_lookup).collect(),
     })
 }
 
-/// Resolvers also ask the outside for the short name of a Service that does not exist yet.
+/// Parses a lookup, ignoring Service names. Those also leave the cluster if the Service does not
+/// exist yet.
 fn outside_lookup(line: &str) -> Option<(String, String)> {
     let (pod, name) = line.trim_end_matches('.').split_once(' ')?;
     (name.contains('.') && !name.ends_with(".svc")).then(|| (pod.to_owned(), name.to_owned()))
 }
 
-/// Reads the set `refused`, as nft prints it.
-fn parse(printed: &str) -> Option<Vec<RefusedConnection>> {
-    let listed: Value = serde_json::from_str(printed).ok()?;
+/// Parses the `refused` set from nft's JSON output.
+fn parse(stdout: &str) -> Option<Vec<RefusedConnection>> {
+    let listed: Value = serde_json::from_str(stdout).ok()?;
     let entries = listed["nftables"][1]["set"]["elem"]
         .as_array()
         .into_iter()
         .flatten();
     Some(
         entries
-            .filter_map(|it| RefusedConnection::deserialize(&it["concat"]).ok())
+            .filter_map(|entry| RefusedConnection::deserialize(&entry["concat"]).ok())
             .collect(),
     )
 }
 
 fn pod_at(pods: &[Pod], address: &str) -> Option<String> {
     let pod = pods.iter().find(|pod| {
-        pod.status
-            .as_ref()
-            .is_some_and(|it| it.pod_ip.as_deref() == Some(address) && it.pod_ip != it.host_ip)
+        pod.status.as_ref().is_some_and(|status| {
+            status.pod_ip.as_deref() == Some(address) && status.pod_ip != status.host_ip
+        })
     })?;
     Some(format!("the pod {}/{}", pod.namespace()?, pod.name_any()))
 }

@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
-# Prints the connections that the fence of this machine has refused, as one line of JSON. That line is empty if something has changed the
-# fence. Then prints `POD_ADDRESS NAME` for each outside name that the DNS was asked for in the last SECONDS: refused.sh SECONDS
+# Prints the connections that this machine's egress firewall refused, as one line of JSON. The line
+# is empty if the firewall was modified. Then prints `POD_ADDRESS NAME` for each external DNS lookup
+# in the last SECONDS.
+# Usage: refused.sh SECONDS
 [ -e /etc/quorate-firewall.nft ] || exit 1
 rules() { nft --terse list table inet quorate-firewall 2> /dev/null; }
 
 before=$(rules) refused=$(nft --json list set inet quorate-firewall refused 2> /dev/null)
-# The next run starts with an empty list.
+# Reload the rules, so that the next run starts with an empty set.
 nft --file /etc/quorate-firewall.nft || exit 1
 if [ "$before" = "$(rules)" ]; then echo "$refused"; else echo; fi
 

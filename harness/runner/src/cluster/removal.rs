@@ -1,4 +1,4 @@
-//! Removes what the ledger of a run lists.
+//! Removes the resources listed in a run's ledger, at the end of a run or for `quorate clean`.
 
 use std::io::Write;
 use std::path::Path;
@@ -11,8 +11,8 @@ use quorate_providers::machine::providers;
 use super::existing::restoration::{Restoration, RestorationNotes};
 use crate::state::{Entry, Owner, RunDirectory, StoreError, remove_directory};
 
-/// Removes what the selected runs have left behind, if their owner is `owner`. Prints `message` for
-/// each of them. Continues after an error, and returns the first one.
+/// Cleans up each selected run whose owner is `owner`, and prints `message` for it. Continues after
+/// errors, and returns the first one.
 pub async fn clean_up_runs(
     is_selected: fn(&RunDirectory) -> bool,
     owner: Owner,
@@ -20,7 +20,7 @@ pub async fn clean_up_runs(
 ) -> Result<(), StoreError> {
     let mut result = Ok(());
     for directory in RunDirectory::all()?.into_iter().filter(is_selected) {
-        // The lock keeps a parallel run from taking the cluster between the check and the removal.
+        // Hold the lock, so that no other run takes the cluster between the check and the removal.
         if let Ok(Some(lock)) = directory.hold()
             && directory
                 .recorded_owner(&lock)
@@ -40,9 +40,10 @@ fn report_progress(line: &str) {
 }
 
 impl RunDirectory {
-    /// Removes everything in the ledger, newest first, and the credentials, but not the evidence.
-    /// The caller must hold the run's lock. For a cluster that somebody else built, returns what
-    /// happened to each fault, and what has to stay.
+    /// Removes everything in the ledger, newest first, and then the credentials. Artifacts are
+    /// kept. The caller must hold the run's lock.
+    ///
+    /// For an existing cluster, returns notes about each fault and each object that had to be kept.
     pub async fn remove(&self) -> Result<Vec<String>, StoreError> {
         let ledger = self.ledger()?;
         let mut notes = Vec::new();
@@ -63,7 +64,7 @@ impl RunDirectory {
                     removed.await.map_err(|error| self.machines(&error))?;
                 }
                 Entry::Sockets => remove_directory(&self.sockets())?,
-                // Restoring the cluster releases its lock.
+                // If the cluster was changed, restoring it releases the lock instead.
                 Entry::Locked { file, .. } if !self.has_changed_cluster() => {
                     if let Ok(Some(restoration)) = Restoration::open(self, file) {
                         restoration.unlock().await;
@@ -84,13 +85,17 @@ impl RunDirectory {
     async fn restore(&self, file: &Path) -> Result<Vec<String>, Problem> {
         let restored = match Restoration::open(self, file) {
             Ok(Some(restoration)) => restoration.run().await,
-            Ok(None) => return Ok(vec!["its machines no longer exist".to_owned()]),
+            Ok(None) => return Ok(vec!["the cluster's machines no longer exist".to_owned()]),
             Err(error) => Err(error),
         };
         let lines = match restored {
             Ok(RestorationNotes { notes, remains }) if remains.is_empty() => return Ok(notes),
             Ok(RestorationNotes { mut notes, remains }) => {
-                notes.extend(remains.iter().map(|it| format!("still there: {it}")));
+                notes.extend(
+                    remains
+                        .iter()
+                        .map(|leftover| format!("not removed: {leftover}")),
+                );
                 notes
             }
             Err(error) => vec![error.to_string()],
@@ -98,18 +103,19 @@ impl RunDirectory {
         let run = self.run();
         Err(Problem::new(
             format!(
-                "cannot restore all of the cluster of {} after run {run}:\n  {}",
+                "cannot fully restore the cluster described by {} after run {run}:\n  {}",
                 file.display(),
                 lines.join("\n  ")
             ),
             format!(
-                "remove the cause, and run `quorate clean {run}`. If the cluster no longer exists, delete {}",
+                "fix the cause, then run `quorate clean {run}`. If the cluster no longer exists, \
+                 delete {}",
                 self.path().display()
             ),
         ))
     }
 
-    /// Removes what a run left behind, if the run has ended. Returns the same as [`Self::remove`].
+    /// Locks a finished run and calls [`Self::remove`]. Fails if the run is still in progress.
     pub async fn remove_orphan(&self) -> Result<Vec<String>, StoreError> {
         let in_progress = || {
             Problem::new(

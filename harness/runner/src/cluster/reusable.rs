@@ -1,8 +1,8 @@
-//! A cluster that one run leaves for the next. The ledger of the run that built it records whether
-//! another run has taken it.
+//! A cluster that one run leaves for the next. The ledger of the run that built the cluster records
+//! whether another run has taken it.
 //!
-//! A run leaves its cluster if it has reverted all faults and has not changed the cluster for good.
-//! The next run reuses it if it would build an identical one, and if it passes the health check.
+//! A run leaves its cluster if it reverted all faults and made no permanent change. The next run
+//! reuses the cluster if the fingerprints match and the health check passes.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -16,37 +16,38 @@ use crate::Options;
 use crate::render::Workloads;
 use crate::state::{Entry, RunDirectory, RunLock, StoreError};
 
-/// A cluster that a run holds. The run that built it counts as alive until this is dropped.
+/// A locked cluster that later runs may reuse. The run that built it counts as alive until this
+/// value is dropped.
 #[derive(Debug)]
 pub struct ReusableCluster {
-    /// The directory of the run that built it.
+    /// The directory of the run that built the cluster.
     pub(super) directory: RunDirectory,
-    /// Identifies what the cluster was built from: see [`fingerprint`].
+    /// Identifies the cluster's build inputs. See [`fingerprint`].
     pub(super) fingerprint: String,
     pub(super) network: Ipv4Net,
     pub(super) _alive: RunLock,
 }
 
-/// How many times to try to lock a run, and the pause in between. `quorate runs --machines` and `quorate clean`
-/// lock runs briefly.
+/// The number of attempts to lock a run. `quorate runs --machines` and `quorate clean` hold locks
+/// briefly.
 const ATTEMPTS: u32 = 20;
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 impl ReusableCluster {
-    /// Takes a cluster that an earlier test left, if there is one on this network, or on any.
-    /// Prefers one with this fingerprint. Any other one has to make room.
+    /// Takes a cluster left by an earlier test, restricted to `network` if set. Prefers one with
+    /// the `wanted` fingerprint. Any other is returned so that the caller can remove it to make
+    /// room.
     pub(super) async fn find(
         mut directories: Vec<RunDirectory>,
         wanted: &str,
         network: Option<Ipv4Net>,
     ) -> Result<Option<Self>, StoreError> {
-        // `quorate runs --machines` reports ledgers that cannot be read. They do not keep other clusters from
-        // being used.
+        // Skip unreadable ledgers. `quorate runs --machines` reports them.
         let left = |directory: &RunDirectory| match directory.ledger().ok()?.pop()? {
             Entry::Left {
                 fingerprint,
-                network: its,
-            } if network.is_none_or(|it| it == its) => Some((fingerprint, its)),
+                network: actual,
+            } if network.is_none_or(|required| required == actual) => Some((fingerprint, actual)),
             _ => None,
         };
         directories.retain(|directory| left(directory).is_some());
@@ -59,7 +60,7 @@ impl ReusableCluster {
                     tokio::time::sleep(RETRY_INTERVAL).await;
                     continue;
                 };
-                // Another run may have taken it before the lock.
+                // Check again: another run may have taken the cluster before the lock was acquired.
                 let Some((fingerprint, network)) = left(&directory) else {
                     break;
                 };
@@ -75,7 +76,7 @@ impl ReusableCluster {
         Ok(None)
     }
 
-    /// Leaves the cluster for a later test.
+    /// Marks the cluster as available to later tests, and releases its lock.
     pub fn leave(self) -> Result<(), StoreError> {
         self.directory.enter(&Entry::Left {
             fingerprint: self.fingerprint,
@@ -83,19 +84,19 @@ impl ReusableCluster {
         })
     }
 
-    /// Removes its machines.
+    /// Removes the cluster's machines.
     pub async fn remove(self) -> Result<(), StoreError> {
         self.directory.remove().await.map(drop)
     }
 
-    /// The run that built it.
+    /// Returns the ID of the run that built the cluster.
     pub fn run(&self) -> &str {
         self.directory.run()
     }
 }
 
-/// Identifies everything that a cluster is built from, except its network and its images. Clusters with equal
-/// fingerprints are interchangeable.
+/// Hashes everything that a cluster is built from, except its network and container images.
+/// Clusters with equal fingerprints are interchangeable.
 pub(super) fn fingerprint(
     scenario: &Scenario,
     provider: &dyn Provider,
@@ -114,7 +115,7 @@ pub(super) fn fingerprint(
     format!("{} {:x}", provider.name(), Sha256::digest(parts))
 }
 
-/// What a scenario needs from its cluster, except its network.
+/// Returns a comparable description of the cluster that a scenario needs, ignoring its network.
 fn needs(scenario: &Scenario) -> String {
     let mut cluster = scenario.cluster.clone();
     cluster.move_to(Ipv4Net::new_assert(
@@ -124,7 +125,7 @@ fn needs(scenario: &Scenario) -> String {
     format!("{} {cluster:?}", scenario.upgrades())
 }
 
-/// Whether two scenarios can run on the same cluster, as far as this is known before a run.
+/// Returns whether two scenarios can use the same cluster, as far as can be known before a run.
 pub fn can_share_cluster(one: &Scenario, other: &Scenario) -> bool {
     needs(one) == needs(other)
 }
@@ -139,8 +140,8 @@ mod tests {
         format!("172.27.{third}.0/24").parse().unwrap()
     }
 
-    /// Creates runs that have left a cluster. The number of each run is also the number of its
-    /// network.
+    /// Creates runs that have left a cluster. Each number is both the run ID and the network's
+    /// third octet.
     fn left(at: &std::path::Path, numbers: &[u8]) -> Vec<RunDirectory> {
         for third in numbers {
             std::fs::create_dir(at.join(third.to_string())).unwrap();
@@ -169,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_with_other_settings_for_kubeadm_is_not_shared() {
+    fn can_share_cluster_requires_equal_kubeadm_settings() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let with = |level: u8| {
             let kubeadm = format!("{{ apiServer: {{ extraArgs: {{ v: {level} }} }} }}");
@@ -186,7 +187,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_cluster_is_taken_once_and_can_be_left_again() {
+    async fn find_takes_a_cluster_once_until_it_is_left_again() {
         let temp = private_directory();
         let directories = left(temp.path(), &[11, 12]);
         let find = |third| ReusableCluster::find(directories.clone(), "", Some(network(third)));
@@ -196,8 +197,7 @@ mod tests {
         assert!(find(12).await.unwrap().is_none(), "it was taken twice");
         taken.leave().unwrap();
         assert_eq!(directories[1].owner().unwrap(), Owner::Left);
-        // If a run takes the cluster and ends without leaving it for another run, the cluster is
-        // orphaned.
+        // Dropping a cluster without calling `leave` orphans it.
         drop(find(12).await.unwrap().unwrap());
         assert_eq!(directories[1].owner().unwrap(), Owner::Orphaned);
         assert!(find(12).await.unwrap().is_none());
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn on_any_network_the_cluster_that_fits_comes_first() {
+    async fn find_prefers_a_matching_fingerprint() {
         let temp = private_directory();
         let directories = left(temp.path(), &[11, 12, 13]);
         for expected in ["12", "11", "13"] {
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_cluster_is_found_even_if_another_command_locks_it_briefly() {
+    async fn find_retries_a_briefly_held_lock() {
         let temp = private_directory();
         let directories = left(temp.path(), &[11]);
         let lock = directories[0].hold().unwrap();

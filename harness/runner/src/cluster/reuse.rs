@@ -1,5 +1,5 @@
-//! Runs a scenario on the cluster that an earlier run has left, if it is identical to the one that
-//! this run would build and passes the health check.
+//! Runs a scenario on the cluster left by an earlier run, if that cluster is healthy and identical
+//! to the one this run would build.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use crate::{Ending, workload};
 /// How long the cluster may take to recover from the previous run before it is replaced.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Returns `None` if the run needs a new cluster. An unsuitable one has been removed by then.
+/// Returns `None` if the run needs a new cluster, after removing any unsuitable one.
 pub(super) async fn run(
     context: &mut Context,
     provider: &dyn Provider,

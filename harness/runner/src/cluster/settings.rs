@@ -1,4 +1,4 @@
-//! The settings of a run that can influence its measurements, so that a comparison can show how two
+//! Lists the settings that can affect a run's measurements, so that a comparison can show how two
 //! runs differ.
 
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use quorate_model::text::format_size;
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
 
-/// The settings of a scenario on this host. Addresses are left out: they do not influence
+/// Returns a scenario's settings on this host. Addresses are excluded, because they do not affect
 /// measurements.
 pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
     let cluster = &scenario.cluster;
@@ -24,7 +24,10 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
     }
     let load = scenario.load.to_string();
     settings.extend((!load.is_empty()).then(|| ("load".to_owned(), load)));
-    if cluster.attachment().is_some_and(|it| it.api.is_none()) {
+    if cluster
+        .attachment()
+        .is_some_and(|attachment| attachment.api.is_none())
+    {
         settings.insert("api".to_owned(), "masters".to_owned());
     }
     let Some(recipe) = Recipe::of(cluster) else {
@@ -37,7 +40,7 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
         }));
         return settings;
     };
-    // Without `..`, so that the compiler reports new settings here.
+    // Destructure without `..`, so that adding a setting causes a compile error here.
     let Recipe {
         kubernetes,
         load_balancer,
@@ -88,7 +91,10 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
     for (name, value) in balancer::settings_in_use(load_balancer) {
         set(&format!("load-balancer.{name}"), value);
     }
-    let files: String = load_balancer.files().map(|it| it.text.as_str()).collect();
+    let files: String = load_balancer
+        .files()
+        .map(|file| file.text.as_str())
+        .collect();
     if !files.is_empty() {
         set("load-balancer.files", format!("sha256 {}", digest(&files)));
     }
@@ -98,14 +104,14 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
     settings
 }
 
-/// The values in the user's kubeadm patches by their dotted paths, and the hashes of the files that
-/// the patches refer to.
+/// Returns the values in the user's kubeadm patches, keyed by dotted path, and a hash of each file
+/// that the patches refer to.
 fn of_kubeadm(kubeadm: &Kubeadm) -> BTreeMap<String, String> {
     let mut settings = BTreeMap::new();
     for (kind, patch) in kubeadm.documents() {
         flatten(&format!("kubeadm.{kind}"), patch, &mut settings);
     }
-    // Settings appear in reports.
+    // Settings appear in reports, so drop anything that may be secret.
     let secret_words = ["token", "key", "secret", "password", "header", "extraenvs"];
     settings.retain(|path, value| {
         let path = path.to_lowercase();
@@ -118,8 +124,8 @@ fn of_kubeadm(kubeadm: &Kubeadm) -> BTreeMap<String, String> {
     settings
 }
 
-/// Adds each scalar in `value` to `settings`. A flag is named by its `name`, and any other list item
-/// by its index.
+/// Adds each scalar in `value` to `settings`. Flags are keyed by `name`, and other list items by
+/// index.
 fn flatten(path: &str, value: &Json, settings: &mut BTreeMap<String, String>) {
     match value {
         Json::Null => {}
@@ -143,7 +149,7 @@ fn flatten(path: &str, value: &Json, settings: &mut BTreeMap<String, String>) {
     }
 }
 
-/// The first 16 hexadecimal digits of a text's SHA-256 hash.
+/// Returns the first 16 hex digits of the SHA-256 hash of `text`.
 pub(super) fn digest(text: &str) -> String {
     format!("{:.16x}", Sha256::digest(text))
 }

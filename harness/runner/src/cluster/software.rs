@@ -1,4 +1,4 @@
-//! The software that a run needs, so that commands can prepare it before the run starts.
+//! Determines the software that a run needs, so that commands can fetch it before the run starts.
 
 use quorate_builder::recipe::{Kubernetes, Recipe};
 use quorate_engine::scenario::Scenario;
@@ -7,7 +7,7 @@ use quorate_providers::artifact::{SoftwareRequest, Sources, Upgrade};
 use super::persistent::PersistentCluster;
 use crate::Options;
 
-/// The software for a scenario. `kubernetes` comes from the recipe of the scenario's topology.
+/// Returns the software request for a scenario. `kubernetes` comes from the topology's recipe.
 pub fn request(scenario: &Scenario, kubernetes: &Kubernetes, sources: &Sources) -> SoftwareRequest {
     SoftwareRequest {
         version: kubernetes.version.clone(),
@@ -21,11 +21,11 @@ pub fn request(scenario: &Scenario, kubernetes: &Kubernetes, sources: &Sources) 
     }
 }
 
-/// The software for the cluster that a run will create. `None` if the run uses an existing
-/// cluster, or the persistent cluster of `quorate up`.
+/// Returns the software request for the cluster that a run will build, or `None` if the run uses an
+/// existing or persistent cluster.
 pub fn request_for_new_cluster(scenario: &Scenario, options: &Options) -> Option<SoftwareRequest> {
     let recipe = Recipe::of(&scenario.cluster)?;
-    // The run itself reports a persistent cluster that cannot be read.
+    // Ignore read errors here. The run reports them.
     let persistent = PersistentCluster::find().ok().flatten();
     let uses_persistent = options.uses_persistent
         && persistent

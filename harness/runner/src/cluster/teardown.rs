@@ -1,4 +1,4 @@
-//! Carries out the [`Ending`] of a run's cluster.
+//! Releases a run's cluster according to its [`Ending`].
 
 use futures::FutureExt;
 use quorate_engine::failure::{Result, end, run_error};
@@ -30,15 +30,18 @@ pub(crate) async fn release(context: &mut Context, is_intact: bool) -> (Ending, 
     (ending, clean_up(context, ending).await)
 }
 
-/// Gives the cluster of `quorate up` back, without anything of this run in it.
+/// Removes this run's leftovers from the persistent cluster and releases it.
 async fn return_cluster(context: &Context, taken: BorrowedCluster, is_intact: bool) -> Result<()> {
     images::add(&context.images, taken.directory()).map_err(run_error)?;
     let span = context
         .recorder
-        .span(Phase::CleanUp, "give the cluster back");
-    let given = taken.return_cluster(is_intact).boxed_local().await;
-    // The verdict is about the steps. The next command tries again.
-    span.end(Verdict::Passed, given.err().map(|error| error.to_string()));
+        .span(Phase::CleanUp, "release the persistent cluster");
+    let returned = taken.return_cluster(is_intact).boxed_local().await;
+    // A cleanup error does not change the verdict. The next command retries.
+    span.end(
+        Verdict::Passed,
+        returned.err().map(|error| error.to_string()),
+    );
     context
         .own
         .directory
@@ -48,13 +51,13 @@ async fn return_cluster(context: &Context, taken: BorrowedCluster, is_intact: bo
         .map_err(run_error)
 }
 
-/// Carries out the ending.
+/// Applies `ending` to the cluster that this run built, reused or attached to.
 async fn clean_up(context: &Context, ending: Ending) -> Result<()> {
     let directory = &context.left.as_ref().unwrap_or(&context.own).directory;
     match ending {
         Ending::Leave => images::save(&context.images, directory).map_err(run_error),
         Ending::Remove => remove(context, directory, Phase::CleanUp, "remove the machines").await,
-        // The cluster may be in use by another run.
+        // There is nothing to restore, and another run may be using the cluster.
         Ending::Restore if !directory.has_changed_cluster() => {
             directory.remove().await.map(drop).map_err(run_error)
         }

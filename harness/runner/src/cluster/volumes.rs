@@ -1,7 +1,7 @@
-//! The provisioner of the default storage class. Each claim gets a disk of the size that it asks
-//! for, on the node that the scheduler has chosen.
+//! The provisioner for the default StorageClass. Each claim gets a disk of the requested size on
+//! the node that the scheduler selected.
 //!
-//! It runs on the host: a pod would need an image, and faults could hit it.
+//! The provisioner runs on the host, because a pod would need an image and be exposed to faults.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -27,35 +27,35 @@ use tokio::time::{sleep, timeout};
 
 use crate::state::RunDirectory;
 
-/// Its name in the storage class.
+/// The provisioner's name in the StorageClass.
 const PROVISIONER: &str = "quorate/disk";
-/// The annotation of a claim that names its provisioner. All releases set this older form.
+/// The claim annotation that names the provisioner. All Kubernetes releases set this beta form.
 const WANTED_PROVISIONER: &str = "volume.beta.kubernetes.io/storage-provisioner";
-/// The annotation in which the scheduler names the node of a claim. Its volume gets it too.
+/// The annotation in which the scheduler records a claim's node. It is copied to the volume.
 const NODE: &str = "volume.kubernetes.io/selected-node";
-/// How often to look for new claims.
+/// The polling interval for new claims.
 const CLAIM_INTERVAL: Duration = Duration::from_secs(1);
-/// How often to look for volumes whose claims are gone.
+/// The polling interval for released volumes.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(5);
-/// How long an API server may take before the next one is asked.
+/// The timeout for an API request, after which the next API server is tried.
 const API_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a machine may take to add or remove a disk.
+/// The timeout for adding or removing a disk.
 const DISK_TIMEOUT: Duration = Duration::from_secs(15);
-/// The exit code of ssh if it cannot reach a machine.
+/// ssh's exit code for a connection failure.
 const UNREACHABLE: i32 = 255;
 
-/// Creates and deletes the volumes of a cluster that Quorate has built.
+/// Creates and deletes volumes in a cluster that Quorate built.
 pub(super) struct Volumes {
     directory: RunDirectory,
     access: Access,
-    /// The API servers to ask.
+    /// The addresses of the API servers.
     masters: Vec<Ipv4Addr>,
-    /// Why claims have no volume although their node is running, by their names.
+    /// Provisioning errors on reachable nodes, keyed by claim as `NAMESPACE/NAME`.
     problems: RefCell<BTreeMap<String, String>>,
 }
 
 impl Volumes {
-    /// For the cluster that the run in `directory` builds or built.
+    /// Creates a provisioner for the cluster created by the run in `directory`.
     pub(super) fn new(directory: &RunDirectory, access: &Access, masters: Vec<Ipv4Addr>) -> Self {
         Self {
             directory: directory.clone(),
@@ -65,7 +65,7 @@ impl Volumes {
         }
     }
 
-    /// Works until it is dropped. The cluster need not exist yet.
+    /// Runs the provisioner until the future is dropped. The cluster does not have to exist yet.
     pub(super) async fn provide(&self) -> Infallible {
         let create = self.repeat(CLAIM_INTERVAL, async |api| self.create_missing(api).await);
         let delete = self.repeat(RELEASE_INTERVAL, async |api| {
@@ -74,7 +74,7 @@ impl Volumes {
         join(create, delete).await.0
     }
 
-    /// Why Quorate has not given a claim its volume, if that is so.
+    /// Returns the first provisioning error for a claim that is still waiting, if any.
     pub(super) fn problem(&self) -> Option<String> {
         let problems = self.problems.borrow();
         let (claim, reason) = problems.first_key_value()?;
@@ -83,7 +83,7 @@ impl Volumes {
         ))
     }
 
-    /// Does some work again and again, and turns to the next API server whenever it fails.
+    /// Calls `work` every `interval`, switching to the next API server after each failure.
     async fn repeat(
         &self,
         interval: Duration,
@@ -107,8 +107,8 @@ impl Volumes {
         let claims = call_api(claims.list(&ListParams::default())).await?;
         let waiting: Vec<String> = claims
             .iter()
-            .filter(|it| waiting_on(it).is_some())
-            .map(title)
+            .filter(|claim| waiting_on(claim).is_some())
+            .map(claim_key)
             .collect();
         self.problems
             .borrow_mut()
@@ -125,21 +125,23 @@ impl Volumes {
         claim: &PersistentVolumeClaim,
         node: &str,
     ) -> Result<(), Error> {
-        let title = title(claim);
+        let claim_key = claim_key(claim);
         match self.add_disk(claim, node).await {
             Ok(Some(volume)) => {
-                self.problems.borrow_mut().remove(&title);
+                self.problems.borrow_mut().remove(&claim_key);
                 call_api(Api::all(client.clone()).create(&PostParams::default(), &volume)).await?;
             }
             Ok(None) => {}
             Err(error) => {
-                self.problems.borrow_mut().insert(title, error.to_string());
+                self.problems
+                    .borrow_mut()
+                    .insert(claim_key, error.to_string());
             }
         }
         Ok(())
     }
 
-    /// Adds the disk for a claim, and returns its volume. None if the node does not answer.
+    /// Adds the disk for a claim and returns its volume, or `None` if the node is unreachable.
     async fn add_disk(
         &self,
         claim: &PersistentVolumeClaim,
@@ -175,7 +177,7 @@ impl Volumes {
     }
 }
 
-fn title(claim: &PersistentVolumeClaim) -> String {
+fn claim_key(claim: &PersistentVolumeClaim) -> String {
     format!(
         "{}/{}",
         claim.namespace().unwrap_or_default(),
@@ -187,7 +189,8 @@ async fn call_api<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T
     Ok(timeout(API_TIMEOUT * slowness(), request).await??)
 }
 
-/// Runs a command, and returns whether the machine has answered. It may be off or paused.
+/// Runs a command. Returns `false` if the machine is unreachable, for example powered off or
+/// paused.
 async fn try_on_machine(command: Command) -> Result<bool, ProcessError> {
     match timeout(DISK_TIMEOUT * slowness(), command.output()).await {
         Err(_) => Ok(false),
@@ -198,7 +201,7 @@ async fn try_on_machine(command: Command) -> Result<bool, ProcessError> {
     }
 }
 
-/// The node on which a claim waits for a volume of this provisioner.
+/// Returns the selected node of a claim that is waiting for this provisioner.
 fn waiting_on(claim: &PersistentVolumeClaim) -> Option<&str> {
     let annotations = claim.annotations();
     let is_waiting = annotations.get(WANTED_PROVISIONER)? == PROVISIONER
@@ -207,7 +210,7 @@ fn waiting_on(claim: &PersistentVolumeClaim) -> Option<&str> {
     is_waiting.then_some(annotations.get(NODE)?)
 }
 
-/// The node of a volume that nobody needs any more.
+/// Returns the node of a released volume whose reclaim policy is `Delete`.
 fn released_on(volume: &PersistentVolume) -> Option<&str> {
     let policy = &volume.spec.as_ref()?.persistent_volume_reclaim_policy;
     let phase = &volume.status.as_ref()?.phase;
@@ -215,27 +218,29 @@ fn released_on(volume: &PersistentVolume) -> Option<&str> {
     is_released.then_some(volume.annotations().get(NODE)?)
 }
 
-/// The bytes that a claim asks for. Fails if an empty disk on one node is not what it wants.
+/// Returns the requested size in bytes. Fails unless an empty disk on one node satisfies the claim.
 #[allow(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "the API has checked the size"
+    reason = "the API has validated the size"
 )]
 fn size(claim: &PersistentVolumeClaim) -> Result<u64, &'static str> {
     let spec = serde_json::json!(claim.spec);
     let modes = spec["accessModes"].as_array().into_iter().flatten();
     if modes
-        .filter_map(|it| it.as_str())
-        .any(|it| it.ends_with("Many"))
+        .filter_map(|mode| mode.as_str())
+        .any(|mode| mode.ends_with("Many"))
     {
-        return Err("it is for several nodes, but each volume is on one node");
+        return Err("it requests access from multiple nodes, but volumes are local to one node");
     }
     if spec["volumeMode"] == "Block" || !spec["dataSource"].is_null() {
-        return Err("the class `standard` has neither block devices nor copies of volumes");
+        return Err("the StorageClass `standard` does not support block volumes or `dataSource`");
     }
     let request = spec["resources"]["requests"]["storage"].as_str();
     let bytes = request.and_then(quantity);
-    bytes.map(|it| it as u64).ok_or("it is too large")
+    bytes
+        .map(|bytes| bytes as u64)
+        .ok_or("the requested size is too large")
 }
 
 /// Parses a Kubernetes quantity, such as `500Mi`.
@@ -269,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn only_unbound_claims_of_our_class_that_have_a_node_get_a_volume() {
+    fn waiting_on_selects_unbound_claims_with_a_node() {
         let ours = json!({ WANTED_PROVISIONER: PROVISIONER, NODE: "a" });
         assert_eq!(waiting_on(&claim(&ours, &json!({}))), Some("a"));
         for (annotations, spec) in [
@@ -282,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_gets_what_it_asks_for_or_nothing() {
+    fn size_rejects_unsupported_claims() {
         let spec = json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1536Mi" } } });
         assert_eq!(size(&claim(&json!({}), &spec)), Ok(3 << 29));
         for (key, value) in [

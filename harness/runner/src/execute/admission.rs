@@ -1,4 +1,5 @@
-//! Whether the cluster can take a step that arrives during the run.
+//! Checks that the cluster supports a step that arrives during the run, from a Rust test or the
+//! console.
 
 use quorate_engine::failure::{Failure, Result, run_error, stopped};
 use quorate_engine::scenario::{Action, Scenario, Step, StepSource};
@@ -12,12 +13,12 @@ use tokio_util::sync::CancellationToken;
 use crate::support::unsupported;
 use crate::testbed::Testbed;
 
-/// Whether Quorate has built the cluster without CoreDNS.
+/// Returns whether Quorate built the cluster without CoreDNS.
 fn lacks_dns(testbed: &Testbed) -> bool {
     let history = testbed.monitor.history();
     let mut pods = history.pods.values().chain(history.deleted_pods());
     testbed.scenario.cluster.disposable
-        && !pods.any(|it| it.owner == "deployment/kube-system/coredns")
+        && !pods.any(|pod| pod.owner == "deployment/kube-system/coredns")
 }
 
 /// Fails if the cluster was not built for a step, or its machines do not support it.
@@ -25,37 +26,45 @@ pub(super) async fn supports(testbed: &Testbed, step: &Step) -> Result<()> {
     let Testbed {
         scenario, cancel, ..
     } = testbed;
-    let mut alone = scenario.clone();
-    alone.steps = vec![step.clone()];
-    alone.always.clear();
-    let is_announced_upgrade =
-        |it: &Step| it.upgrade().map(|it| &it.to) == step.upgrade().map(|it| &it.to);
-    let lacks_upgrade = alone.upgrades() && !scenario.steps.iter().any(is_announced_upgrade);
-    let lacks_disk = alone.fills_disk() && scenario.cluster.disposable && !scenario.fills_disk();
+    let mut single_step = scenario.clone();
+    single_step.steps = vec![step.clone()];
+    single_step.always.clear();
+    let is_planned_upgrade = |planned: &Step| {
+        planned.upgrade().map(|upgrade| &upgrade.to) == step.upgrade().map(|upgrade| &upgrade.to)
+    };
+    let lacks_upgrade = single_step.upgrades() && !scenario.steps.iter().any(is_planned_upgrade);
+    let lacks_disk =
+        single_step.fills_disk() && scenario.cluster.disposable && !scenario.fills_disk();
     if lacks_upgrade || lacks_disk {
         let fix = match (scenario.steps_from, lacks_disk) {
             (StepSource::Test, true) => "pass the same fault to `prepare_for`, before `run`",
             (StepSource::Test, false) => "pass the same upgrade to `prepare_upgrade`, before `run`",
-            (_, true) => "start from a scenario that has it, as in `quorate console full-disk`",
-            (_, false) => "start from a scenario that has it, as in `quorate console upgrade`",
+            (_, true) => {
+                "start from a scenario that includes this step, for example `quorate console \
+                 full-disk`"
+            }
+            (_, false) => {
+                "start from a scenario that includes this step, for example `quorate console \
+                 upgrade`"
+            }
         };
         return Err(run_error(Problem::new(
-            "the cluster must be built for this step",
+            "the cluster was not built for this step",
             fix,
         )));
     }
-    if alone.needs_dns() && lacks_dns(testbed) {
-        let fix = "`quorate doctor` says why CoreDNS cannot be downloaded";
+    if single_step.needs_dns() && lacks_dns(testbed) {
+        let fix = "run `quorate doctor` to see why CoreDNS cannot be downloaded";
         return Err(run_error(Problem::new("this cluster has no DNS", fix)));
     }
     let Some(fault) = step.fault() else {
         return Ok(());
     };
-    alone.steps[0].action = Action::Fault(Fault {
+    single_step.steps[0].action = Action::Fault(Fault {
         on: candidates(testbed, &fault.on),
         ..fault.clone()
     });
-    require_support(&alone, testbed.provider, &testbed.recorder, cancel).await
+    require_support(&single_step, testbed.provider, &testbed.recorder, cancel).await
 }
 
 /// Fails if the machines do not support a step of `scenario`. Records a caveat for each fault that
@@ -79,8 +88,8 @@ pub(crate) async fn require_support(
     Ok(())
 }
 
-/// The machines that a target may select. A choice never has a machine with a fault, to which
-/// Quorate may be unable to log in.
+/// Narrows a selector to its candidate machines that have no active fault. A selector never picks a
+/// faulted machine, and Quorate may be unable to log in to one.
 fn candidates(testbed: &Testbed, target: &Target) -> Target {
     let cluster = &testbed.scenario.cluster;
     let (Target::Selector { .. }, Some(machines)) = (target, target.candidates(cluster)) else {
@@ -89,6 +98,6 @@ fn candidates(testbed: &Testbed, target: &Target) -> Target {
     let history = testbed.monitor.history();
     let healthy = machines
         .into_iter()
-        .filter(|it| history.active_faults(it.as_str()).next().is_none());
+        .filter(|machine| history.active_faults(machine.as_str()).next().is_none());
     Target::Machines(healthy.collect())
 }

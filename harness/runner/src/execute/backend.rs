@@ -1,4 +1,5 @@
-//! The real world for the engine: machines, faults and observers.
+//! Implements the engine's [`ClusterBackend`] for a real cluster, with machines, faults and
+//! observers.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::time::Duration;
@@ -26,7 +27,7 @@ use crate::testbed::{ClusterCondition, Testbed, procedure, secrets};
 use crate::workload;
 use crate::workload::Inventory;
 
-/// The time limit for one attempt of the command in `node-of`.
+/// The timeout for one attempt of a `node-of` command.
 const TARGET_COMMAND_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A real cluster under observation.
@@ -34,16 +35,16 @@ pub(super) struct RealBackend<'a> {
     pub(super) testbed: &'a Testbed,
     pub(super) observers: &'a Observers,
     pub(super) applications: &'a Applications,
-    /// How many writes had been acknowledged before and after the latest snapshot of etcd was
+    /// The number of acknowledged writes just before and just after the latest etcd snapshot was
     /// saved.
     pub(super) saved: Cell<(usize, usize)>,
-    /// What the workloads consisted of before the first step.
+    /// The workloads' objects and pods before the first step.
     pub(super) inventory: OnceCell<Inventory>,
-    /// The steps that have arrived during the run.
+    /// The steps that arrived during the run, from a Rust test or the console.
     pub(super) late_steps: RefCell<Vec<Step>>,
 }
 
-/// Looks for the cause of a failure, and then reverts all faults, unless that has been done.
+/// Collects diagnostics and reverts all faults. Idempotent: later calls return the first result.
 pub(super) async fn wind_down(testbed: &Testbed, ended: &Result<()>) -> Result<()> {
     if let Some(reverted) = testbed.reverted.get() {
         return reverted.clone();
@@ -53,7 +54,7 @@ pub(super) async fn wind_down(testbed: &Testbed, ended: &Result<()>) -> Result<(
     testbed.reverted.get_or_init(|| reverted).clone()
 }
 
-/// The cluster is to blame only if it has not let a fault finish.
+/// Maps a fault error to a failure. The cluster is at fault only if it blocked the fault.
 fn failure_of(error: FaultError) -> Failure {
     match error {
         FaultError::Blocked {
@@ -83,7 +84,7 @@ impl ClusterBackend for RealBackend<'_> {
     }
 
     async fn admit(&self, step: &Step) -> Result<()> {
-        // A mistake after a failure must not change the verdict.
+        // A typo in the console after a scenario file has failed must not change the verdict.
         if self.testbed.scenario.steps_from != StepSource::FileThenConsole {
             self.late_steps.borrow_mut().push(step.clone());
         }
@@ -124,7 +125,7 @@ impl ClusterBackend for RealBackend<'_> {
     }
 
     async fn wind_down(&self, ended: &Result<()>) {
-        // The run gets the result when it asks again.
+        // The result is cached, and `Execution::wind_down` reports it later.
         let _ = wind_down(self.testbed, ended).await;
     }
 
@@ -147,9 +148,9 @@ impl ClusterBackend for RealBackend<'_> {
         .await?;
         let acknowledged = (before, self.observers.acknowledged());
         let faults = self.testbed.faults(Some(step), cancel);
-        let nodes = self.testbed.scenario.cluster.nodes().map(|it| &it.name);
-        // A command on this host can reach all of them.
-        let reached = nodes.filter(|it| on.is_none_or(|on| on.contains(it)));
+        let nodes = self.testbed.scenario.cluster.nodes().map(|node| &node.name);
+        // A command on this host can affect every node.
+        let reached = nodes.filter(|node| on.is_none_or(|on| on.contains(node)));
         join_all(reached.map(|node| faults.check_runtime(node))).await;
         match procedure.snapshot {
             Some(Snapshot::Saved) => self.saved.set(acknowledged),
@@ -157,8 +158,9 @@ impl ClusterBackend for RealBackend<'_> {
                 let is_provable = self.observers.restored(self.saved.get(), acknowledged);
                 if !is_provable {
                     return Err(run_error(Problem::new(
-                        "no write was made between the snapshot and the restore, so nobody can tell whether it was restored",
-                        "add `- hold: 10s` between them",
+                        "cannot verify the restore, because nothing was written between the \
+                         snapshot and the restore",
+                        "add `- hold: 10s` between the two steps",
                     )));
                 }
             }
@@ -288,7 +290,9 @@ impl ClusterBackend for RealBackend<'_> {
 
     async fn audit(&self, of: Option<&str>) -> Result<(), Unknown> {
         let mut applications = self.applications.all().into_iter();
-        let Some(application) = applications.find(|it| Some(it.name.as_str()) == of) else {
+        let Some(application) =
+            applications.find(|application| Some(application.name.as_str()) == of)
+        else {
             return self.observers.audit().await.map(drop);
         };
         let history = || self.testbed.monitor.history();
@@ -301,7 +305,7 @@ impl ClusterBackend for RealBackend<'_> {
     }
 }
 
-/// A client for any API server that works, because the balancer may have a fault.
+/// Returns a client for any working API server, since the load balancer may have a fault.
 async fn any_api(testbed: &Testbed) -> Result<kube::Client, Unknown> {
     let faults = testbed.faults(None, &testbed.cancel);
     let client = faults.tools().client().await;

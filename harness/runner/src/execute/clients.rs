@@ -1,4 +1,5 @@
-//! Connects the clients of the scenario to their applications in the cluster.
+//! Starts the scenario's application clients: resolves their addresses and passwords, and deletes
+//! their data afterwards.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -23,14 +24,14 @@ use quorate_steps::check::Invariant;
 use crate::state::Entry;
 use crate::testbed::{Testbed, procedure};
 
-/// How long the clients may take for their first read and write.
+/// The timeout for the clients' first read and write.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
-/// The pause before the API is asked again.
+/// The delay between API retries.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The applications that have clients.
 pub(super) struct Applications {
-    /// Also those whose clients could not start, so that they are cleaned up.
+    /// Includes applications whose clients failed to start, so that they are cleaned up too.
     all: RefCell<Vec<Rc<Application>>>,
     /// The next value to write.
     next: Arc<AtomicU64>,
@@ -49,7 +50,7 @@ impl Applications {
     }
 }
 
-/// Starts clients, and waits until each has written.
+/// Starts the scenario's clients, and waits for each one's first write.
 pub(super) async fn start(testbed: &Testbed, api: &Client, started: &Applications) -> Result<()> {
     let specs = &testbed.scenario.clients;
     if specs.is_empty() {
@@ -92,7 +93,8 @@ pub(super) async fn start(testbed: &Testbed, api: &Client, started: &Application
         work,
     )
     .await;
-    end(&span, ended).map_err(|it| it.map(|reason| format!("cannot start the clients: {reason}")))
+    end(&span, ended)
+        .map_err(|failure| failure.map(|reason| format!("cannot start the clients: {reason}")))
 }
 
 /// Awaits `work`, but fails as soon as a client crashes.
@@ -103,15 +105,17 @@ pub(super) async fn guard(
     if applications.is_empty() {
         return work.await;
     }
-    let crashes = applications.iter().map(|it| Box::pin(it.crashed()));
+    let crashes = applications
+        .iter()
+        .map(|application| Box::pin(application.crashed()));
     tokio::select! {
         biased;
-        (why, ..) = select_all(crashes) => Err(Failure::Error(why)),
+        (reason, ..) = select_all(crashes) => Err(Failure::Error(reason)),
         ended = work => ended,
     }
 }
 
-/// Deletes what the clients have written to a cluster that somebody else built.
+/// On an existing cluster, deletes the data that the clients wrote.
 pub(super) async fn clean_up(testbed: &Testbed, applications: Applications) {
     let applications = applications
         .all
@@ -125,7 +129,7 @@ pub(super) async fn clean_up(testbed: &Testbed, applications: Applications) {
             application: application.name.clone(),
         };
         let deleted = application.clean_up().await.map_err(run_error);
-        // Reports mention a failure, but it says nothing about the scenario.
+        // A cleanup failure appears in the report, but does not change the verdict.
         let _ = end(
             &span,
             deleted.and_then(|()| testbed.directory.enter(&entry).map_err(run_error)),
@@ -134,11 +138,15 @@ pub(super) async fn clean_up(testbed: &Testbed, applications: Applications) {
 }
 
 fn must_have_one_primary(testbed: &Testbed, spec: &ClientSpec) -> bool {
-    let mut invariants = testbed.scenario.always.iter().map(|it| &it.invariant);
-    invariants.any(|it| matches!(it, Invariant::OnePrimary(of) if of.application() == Some(spec.name.as_str())))
+    let mut invariants = testbed
+        .scenario
+        .always
+        .iter()
+        .map(|always| &always.invariant);
+    invariants.any(|invariant| matches!(invariant, Invariant::OnePrimary(of) if of.application() == Some(spec.name.as_str())))
 }
 
-/// Where the clients find their application now.
+/// Resolves a client's address and password, waiting for the Service and Secret to exist.
 async fn endpoint(
     testbed: &Testbed,
     api: &Client,
@@ -191,7 +199,8 @@ async fn writers(
     Ok(writers)
 }
 
-/// Lets a client look up names as the pods of its application do, unless that runs outside the cluster.
+/// Returns a `resolv.conf` like that of the application's pods, or `None` if the application is
+/// outside the cluster.
 async fn resolv_conf(testbed: &Testbed, api: &Client, spec: &ClientSpec) -> Option<String> {
     let address = spec.address.as_ref()?;
     let is_machine = host(testbed, address) != address.host;
@@ -202,7 +211,7 @@ async fn resolv_conf(testbed: &Testbed, api: &Client, spec: &ClientSpec) -> Opti
     ))
 }
 
-/// The address of the cluster's DNS.
+/// Returns the cluster IP of the DNS Service.
 async fn nameserver(api: &Client) -> Option<String> {
     let services: Api<Service> = Api::namespaced(api.clone(), "kube-system");
     loop {
@@ -217,7 +226,7 @@ async fn nameserver(api: &Client) -> Option<String> {
     }
 }
 
-/// The clients that read all the time, if a limit needs them.
+/// Creates clients that read continuously, if an invariant needs them.
 async fn readers(
     testbed: &Testbed,
     api: &Client,
@@ -228,7 +237,7 @@ async fn readers(
         .scenario
         .always
         .iter()
-        .any(|it| it.invariant.needs_readers(&spec.name))
+        .any(|always| always.invariant.needs_readers(&spec.name))
     {
         return Ok(Vec::new());
     }
@@ -256,14 +265,14 @@ fn factory(testbed: &Testbed, spec: &ClientSpec) -> Result<Factory> {
     })
 }
 
-/// The host in an address. The name of a machine stands for its IP address.
+/// Returns the host in `address`, replacing a machine name with its IP address.
 fn host(testbed: &Testbed, address: &Address) -> String {
     let mut machines = testbed.scenario.cluster.machines.values();
-    let machine = machines.find(|it| it.name.as_str() == address.host);
-    machine.map_or_else(|| address.host.clone(), |it| it.ip.to_string())
+    let machine = machines.find(|machine| machine.name.as_str() == address.host);
+    machine.map_or_else(|| address.host.clone(), |machine| machine.ip.to_string())
 }
 
-/// The address of a Service, unless it is headless.
+/// Returns a Service's cluster IP, or `None` if the Service is headless.
 fn cluster_ip(service: Service) -> Option<String> {
     service
         .spec?
@@ -271,18 +280,24 @@ fn cluster_ip(service: Service) -> Option<String> {
         .filter(|ip| ip != "None" && !ip.is_empty())
 }
 
-/// The address of a Service, or its name if it is headless.
+/// Returns a Service's cluster IP, or its name if it is headless. Rejects ExternalName Services and
+/// unknown ports.
 fn service_host(service: Service, address: &Address) -> Result<String> {
     let Address { host, port } = address;
     let spec = service.spec.clone().unwrap_or_default();
     if spec.external_name.is_some() {
-        // It could be the user's real database.
+        // An ExternalName could point to the user's production database.
         return Err(run_error(Problem::new(
-            format!("{host} is only a name for another host"),
-            "name a Service that selects pods",
+            format!("{host} is an ExternalName Service, which points to another host"),
+            "use a Service that selects pods",
         )));
     }
-    let ports = Vec::from_iter(spec.ports.iter().flatten().map(|it| it.port.to_string()));
+    let ports = Vec::from_iter(
+        spec.ports
+            .iter()
+            .flatten()
+            .map(|entry| entry.port.to_string()),
+    );
     match cluster_ip(service) {
         Some(_) if !ports.contains(&port.to_string()) => Err(run_error(Problem::new(
             format!("{host} has no port {port}"),
@@ -308,7 +323,7 @@ async fn password(api: &Client, of: &SecretKey, span: &Span) -> Result<String> {
     Ok(password)
 }
 
-/// Waits for an object. An operator may still have to create it.
+/// Waits for an object to exist. An operator may not have created it yet.
 async fn await_object<K>(api: Api<K>, name: &str, span: &Span) -> K
 where
     K: Clone + serde::de::DeserializeOwned + std::fmt::Debug,

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Waits until every static pod NAME has been running for three seconds: control-plane.sh NAME...
-# A process that crashed while etcd changed may still be waiting for its restart, and its pod stays Ready for a while.
+# Waits until each named static pod has been running for three seconds. Pod readiness is not enough:
+# a process that crashed during an etcd change stays Ready while it awaits its restart.
+# Usage: control-plane.sh NAME...
 set -euo pipefail
 end=$((SECONDS + 100))
 while [ "$SECONDS" -lt "$end" ]; do

@@ -1,4 +1,4 @@
-//! The steps of `finally`, which clean up after a scenario.
+//! Runs a scenario's `finally` steps, which clean up after it.
 
 use quorate_engine::failure::{Result, end, run_error};
 use quorate_engine::known_machines;
@@ -8,8 +8,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::testbed::{Testbed, procedure};
 
-/// Runs the steps of `finally`, whatever has happened. Without a cluster, there is nothing to
-/// clean up.
+/// Runs every `finally` step regardless of the verdict, and returns the first error. Does nothing
+/// if the cluster never became healthy.
 pub(super) async fn run(testbed: &Testbed) -> Result<()> {
     let mut finished = Ok(());
     for (index, step) in testbed
@@ -37,7 +37,7 @@ pub(super) async fn run(testbed: &Testbed) -> Result<()> {
         .await;
         let ended = ended.map_err(|failure| {
             run_error(format!(
-                "a step of `finally` failed (line {}): {}",
+                "a `finally` step failed (line {}): {}",
                 step.line(),
                 failure.reason()
             ))

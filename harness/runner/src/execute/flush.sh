@@ -1,4 +1,5 @@
 #!/usr/bin/env bash
-# Writes all files of this machine to its disks. In a container, a plain `sync` would do that for the machines of other runs too.
+# Flushes this machine's file systems. In a container, a plain `sync` would flush the whole host,
+# including the machines of other runs.
 shopt -s nullglob
 sync --file-system /disks/*/ /

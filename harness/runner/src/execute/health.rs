@@ -1,4 +1,5 @@
-//! The parts of the health check that look at the machines and the DNS. Each function looks once.
+//! The health checks for machines and cluster DNS. Each function makes one attempt, and the engine
+//! retries.
 
 use std::time::Duration;
 
@@ -20,18 +21,22 @@ use tokio_util::sync::CancellationToken;
 
 use crate::testbed::Testbed;
 
-/// The time limit for one script on a machine. The scripts themselves give up after 100 s.
-const SCRIPT: Duration = Duration::from_secs(120);
-/// How far the clock of a machine may be off. Certificates, leases and the order of logs tolerate
-/// this.
-const SKEW: Duration = Duration::from_secs(5);
+/// The timeout for one script. The scripts give up on their own after 100 s.
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);
+/// The maximum clock offset of a machine. Certificates, Leases and log ordering tolerate this much.
+const MAX_SKEW: Duration = Duration::from_secs(5);
 
-/// Compares the clocks of the machines with the host's.
+/// Fails if any machine's clock differs too much from the host's.
 pub(super) async fn clocks(testbed: &Testbed) -> Result<()> {
     let Testbed { fleet, cancel, .. } = testbed;
-    let each = join_all(fleet.machines().map(|it| clock(testbed, &it.name))).await;
+    let each = join_all(
+        fleet
+            .machines()
+            .map(|machine| clock(testbed, &machine.name)),
+    )
+    .await;
     let errors = each.into_iter().filter_map(Result::err);
-    let wrong: Vec<String> = errors.map(|it| it.to_string()).collect();
+    let wrong: Vec<String> = errors.map(|error| error.to_string()).collect();
     match wrong.as_slice() {
         _ if cancel.is_cancelled() => Err(Failure::Interrupted),
         [] => Ok(()),
@@ -39,24 +44,24 @@ pub(super) async fn clocks(testbed: &Testbed) -> Result<()> {
     }
 }
 
-/// Fails if a clock is wrong. Quorate's own machines have no time server, and those of VirtualBox fall
-/// behind on a busy host, so it sets their clocks first.
+/// Checks one machine's clock. On a disposable cluster, a wrong clock is corrected first: those
+/// machines have no time server, and VirtualBox clocks fall behind on a busy host.
 async fn clock(testbed: &Testbed, machine: &MachineName) -> Result<(), Error> {
     let Testbed { fleet, cancel, .. } = testbed;
     let mut clock = fleet.clock(machine, cancel).await?;
-    if clock.is_wrong(SKEW) && fleet.cluster().disposable {
-        let message = format!("the clock of {machine} was {clock}, so Quorate has set it");
+    if clock.is_wrong(MAX_SKEW) && fleet.cluster().disposable {
+        let message = format!("the clock of {machine} was {clock}, so Quorate corrected it");
         testbed.recorder.record(EventKind::Caveat { message });
         Clock::set(&fleet.ssh(machine)?, cancel).await?;
         clock = fleet.clock(machine, cancel).await?;
     }
-    if clock.is_wrong(SKEW) {
+    if clock.is_wrong(MAX_SKEW) {
         return Err(format!("the clock of {machine} is {clock}").into());
     }
     Ok(())
 }
 
-/// Waits until all static pods have been running for a moment.
+/// Waits until all control plane static pods have been running for a few seconds.
 pub(super) async fn control_planes(
     Testbed {
         fleet, scenario, ..
@@ -75,8 +80,8 @@ pub(super) async fn control_planes(
         .collect()
 }
 
-/// Fails if the container runtime of a node has stopped. Its pods keep running, and the API notices
-/// only after a while.
+/// Fails if a node's container runtime has stopped. The API notices this late, because the pods
+/// keep running.
 pub(super) async fn runtimes(
     Testbed {
         fleet, scenario, ..
@@ -92,8 +97,9 @@ pub(super) async fn runtimes(
 
 /// Waits until no connection between etcd members is stuck.
 ///
-/// TCP's backoff can delay the next retry by a minute after a fault has ended. The first fault of a
-/// run must not meet such a connection. After the last step, only its ability to recover matters.
+/// After a fault ends, TCP backoff can delay the next retransmission by a minute. A run must not
+/// start with such a connection. After the last step, the connection only has to be able to
+/// recover.
 pub(super) async fn peers(testbed: &Testbed) -> Result<()> {
     let fleet = &testbed.fleet;
     let script = ("peers.sh", include_str!("peers.sh"));
@@ -104,7 +110,8 @@ pub(super) async fn peers(testbed: &Testbed) -> Result<()> {
     join_all(each).await.into_iter().collect()
 }
 
-/// Fails unless the DNS has all its pods. A cluster has none if CoreDNS could not be downloaded.
+/// Fails unless all CoreDNS pods are ready. Passes if CoreDNS is not installed, which happens when
+/// it could not be downloaded.
 pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
     let deployments: Api<Deployment> = Api::namespaced(api.clone(), "kube-system");
     let dns = deployments.get_opt("coredns").await;
@@ -115,7 +122,7 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
         )
     })?;
     let Some(dns) = dns else { return Ok(()) };
-    // The user chooses the version of k8s-openapi's types. Before 1.37, `spec` is optional.
+    // The user's crate selects the k8s-openapi version, and `spec` is optional before 1.37.
     let spec: Option<DeploymentSpec> = Option::from(dns.spec);
     let wanted = spec.and_then(|spec| spec.replicas).unwrap_or(1);
     let ready = dns
@@ -127,19 +134,19 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
             && !testbed.was_healthy()
             && let Err(error) = speed_up_dns(api).await
         {
-            tracing::debug!(%error, "the DNS will take longer to become ready");
+            tracing::debug!(%error, "failed to trigger the CoreDNS readiness probe");
         }
         return Err(failed(
             SymptomKind::PodsMissing,
-            format!("{ready} of {wanted} pods of coredns are ready"),
+            format!("{ready} of {wanted} coredns pods are ready"),
         )
         .with(Subject::workload("Deployment", "kube-system/coredns")));
     }
     Ok(())
 }
 
-/// Makes kubelet probe the pods of CoreDNS now, which it does whenever a pod changes. Its first
-/// probe usually comes too early, and the next one ten seconds later.
+/// Annotates the CoreDNS pods, because any pod update makes kubelet probe immediately. The first
+/// probe usually comes too early, and the second would take another ten seconds.
 async fn speed_up_dns(api: &Client) -> kube::Result<()> {
     let pods: Api<Pod> = Api::namespaced(api.clone(), "kube-system");
     let running = ListParams::default()
@@ -154,7 +161,8 @@ async fn speed_up_dns(api: &Client) -> kube::Result<()> {
     Ok(())
 }
 
-/// Runs a script on a machine. Exit code 1 means that the cluster is not healthy.
+/// Runs a script on a machine. Exit code 1 means an unhealthy cluster; any other failure is an
+/// error.
 async fn run(
     fleet: &Fleet,
     machine: &Machine,
@@ -165,7 +173,7 @@ async fn run(
     let script = session
         .script(script, &args)
         .label(name)
-        .deadline(fleet.timeout(SCRIPT));
+        .deadline(fleet.timeout(SCRIPT_TIMEOUT));
     let ran = script.run_async(&CancellationToken::new()).await;
     ran.map(drop).map_err(|error| {
         let reason = format!("{}: {error}", machine.name);
@@ -178,7 +186,7 @@ async fn run(
     })
 }
 
-/// The services that a machine runs as static pods.
+/// Returns the names of the services that a machine runs as static pods.
 fn static_pods(cluster: &Cluster, machine: &Machine) -> Vec<&'static str> {
     let here = |(_, service): &&(&str, Service)| {
         cluster.layout.supervisor(*service) == Supervisor::StaticPod

@@ -1,7 +1,7 @@
 //! Runs a scenario on a [`Testbed`]: health check, workload, clients, steps, and cleanup.
 //!
-//! [`quorate_engine`] takes the steps, on the real cluster of [`backend`]. Nothing here knows how the
-//! cluster was built, so this module imports nothing from the builder or the providers.
+//! [`quorate_engine`] executes the steps against the real cluster in [`backend`]. This module does
+//! not know how the cluster was built, and imports nothing from the builder or the providers.
 
 mod admission;
 mod backend;
@@ -35,14 +35,15 @@ use crate::workload::{self, names, test_namespace, versions};
 #[derive(Debug, Default)]
 pub(crate) struct StepInput {
     pub(crate) console: Option<Rc<dyn Console>>,
-    /// The link to the code of a Rust test, until the test begins.
+    /// The channel to a Rust test. Taken when the test begins.
     pub(crate) link: RefCell<Option<Link>>,
 }
 
 /// One execution of a scenario.
 ///
-/// Call [`run`](Self::run) once the cluster is reachable. Then call [`wind_down`](Self::wind_down)
-/// and [`clean_up`](Self::clean_up) in any case, even if the cluster never came up.
+/// Call [`run`](Self::run) once the cluster is reachable. Then always call
+/// [`wind_down`](Self::wind_down) and [`clean_up`](Self::clean_up), even if the cluster never came
+/// up.
 pub(crate) struct Execution<'a> {
     testbed: &'a Testbed,
     applications: Applications,
@@ -56,8 +57,8 @@ impl<'a> Execution<'a> {
         }
     }
 
-    /// Runs the scenario under observation. If `host_failure` ends first, its output becomes the
-    /// error of the run.
+    /// Starts the observers and runs the scenario. If `host_failure` completes first, its output
+    /// becomes the run's error.
     pub(crate) async fn run(
         &self,
         input: &StepInput,
@@ -89,7 +90,7 @@ impl<'a> Execution<'a> {
             testbed.seed,
         )
         .with_console(input.console.as_deref());
-        // Without optimization, futures of this size would overflow the stack as they are passed on.
+        // Box these futures, which are large enough to overflow the stack in debug builds.
         let work = Box::pin(async {
             engine.check_health().await?;
             Box::pin(set_up(&backend)).await?;
@@ -100,19 +101,19 @@ impl<'a> Execution<'a> {
             application.stop().await;
         }
         match observers.stop().await {
-            // Whatever the verdict was, it may rest on what this observer no longer saw.
+            // Override any verdict, because it may depend on observations that are missing.
             Err(panic) => Err(run_error(format!("an observer failed: {panic}"))),
-            Ok(Some(0)) => ended.and(Err(run_error("no write of the background load succeeded"))),
+            Ok(Some(0)) => ended.and(Err(run_error("all writes of the background load failed"))),
             Ok(_) => ended,
         }
     }
 
-    /// Records why the run `ended` as it did, reverts all faults, and collects the logs. Fails if a
-    /// fault could not be reverted.
+    /// Collects diagnostics, reverts all faults and collects logs. Fails if a fault cannot be
+    /// reverted.
     pub(crate) async fn wind_down(&self, ended: &Result<()>) -> Result<()> {
         let reverted = backend::wind_down(self.testbed, ended).await;
         if self.testbed.persistent.is_some() && ended.is_ok() && reverted.is_ok() {
-            // A persistent cluster keeps its logs. The output of commands must still be masked.
+            // The logs remain on a persistent cluster, but command output must still be masked.
             secrets::learn(self.testbed).await;
         } else if self.testbed.scenario.steps_from != StepSource::NoSteps || ended.is_err() {
             logs::collect(self.testbed).await;
@@ -120,14 +121,15 @@ impl<'a> Execution<'a> {
         reverted
     }
 
-    /// Runs the steps of `finally`. On an existing cluster, also deletes the data of the clients and
-    /// the namespace of a Rust test.
+    /// Runs the `finally` steps. On an existing cluster, also deletes the clients' data and a Rust
+    /// test's namespace.
     pub(crate) async fn clean_up(self) -> Result<()> {
         let testbed = self.testbed;
         clients::clean_up(testbed, self.applications).await;
         let finished = finally::run(testbed).boxed_local().await;
         if let Err(error) = secrets::remask(&testbed.directory.path().join("logs")) {
-            tracing::warn!(%error, "the output of commands may have Secrets that they have created");
+            tracing::warn!(%error, "failed to mask command output, which may contain Secrets that the commands \
+                 created");
         }
         finished.and(test_namespace::clean_up(testbed).await)
     }
@@ -138,8 +140,7 @@ async fn set_up(backend: &RealBackend<'_>) -> Result<()> {
     let testbed = backend.testbed;
     let api = backend.observers.balancer();
     let install = Box::pin(async {
-        // A reused cluster was compared before the health check too, but pods can move while it
-        // recovers.
+        // Compare a reused cluster a second time, because pods can move while it recovers.
         versions::save_or_compare(testbed, api).await?;
         testbed.condition.set(ClusterCondition::Healthy);
         workload::complete(testbed, api).await
@@ -169,18 +170,16 @@ async fn run_steps(
     clients::guard(&backend.applications.all(), Box::pin(steps)).await
 }
 
-/// Writes all files of machines that Quorate has built to their disks.
+/// Flushes the file systems of a disposable cluster's machines.
 ///
-/// Linux keeps new files in memory for half a minute, so after an early power cut, the
-/// configuration and the state of pods would be empty. A cluster in use is older than that.
+/// Linux buffers writes for about 30 seconds, so an early power loss would leave configuration and
+/// pod state files empty. That would be unrealistic, since production clusters are much older.
 async fn flush(testbed: &Testbed) -> Result<()> {
     let Testbed { fleet, cancel, .. } = testbed;
     if !fleet.cluster().disposable {
         return Ok(());
     }
-    let span = testbed
-        .recorder
-        .span(Phase::BringUp, "write all files to the disks");
+    let span = testbed.recorder.span(Phase::BringUp, "flush the disks");
     let each = fleet.machines().map(async |machine| {
         let ssh = fleet.ssh(&machine.name).map_err(run_error)?;
         let sync = ssh.script(include_str!("flush.sh"), &[]);

@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# Waits until no connection between etcd members is waiting to retransmit. During a partition, TCP waits longer after each retry,
-# and etcd 3.5 and newer keeps such connections open. Until the next retry, the members cannot reach each other, which goes
-# unnoticed until they have to elect a leader.
+# Waits until no connection between etcd members is in retransmission backoff. The backoff grows
+# during a partition, and etcd 3.5 and newer keeps such connections open. The members cannot
+# communicate until the next retry, which goes unnoticed until they have to elect a leader.
 #
-# With `--or-reachable`, such a connection is accepted if its peer answers a new one, because it will then recover at its next retry.
+# With `--or-reachable`, a stuck connection is accepted if its peer accepts a new connection,
+# because the next retry will then succeed.
 set -euo pipefail
 mode=${1-}
 
-# Reads connections from stdin, and succeeds if the etcd member at the other end of each accepts a new connection.
+# Reads connections from stdin, and succeeds if every peer accepts a new connection.
 are_reachable() {
   awk '{ sub(/:[0-9]+$/, "", $4); gsub(/[][]/, "", $4); print $4 }' | sort --unique | while read -r peer; do
     timeout 1 bash -c ": <> /dev/tcp/$peer/2380" 2> /dev/null || exit 1

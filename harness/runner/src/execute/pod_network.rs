@@ -1,5 +1,5 @@
-//! Verifies network faults between pods. The user's network plugin may send their packets past the
-//! rules of a fault, and the scenario would then pass without having tested anything.
+//! Verifies that a network fault affects pod traffic. A user-supplied network plugin may bypass the
+//! fault's rules, in which case the scenario would pass without testing anything.
 
 use futures::future::join_all;
 use quorate_engine::failure::{Result, run_error, unobserved};
@@ -11,7 +11,7 @@ use quorate_steps::check::reach::{POD_NETWORK, PodAddress};
 
 use crate::testbed::Testbed;
 
-/// Requests from a pod to a pod on another machine.
+/// A network path from a pod to a pod on another machine.
 struct PodPath {
     from: PodAddress,
     to: PodAddress,
@@ -24,8 +24,8 @@ pub(super) async fn verify(
     on: &[MachineName],
     inject: impl Future<Output = Result<()>>,
 ) -> Result<()> {
-    let has_own_plugin = testbed.scenario.cluster.network_plugin == Some(NetworkPlugin::Workload);
-    let paths = if has_own_plugin {
+    let has_user_plugin = testbed.scenario.cluster.network_plugin == Some(NetworkPlugin::Workload);
+    let paths = if has_user_plugin {
         affected(testbed, verb, on)
     } else {
         Vec::new()
@@ -33,14 +33,18 @@ pub(super) async fn verify(
     let Some(machine) = on.first().filter(|_| !paths.is_empty()) else {
         return inject.await;
     };
-    let before = open(testbed, verb, paths).await?;
+    let before = open_paths(testbed, verb, paths).await?;
     inject.await?;
     let fault = verb.describe(machine);
     if before.is_empty() {
-        let notice = format!("`{fault}` was not verified between pods: they were not connected");
+        let notice = format!(
+            "cannot verify `{fault}` between pods, because they were not connected before the \
+             fault"
+        );
         testbed.recorder.notice(notice);
     }
-    let Some(PodPath { from, to }) = open(testbed, verb, before).await?.into_iter().next() else {
+    let Some(PodPath { from, to }) = open_paths(testbed, verb, before).await?.into_iter().next()
+    else {
         return Ok(());
     };
     Err(run_error(Problem::new(
@@ -52,13 +56,13 @@ pub(super) async fn verify(
     )))
 }
 
-/// The paths that a fault should cut.
+/// Returns the paths that a fault should cut.
 fn affected(testbed: &Testbed, verb: &FaultAction, on: &[MachineName]) -> Vec<PodPath> {
     let cluster = &testbed.scenario.cluster;
     let history = testbed.monitor.history();
     let pods = history.pods.values();
     let running =
-        pods.filter(|it| it.owner == POD_NETWORK && it.phase == "Running" && !it.terminating);
+        pods.filter(|pod| pod.owner == POD_NETWORK && pod.phase == "Running" && !pod.terminating);
     let pods: Vec<PodAddress> = running
         .filter_map(|pod| {
             Some(PodAddress {
@@ -91,8 +95,12 @@ fn affected(testbed: &Testbed, verb: &FaultAction, on: &[MachineName]) -> Vec<Po
     paths
 }
 
-/// The paths on which packets arrive.
-async fn open(testbed: &Testbed, verb: &FaultAction, paths: Vec<PodPath>) -> Result<Vec<PodPath>> {
+/// Returns the subset of `paths` on which packets still arrive.
+async fn open_paths(
+    testbed: &Testbed,
+    verb: &FaultAction,
+    paths: Vec<PodPath>,
+) -> Result<Vec<PodPath>> {
     let blocked = verb
         .blocked_ports()
         .and_then(|(ports, _)| ports.first().copied());
@@ -101,7 +109,8 @@ async fn open(testbed: &Testbed, verb: &FaultAction, paths: Vec<PodPath>) -> Res
         let pod = Relay::in_pod(&testbed.fleet, &from.machine, &from.address);
         match reach::request(&pod, &to.address, port).await {
             Ok(None) => Ok(true),
-            // Nothing listens on a blocked port, but a refusal shows that the packet has arrived.
+            // Nothing listens on a blocked port, but a refused connection proves that packets
+            // arrive.
             Ok(Some(error)) => Ok(blocked.is_some() && !error.is_timeout()),
             // The pod no longer exists, so it sends nothing.
             Err(unknown) if unknown.obstacle == Obstacle::Cluster => Ok(false),

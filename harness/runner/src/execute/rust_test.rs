@@ -1,4 +1,4 @@
-//! Lets the code of a Rust test decide the steps.
+//! Runs steps that a Rust test sends over a channel, instead of steps from a scenario file.
 
 use std::path::PathBuf;
 
@@ -12,23 +12,23 @@ use tokio::sync::{mpsc, oneshot};
 use crate::testbed::{ClusterCondition, Testbed};
 use crate::workload::test_namespace;
 
-/// The link between a run and the code of a test.
+/// The channels between a run and a Rust test.
 #[derive(Debug)]
 pub struct Link {
-    /// Tells the test to begin.
+    /// Signals that the cluster is ready and the test can begin.
     pub ready: oneshot::Sender<Ready>,
-    /// What the test asks for. The run closes it when it takes no more steps.
+    /// The test's requests. The run closes the channel when it stops accepting steps.
     pub requests: mpsc::UnboundedReceiver<TestRequest>,
 }
 
-/// A healthy cluster under observation.
+/// The details that a test receives once the cluster is healthy and under observation.
 #[derive(Debug)]
 pub struct Ready {
-    /// The administrator's kubeconfig.
+    /// The path of the admin kubeconfig.
     pub kubeconfig: PathBuf,
     /// The namespace that was created for the test.
     pub namespace: String,
-    /// The machines with their actual addresses.
+    /// The cluster, with the machines' actual addresses.
     pub cluster: Cluster,
 }
 

@@ -1,5 +1,5 @@
-//! Detects changes that no step of the scenario caused, for example when another user of the host
-//! stops a container. If a machine changes, the run stops.
+//! Stops the run with an error if a machine's power state changes without a step causing it, for
+//! example because another user of the host stopped a container.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,12 +11,12 @@ use quorate_model::{MachineName, State};
 
 use crate::testbed::Testbed;
 
-/// The time between two checks. It only delays the end of a run, not its verdict.
+/// The polling interval. It affects only how soon a run stops, not its verdict.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// When each machine was last checked, and the proof of its state.
+/// The time of each machine's last check, and its power state proof, which differs between boots.
 type LastChecked<'a> = BTreeMap<&'a MachineName, (Instant, String)>;
 
-/// Awaits `work`, but fails if a machine changes and no step caused it, or if `host_failure` ends.
+/// Awaits `work`, but fails on an unexpected power state change or when `host_failure` completes.
 pub(super) async fn guard(
     testbed: &Testbed,
     host_failure: impl Future<Output = String>,
@@ -39,8 +39,7 @@ pub(super) async fn guard(
         never = faults.renew_leases() => match never {},
         never = faults.await_runtimes() => match never {},
     };
-    // The cluster is neither to blame nor to praise if somebody else has just switched off a
-    // machine.
+    // Check once more: neither a pass nor a failure is valid if a machine has just changed.
     match ended {
         Ok(()) | Err(Failure::Failed(_) | Failure::Violated(_)) => {
             unexpected_change(testbed, &mut known)
@@ -51,7 +50,7 @@ pub(super) async fn guard(
     }
 }
 
-/// Checks all machines. Returns a change since the last check that no step caused, if there is one.
+/// Checks all machines, and describes the first change since the last check that no step caused.
 async fn unexpected_change<'a>(
     testbed: &'a Testbed,
     known: &mut LastChecked<'a>,
@@ -67,13 +66,13 @@ async fn unexpected_change<'a>(
         let observed = fleet.state(&machine.name, cancel).await;
         Some((&machine.name, observed.ok()?))
     });
-    // A state that cannot be read now is read the next time.
+    // Skip states that cannot be read. The next check tries again.
     for (name, observed) in join_all(states).await.into_iter().flatten() {
         let before = known.insert(name, (now, observed.proof.clone()));
-        let seen = before.as_ref().is_some_and(|(at, proof)| {
+        let is_explained = before.as_ref().is_some_and(|(at, proof)| {
             *proof == observed.proof || active.touched(name, at.elapsed())
         });
-        let expected = seen
+        let expected = is_explained
             || match observed.state {
                 State::Running => before.is_none(),
                 State::Stopped | State::Absent => active.switched_off(name),
@@ -85,12 +84,12 @@ async fn unexpected_change<'a>(
                 state => format!("is {state}"),
             };
             let hint = if observed.killed {
-                " (perhaps the host ran out of memory: see `dmesg`)"
+                " (the host may have run out of memory: see `dmesg`)"
             } else {
                 ""
             };
             let message = format!(
-                "{name} {change}, but not by this scenario{hint}: {}",
+                "{name} {change}, but no step caused this{hint}: {}",
                 observed.proof
             );
             fleet.record_state(name, observed);

@@ -1,5 +1,5 @@
-//! Turns the parts of workloads into objects. This needs no cluster, so a mistake in a chart is
-//! found before a machine starts.
+//! Renders workload parts (manifests, Helm charts, kustomizations and URLs) into objects. Rendering
+//! needs no cluster, so mistakes are reported before any machine starts.
 
 mod preflight;
 
@@ -19,32 +19,32 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
-/// The time limit for rendering a part, which may have to be downloaded.
+/// The timeout for each rendering command, including downloads.
 const TIMEOUT: Duration = Duration::from_secs(180);
 
-/// A part of a workload with its objects.
+/// A workload part and the objects that it renders to.
 #[derive(Debug, Clone)]
 pub(crate) struct RenderedPart {
     pub(crate) part: WorkloadPart,
-    /// Empty for a command.
+    /// The rendered objects. Empty for a command.
     pub(crate) manifest: Manifest,
-    /// The same for parts that install the same.
+    /// A string that is equal for parts that install the same thing.
     identity: String,
 }
 
-/// The workloads of a run.
+/// The rendered workloads of a run.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Workloads {
-    /// The parts of the topology's, which stay on the cluster.
+    /// The topology's parts, which stay on the cluster.
     pub(crate) shared: Vec<RenderedPart>,
-    /// The parts of the scenario's, which are removed at its end.
+    /// The scenario's parts, which are removed when the run ends.
     pub(crate) own: Vec<RenderedPart>,
-    /// The directory with the `kubectl` that fits the cluster, if this host has one.
+    /// The directory of a `kubectl` that matches the cluster's version, if this host has one.
     pub(crate) binaries: Option<PathBuf>,
 }
 
 impl Workloads {
-    /// Renders the workloads of a scenario. `kubernetes` is that of a cluster that Quorate builds.
+    /// Renders a scenario's workloads. `kubernetes` is `None` for an existing cluster.
     pub(crate) async fn render(
         scenario: &Scenario,
         kubernetes: Option<&Binaries>,
@@ -58,23 +58,23 @@ impl Workloads {
         })
     }
 
-    /// Identifies what the topology installs. A cluster can be reused only with the same.
+    /// Identifies the topology's workload. A cluster is reused only if this value matches.
     pub(crate) fn fingerprint(&self) -> String {
         let has_command = self.shared.iter().any(RenderedPart::is_command);
-        // A command can read any file, and files may change between two calls of Quorate.
-        let call = has_command.then(|| {
+        // A command can read any file, so its result is reusable only within one invocation.
+        let invocation = has_command.then(|| {
             std::env::var("NEXTEST_RUN_ID").unwrap_or_else(|_| std::process::id().to_string())
         });
-        format!("{} {call:?}", digest(&self.shared))
+        format!("{} {invocation:?}", digest(&self.shared))
     }
 
-    /// The parts of the topology's workload, and then those of the scenario's.
+    /// Returns the topology's parts, followed by the scenario's.
     pub(crate) fn parts(&self) -> impl Iterator<Item = &RenderedPart> {
         self.shared.iter().chain(&self.own)
     }
 
-    /// The images that the objects name, except those that the machines have. Operators may use
-    /// more. Fails if a pod could not get its image.
+    /// Returns the images that the objects refer to, excluding those already on the machines.
+    /// Operators may use additional images. Fails if a pod would be unable to get its image.
     pub(crate) fn images(
         &self,
         is_on_machines: impl Fn(&ImageName) -> bool,
@@ -83,14 +83,14 @@ impl Workloads {
         preflight::images(&parts, is_on_machines)
     }
 
-    /// Fails if the pods cannot run on machines that share the kernel of the host. Returns a warning if
-    /// they can change it.
+    /// Checks the workloads for machines that share the host's kernel. Fails if a pod cannot run
+    /// there, and returns a warning if a pod could modify the kernel.
     pub(crate) fn check_for_containers(&self) -> Result<Option<String>, Problem> {
         preflight::reject_missing_capabilities(self.parts())?;
         Ok(preflight::host_risk(self.parts()))
     }
 
-    /// What the workloads add to the settings of a run.
+    /// Returns the workloads' entries for the run's settings.
     pub(crate) fn settings(&self) -> impl Iterator<Item = (String, String)> {
         let describe = |parts: &[RenderedPart]| match parts {
             [only] if only.part.is_shipped() => only.part.name.clone(),
@@ -104,7 +104,7 @@ impl Workloads {
 }
 
 impl RenderedPart {
-    /// The same for parts that install the same.
+    /// Returns a hash that is equal for parts that install the same thing.
     pub(crate) fn digest(&self) -> String {
         digest(std::slice::from_ref(self))
     }
@@ -113,14 +113,18 @@ impl RenderedPart {
         matches!(self.part.source, WorkloadSource::Command { .. })
     }
 
-    /// Whether it can start pods that none of its objects stands for.
+    /// Returns whether the part may start pods that are not in its manifest, as commands and
+    /// operators do.
     pub(crate) fn has_unknown_pods(&self) -> bool {
         self.is_command() || self.manifest.objects.iter().any(Object::is_custom)
     }
 }
 
 fn digest(parts: &[RenderedPart]) -> String {
-    let identities: String = parts.iter().map(|it| it.identity.as_str()).collect();
+    let identities: String = parts
+        .iter()
+        .map(|rendered| rendered.identity.as_str())
+        .collect();
     format!("{:x}", Sha256::digest(identities))
 }
 
@@ -143,7 +147,7 @@ impl Renderer<'_> {
     async fn one(&self, part: &WorkloadPart) -> Result<RenderedPart, Error> {
         let read = |text: &str| manifest::rendered(text, part.namespace.as_deref());
         let manifest = match &part.source {
-            WorkloadSource::Shipped(it) | WorkloadSource::Manifest(it) => it.clone(),
+            WorkloadSource::Shipped(parsed) | WorkloadSource::Manifest(parsed) => parsed.clone(),
             WorkloadSource::Kustomization(directory) => read(&self.kustomize(directory).await?)?,
             WorkloadSource::Url(url) => read(&self.download(url).await?)?,
             WorkloadSource::Chart(chart) => read(&self.template(chart, part).await?)?,
@@ -162,12 +166,15 @@ impl Renderer<'_> {
     }
 
     async fn kustomize(&self, directory: &Path) -> Result<String, Error> {
-        let binaries = self.kubernetes.and_then(|it| it.directory.as_deref());
-        self.print(kubectl(binaries).arg("kustomize").arg(directory))
+        let binaries = self
+            .kubernetes
+            .and_then(|binaries| binaries.directory.as_deref());
+        self.stdout_of(kubectl(binaries).arg("kustomize").arg(directory))
             .await
     }
 
-    /// Kustomize downloads manifests, and knows the proxies and certificates of this host.
+    /// Downloads a manifest with Kustomize, which honors this host's proxy and certificate
+    /// settings.
     async fn download(&self, url: &str) -> Result<String, Error> {
         let directory = tempfile::tempdir()?;
         let kustomization = json!({ "resources": [url] }).to_string();
@@ -177,7 +184,8 @@ impl Renderer<'_> {
 
     async fn template(&self, chart: &Chart, part: &WorkloadPart) -> Result<String, Error> {
         for values in &chart.values {
-            // Helm's errors may quote the secrets in them. It also reports their mistakes.
+            // Parse the values only to register their secrets, which Helm's errors may quote. Helm
+            // reports any syntax errors itself.
             let source = Source::new(values, &std::fs::read_to_string(values)?);
             yaml::documents(&source, &mut Problems::default());
         }
@@ -189,11 +197,11 @@ impl Renderer<'_> {
             .args(version)
             .args(chart_arguments(chart))
             .label("helm template");
-        self.print(template).await
+        self.stdout_of(template).await
     }
 
-    /// Identifies a chart by what it is rendered from. Its manifest cannot: many charts make up
-    /// passwords and keys.
+    /// Hashes a chart's inputs. The rendered manifest is unsuitable, because many charts generate
+    /// random passwords and keys.
     async fn identify(&self, chart: &Chart, part: &WorkloadPart) -> Result<String, Error> {
         let mut hash = Sha256::new_with_prefix(&chart.release);
         for values in &chart.values {
@@ -205,29 +213,29 @@ impl Renderer<'_> {
         if !files.is_absolute() {
             let pull = helm(Path::new("/dev/null"), part).args(["pull", "--destination"]);
             let pull = pull.arg(directory.path()).args(chart_options(chart));
-            self.print(pull.args(["--", &chart.reference])).await?;
+            self.stdout_of(pull.args(["--", &chart.reference])).await?;
             files = directory.path();
         }
         add_files(files, &mut hash)?;
         Ok(format!("{:x}", hash.finalize()))
     }
 
-    async fn print(&self, command: Command) -> Result<String, Error> {
+    async fn stdout_of(&self, command: Command) -> Result<String, Error> {
         let output = command.deadline(TIMEOUT).run_async(self.cancel).await;
         Ok(output.map_err(explain)?.stdout)
     }
 }
 
-/// Identifies a command by its text, and by the files in its directory that it names.
+/// Identifies a command by its text and the contents of the local files that it mentions.
 fn identify_command(command: &str, directory: &Path) -> String {
     let words = command.split(|c: char| !c.is_alphanumeric() && !"./-_".contains(c));
     let files = words
-        .filter(|it| !it.starts_with('/'))
-        .filter_map(|it| Source::open(&directory.join(it), directory).ok());
+        .filter(|word| !word.starts_with('/'))
+        .filter_map(|word| Source::open(&directory.join(word), directory).ok());
     files.fold(command.to_owned(), |identity, file| identity + &file.text)
 }
 
-/// Adds the content of a file, or the names and the content of all files in a directory.
+/// Hashes a file's contents, or the names and contents of all files under a directory.
 fn add_files(path: &Path, hash: &mut Sha256) -> std::io::Result<()> {
     if !path.is_dir() {
         hash.update(std::fs::read(path)?);
@@ -243,12 +251,12 @@ fn add_files(path: &Path, hash: &mut Sha256) -> std::io::Result<()> {
     Ok(())
 }
 
-/// `kubectl` on this host: the one in a directory, or else the user's.
+/// Returns a `kubectl` command for this host, from `binaries` if set, or else from the `PATH`.
 pub(crate) fn kubectl(binaries: Option<&Path>) -> Command {
     Command::new(binaries.unwrap_or(Path::new("")).join("kubectl"))
 }
 
-/// These variables would lead Helm to another cluster, whatever `KUBECONFIG` says.
+/// Environment variables that would point Helm at another cluster, overriding `KUBECONFIG`.
 pub(crate) const HELM_OVERRIDES: [&str; 6] = [
     "HELM_KUBEAPISERVER",
     "HELM_KUBECONTEXT",
@@ -258,7 +266,7 @@ pub(crate) const HELM_OVERRIDES: [&str; 6] = [
     "HELM_KUBETLS_SERVER_NAME",
 ];
 
-/// The user's `helm`, for the cluster of a kubeconfig.
+/// Returns a `helm` command that uses `kubeconfig` and the part's namespace.
 pub(crate) fn helm(kubeconfig: &Path, part: &WorkloadPart) -> Command {
     Command::new("helm")
         .env("KUBECONFIG", kubeconfig)
@@ -267,13 +275,13 @@ pub(crate) fn helm(kubeconfig: &Path, part: &WorkloadPart) -> Command {
         .envs(HELM_OVERRIDES.map(|name| (name, "")))
 }
 
-/// What `helm template` and `helm install` both need to know about a chart.
+/// Returns the chart arguments shared by `helm template` and `helm install`.
 pub(crate) fn chart_arguments(chart: &Chart) -> Vec<String> {
     let values = chart.values.iter();
     let mut arguments: Vec<_> = values
-        .map(|it| format!("--values={}", it.display()))
+        .map(|file| format!("--values={}", file.display()))
         .collect();
-    arguments.extend(chart.set.iter().map(|it| format!("--set={it}")));
+    arguments.extend(chart.set.iter().map(|value| format!("--set={value}")));
     arguments.extend(chart_options(chart));
     arguments.extend([
         "--".to_owned(),
@@ -283,17 +291,22 @@ pub(crate) fn chart_arguments(chart: &Chart) -> Vec<String> {
     arguments
 }
 
-/// The options that say where to find a chart.
+/// Returns the `--repo` and `--version` options for a chart.
 fn chart_options(chart: &Chart) -> impl Iterator<Item = String> {
     let repo = chart.repo.iter().map(|repo| format!("--repo={repo}"));
-    repo.chain(chart.version.iter().map(|it| format!("--version={it}")))
+    repo.chain(
+        chart
+            .version
+            .iter()
+            .map(|version| format!("--version={version}")),
+    )
 }
 
-/// Says what to do if a program is missing.
+/// Adds an installation hint to the error if a program could not be started.
 pub(crate) fn explain(error: ProcessError) -> Error {
     match &error {
         ProcessError::Start { program, .. } => {
-            let fix = format!("install `{program}`, and put it on the PATH");
+            let fix = format!("install `{program}` and add it to the PATH");
             Problem::new(error, fix).into()
         }
         _ => error.into(),
@@ -305,7 +318,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_chart_is_another_one_if_any_of_its_files_has_changed() {
+    fn add_files_hashes_every_file_except_git_metadata() {
         let chart = tempfile::tempdir().unwrap();
         let hash_with = |file: &str, text: &str| {
             let path = chart.path().join(file);

@@ -1,4 +1,4 @@
-//! Refuses rendered workloads that cannot work, before a machine starts.
+//! Rejects rendered workloads that cannot work, before any machine starts.
 
 use quorate_model::ImageName;
 use quorate_model::problem::Problem;
@@ -6,19 +6,22 @@ use quorate_model::source::Placed;
 
 use super::RenderedPart;
 
-/// A warning about the first container that can change the kernel.
+/// Returns a warning about the first container that could modify the host's kernel.
 pub(super) fn host_risk<'a>(parts: impl IntoIterator<Item = &'a RenderedPart>) -> Option<String> {
-    parts.into_iter().find_map(|RenderedPart { part, manifest, .. }| {
-        let Placed { value, place } = manifest.privileged.first()?;
-        Some(format!(
-            "{}: the container `{value}` is privileged, and these machines share the kernel of this host. \
-             Quorate does not undo its changes, such as sysctls or BPF programs. Virtual machines are safer",
-            part.locate(place)
-        ))
-    })
+    parts
+        .into_iter()
+        .find_map(|RenderedPart { part, manifest, .. }| {
+            let Placed { value, place } = manifest.privileged.first()?;
+            Some(format!(
+                "{}: the container `{value}` is privileged, and these machines share the host's \
+             kernel. Quorate does not undo its changes, such as sysctls or BPF programs. Virtual \
+             machines are safer",
+                part.locate(place)
+            ))
+        })
 }
 
-/// Fails if a pod asks for a capability that containers.rb.tmpl does not give to containers.
+/// Fails if a pod requests a capability that `containers.rb.tmpl` does not grant to machines.
 pub(super) fn reject_missing_capabilities<'a>(
     parts: impl IntoIterator<Item = &'a RenderedPart>,
 ) -> Result<(), Problem> {
@@ -37,30 +40,32 @@ pub(super) fn reject_missing_capabilities<'a>(
     ];
     for RenderedPart { part, manifest, .. } in parts {
         let mut added = manifest.capabilities.iter();
-        if let Some(Placed { value, place }) = added.find(|it| MISSING.contains(&it.value.as_str()))
+        if let Some(Placed { value, place }) =
+            added.find(|capability| MISSING.contains(&capability.value.as_str()))
         {
             return Err(Problem::new(
                 format!(
                     "{}: a pod with the capability {value} cannot start on machines that are containers",
                     part.locate(place)
                 ),
-                "remove it, write `privileged: true` to get all that the machine has, or use virtual machines",
+                "remove the capability, set `privileged: true` to get all of the machine's \
+                 capabilities, or use virtual machines",
             ));
         }
     }
     Ok(())
 }
 
-/// The images to download, each with the first place that names it. Fails if a pod could not get
-/// its image.
+/// Returns the images to download, each with the location of its first use. Fails if a pod would be
+/// unable to get its image.
 pub(super) fn images(
     parts: &[&RenderedPart],
     is_on_machines: impl Fn(&ImageName) -> bool,
 ) -> Result<Vec<Placed<ImageName>>, Problem> {
     let mut names: Vec<Placed<ImageName>> = Vec::new();
     for RenderedPart { part, manifest, .. } in parts {
-        let pulled = manifest.images.iter().map(|it| (it, true));
-        let unpulled = manifest.unpulled_images.iter().map(|it| (it, false));
+        let pulled = manifest.images.iter().map(|image| (image, true));
+        let unpulled = manifest.unpulled_images.iter().map(|image| (image, false));
         for (Placed { value, place }, is_pulled) in pulled.chain(unpulled) {
             let place = part.locate(place);
             let refuse = |why: &str, fix: &str| {
@@ -68,19 +73,19 @@ pub(super) fn images(
                 Problem::new(what, fix)
             };
             let Some(name) = ImageName::parse(value) else {
-                let fix = "write the image's name and tag";
+                let fix = "write the image as NAME:TAG";
                 return Err(refuse("which is not a valid name", fix));
             };
             if is_on_machines(&name) {
                 continue;
             }
-            // Another pod may pull it, but not to every node.
+            // Even if another pod pulls this image, it may not reach every node.
             if !is_pulled {
-                let fix =
-                    "write `imagePullPolicy: IfNotPresent`: machines pull even those in `images`";
-                return Err(refuse("which it must never pull", fix));
+                let fix = "set `imagePullPolicy: IfNotPresent`. Nodes must pull every image, including \
+                     those listed in `images`";
+                return Err(refuse("but its pull policy is `Never`", fix));
             }
-            if names.iter().all(|it| it.value != name) {
+            if names.iter().all(|known| known.value != name) {
                 names.push(place.with(name));
             }
         }
@@ -116,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn only_containers_that_can_change_the_kernel_get_a_warning() {
+    fn host_risk_warns_only_about_kernel_access() {
         for (context, is_dangerous) in [
             ("privileged: true", true),
             ("capabilities: { add: [CHOWN, SYS_ADMIN] }", true),
@@ -139,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_names_the_line_of_a_manifest_or_else_that_of_the_workload() {
+    fn images_error_points_to_the_manifest_or_workload_line() {
         let mut set = part(
             "apiVersion: apps/v1\nkind: StatefulSet\nmetadata: { name: a }\nspec:\n  containers: [image: A B]",
         );
@@ -150,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_that_is_never_pulled_must_be_on_the_machines() {
+    fn images_rejects_never_pulled_images_missing_from_machines() {
         let pod = |policy: &str| {
             part(&format!(
                 "{{ apiVersion: v1, kind: Pod, metadata: {{ name: a }}, \
@@ -162,6 +167,6 @@ mod tests {
         assert_eq!(images(&[&always, &always], |_| false).unwrap().len(), 1);
         assert!(images(&[&never], |_| true).unwrap().is_empty());
         let problem = images(&[&always, &never], |_| false).unwrap_err();
-        assert!(problem.what.contains("must never pull"), "{problem}");
+        assert!(problem.what.contains("pull policy is `Never`"), "{problem}");
     }
 }

@@ -1,4 +1,4 @@
-//! The baselines that the runs of a command or test are compared with.
+//! Loads the baselines for a command or test, and compares finished runs with them.
 
 use std::error::Error;
 use std::io::Write;
@@ -16,13 +16,13 @@ use quorate_reports::compare::evaluate;
 
 use super::Finished;
 
-/// The baselines of some scenarios, each with its file.
+/// The baselines for a set of scenarios, each with the path of its file.
 #[derive(Debug, Default)]
 pub struct Baselines(Vec<(PathBuf, Baseline)>);
 
 impl Baselines {
-    /// Reads them before the first run, so that one that is missing or invalid is reported at once. `path` is a
-    /// file, or a directory with a file `SCENARIO.yaml` for each scenario.
+    /// Reads the baselines. Call this before the first run, to report a missing or invalid baseline
+    /// early. `path` is a file, or a directory with one `SCENARIO.yaml` per scenario.
     pub fn read(scenarios: &[Scenario], path: Option<&Path>) -> Result<Self, String> {
         let Some(path) = path else {
             return Ok(Self::default());
@@ -30,7 +30,7 @@ impl Baselines {
         if scenarios.len() > 1 && !path.is_dir() {
             return Err(Problem::new(
                 format!(
-                    "several scenarios need a directory of baselines, and {} is none",
+                    "several scenarios need a directory of baselines, but {} is not a directory",
                     path.display()
                 ),
                 "run them with `-n 5 --fresh`, which prints the command that creates one",
@@ -55,11 +55,13 @@ impl Baselines {
         Ok(Self(baselines))
     }
 
-    /// How often to run a scenario. If the user does not say: once, or as often as the comparison with its
-    /// baseline needs.
+    /// Returns the number of runs for a scenario. The default is one, or as many as its baseline
+    /// comparison needs. Fails if `wanted` is too few for the comparison.
     pub fn count(&self, scenario: &Scenario, wanted: Option<usize>) -> Result<usize, Problem> {
         match (
-            self.0.iter().find(|(_, it)| it.scenario == scenario.name),
+            self.0
+                .iter()
+                .find(|(_, baseline)| baseline.scenario == scenario.name),
             wanted,
         ) {
             (None, wanted) => Ok(wanted.unwrap_or(1)),
@@ -72,7 +74,7 @@ impl Baselines {
     /// the event logs and reports of its runs.
     ///
     /// # Errors
-    /// If the runs of a scenario have different settings, or their files cannot be updated.
+    /// Fails if a scenario's runs have different settings, or their files cannot be updated.
     pub fn compare<'a>(
         &self,
         runs: impl IntoIterator<Item = &'a mut Finished>,
@@ -81,15 +83,15 @@ impl Baselines {
         let mut comparisons = Vec::new();
         for (file, before) in &self.0 {
             let summaries = runs.iter().map(|run| &run.summary);
-            let own = summaries.filter(|summary| summary.run.scenario == before.scenario);
-            if own
+            let matching = summaries.filter(|summary| summary.run.scenario == before.scenario);
+            if matching
                 .clone()
                 .all(|summary| summary.verdict != Verdict::Passed)
             {
                 continue;
             }
             let file = Some(file.display().to_string());
-            let comparison = evaluate::compare(before, file, &Baseline::of(own)?)?;
+            let comparison = evaluate::compare(before, file, &Baseline::of(matching)?)?;
             for run in &mut runs {
                 if comparison.after.runs.contains(&run.summary.run.id) {
                     add_to_run(&comparison, run)?;

@@ -1,4 +1,4 @@
-//! The combined result of several runs.
+//! Combines the verdicts of several runs into one result and exit code.
 
 use std::cmp::Reverse;
 use std::path::PathBuf;
@@ -8,34 +8,34 @@ use quorate_model::event::Verdict;
 
 use super::Finished;
 
-/// The exit code if all runs passed, but are worse than the baseline allows.
+/// The exit code when all runs passed, but regressed from the baseline.
 pub const REGRESSED: u8 = 3;
 
 /// The combined result of the runs of one command or test.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Conclusion {
-    /// All runs have passed, or have reproduced their known failure.
+    /// All runs passed or reproduced their known failure.
     Passed,
-    /// All runs have passed, but are worse than the baseline allows.
+    /// All runs passed, but regressed from the baseline.
     Regressed,
-    /// A run has not passed. This is the worst one.
+    /// At least one run did not pass. The fields describe the worst run.
     NotPassed {
-        /// The verdict that it counts as.
+        /// The effective verdict, after accounting for known failures.
         verdict: Verdict,
-        /// The reason for that.
+        /// The reason for the verdict.
         reason: String,
-        /// Its directory.
+        /// The run's directory.
         directory: PathBuf,
     },
 }
 
 impl Conclusion {
-    /// The conclusion from these runs, and from their comparisons with baselines.
+    /// Combines finished runs and their baseline comparisons.
     pub fn of<'a>(
         runs: impl IntoIterator<Item = &'a Finished>,
         comparisons: &[Comparison],
     ) -> Self {
-        // Of equally bad runs, this picks the first.
+        // On a tie, this picks the first run.
         let worst = runs
             .into_iter()
             .min_by_key(|run| Reverse(run.summary.effective_verdict().exit_code()));
@@ -56,7 +56,7 @@ impl Conclusion {
         }
     }
 
-    /// The exit code of `quorate run`.
+    /// Returns the exit code for `quorate run`.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Passed => Verdict::Passed.exit_code(),

@@ -1,5 +1,5 @@
-//! Runs a session to its end, writes its reports, and combines the results of several runs. The
-//! command line and the test library share this code.
+//! Runs a session to completion, writes its reports, and combines the results of several runs.
+//! Shared by the command line and the test library.
 
 mod baselines;
 mod conclusion;
@@ -19,7 +19,7 @@ use quorate_reports::report::{Summary, html, json, markdown};
 use crate::Session;
 use crate::cluster::ReusableCluster;
 
-/// A run that has ended.
+/// A finished run.
 #[derive(Debug)]
 pub struct Finished {
     /// The run's directory.
@@ -31,11 +31,11 @@ pub struct Finished {
 impl Finished {
     /// Runs a session, shows its progress and verdict on `terminal`, and writes its reports.
     ///
-    /// `cluster` holds the cluster that the previous run left, and afterwards the one that this run
-    /// leaves.
+    /// On entry, `cluster` holds the cluster left by the previous run. On return, it holds the
+    /// cluster that this run leaves.
     ///
     /// # Errors
-    /// If the reports cannot be written. A run that does not pass is not an error.
+    /// Fails if the reports cannot be written. A run that does not pass still returns `Ok`.
     pub async fn run(
         session: Session,
         cluster: &mut Option<ReusableCluster>,
@@ -48,7 +48,7 @@ impl Finished {
             .map_err(|error| format!("cannot write the report: {error}"));
         match terminal.await {
             Ok(mut terminal) => terminal.conclude(&directory),
-            Err(error) => tracing::warn!(%error, "the terminal ended early"),
+            Err(error) => tracing::warn!(%error, "the terminal reporter stopped early"),
         }
         finished
     }
@@ -61,7 +61,7 @@ impl Finished {
         })
     }
 
-    /// The run's report as Markdown. Fails if the event log can no longer be read.
+    /// Returns the run's report as Markdown. Fails if the event log cannot be read.
     pub fn markdown(&self) -> Result<String, Box<dyn Error>> {
         let log = log::read(&self.directory.join(EVENTS))?;
         Ok(markdown::markdown(&log, Some(&self.directory)))

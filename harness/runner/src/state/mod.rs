@@ -1,5 +1,7 @@
-//! The directories of runs, and what is in them. Each has a ledger: the run records there what it is
-//! about to create, so that everything can always be removed.
+//! Run directories and their ledgers.
+//!
+//! A run records each resource in its ledger before creating it, so that `quorate clean` can remove
+//! everything even if the run is killed.
 
 pub mod retention;
 pub(crate) mod trust;
@@ -27,59 +29,59 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) const LEDGER: &str = "ledger.jsonl";
 const LOCK: &str = "lock";
-/// An empty file in the directory of a run that `cargo test` has started.
+/// The marker file that identifies a run as a Rust test.
 const TEST: &str = "test";
-/// When a run started, at the beginning of its id.
+/// The format of the UTC start time with which each run ID begins.
 const STARTED: &str = "%Y%m%d-%H%M%S";
 
-/// An entry of the ledger: something that a run creates outside of its directory, or what became of
-/// it.
+/// A ledger entry: a resource that a run creates outside its directory, or a change in its state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 #[allow(missing_docs, reason = "each variant explains its fields")]
 pub enum Entry {
     /// Machines and their network.
     Machines { provider: String },
-    /// The directory of the run's sockets: see `RunDirectory::sockets`.
+    /// The run's socket directory. See `RunDirectory::sockets`.
     #[serde(rename = "directory")]
     Sockets,
-    /// The lock on the machines of a cluster that somebody else built, by its cluster file. The ids
-    /// tell the machines of Vagrant from later ones with the same names.
+    /// The lock on the existing cluster described by `file`. The Vagrant IDs distinguish its
+    /// machines from later ones with the same names.
     Locked {
         file: PathBuf,
         vagrant_ids: Vec<String>,
     },
-    /// A cluster that somebody else built, by its cluster file.
+    /// The run may have changed the existing cluster described by `file`.
     Existing { file: PathBuf },
-    /// The faults that are active there or in the cluster of `quorate up`, in the order in which they were injected.
+    /// The active faults on an existing or persistent cluster, in order of injection. Replaces any
+    /// earlier list.
     Faults {
         active: Vec<(MachineName, FaultAction)>,
     },
-    /// Objects that the workload of the scenario creates there.
+    /// Objects that the scenario's workload is about to create.
     Objects { objects: Vec<Object> },
-    /// The UIDs that they have got.
+    /// The UIDs of the workload's objects, once they exist.
     Created { uids: BTreeMap<String, String> },
-    /// Clients write to an application there. The advice says how to delete their data.
+    /// Clients are writing to an application. `advice` tells the user how to delete their data.
     Writes { application: String, advice: String },
-    /// They have deleted it.
+    /// The clients' data has been deleted from an application.
     WritesDeleted { application: String },
-    /// The cluster stays until `quorate down`, and has nothing of a run in it.
+    /// The cluster is persistent, and contains no leftovers from a run.
     Up,
-    /// The cluster is left for a later run.
+    /// The cluster is available for a later run to reuse.
     Left {
-        /// What the cluster was built from.
+        /// Identifies the cluster's build inputs.
         #[serde(rename = "made")]
         fingerprint: String,
-        /// The network of its machines.
+        /// The machines' network.
         network: Ipv4Net,
     },
     /// A later run has taken the cluster.
     Taken,
-    /// Everything before this was removed.
+    /// Everything in the earlier entries has been removed.
     Removed,
 }
 
-/// Why a run's directory, or something in its ledger, cannot be used or removed.
+/// An error while accessing a run directory, or while removing a resource in its ledger.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct StoreError(String);
@@ -97,25 +99,25 @@ impl StoreError {
     }
 }
 
-/// The directory of a run.
+/// A run's directory, which holds its ledger, credentials, event log and artifacts.
 #[derive(Debug, Clone)]
 pub struct RunDirectory {
     path: PathBuf,
     run: String,
 }
 
-/// The lock of a run in progress. The kernel releases it even if the run is killed.
+/// A file lock in a run directory. The kernel releases it even if the process is killed.
 #[derive(Debug)]
 pub struct RunLock {
     _lock: File,
 }
 
 named! {
-    /// Who is responsible for what a run created.
+    /// The party responsible for the resources that a run created.
     pub enum Owner {
         /// The run is in progress.
         Alive = "alive",
-        /// The cluster stays until `quorate down`.
+        /// The cluster is persistent, and stays until `quorate down`.
         Up = "up",
         /// The run has ended and left its cluster for a later one.
         Left = "left",
@@ -142,7 +144,7 @@ impl RunDirectory {
             let path = runs().join(&run);
             match create(&path, false) {
                 Ok(()) => break Self { path, run },
-                // A parallel run has drawn the same ID.
+                // A concurrent run generated the same ID. Try another.
                 Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
                 Err(error) => return Err(StoreError::file(&path)(error)),
             }
@@ -159,17 +161,17 @@ impl RunDirectory {
             create(&path, false).map_err(StoreError::file(&path))?;
         }
         let lock = directory.lock_file(LOCK)?;
-        // `quorate runs --machines` may hold the lock for a moment.
+        // Block, because `quorate runs --machines` may hold the lock briefly.
         lock.lock().map_err(StoreError::file(&directory.path))?;
         Ok((directory, RunLock { _lock: lock }))
     }
 
-    /// All runs on this host, oldest first.
+    /// Returns all runs on this host, oldest first.
     pub fn all() -> Result<Vec<Self>, StoreError> {
         Self::all_in(&runs())
     }
 
-    /// All runs in a directory, oldest first.
+    /// Returns all runs under `path`, oldest first.
     pub(crate) fn all_in(path: &Path) -> Result<Vec<Self>, StoreError> {
         trust::check([path]).map_err(StoreError)?;
         let entries = match std::fs::read_dir(path) {
@@ -186,23 +188,23 @@ impl RunDirectory {
         Ok(directories)
     }
 
-    /// Where it is.
+    /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The id of its run.
+    /// Returns the run ID, such as `20260101-120000-00a1`.
     pub fn run(&self) -> &str {
         &self.run
     }
 
-    /// The directory of the run's ssh sockets, which need a short path.
+    /// Returns the directory for ssh sockets. It is in `/tmp`, because socket paths must be short.
     pub(crate) fn sockets(&self) -> PathBuf {
         PathBuf::from("/tmp").join(site::prefix(&self.run))
     }
 
-    /// The machines that the run can log in to. Runs on a reused cluster have no machines of their
-    /// own.
+    /// Returns the names of the machines that have an ssh configuration. Empty for a run that
+    /// reused another run's cluster.
     pub fn logins(&self) -> Vec<String> {
         let files = std::fs::read_dir(self.path.join("ssh"));
         let mut names: Vec<String> = files
@@ -215,17 +217,17 @@ impl RunDirectory {
         names
     }
 
-    /// The directory of the cluster's credentials.
+    /// Returns the directory that holds the cluster's credentials.
     pub(crate) fn credentials(&self) -> PathBuf {
         self.path.join("credentials")
     }
 
-    /// The copy of the cluster file as it was when the run began. It may contain passwords.
+    /// Returns the path of the run's copy of the cluster file, which may contain passwords.
     pub(crate) fn cluster_file(&self) -> PathBuf {
         self.credentials().join("cluster.yaml")
     }
 
-    /// Creates the directory of the run's ssh sockets, which is in the ledger before it exists.
+    /// Records the socket directory in the ledger, then creates it.
     pub(crate) fn create_sockets(&self) -> Result<(), StoreError> {
         let path = self.sockets();
         self.enter(&Entry::Sockets)?;
@@ -233,7 +235,7 @@ impl RunDirectory {
         created.map_err(StoreError::file(&path))
     }
 
-    /// Creates that directory again if a reboot of the host has removed it.
+    /// Recreates the socket directory if it is missing, for example after the host rebooted.
     pub(crate) fn restore_sockets(&self) -> Result<(), StoreError> {
         let path = self.sockets();
         let created = std::fs::DirBuilder::new()
@@ -241,11 +243,11 @@ impl RunDirectory {
             .mode(0o700)
             .create(&path);
         created.map_err(StoreError::file(&path))?;
-        // Another user may have been faster.
+        // Another user may have created the directory first.
         trust::check([path.as_path()]).map_err(StoreError)
     }
 
-    /// When the run started. None if this is not the directory of a run.
+    /// Returns the run's start time, or `None` if the directory name is not a run ID.
     pub fn started(&self) -> Option<Timestamp> {
         let (started, _) = self.run.rsplit_once('-')?;
         TimeZone::UTC
@@ -253,7 +255,7 @@ impl RunDirectory {
             .ok()
     }
 
-    /// The scenario of the run, from the first event of its log.
+    /// Returns the scenario name from the first event in the run's log.
     pub fn scenario(&self) -> Option<String> {
         match log::first(&self.path.join(EVENTS)).ok()?.what {
             EventKind::RunStarted { scenario, .. } => Some(scenario),
@@ -261,7 +263,7 @@ impl RunDirectory {
         }
     }
 
-    /// Whether `cargo test` has started the run.
+    /// Returns whether the run is a Rust test.
     pub fn is_test(&self) -> bool {
         self.path.join(TEST).exists()
     }
@@ -271,7 +273,7 @@ impl RunDirectory {
         std::fs::write(&path, "").map_err(StoreError::file(&path))
     }
 
-    /// Adds an entry to the ledger. It is on disk when this returns.
+    /// Appends an entry to the ledger and syncs it to disk.
     pub fn enter(&self, entry: &Entry) -> Result<(), StoreError> {
         let path = self.path.join(LEDGER);
         let write = || {
@@ -280,7 +282,7 @@ impl RunDirectory {
                 .read(true)
                 .append(true)
                 .open(&path)?;
-            // An incomplete last line, for example after a full disk, must not corrupt this one.
+            // Drop an incomplete last line, such as one left by a full disk, before appending.
             let mut bytes = Vec::new();
             file.read_to_end(&mut bytes)?;
             file.set_len(complete_lines(&bytes) as u64)?;
@@ -303,8 +305,8 @@ impl RunDirectory {
         })
     }
 
-    /// The entries since the last removal. An incomplete last line is ignored: nothing was created
-    /// after it.
+    /// Returns the entries since the last removal. An incomplete last line is ignored, because its
+    /// resource was never created.
     pub(crate) fn ledger(&self) -> Result<Vec<Entry>, StoreError> {
         self.check_trust()?;
         let path = self.path.join(LEDGER);
@@ -321,10 +323,16 @@ impl RunDirectory {
                 let run = &self.run;
                 let prefix = site::prefix(&self.run);
                 let fix = format!(
-                    "if a newer version wrote it, use that. Otherwise delete the damaged line, run `quorate clean {run}`, \
-                     and remove everything whose name starts with {prefix}"
+                    "if a newer version of Quorate wrote the ledger, use that version. Otherwise, \
+                     delete the damaged line, run `quorate clean {run}`, and remove everything \
+                     whose name starts with {prefix}"
                 );
-                Problem::new(format!("{path} is damaged, so it is unclear what run {run} left behind: {error}"), fix)
+                Problem::new(
+                    format!(
+                        "{path} is damaged, so the resources of run {run} are unknown: {error}"
+                    ),
+                    fix,
+                )
             })?;
             if entry == Entry::Removed {
                 entries = Vec::new();
@@ -335,8 +343,7 @@ impl RunDirectory {
         Ok(entries)
     }
 
-    /// Whether the run may have changed a cluster that somebody else built, apart from taking its
-    /// lock.
+    /// Returns whether the run may have changed an existing cluster, other than by locking it.
     pub(crate) fn has_changed_cluster(&self) -> bool {
         self.ledger().is_ok_and(|ledger| {
             ledger
@@ -345,13 +352,13 @@ impl RunDirectory {
         })
     }
 
-    /// Who is responsible for what the run created.
+    /// Returns who is responsible for the run's resources. Briefly takes the run's lock.
     pub fn owner(&self) -> Result<Owner, StoreError> {
         self.hold()?
             .map_or(Ok(Owner::Alive), |lock| self.recorded_owner(&lock))
     }
 
-    /// The owner according to the ledger, for a caller that holds the run's lock.
+    /// Returns the owner according to the ledger. The caller must hold the run's lock.
     pub(crate) fn recorded_owner(&self, _lock: &RunLock) -> Result<Owner, StoreError> {
         let ledger = self.ledger()?;
         Ok(match ledger.last() {
@@ -380,11 +387,14 @@ impl RunDirectory {
                     remains.push(format!("directory {}", self.sockets().display()));
                 }
                 Entry::Locked { file, .. } => {
-                    remains.push(format!("the lock of the cluster of {}", file.display()));
+                    remains.push(format!(
+                        "the lock on the cluster described by {}",
+                        file.display()
+                    ));
                 }
                 Entry::Existing { file } => {
                     remains.push(format!(
-                        "objects and faults in the cluster of {}",
+                        "objects and faults in the cluster described by {}",
                         file.display()
                     ));
                 }
@@ -405,12 +415,12 @@ impl RunDirectory {
         ))
     }
 
-    /// Locks the run until the result is dropped. Returns `None` if it is in progress.
+    /// Locks the run until the result is dropped. Returns `None` if the run is in progress.
     pub(crate) fn hold(&self) -> Result<Option<RunLock>, StoreError> {
         self.try_lock(LOCK)
     }
 
-    /// The same for any lock in the run's directory.
+    /// Tries to lock the file `name` in the run directory. Returns `None` if it is already locked.
     pub(crate) fn try_lock(&self, name: &str) -> Result<Option<RunLock>, StoreError> {
         let lock = self.lock_file(name)?;
         match lock.try_lock() {
@@ -423,7 +433,7 @@ impl RunDirectory {
     /// Deletes the run's directory if the run has ended and left nothing behind. Returns whether the
     /// directory was deleted.
     pub(crate) fn delete(&self) -> Result<bool, StoreError> {
-        // `quorate runs --machines` reports runs that cannot be locked, and damaged ledgers.
+        // Skip runs with lock errors or damaged ledgers. `quorate runs --machines` reports them.
         let Ok(Some(_lock)) = self.hold() else {
             return Ok(false);
         };
@@ -450,7 +460,7 @@ impl RunDirectory {
     }
 }
 
-/// The length of all complete lines.
+/// Returns the length in bytes up to and including the last newline.
 fn complete_lines(bytes: &[u8]) -> usize {
     bytes
         .iter()
@@ -458,7 +468,7 @@ fn complete_lines(bytes: &[u8]) -> usize {
         .map_or(0, |at| at + 1)
 }
 
-/// The faults that are active in a cluster that outlives its runs.
+/// Returns the most recent list of active faults in a ledger.
 pub(crate) fn active_faults(ledger: &[Entry]) -> Vec<(MachineName, FaultAction)> {
     let latest = ledger.iter().rev().find_map(|entry| match entry {
         Entry::Faults { active } => Some(active.clone()),
@@ -470,14 +480,14 @@ pub(crate) fn active_faults(ledger: &[Entry]) -> Vec<(MachineName, FaultAction)>
 /// Objects that Quorate has created, or is about to create.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct OwnedObjects {
-    /// In the order of their creation.
+    /// The objects, in order of creation.
     pub(crate) objects: Vec<Object>,
-    /// The UIDs of those that are known to exist, by their descriptions.
+    /// The UIDs of the objects that are known to exist, keyed by each object's display form.
     pub(crate) uids: BTreeMap<String, String>,
 }
 
 impl OwnedObjects {
-    /// The objects that runs have created since the cluster was last clean.
+    /// Returns the objects that runs have created since the cluster was last clean.
     pub(crate) fn in_ledger(ledger: &[Entry]) -> Self {
         let mut owned = Self::default();
         for entry in ledger {
@@ -491,17 +501,17 @@ impl OwnedObjects {
         owned
     }
 
-    /// Whether an object is one of these, and not a later one with the same name.
+    /// Returns whether `object` is owned, rather than a replacement with the same name.
     pub(crate) fn contains(&self, object: &Object, uid: Option<&String>) -> bool {
         self.objects.contains(object)
             && self
                 .uids
                 .get(&object.to_string())
-                .is_none_or(|it| Some(it) == uid)
+                .is_none_or(|recorded| Some(recorded) == uid)
     }
 }
 
-/// Advice for each application that still has the data of its clients.
+/// Returns cleanup advice for each application that still holds client data.
 pub(crate) fn undeleted_writes(ledger: &[Entry]) -> Vec<String> {
     let mut undeleted = BTreeMap::new();
     for entry in ledger {
@@ -517,7 +527,7 @@ pub(crate) fn undeleted_writes(ledger: &[Entry]) -> Vec<String> {
     undeleted.into_values().cloned().collect()
 }
 
-/// The directory that contains the directories of all runs.
+/// Returns the parent directory of all run directories.
 pub fn runs() -> PathBuf {
     paths::state().join("runs")
 }
@@ -573,7 +583,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ledger_lists_everything_since_the_last_removal() {
+    fn ledger_lists_entries_since_the_last_removal() {
         let (_temp, directory) = directory();
         assert_eq!(directory.ledger().unwrap(), []);
         for entry in [&Entry::Sockets, &machines()] {
@@ -587,7 +597,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn credentials_are_removed_even_if_attaching_failed() {
+    async fn remove_deletes_credentials_even_with_an_empty_ledger() {
         let (_temp, directory) = directory();
         std::fs::create_dir(directory.credentials()).unwrap();
         directory.remove().await.unwrap();
@@ -595,7 +605,7 @@ mod tests {
     }
 
     #[test]
-    fn an_incomplete_last_line_is_ignored_and_overwritten() {
+    fn ledger_ignores_and_overwrites_an_incomplete_last_line() {
         let (_temp, directory) = directory();
         directory.enter(&machines()).unwrap();
         append(&directory, r#"{"kind":"rem"#);
@@ -605,7 +615,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_line_is_an_error_with_its_file_and_line() {
+    fn ledger_reports_the_location_of_a_damaged_line() {
         let (_temp, directory) = directory();
         directory.enter(&machines()).unwrap();
         append(&directory, "{\"kind\":\"spaceship\"}\n");
@@ -622,7 +632,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_is_alive_while_it_is_locked() {
+    fn owner_is_alive_while_the_run_is_locked() {
         let (_temp, directory) = directory();
         directory.enter(&machines()).unwrap();
         let alive = directory.hold().unwrap().unwrap();
@@ -632,7 +642,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_entry_decides_who_owns_an_ended_run() {
+    fn owner_of_a_finished_run_follows_the_ledger() {
         let (_temp, directory) = directory();
         let states = [
             (None, Owner::Nothing),
@@ -658,7 +668,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_the_latest_list_of_active_faults_counts() {
+    async fn remains_uses_the_latest_fault_list() {
         let (_temp, directory) = directory();
         for verbs in [
             vec![action("kill")],
@@ -678,7 +688,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_run_in_progress_is_not_removed() {
+    async fn remove_orphan_rejects_a_run_in_progress() {
         let (_temp, directory) = directory();
         let sockets = directory.sockets();
         std::fs::create_dir(&sockets).unwrap();
@@ -702,7 +712,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_directory_that_no_run_creates_is_not_removed() {
+    async fn remove_orphan_ignores_paths_in_the_ledger() {
         let (temp, directory) = directory();
         let precious = temp.path().join("precious");
         std::fs::create_dir(&precious).unwrap();
@@ -717,7 +727,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn directories_that_other_users_can_write_to_are_not_read_locked_or_removed() {
+    async fn run_directory_rejects_paths_writable_by_others() {
         let (temp, directory) = directory();
         directory.enter(&machines()).unwrap();
         let ledger = directory.path().join(LEDGER);

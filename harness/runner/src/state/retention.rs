@@ -1,6 +1,6 @@
 //! Deletes the oldest runs that exceed the limits for age and total size.
 //!
-//! The newest run, runs in progress and runs that left something on the host are kept.
+//! The newest run, runs in progress, and runs with resources to clean up are always kept.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -11,17 +11,17 @@ use quorate_syntax::size::parse_size;
 
 use super::{RunDirectory, StoreError, runs};
 
-/// The default limit for the age of a run, as [`age`] reads it.
+/// The default maximum age of a run, in the syntax of [`age`].
 const AGE: &str = "90d";
-/// The default limit for the size of all runs, as [`size`] reads it.
+/// The default maximum total size of all runs, in the syntax of [`size`].
 const SIZE: &str = "4GiB";
 
-/// Which runs are kept.
+/// The retention policy for run directories.
 #[derive(Debug, Clone, Copy)]
 pub struct Retention {
-    /// The age of the oldest one.
+    /// The maximum age of a run.
     pub age: Duration,
-    /// The size of all of them in bytes.
+    /// The maximum total size of all runs, in bytes.
     pub size: u64,
 }
 
@@ -29,7 +29,7 @@ impl Retention {
     /// Reads the limits from `QUORATE_RETENTION_AGE` and `QUORATE_RETENTION_SIZE`.
     ///
     /// # Errors
-    /// If a variable has an invalid value.
+    /// Fails if a variable has an invalid value.
     pub fn from_environment() -> Result<Self, String> {
         Ok(Self {
             age: limit("QUORATE_RETENTION_AGE", AGE, age)?,
@@ -37,7 +37,7 @@ impl Retention {
         })
     }
 
-    /// Deletes the other runs, unless their directories are `needed`. Returns a sentence for each.
+    /// Deletes runs that exceed the limits, except those in `needed`. Returns a message for each.
     pub fn apply(self, needed: &[PathBuf]) -> Result<Vec<String>, StoreError> {
         prune_in(&runs(), self.age, self.size, needed, Timestamp::now())
     }
@@ -55,7 +55,7 @@ fn limit<T, E: Display>(
     parse(&text).map_err(|error| format!("{variable} is `{text}`: {error}"))
 }
 
-/// Parses an age such as `90d`, `2w` or `12h`. `off` is older than anything.
+/// Parses an age such as `90d`, `2w` or `12h`. `off` means unlimited.
 pub fn age(text: &str) -> Result<Duration, &'static str> {
     if text == "off" {
         return Ok(Duration::MAX);
@@ -64,10 +64,10 @@ pub fn age(text: &str) -> Result<Duration, &'static str> {
         .parse()
         .and_then(|span: Span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
     let age = span.ok().and_then(|age| Duration::try_from(age).ok());
-    age.ok_or("write it as `30d`, `2w` or `12h`, or `off`")
+    age.ok_or("use a duration such as `30d`, `2w` or `12h`, or `off`")
 }
 
-/// Parses a size such as `4GiB`. `off` is larger than anything.
+/// Parses a size such as `4GiB`. `off` means unlimited.
 fn size(text: &str) -> Result<u64, String> {
     if text == "off" {
         Ok(u64::MAX)
@@ -86,10 +86,10 @@ fn prune_in(
     let mut directories = RunDirectory::all_in(runs)?;
     let mut total = size_of(runs);
     directories.pop();
-    directories.retain(|directory| !needed.iter().any(|it| it == directory.path()));
+    directories.retain(|directory| !needed.iter().any(|path| path == directory.path()));
     let mut deleted = Vec::new();
     for directory in directories {
-        // Somebody else may have put a directory here.
+        // Skip directories that Quorate did not create.
         let Some(started) = directory.started() else {
             continue;
         };
@@ -98,20 +98,20 @@ fn prune_in(
             _ if total > size => "over the size limit",
             _ => continue,
         };
-        let own = size_of(directory.path());
+        let run_size = size_of(directory.path());
         if directory.delete()? {
-            total -= own;
+            total -= run_size;
             deleted.push(format!(
                 "deleted run {} ({} KiB): {reason}",
                 directory.run(),
-                own / 1024
+                run_size / 1024
             ));
         }
     }
     Ok(deleted)
 }
 
-/// The size of all readable files in a directory and its subdirectories.
+/// Returns the total size in bytes of the readable files under `directory`.
 fn size_of(directory: &Path) -> u64 {
     let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
     let sizes = entries.map(|entry| match entry.metadata() {

@@ -1,6 +1,6 @@
-//! Protects against run directories that another user has prepared. A ledger lists what to remove, and
-//! a Vagrantfile is code, so Quorate uses them only if no one except its own user and root can have
-//! written them.
+//! Rejects run directories that another user could have tampered with. A ledger lists resources to
+//! delete and a Vagrantfile is executable code, so only the current user and root may have write
+//! access to them.
 
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
@@ -9,17 +9,19 @@ use std::path::Path;
 use quorate_model::paths::explain;
 use quorate_model::problem::Problem;
 
-/// Refuses paths that another user owns or can write to. Each path must be inside the previous one.
-/// Missing paths are allowed.
+/// Fails if another user owns or can write to any of `paths`. Each path must be inside the previous
+/// one. Missing paths are allowed.
 pub(crate) fn check<'a>(paths: impl IntoIterator<Item = &'a Path>) -> Result<(), String> {
-    let me = rustix::process::geteuid().as_raw();
+    let current_user = rustix::process::geteuid().as_raw();
     let mut private = false;
     for path in paths {
         let found = match path.metadata() {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
             found => found.map_err(|error| format!("{}: {}", path.display(), explain(&error)))?,
         };
-        if let Some(problem) = untrusted_reason(path, found.uid(), found.mode(), me, private) {
+        if let Some(problem) =
+            untrusted_reason(path, found.uid(), found.mode(), current_user, private)
+        {
             return Err(problem.into());
         }
         private |= found.mode() & 0o077 == 0;
@@ -27,12 +29,18 @@ pub(crate) fn check<'a>(paths: impl IntoIterator<Item = &'a Path>) -> Result<(),
     Ok(())
 }
 
-/// Why a path with this owner and mode is not trusted. Nobody else can write inside a `private`
-/// directory.
-fn untrusted_reason(path: &Path, owner: u32, mode: u32, me: u32, private: bool) -> Option<Problem> {
+/// Returns why a path with this owner and mode is untrusted. Write permissions are irrelevant
+/// inside a `private` directory, which other users cannot enter.
+fn untrusted_reason(
+    path: &Path,
+    owner: u32,
+    mode: u32,
+    current_user: u32,
+    private: bool,
+) -> Option<Problem> {
     const DANGER: &str = "who could make Quorate run or delete anything";
     let path = path.display();
-    if owner != me && owner != 0 {
+    if owner != current_user && owner != 0 {
         let fix = "run this command as that user, or set QUORATE_STATE to your own directory";
         return Some(Problem::new(
             format!("{path} belongs to another user (id {owner}), {DANGER}"),
@@ -44,12 +52,12 @@ fn untrusted_reason(path: &Path, owner: u32, mode: u32, me: u32, private: bool) 
         .then(|| Problem::new(format!("{path} is writable by other users, {DANGER}"), fix))
 }
 
-/// A temporary directory that only this user can open, whatever the umask.
+/// Creates a temporary directory with mode 0700, regardless of the umask.
 #[cfg(test)]
 pub(crate) fn private_directory() -> tempfile::TempDir {
-    let only_me = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+    let owner_only = std::os::unix::fs::PermissionsExt::from_mode(0o700);
     tempfile::Builder::new()
-        .permissions(only_me)
+        .permissions(owner_only)
         .tempdir()
         .expect("a temporary directory can be created")
 }
@@ -59,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_that_other_users_own_or_can_write_to_are_not_trusted() {
+    fn untrusted_reason_checks_owner_and_write_permissions() {
         for (owner, mode, private, trusted) in [
             (1000, 0o700, false, true),
             (1000, 0o755, false, true),

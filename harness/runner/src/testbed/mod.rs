@@ -1,4 +1,4 @@
-//! The cluster under test. Every way of getting a cluster yields a [`Testbed`].
+//! The cluster under test. Every way of acquiring a cluster produces a [`Testbed`].
 
 pub(crate) mod procedure;
 pub(crate) mod secrets;
@@ -28,16 +28,16 @@ use tokio_util::sync::CancellationToken;
 use crate::render::Workloads;
 use crate::state::{OwnedObjects, RunDirectory};
 
-/// How long [`Testbed::list`] waits for an answer.
+/// The timeout for each API request of [`Testbed::list`].
 const LIST_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The shared state of a run that has a cluster. Stages store what the clean-up needs in cells,
-/// because a stage that fails or is interrupted returns nothing.
+/// The shared state of a run that has a cluster. State needed for cleanup lives in cells, because a
+/// stage that fails or is interrupted cannot return it.
 pub(crate) struct Testbed {
     pub(crate) scenario: Scenario,
     /// The directory of this run.
     pub(crate) directory: RunDirectory,
-    /// Present if the cluster is that of `quorate up`.
+    /// Set if this is the persistent cluster.
     pub(crate) persistent: Option<PersistentClusterState>,
     pub(crate) access: Access,
     pub(crate) fleet: Arc<Fleet>,
@@ -50,42 +50,43 @@ pub(crate) struct Testbed {
     pub(crate) seed: u64,
     pub(crate) drivers: &'static [Driver],
     pub(crate) workloads: Workloads,
-    /// The objects that the workload of the scenario has created, or is about to create.
+    /// The objects that the scenario's workload has created or is about to create.
     pub(crate) owned: RefCell<OwnedObjects>,
     pub(crate) condition: Cell<ClusterCondition>,
-    /// Whether the faults could be reverted, once the steps are over.
+    /// The result of reverting all faults. Set after the last step.
     pub(crate) reverted: OnceCell<Result<()>>,
 }
 
-/// What a run knows about its cluster, apart from its faults.
+/// The state of a run's cluster, ignoring faults. Determines whether the cluster can be reused.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum ClusterCondition {
-    /// It has not passed the health check before the first step.
+    /// The cluster has not passed the initial health check.
     #[default]
     Unchecked,
-    /// It has passed that check.
+    /// The cluster has passed the initial health check.
     Healthy,
-    /// A command has begun since. If the run ends early, no later step undoes what it did.
+    /// A user command has started. If the run ends early, its changes may never be undone.
     Changed,
-    /// The run has failed only because of the code of a Rust test.
+    /// The run failed only because of a Rust test's own code.
     Blameless,
 }
 
-/// What a run must know about the cluster of `quorate up`.
+/// Additional state for a run on the persistent cluster.
 pub(crate) struct PersistentClusterState {
-    /// The directory of the run that built it.
+    /// The directory of the run that built the cluster.
     pub(crate) directory: RunDirectory,
-    /// The objects that `quorate up` has installed.
+    /// The objects that `quorate up` installed.
     pub(crate) objects: Vec<Object>,
 }
 
 impl Testbed {
-    /// Whether the cluster has passed the health check before the first step.
+    /// Returns whether the cluster passed the initial health check.
     pub(crate) fn was_healthy(&self) -> bool {
         self.condition.get() != ClusterCondition::Unchecked
     }
 
-    /// The directory whose ledger lists the run's objects, unless they go with the machines.
+    /// Returns the directory whose ledger tracks the run's objects, or `None` if they are removed
+    /// along with the machines.
     pub(crate) fn ledger(&self) -> Option<&RunDirectory> {
         match &self.persistent {
             Some(persistent) => Some(&persistent.directory),
@@ -93,8 +94,8 @@ impl Testbed {
         }
     }
 
-    /// Clients for every master, and then for the load balancer, which may be the only endpoint that
-    /// this host can reach.
+    /// Returns clients for every master, followed by the load balancer, which may be the only
+    /// endpoint that this host can reach.
     pub(crate) async fn api_servers(&self) -> ApiServers {
         let mut clients = Vec::new();
         for master in self.scenario.cluster.masters() {
@@ -126,12 +127,14 @@ impl Testbed {
             step,
             active: &self.active,
             layout: self.scenario.cluster.layout,
-            exports: machines.map(|it| (it.clone(), self.exports(it))).collect(),
+            exports: machines
+                .map(|machine| (machine.clone(), self.exports(machine)))
+                .collect(),
         }
     }
 
-    /// Reverts all active faults, even if the run was interrupted. If it `has_passed` so far, each must
-    /// have had an effect.
+    /// Reverts all active faults, even after an interrupt. If `has_passed` is true, also fails if
+    /// any fault had no effect.
     pub(crate) async fn revert_faults(&self, has_passed: bool) -> Result<()> {
         let span = self.recorder.span(Phase::CleanUp, "revert active faults");
         let cancel = CancellationToken::new();
@@ -140,8 +143,8 @@ impl Testbed {
             ended = faults.end_all(|_, _| true) => ended,
             never = faults.renew_leases() => match never {},
         };
-        // If a fault was gone, the scenario has not tested what it says, unless an interrupted
-        // step may have ended it.
+        // A fault that ended early invalidates the test, unless an interrupted step may have ended
+        // it.
         let problems = if self.cancel.is_cancelled() {
             ended.failed
         } else if has_passed {
@@ -159,11 +162,18 @@ impl Testbed {
         )
     }
 
-    /// The variables that the user's commands have wherever they run.
+    /// Returns the environment variables for user commands, both on this host and on machines.
     pub(crate) fn variables(&self) -> Vec<(String, String)> {
         let cluster = &self.scenario.cluster;
-        let machines: Vec<&str> = self.fleet.machines().map(|it| it.name.as_str()).collect();
-        let masters: Vec<&str> = cluster.masters().map(|it| it.name.as_str()).collect();
+        let machines: Vec<&str> = self
+            .fleet
+            .machines()
+            .map(|machine| machine.name.as_str())
+            .collect();
+        let masters: Vec<&str> = cluster
+            .masters()
+            .map(|master| master.name.as_str())
+            .collect();
         let history = self.monitor.history();
         let mut variables = vec![
             ("MACHINES".to_owned(), machines.join(" ")),
@@ -180,7 +190,7 @@ impl Testbed {
         variables
     }
 
-    /// Bash that sets the variables of the user's commands on a machine.
+    /// Returns Bash `export` statements for user commands on `machine`.
     pub(crate) fn exports(&self, machine: &MachineName) -> String {
         let cluster = &self.scenario.cluster;
         let mut variables = self.variables();

@@ -1,4 +1,5 @@
-//! Runs the user's procedures while the cluster is observed.
+//! Runs shell commands for `run` and `upgrade` steps, checks and clients, and maps their exit
+//! status to a step result.
 
 use std::io::Write;
 use std::path::Path;
@@ -18,8 +19,8 @@ use tokio_util::sync::CancellationToken;
 use super::{Testbed, secrets};
 use crate::render::HELM_OVERRIDES;
 
-/// Runs a procedure on this host or on machines. Its output goes to the evidence, to files that
-/// begin with `name`.
+/// Runs a procedure on the machines in `on`, or on this host if `on` is `None`. Output is saved to
+/// `logs/NAME.log` or `logs/NAME-MACHINE.log`.
 pub(crate) async fn run(
     testbed: &Testbed,
     name: &str,
@@ -40,7 +41,7 @@ pub(crate) async fn run(
             .iter()
             .map(|machine| run_on(testbed, name, procedure, Some(machine), cancel));
         if procedure.parallel {
-            // An error on one machine must not stop the command halfway on another.
+            // Wait for all machines, so that an error on one does not interrupt the others.
             return join_all(runs).await.into_iter().collect();
         }
         for run in runs {
@@ -48,7 +49,7 @@ pub(crate) async fn run(
         }
         Ok(())
     };
-    // A procedure may switch machines.
+    // A procedure may power machines off or on, which the watchdog must not report.
     testbed.active.touch(all.iter(), true);
     let since = Some(Timestamp::now());
     let ended = work.await;
@@ -59,7 +60,7 @@ pub(crate) async fn run(
         parallel: procedure.parallel,
         since,
     });
-    // The reason quotes the output, which may have a Secret that the command has just created.
+    // The failure reason quotes the output, which may contain a newly created Secret.
     if let Err(Failure::Failed(_) | Failure::Error(_)) = ended {
         secrets::learn(testbed).await;
     }
@@ -95,7 +96,7 @@ async fn run_on(
     evaluate(procedure, command.run_async(cancel).await.map(drop))
 }
 
-/// Whether an error ends a command.
+/// Whether a script stops at the first error.
 #[derive(Debug, Clone, Copy)]
 enum Strictness {
     /// Plain `bash`.
@@ -106,14 +107,14 @@ enum Strictness {
 
 impl Strictness {
     fn of(procedure: &Procedure) -> Self {
-        // Cleaning up goes on after an error, and the script of an upgrade is Quorate's own.
+        // Cleanup continues after errors, and Quorate's upgrade script sets its own options.
         match procedure.cleans_up || procedure.upgrade.is_some() {
             true => Self::Off,
             false => Self::On,
         }
     }
 
-    /// What the shell gets.
+    /// Returns the script text for `command`.
     fn script(self, command: &str) -> String {
         match self {
             Self::Off => command.to_owned(),
@@ -122,7 +123,7 @@ impl Strictness {
     }
 }
 
-/// The shell that runs a command on a machine or on this host.
+/// Builds the shell invocation for a command on a machine, or on this host if `on` is `None`.
 fn shell(
     testbed: &Testbed,
     command: &str,
@@ -141,7 +142,7 @@ fn shell(
         .label(format!("{title} on {machine}")))
 }
 
-/// What a machine gets for a command whose files are in this directory.
+/// Returns the script to send to a machine, including the files from `directory` that it uses.
 fn on_machine(command: &str, strictness: Strictness, directory: &Path) -> Result<String> {
     let files = command::files(command, directory).map_err(run_error)?;
     for text in files.values() {
@@ -150,7 +151,7 @@ fn on_machine(command: &str, strictness: Strictness, directory: &Path) -> Result
     Ok(command::on_machine(&strictness.script(command), &files))
 }
 
-/// The shell for the commands of a check, which run as those of a `run` step.
+/// Builds the shell invocation for a check's command, with the same rules as a `run` step.
 pub(crate) fn strict(
     testbed: &Testbed,
     command: &str,
@@ -159,7 +160,7 @@ pub(crate) fn strict(
     shell(testbed, command, Strictness::On, on)
 }
 
-/// Bash commands for this host that stop at the first error, and have the variables of a procedure.
+/// Builds a strict shell invocation on this host, with the same variables as a `run` step.
 pub(crate) fn strict_on_host(
     testbed: &Testbed,
     command: &str,
@@ -170,7 +171,7 @@ pub(crate) fn strict_on_host(
 }
 
 fn bash(text: &str, directory: &Path, variables: &[(String, String)]) -> Command {
-    // If the text were an argument, a `pgrep --full` in it would find this shell.
+    // Pass the script in a variable. As an argument, it would match its own `pgrep --full`.
     Command::new("bash")
         .args(["-c", r#"eval "unset QUORATE_TEXT; $QUORATE_TEXT""#])
         .envs([("QUORATE_TEXT".to_owned(), text.to_owned())])
@@ -179,7 +180,8 @@ fn bash(text: &str, directory: &Path, variables: &[(String, String)]) -> Command
         .kill_leftovers()
 }
 
-/// What the end of a command says about the cluster. One that could not do its work says nothing.
+/// Maps a command's exit status to a step result. A command that could not run at all is an error
+/// rather than a cluster failure.
 fn evaluate(procedure: &Procedure, ended: Result<(), ProcessError>) -> Result<()> {
     let mut symptom = Symptom::from(SymptomKind::CommandFailed);
     if procedure.upgrade.is_none() {
@@ -189,7 +191,7 @@ fn evaluate(procedure: &Procedure, ended: Result<(), ProcessError>) -> Result<()
         Ok(()) if procedure.fails_with.is_some() => {
             return Err(failed(
                 symptom,
-                format!("{} succeeded, but it must fail", procedure.title()),
+                format!("{} succeeded, but was expected to fail", procedure.title()),
             ));
         }
         Ok(()) => return Ok(()),
@@ -218,22 +220,24 @@ pub(crate) fn could_not_run(error: &ProcessError) -> Option<&'static str> {
     };
     Some(match status.code()? {
         _ if command::has_unset_variable(error) => {
-            "correct the name of the variable, or write `${NAME-}` if it may be unset"
+            "correct the variable name, or write `${NAME-}` if it may be unset"
         }
-        2 if error.mentions("syntax error") => "correct the command",
+        2 if error.mentions("syntax error") => "correct the command's syntax",
         126 => "make the program executable",
         127 => "install the program, or correct its name",
         141 => {
-            "a program such as `head` or `grep -q` has closed a pipe early: begin the command with `set +o pipefail` to allow that"
+            "a program such as `head` or `grep -q` closed a pipe early. To allow this, start the \
+             command with `set +o pipefail`"
         }
         255 => {
-            "ssh ends like this when it has no connection: check that the machine runs and can be reached"
+            "exit code 255 usually means that ssh could not connect. Check that the machine is \
+             running and reachable"
         }
         _ => return None,
     })
 }
 
-/// The environment variables of a procedure on this host.
+/// Returns the environment variables for a procedure on this host.
 fn variables(testbed: &Testbed) -> Result<Vec<(String, String)>> {
     let logins = testbed.fleet.logins();
     let config = logins.join("config");
@@ -263,7 +267,7 @@ mod tests {
 
     use super::*;
 
-    /// Runs a procedure with a real shell, which gets the same text as one on a machine.
+    /// Runs a procedure in a local shell, using the script that a machine would receive.
     fn verdict(procedure: &Procedure) -> Verdict {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("script.sh"), "exit \"$1\"\n").unwrap();
@@ -291,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn judge_tells_failed_commands_from_commands_that_could_not_run() {
+    fn evaluate_distinguishes_failures_from_errors() {
         for (command, expected) in [
             ("true", Passed),
             ("# a title\ntrue", Passed),
@@ -325,20 +329,20 @@ mod tests {
     }
 
     #[test]
-    fn a_command_does_not_wait_for_its_helpers_in_the_background() {
+    fn bash_does_not_wait_for_background_processes() {
         let shell = bash("sleep 600 &", Path::new(""), &[]);
         let shell = shell.deadline(std::time::Duration::from_secs(120));
         shell.run(&CancellationToken::new()).unwrap();
     }
 
     #[test]
-    fn a_machine_removes_the_files_of_a_command_and_does_not_wait_for_its_helpers() {
+    fn on_machine_removes_files_and_ignores_background_processes() {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("a.txt"), "").unwrap();
-        // This helper ends when it loses its output.
+        // The background loop exits when its stdout is closed.
         let command = "while echo; do sleep 0.5; done &\nrealpath ./a.txt";
         let script = on_machine(command, Strictness::On, directory.path());
-        // Like ssh, this waits for the end of the output.
+        // Like ssh, this waits until stdout is closed.
         let shell = Command::new("bash").stdin(script.unwrap());
         let output = shell.run(&CancellationToken::new()).unwrap();
         let copy = Path::new(output.stdout.trim());
@@ -349,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_expected_error_of_a_command_that_ran_is_accepted() {
+    fn fails_with_accepts_only_the_expected_error() {
         for (command, expected) in [
             ("echo not found; false", Passed),
             ("echo other; false", Failed),
@@ -365,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn cleaning_up_goes_on_after_an_error() {
+    fn cleanup_procedures_continue_after_errors() {
         assert_eq!(
             verdict(&Procedure {
                 cleans_up: true,

@@ -1,5 +1,5 @@
-//! Learns the secrets of a cluster that Quorate has built, so that they are masked in the evidence.
-//! Operators, charts and earlier runs create Secrets that no file of this run names.
+//! Reads the Secrets of a disposable cluster, so that their values are masked in logs and reports.
+//! Operators, charts and earlier runs create Secrets that appear in none of this run's files.
 
 use std::convert::Infallible;
 use std::io;
@@ -19,14 +19,15 @@ use tokio::time::sleep;
 
 use super::Testbed;
 
-/// Operators put these beside a password. Reports need them.
+/// Non-secret keys that operators store next to a password. Masking them would obscure reports.
 const PUBLIC_KEYS: [&str; 5] = ["host", "port", "dbname", "user", "username"];
-/// A watch does not notice that its server has died, so it connects again after this time.
+/// The watch timeout. A watch cannot detect a dead server, so it reconnects periodically.
 const WATCH_SECONDS: u32 = 10;
-/// The pause after an error.
+/// The delay after an error.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Remembers the values of all Secrets, even if the balancer is down. Returns whether it could read them.
+/// Registers all Secret values for masking, even if the load balancer is down. Returns whether they
+/// could be read, which is always `false` on an existing cluster.
 pub(crate) async fn learn(testbed: &Testbed) -> bool {
     if !testbed.scenario.cluster.disposable {
         return false;
@@ -36,14 +37,14 @@ pub(crate) async fn learn(testbed: &Testbed) -> bool {
     secrets.is_some()
 }
 
-/// Awaits `work`, and meanwhile remembers each new value. It may be gone before the next [`learn`].
-/// Each API server has its own watch, because faults hit them and the balancer.
+/// Awaits `work` while watching for new Secrets, which may be deleted before the next [`learn`].
+/// Each API server has its own watch, because faults can affect any server or the load balancer.
 pub(crate) async fn watch_during<T>(testbed: &Testbed, work: impl Future<Output = T>) -> T {
     if !testbed.scenario.cluster.disposable {
         return work.await;
     }
     let masters = testbed.scenario.cluster.masters();
-    let watches = masters.map(|it| Box::pin(watch_continuously(&testbed.access, it.ip)));
+    let watches = masters.map(|master| Box::pin(watch_continuously(&testbed.access, master.ip)));
     tokio::select! {
         biased;
         (never, ..) = select_all(watches) => match never {},
@@ -51,7 +52,7 @@ pub(crate) async fn watch_during<T>(testbed: &Testbed, work: impl Future<Output 
     }
 }
 
-/// Watches the API server at an address. The cluster and its credentials need not exist yet.
+/// Watches the API server at `address`. The cluster and its credentials do not have to exist yet.
 async fn watch_continuously(access: &Access, address: Ipv4Addr) -> Infallible {
     loop {
         if let Ok(client) = access.directly(address).await {
@@ -61,8 +62,8 @@ async fn watch_continuously(access: &Access, address: Ipv4Addr) -> Infallible {
     }
 }
 
-/// Returns only if it cannot list the Secrets. After any other error, the watch resumes where it has
-/// stopped: a new list would lack the Secrets that came and went in the meantime.
+/// Watches Secrets until the initial list fails. After other errors, the watch resumes where it
+/// stopped, because a new list would miss Secrets that were created and deleted in between.
 async fn watch(api: Api<Secret>) {
     let config = watcher::Config::default()
         .fields(&selector())
@@ -77,11 +78,12 @@ async fn watch(api: Api<Secret>) {
     }
 }
 
-/// Masks the output of commands again. It may have Secrets that Quorate has read only since.
+/// Masks the `.log` files in `directory` again, to cover Secrets discovered since they were
+/// written.
 pub(crate) fn remask(directory: &Path) -> io::Result<()> {
     for entry in directory.read_dir()? {
         let path = entry?.path();
-        if path.extension().is_some_and(|it| it == "log") {
+        if path.extension().is_some_and(|extension| extension == "log") {
             let text = String::from_utf8_lossy(&std::fs::read(&path)?).into_owned();
             let masked = secret::mask(&text);
             if masked != text {
@@ -92,7 +94,8 @@ pub(crate) fn remask(directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Tokens have a shape that gives them away, and the releases of Helm only have copies of other Secrets.
+/// Returns the field selector for Secrets. Service account tokens are masked by pattern, and Helm
+/// releases contain only copies of other Secrets, so both are excluded.
 fn selector() -> String {
     format!(
         "metadata.namespace!={NAMESPACE},type!=kubernetes.io/service-account-token,type!=helm.sh/release.v1"
@@ -118,7 +121,8 @@ mod tests {
 
     use super::*;
 
-    /// Takes one request, and returns its first line. Without a body, it hangs up instead of answering.
+    /// Serves one request and returns its request line. Without a body, closes the connection
+    /// instead.
     async fn answer(listener: &TcpListener, body: Option<String>) -> String {
         let (mut stream, _) = listener.accept().await.unwrap();
         let mut head = String::new();
@@ -132,7 +136,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_secret_that_comes_and_goes_between_two_connections_is_masked() {
+    async fn watch_masks_secrets_deleted_between_connections() {
         let value = "Short-lived-7";
         let list = json!({ "metadata": { "resourceVersion": "41" }, "items": [] });
         let deletion = json!({ "type": "DELETED", "object": {
@@ -142,7 +146,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let server = async {
             answer(&listener, Some(list.to_string())).await;
-            // The first watch reaches its time limit, and the second is cut off.
+            // The first watch times out, and the second is disconnected.
             for body in [Some(String::new()), None, Some(format!("{deletion}\n"))] {
                 let request = answer(&listener, body).await;
                 assert!(request.contains("resourceVersion=41"), "{request}");
@@ -154,7 +158,7 @@ mod tests {
 
         assert_eq!(secret::mask(value), value);
         tokio::select! {
-            () = watch(Api::all(client)) => panic!("the watch has given up"),
+            () = watch(Api::all(client)) => panic!("the watch ended"),
             () = server => assert_eq!(secret::mask(value), secret::MASK),
         }
     }

@@ -1,4 +1,4 @@
-//! Deletes what the observers and Rust tests of an earlier run have written to a cluster.
+//! Deletes the objects that the observers and Rust tests of an earlier run wrote to a cluster.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -14,36 +14,37 @@ use serde::de::DeserializeOwned;
 
 use super::test_namespace;
 
-/// The pause before a failed request is repeated.
+/// The delay before retrying a failed request.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// How many objects are deleted at a time.
+/// The number of concurrent deletions.
 const PARALLEL: usize = 16;
 
-/// How much of what the observers wrote is deleted.
+/// Selects whether the observers' namespace is deleted along with their objects.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum ClearScope {
-    /// Only the objects. Kubernetes takes five seconds to begin deleting a namespace.
+    /// Only the objects. This is faster, since Kubernetes waits five seconds to delete a namespace.
     Writes,
-    /// Their namespace too.
+    /// The objects and their namespace.
     Namespace,
 }
 
-/// Deletes what a run wrote, and tries again until that works: requests fail while etcd elects a
-/// new leader. Gives up only if the API rejects the credentials.
+/// Deletes a run's objects, retrying indefinitely because requests fail during etcd leader
+/// elections. Fails only if the API rejects the credentials.
 pub(crate) async fn clear_until_done(
     client: Client,
-    what: ClearScope,
+    scope: ClearScope,
     report: impl Fn(String),
 ) -> Result<(), Error> {
     loop {
-        let error = match clear(&client, what).boxed_local().await {
+        let error = match clear(&client, scope).boxed_local().await {
             Ok(()) => return Ok(()),
             Err(error) => error,
         };
         if let Some(kube::Error::Api(status)) = error.downcast_ref()
             && (status.code == 401 || status.message.contains("system:anonymous"))
         {
-            let fix = "check the expiry of its certificate, or set `kubeconfig` in the cluster file to that of an administrator";
+            let fix = "check whether its certificate has expired, or set `kubeconfig` in the cluster \
+                 file to an admin kubeconfig";
             return Err(Problem::new(
                 format!("the API rejects this kubeconfig: {}", status.message),
                 fix,
@@ -51,28 +52,28 @@ pub(crate) async fn clear_until_done(
             .into());
         }
         report(format!(
-            "cannot delete what the previous run wrote: {error}"
+            "cannot delete the objects of the previous run: {error}"
         ));
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 
-/// Deletes the namespaces of tests, and what the observers wrote.
-async fn clear(client: &Client, what: ClearScope) -> Result<(), Error> {
+/// Deletes the test namespaces and the observers' objects.
+async fn clear(client: &Client, scope: ClearScope) -> Result<(), Error> {
     for name in test_namespace::leftover_namespaces(client).await? {
         test_namespace::clear(client, &name).await?;
     }
-    clear_writes(client.clone(), what).await
+    clear_writes(client.clone(), scope).await
 }
 
-async fn clear_writes(client: Client, what: ClearScope) -> Result<(), Error> {
+async fn clear_writes(client: Client, scope: ClearScope) -> Result<(), Error> {
     let namespaces: Api<Namespace> = Api::all(client.clone());
     let Some(namespace) = namespaces.get_opt(NAMESPACE).await? else {
         return Ok(());
     };
     if namespace.metadata.deletion_timestamp.is_none() {
-        if what == ClearScope::Writes {
-            // A run that was killed may have left the pod of a health check.
+        if scope == ClearScope::Writes {
+            // A killed run may have left a health check pod behind.
             let pods = Api::<Pod>::namespaced(client.clone(), NAMESPACE);
             let canaries = ListParams::default().labels(CANARY);
             pods.delete_collection(&DeleteParams::default().grace_period(0), &canaries)
@@ -89,7 +90,7 @@ async fn clear_writes(client: Client, what: ClearScope) -> Result<(), Error> {
     Ok(())
 }
 
-/// Deletes several objects at a time. `delete_collection` would delete one after the other.
+/// Deletes all objects concurrently. `delete_collection` would delete them one at a time.
 async fn delete_all<K>(api: Api<K>) -> Result<(), kube::Error>
 where
     K: Resource + Clone + DeserializeOwned + Debug,
@@ -99,7 +100,7 @@ where
     let names: Vec<String> = all
         .items
         .into_iter()
-        .filter_map(|it| it.metadata.name)
+        .filter_map(|object| object.metadata.name)
         .collect();
     let names = stream::iter(names).map(Ok);
     names.try_for_each_concurrent(PARALLEL, &delete).await

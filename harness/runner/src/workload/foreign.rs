@@ -1,4 +1,4 @@
-//! Protects other people's objects when a workload is removed.
+//! Protects objects that the run did not create when its workload is removed.
 //!
 //! Deleting a namespace or a CustomResourceDefinition also deletes the objects in it. Quorate
 //! therefore deletes one only if it can account for each of those objects.
@@ -16,33 +16,33 @@ use tokio::time::{Instant, sleep};
 use super::PAUSE;
 use crate::state::OwnedObjects;
 
-/// How long a part of the API may fail, for example because a master has just started.
+/// How long to retry API errors, which occur for example just after a master has started.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Tells what stems from a run.
+/// Identifies the objects that belong to a run.
 pub(super) struct Footprint<'a> {
-    /// The objects in its ledger.
+    /// The objects in the run's ledger.
     pub(super) owned: &'a OwnedObjects,
-    /// When it ended, by the clock of the cluster.
+    /// The end of the run, by the cluster's clock.
     pub(super) ended: Timestamp,
 }
 
 impl Footprint<'_> {
-    /// Why an object must not be deleted, if it may hold the work of others.
+    /// Returns why `holder` must be kept, if it may contain objects that the run did not create.
     pub(super) async fn objection(&self, client: &Client, holder: &Object) -> Option<String> {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             match self.foreign_in(client, holder).await {
                 Ok(foreign) => {
-                    return foreign.map(|it| format!("{it} is not part of the workload"));
+                    return foreign.map(|object| format!("{object} is not part of the workload"));
                 }
                 Err(_) if Instant::now() < deadline => sleep(2 * PAUSE).await,
-                Err(error) => return Some(format!("Quorate cannot see what it holds: {error}")),
+                Err(error) => return Some(format!("Quorate cannot list its contents: {error}")),
             }
         }
     }
 
-    /// An object that would be deleted with `holder`, although it does not stem from the run.
+    /// Returns an object that would be deleted along with `holder`, but does not belong to the run.
     async fn foreign_in(&self, client: &Client, holder: &Object) -> kube::Result<Option<Object>> {
         for (kind, api) in contents(client, holder).await? {
             for found in api.list_metadata(&ListParams::default()).await? {
@@ -63,21 +63,21 @@ impl Footprint<'_> {
         Ok(None)
     }
 
-    /// Whether an object is already being deleted, or was created by the run or by Kubernetes
-    /// before the run ended.
+    /// Returns whether an object is already being deleted, or was created by the run or by
+    /// Kubernetes before the run ended.
     fn includes(&self, object: &Object, metadata: &ObjectMeta) -> bool {
         let created = metadata.creation_timestamp.as_ref();
         let predates_end = created.is_some_and(|created| created.0 <= self.ended);
         metadata.deletion_timestamp.is_some() || predates_end && self.has_created(object, metadata)
     }
 
-    /// Whether it is certain that the run or Kubernetes has created an object.
+    /// Returns whether the run or Kubernetes is known to have created an object.
     pub(super) fn has_created(&self, object: &Object, metadata: &ObjectMeta) -> bool {
         self.owned.contains(object, metadata.uid.as_ref()) || is_from_kubernetes(metadata)
     }
 }
 
-/// Whether only the control plane and kubelet have written an object.
+/// Returns whether only the control plane and kubelet have written to an object.
 fn is_from_kubernetes(metadata: &ObjectMeta) -> bool {
     let Some(entries) = &metadata.managed_fields else {
         return false;
@@ -86,8 +86,8 @@ fn is_from_kubernetes(metadata: &ObjectMeta) -> bool {
     managers.all(|manager| manager.starts_with("kube-") || manager == "kubelet")
 }
 
-/// Whether an object in a namespace only exists for the sake of other objects: it has an owner,
-/// holds runtime state such as a leader election, or is part of every namespace.
+/// Returns whether a namespaced object holds no data of its own: it has an owner, holds runtime
+/// state such as a leader election, or exists in every namespace.
 fn is_derived(object: &Object, metadata: &ObjectMeta) -> bool {
     let has_owner = metadata.owner_references.iter().flatten().next().is_some();
     let is_runtime_state = matches!(
@@ -99,8 +99,8 @@ fn is_derived(object: &Object, metadata: &ObjectMeta) -> bool {
     has_owner || is_runtime_state && !object.is_custom()
 }
 
-/// Says that an object stays, and how to delete it.
-pub(super) fn stays(object: &Object, why: &str) -> String {
+/// Formats a note that explains why an object was kept and how to delete it.
+pub(super) fn kept_note(object: &Object, why: &str) -> String {
     let Object {
         kind,
         namespace,
@@ -108,11 +108,13 @@ pub(super) fn stays(object: &Object, why: &str) -> String {
         ..
     } = object;
     format!(
-        "{object} stays, because {why}. To delete it anyway, run `kubectl delete -n {namespace} {kind} {name}`"
+        "kept {object} because {why}. To delete it anyway, run `kubectl delete -n {namespace} \
+         {kind} {name}`"
     )
 }
 
-/// The kinds of the objects that a namespace or a definition holds, and where to list them.
+/// Returns each resource type that a Namespace or CustomResourceDefinition can contain, with an API
+/// to list it.
 async fn contents(
     client: &Client,
     holder: &Object,
@@ -126,11 +128,11 @@ async fn contents(
     let mut contents = Vec::new();
     for (kind, capabilities) in discovery
         .groups()
-        .flat_map(|it| it.resources_by_stability())
+        .flat_map(|group| group.resources_by_stability())
     {
         let is_stored = [verbs::LIST, verbs::DELETE]
             .iter()
-            .all(|it| capabilities.supports_operation(it));
+            .all(|verb| capabilities.supports_operation(verb));
         let api =
             if holder.kind == "Namespace" && capabilities.scope == Scope::Namespaced && is_stored {
                 Api::namespaced_with(client.clone(), &holder.name, &kind)
@@ -144,7 +146,7 @@ async fn contents(
     Ok(contents)
 }
 
-/// What the clock of the cluster showed at a time of this host. It may be up to a second early.
+/// Converts a host timestamp to the cluster's clock. The result may be up to a second early.
 pub(crate) async fn cluster_time(client: &Client, time: Timestamp) -> Option<Timestamp> {
     let request = http::Request::get("/version")
         .body(Vec::new().into())
@@ -162,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn footprint_includes_only_objects_that_the_run_or_kubernetes_created_before_the_end() {
+    fn footprint_includes_only_objects_created_by_the_run_or_kubernetes() {
         let footprint = Footprint {
             owned: &OwnedObjects {
                 objects: vec![Object::core("Secret", "shop", "ours")],

@@ -1,4 +1,4 @@
-//! Brings one part of a workload into the cluster, and waits until it is ready.
+//! Installs one workload part with kubectl, Helm or a shell command, and waits until it is ready.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -26,11 +26,11 @@ use crate::testbed::{Testbed, procedure, secrets};
 
 /// How long all pods must stay ready if an operator or a command may start more of them.
 const SETTLE: Duration = Duration::from_secs(10);
-/// The time limit for asking the cluster why a part is not ready.
+/// The timeout for collecting details about a part that did not become ready.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(15);
-/// How often a kind may be unknown. Its definition may be in the same manifest.
+/// How many times to try a manifest with an unknown kind, whose CRD may be in the same manifest.
 const UNKNOWN_KIND_ATTEMPTS: u32 = 20;
-/// What `kubectl` says about mistakes that no further attempt can fix.
+/// Fragments of `kubectl` errors that a retry cannot fix.
 const USER_ERRORS: [&str; 7] = [
     "is invalid",
     "(BadRequest)",
@@ -41,7 +41,7 @@ const USER_ERRORS: [&str; 7] = [
     "not declared in schema",
 ];
 
-/// A connection to one API server, without the balancer.
+/// Installs workloads through one API server, bypassing the load balancer.
 pub(super) struct Installer<'a> {
     pub(super) testbed: &'a Testbed,
     pub(super) client: Client,
@@ -81,7 +81,7 @@ impl<'a> Installer<'a> {
         })
     }
 
-    /// Does some work of the set-up within a time limit.
+    /// Runs a setup task in its own span, with a timeout.
     pub(super) async fn step(
         &self,
         title: &str,
@@ -91,10 +91,11 @@ impl<'a> Installer<'a> {
         let Testbed { fleet, cancel, .. } = self.testbed;
         let span = self.testbed.recorder.span(Phase::BringUp, title);
         let done = within(fleet.timeout(limit), &span, cancel, work).await;
-        end(&span, done).map_err(|it| it.map(|reason| format!("cannot {title}: {reason}")))
+        end(&span, done)
+            .map_err(|failure| failure.map(|reason| format!("cannot {title}: {reason}")))
     }
 
-    /// Installs a part, and waits until it is ready. `name` is that of its log.
+    /// Installs a part and waits until it is ready. Command output is saved to `logs/NAME.log`.
     pub(super) async fn install(&self, name: &str, rendered: &RenderedPart) -> Result<()> {
         let Testbed { fleet, cancel, .. } = self.testbed;
         let part = &rendered.part;
@@ -108,7 +109,7 @@ impl<'a> Installer<'a> {
             self.await_ready(rendered, &span).await
         };
         let mut installed = within(fleet.timeout(part.within), &span, cancel, work).await;
-        // A command may have logged in to another cluster. The next part must not follow it.
+        // Rewrite the kubeconfig, in case a command switched it to another cluster.
         self.testbed
             .access
             .write_direct(self.master.ip)
@@ -129,7 +130,8 @@ impl<'a> Installer<'a> {
                 Failure::Unhealthy(Mismatch { reason, symptom }.with(SymptomKind::PodsNotReady))
             });
         }
-        end(&span, installed).map_err(|it| it.map(|reason| format!("cannot {title}: {reason}")))
+        end(&span, installed)
+            .map_err(|failure| failure.map(|reason| format!("cannot {title}: {reason}")))
     }
 
     async fn create(&self, name: &str, rendered: &RenderedPart, span: &Span) -> Result<()> {
@@ -159,12 +161,12 @@ impl<'a> Installer<'a> {
         self.run(command).await.map(drop)
     }
 
-    /// What a chart would install in this cluster, including its hooks. This creates the definitions
-    /// in its directory `crds`, because Helm cannot check their objects otherwise.
+    /// Returns the objects that a chart would install in this cluster, including hooks. Applies the
+    /// chart's `crds` directory first, because Helm cannot validate custom resources otherwise.
     pub(super) async fn dry_run(&self, chart: &Chart, rendered: &RenderedPart) -> Result<Manifest> {
         let RenderedPart { part, manifest, .. } = rendered;
         let files = manifest.text.split("\n# Source: ").skip(1);
-        for (path, text) in files.filter_map(|it| it.split_once('\n')) {
+        for (path, text) in files.filter_map(|file| file.split_once('\n')) {
             if path.contains("crds/") && !path.contains("/templates/") {
                 self.apply(text, None).await?;
             }
@@ -175,18 +177,18 @@ impl<'a> Installer<'a> {
             .args(chart_arguments(chart))
             .label("helm install --dry-run=server")
             .deadline(Duration::MAX);
-        let printed = self.run(dry_run).await?;
+        let stdout = self.run(dry_run).await?;
         let release: serde_json::Value =
-            serde_json::from_str(printed.lines().last().unwrap_or_default()).map_err(run_error)?;
+            serde_json::from_str(stdout.lines().last().unwrap_or_default()).map_err(run_error)?;
         let hooks = release["hooks"].as_array().into_iter().flatten();
         let texts = hooks
             .chain([&release])
-            .filter_map(|it| it["manifest"].as_str());
+            .filter_map(|entry| entry["manifest"].as_str());
         let text = texts.collect::<Vec<_>>().join("\n---\n");
         manifest::rendered(&text, part.namespace.as_deref()).map_err(run_error)
     }
 
-    /// Runs a program, and returns what it prints.
+    /// Runs a command and returns its stdout.
     pub(super) async fn run(&self, command: Command) -> Result<String> {
         let cancel = &self.testbed.cancel;
         let output = command.run_async(cancel).await;
@@ -211,14 +213,14 @@ impl<'a> Installer<'a> {
         created.map(drop)
     }
 
-    /// Applies a manifest. The caller must limit the time.
+    /// Applies a manifest, retrying transient errors. The caller must set a timeout.
     pub(super) async fn apply(&self, manifest: &str, namespace: Option<&str>) -> Result<()> {
-        let report = |error: &ProcessError| tracing::debug!(%error, "applying again");
+        let report = |error: &ProcessError| tracing::debug!(%error, "retrying kubectl apply");
         self.apply_and_report(manifest, namespace, report).await
     }
 
-    /// Tries again while that can help: requests fail while etcd elects a leader, and until a
-    /// webhook has started.
+    /// Applies a manifest and passes each transient error to `report`. Requests fail during etcd
+    /// leader elections, and until a webhook has started.
     async fn apply_and_report(
         &self,
         manifest: &str,
@@ -229,14 +231,14 @@ impl<'a> Installer<'a> {
         let mut is_large = false;
         let mut unknown_kinds = 0;
         loop {
-            let on_server = ["--server-side", "--force-conflicts"].into_iter();
+            let server_side = ["--server-side", "--force-conflicts"].into_iter();
             let apply = self
                 .kubectl(
                     ["apply", "--filename=-"]
                         .into_iter()
                         .map(str::to_owned)
-                        .chain(on_server.filter(|_| is_large).map(str::to_owned))
-                        .chain(namespace.map(|it| format!("--namespace={it}"))),
+                        .chain(server_side.filter(|_| is_large).map(str::to_owned))
+                        .chain(namespace.map(|name| format!("--namespace={name}"))),
                 )?
                 // Without the dashes, kubectl reads YAML that begins with a brace as JSON.
                 .stdin(format!("---\n{manifest}"))
@@ -245,14 +247,14 @@ impl<'a> Installer<'a> {
             let Err(error) = apply.run_async(cancel).await else {
                 return Ok(());
             };
-            // By default, kubectl keeps a copy of each object in an annotation of limited size.
+            // Client-side apply copies each object into an annotation, which has a size limit.
             if !is_large && error.mentions("metadata.annotations: Too long") {
                 is_large = true;
                 continue;
             }
             unknown_kinds += u32::from(error.mentions("no matches for kind"));
             let is_final = !matches!(error, ProcessError::Status { .. })
-                || USER_ERRORS.iter().any(|mistake| error.mentions(mistake))
+                || USER_ERRORS.iter().any(|fragment| error.mentions(fragment))
                 || unknown_kinds == UNKNOWN_KIND_ATTEMPTS;
             if is_final {
                 return Err(stopped(&explain(error), cancel));
@@ -262,7 +264,7 @@ impl<'a> Installer<'a> {
         }
     }
 
-    /// `kubectl` on the master if Quorate has built it, and else the user's.
+    /// Returns a `kubectl` command that runs on a master, or on this host for an existing cluster.
     fn kubectl(&self, arguments: impl Iterator<Item = String>) -> Result<Command> {
         let Testbed {
             fleet, scenario, ..
@@ -280,12 +282,12 @@ impl<'a> Installer<'a> {
         Ok(ssh.command(kubectl.into_iter().chain(arguments)))
     }
 
-    /// The user's `helm`, for this cluster.
+    /// Returns a `helm` command that runs on this host against this cluster.
     pub(super) fn helm(&self, part: &WorkloadPart) -> Command {
         self.on_host(render::helm(&self.kubeconfig, part))
     }
 
-    /// Helm's own `--wait` would wait forever for a Service of the type LoadBalancer.
+    /// Builds `helm install` without `--wait`, which would hang on a Service of type LoadBalancer.
     fn helm_install(&self, chart: &Chart, part: &WorkloadPart) -> Command {
         let limit = self.testbed.fleet.timeout(part.within);
         self.helm(part)
@@ -303,7 +305,7 @@ impl<'a> Installer<'a> {
         Ok(self.on_host(shell).env("PATH", path))
     }
 
-    /// Points a program on this host to the API server.
+    /// Points a command on this host at the API server.
     fn on_host(&self, command: Command) -> Command {
         let cache = self.kubeconfig.with_file_name("cache");
         command
@@ -341,14 +343,17 @@ impl<'a> Installer<'a> {
     }
 }
 
-/// The namespaces that a part uses, but does not create in time.
+/// Returns the namespaces that must be created before a part is installed.
 pub(super) fn missing_namespaces(rendered: &RenderedPart) -> BTreeSet<&str> {
     let objects = &rendered.manifest.objects;
-    let mut used: BTreeSet<&str> = objects.iter().map(|it| it.namespace.as_str()).collect();
-    for created in objects.iter().filter(|it| it.kind == "Namespace") {
+    let mut used: BTreeSet<&str> = objects
+        .iter()
+        .map(|object| object.namespace.as_str())
+        .collect();
+    for created in objects.iter().filter(|object| object.kind == "Namespace") {
         used.remove(created.name.as_str());
     }
-    // Helm keeps the release there.
+    // Helm stores the release in this namespace before it creates any objects.
     used.insert(rendered.part.namespace());
     used
 }

@@ -1,5 +1,5 @@
-//! What the workloads consist of before the first step. The health check needs this to miss an object or a
-//! pod of an operator: one that no longer exists cannot report that it is not ready.
+//! Records the workloads' objects and pods before the first step. The final health check uses this
+//! inventory to detect deletions, since a missing object or pod cannot report that it is not ready.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
@@ -11,7 +11,7 @@ use super::ready::Pods;
 use super::{objects, ready};
 use crate::testbed::Testbed;
 
-/// What must still be there after the last step.
+/// The objects and pod counts that must still exist after the last step.
 #[derive(Debug, Default)]
 pub(crate) struct Inventory {
     objects: Vec<Object>,
@@ -32,8 +32,8 @@ impl Inventory {
         for rendered in testbed.workloads.parts() {
             for object in &rendered.manifest.objects {
                 // Jobs can delete themselves.
-                let lasts = object.is_custom() || object.has_pods() && object.kind != "Job";
-                if lasts && objects::get(client, object).await?.is_some() {
+                let is_long_lived = object.is_custom() || object.has_pods() && object.kind != "Job";
+                if is_long_lived && objects::get(client, object).await?.is_some() {
                     inventory.objects.push(object.clone());
                 }
             }
@@ -52,7 +52,7 @@ impl Inventory {
                 self.objects.push(objects::of_pod(pod));
                 continue;
             };
-            if self.controllers.iter().all(|it| it.object != object)
+            if self.controllers.iter().all(|known| known.object != object)
                 && let Some(found) = objects::get(client, &object).await?
             {
                 self.controllers.push(Controller {
@@ -65,7 +65,7 @@ impl Inventory {
         Ok(())
     }
 
-    /// What is missing now, if anything.
+    /// Returns the first missing object or pod, if any.
     pub(super) async fn lack(&self, client: &Client) -> kube::Result<Option<Mismatch>> {
         for object in &self.objects {
             if objects::get(client, object).await?.is_none() {
@@ -93,7 +93,8 @@ impl Inventory {
 }
 
 impl Controller {
-    /// With another generation, it has another specification, which may ask for fewer pods.
+    /// Describes any shortfall in pods. A new generation is exempt, since it may ask for fewer
+    /// pods.
     fn lack(&self, generation: Option<i64>, pods: &[Pod]) -> Option<String> {
         let found = count(pods, &self.object);
         (generation == self.generation && found < self.pods)
@@ -106,13 +107,13 @@ async fn permanent_pods(client: &Client) -> kube::Result<Vec<Pod>> {
     let pods = pods.list(&ListParams::default()).await?;
     Ok(pods
         .into_iter()
-        .filter(|it| ready::is_permanent(it) && watch::application(it).is_some())
+        .filter(|pod| ready::is_permanent(pod) && watch::application(pod).is_some())
         .collect())
 }
 
 fn count(pods: &[Pod], controller: &Object) -> usize {
     let controllers = pods.iter().filter_map(objects::controller);
-    controllers.filter(|it| it == controller).count()
+    controllers.filter(|owner| owner == controller).count()
 }
 
 #[cfg(test)]
@@ -122,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_operator_must_replace_its_pods_unless_it_was_asked_for_something_else() {
+    fn controller_requires_its_pods_unless_the_generation_changed() {
         let owner = json!({ "apiVersion": "a.b/v1", "kind": "Database", "name": "db", "uid": "1", "controller": true });
         let pod = json!({ "metadata": { "namespace": "default", "ownerReferences": [owner] } });
         let pod: Pod = serde_json::from_value(pod).unwrap();

@@ -1,8 +1,9 @@
-//! Installs the workloads of the topology and of the scenario, and removes the scenario's again.
+//! Installs the topology's and the scenario's workloads, and removes the scenario's afterwards.
 //!
-//! This is set-up: nothing is measured, no request goes through the balancer, and the run is broken
-//! if it fails. `install` brings the rendered parts into the cluster, and `ready` says what they
-//! still lack. `owned` removes the scenario's, and `versions` notices changes to the topology's.
+//! Installation is setup: nothing is measured, and a failure ends the run with an error. `install`
+//! applies the rendered parts, bypassing the load balancer, and `ready` checks their readiness.
+//! `owned` tracks and removes the scenario's objects, and `versions` detects changes to the
+//! topology's workload.
 
 pub(crate) mod clear;
 pub(crate) mod foreign;
@@ -31,46 +32,47 @@ use ready::Pods;
 
 use crate::testbed::Testbed;
 
-/// The pause before the cluster is asked again.
+/// The API polling interval.
 pub(crate) const PAUSE: Duration = Duration::from_millis(500);
-/// How long a part waits for all nodes. Afterwards, the health check names a node that is not ready.
+/// How long to wait for all nodes before installing a part. The health check reports late nodes.
 const NODES_TIMEOUT: Duration = Duration::from_secs(40);
-/// The time limit for a small change, such as adding the storage class.
+/// The timeout for a small change, such as creating the StorageClass.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Installs the workload of the topology on a new cluster.
+/// Installs the topology's workload on a new cluster.
 pub(crate) async fn install_shared(testbed: &Testbed) -> Result<()> {
     let installer = Installer::new(testbed).await?;
     storage::provide(&installer).await?;
     let cluster = &testbed.scenario.cluster;
-    let has_own_plugin = cluster.network_plugin == Some(NetworkPlugin::Workload);
+    let has_user_plugin = cluster.network_plugin == Some(NetworkPlugin::Workload);
     for (index, rendered) in testbed.workloads.shared.iter().enumerate() {
-        // No node is ready without a network plugin, and the default workload runs on all anyway.
-        let is_plugin = index == 0 && has_own_plugin;
+        // No node is ready before the network plugin, and the default workload is a DaemonSet.
+        let is_plugin = index == 0 && has_user_plugin;
         if !is_plugin && !cluster.workload.is_default() {
             await_nodes(&installer).await;
         }
         let name = format!("workload-{}", index + 1);
         Box::pin(installer.install(&name, rendered)).await?;
     }
-    if has_own_plugin {
+    if has_user_plugin {
         spread_dns(&installer).await?;
     }
     observer_pods::create(testbed, &installer.client).await
 }
 
-/// Fails if an earlier run has changed the workload. That run may have needed no storage class.
+/// Fails if an earlier run changed the workload. Also creates the StorageClass, which the earlier
+/// run may not have needed.
 pub(crate) async fn prepare_reuse(testbed: &Testbed) -> Result<()> {
     let installer = Installer::new(testbed).await?;
     versions::compare(testbed, &installer.client).await?;
     storage::provide(&installer).await
 }
 
-/// Installs the workload of the scenario on a healthy cluster, and returns what the health check must find
-/// after the last step.
+/// Installs the scenario's workload on a healthy cluster, and returns the inventory for the final
+/// health check.
 pub(crate) async fn complete(testbed: &Testbed, client: &Client) -> Result<Inventory> {
     install_scenario_workload(testbed).await?;
-    ask(testbed, async || Inventory::take(testbed, client).await).await
+    read_with_retry(testbed, async || Inventory::take(testbed, client).await).await
 }
 
 async fn install_scenario_workload(testbed: &Testbed) -> Result<()> {
@@ -90,8 +92,8 @@ async fn install_scenario_workload(testbed: &Testbed) -> Result<()> {
     Ok(())
 }
 
-/// Removes the workload of the scenario from a cluster that the next run will use. Returns whether
-/// it is gone. From a cluster that somebody else built, it is removed with the rest of the ledger.
+/// Removes the scenario's workload from a cluster that the next run will use, and returns whether
+/// that succeeded. An existing cluster is cleaned up from the ledger instead.
 pub(crate) async fn remove_scenario_workload(testbed: &Testbed) -> bool {
     let owned = testbed.owned.take();
     if owned.objects.is_empty() {
@@ -99,16 +101,17 @@ pub(crate) async fn remove_scenario_workload(testbed: &Testbed) -> bool {
     }
     let span = testbed
         .recorder
-        .span(Phase::CleanUp, "remove the workload of the scenario");
+        .span(Phase::CleanUp, "remove the scenario's workload");
     let work = async {
         let client = testbed.access.through_balancer().await.map_err(run_error)?;
         let kept = owned::remove(&client, &owned, None, |message| span.progress(message)).await;
         if kept.is_empty() || testbed.persistent.is_some() {
-            kept.iter().for_each(|it| testbed.recorder.notice(it));
+            kept.iter().for_each(|note| testbed.recorder.notice(note));
             return Ok(());
         }
         Err(run_error(
-            "it now holds objects that Quorate did not create, so the next run gets a new cluster",
+            "the workload now contains objects that Quorate did not create, so the next run gets \
+             a new cluster",
         ))
     };
     let limit = testbed.fleet.timeout(owned::LIMIT);
@@ -118,7 +121,7 @@ pub(crate) async fn remove_scenario_workload(testbed: &Testbed) -> bool {
     failure.is_none()
 }
 
-/// The part of the health check that fails unless the workloads have all their pods.
+/// The workload part of the health check. Fails unless the workloads have all their pods ready.
 pub(crate) async fn inspect(
     testbed: &Testbed,
     client: &Client,
@@ -139,7 +142,7 @@ async fn lack(
     client: &Client,
     inventory: Option<&Inventory>,
 ) -> kube::Result<Option<Mismatch>> {
-    // First, so that a pod which appears meanwhile must be ready too.
+    // Check the inventory first, so that a pod created in between must also be ready.
     if let Some(inventory) = inventory
         && let Some(lack) = inventory.lack(client).await?
     {
@@ -156,13 +159,15 @@ async fn lack(
     Ok(None)
 }
 
-/// Waits until pods can be scheduled on all nodes. Otherwise, all would go to those that are ready
-/// first.
+/// Waits until all nodes are schedulable. Otherwise, every pod would land on the first ready nodes.
 async fn await_nodes(installer: &Installer<'_>) {
     let nodes: Api<Node> = Api::all(installer.client.clone());
     // A node is Ready a moment before it loses this taint.
     let is_ready = |node: &Node| {
-        let mut taints = node.spec.iter().flat_map(|it| it.taints.iter().flatten());
+        let mut taints = node
+            .spec
+            .iter()
+            .flat_map(|spec| spec.taints.iter().flatten());
         taints.all(|taint| taint.key != "node.kubernetes.io/not-ready")
     };
     let wait = async {
@@ -170,7 +175,7 @@ async fn await_nodes(installer: &Installer<'_>) {
         while !nodes
             .list(&all)
             .await
-            .is_ok_and(|it| it.iter().all(is_ready))
+            .is_ok_and(|list| list.iter().all(is_ready))
         {
             tokio::time::sleep(PAUSE).await;
         }
@@ -181,7 +186,7 @@ async fn await_nodes(installer: &Installer<'_>) {
         .await;
 }
 
-/// Spreads the pods of the DNS, which have gone to the first node that was ready.
+/// Deletes the DNS pods to spread them out, since they were all scheduled on the first ready node.
 async fn spread_dns(installer: &Installer<'_>) -> Result<()> {
     await_nodes(installer).await;
     let work = async {
@@ -191,25 +196,28 @@ async fn spread_dns(installer: &Installer<'_>) -> Result<()> {
         deleted.map(drop).map_err(run_error)
     };
     installer
-        .step("spread the pods of the DNS", CHANGE_TIMEOUT, work)
+        .step("spread the DNS pods", CHANGE_TIMEOUT, work)
         .await
 }
 
-/// Reads from the API, and tries again for a while if that fails.
-async fn ask<T>(testbed: &Testbed, read: impl AsyncFn() -> kube::Result<T>) -> Result<T> {
-    let mut reason = "the API does not answer".to_owned();
+/// Calls `read` until it succeeds or [`CHANGE_TIMEOUT`] expires.
+async fn read_with_retry<T>(
+    testbed: &Testbed,
+    read: impl AsyncFn() -> kube::Result<T>,
+) -> Result<T> {
+    let mut reason = "the API did not respond".to_owned();
     let attempts = Box::pin(async {
         loop {
             match read().await {
-                Ok(answer) => return answer,
+                Ok(response) => return response,
                 Err(error) => reason = error.to_string(),
             }
             tokio::time::sleep(PAUSE).await;
         }
     });
-    let answer = tokio::time::timeout(testbed.fleet.timeout(CHANGE_TIMEOUT), attempts);
-    let answer = testbed.cancel.run_until_cancelled(answer).await;
-    answer
+    let response = tokio::time::timeout(testbed.fleet.timeout(CHANGE_TIMEOUT), attempts);
+    let response = testbed.cancel.run_until_cancelled(response).await;
+    response
         .ok_or(Failure::Interrupted)?
         .map_err(|_| run_error(format!("cannot read the workload: {reason}")))
 }

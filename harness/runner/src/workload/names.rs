@@ -1,7 +1,7 @@
-//! Breaks a run in which a check has named a workload that never existed. A typo must neither be
-//! blamed on the cluster nor make a `not` true.
+//! Ends a run with an error if a check refers to a workload that never existed. Otherwise, a typo
+//! would be blamed on the cluster, or would make a `not` check pass.
 //!
-//! This is decided at the end, because any step or operator may create the workload until then.
+//! Names are checked at the end of the run, because any step or operator may create the workload.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -18,26 +18,26 @@ use quorate_steps::check::Check;
 use super::objects;
 use crate::testbed::Testbed;
 
-/// The time limit for asking the API, which a fault may have stopped.
+/// The timeout for looking up a workload. A fault may have stopped the API.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The workloads that checks have named, and those that the observers have seen.
+/// The workloads that checks refer to, and the workloads that the observers have seen.
 #[derive(Debug, Default)]
 struct Names {
-    /// Each with the line of its check.
+    /// The referenced workloads, each with the line number of its check.
     named: Vec<(u32, Object)>,
-    /// As events write the owner of a pod.
+    /// The observed workloads, in the format that events use for a pod's owner.
     seen: BTreeSet<String>,
 }
 
 impl Names {
-    /// Notes what a step names, when it begins.
+    /// Adds the workload that a step refers to. Called when the step starts.
     fn add_step(&mut self, step: &Step) {
         self.add(step.line(), step.check());
     }
 
     fn add(&mut self, line: u32, check: Option<&Check>) {
-        let Some((kind, name)) = check.and_then(|it| it.spec().workload) else {
+        let Some((kind, name)) = check.and_then(|check| check.spec().workload) else {
             return;
         };
         let (namespace, name) = name.split_once('/').unwrap_or((DEFAULT_NAMESPACE, name));
@@ -62,7 +62,7 @@ impl Names {
     fn unseen(&self) -> impl Iterator<Item = &(u32, Object)> {
         self.named
             .iter()
-            .filter(|(_, it)| !self.seen.contains(&owner(it)))
+            .filter(|(_, object)| !self.seen.contains(&owner(object)))
     }
 }
 
@@ -77,7 +77,7 @@ fn owner(object: &Object) -> String {
     }
 }
 
-/// Awaits the steps. Their verdict stands only if each workload that a check has named did exist.
+/// Awaits `steps`, then replaces their result with an error if a referenced workload never existed.
 pub(crate) async fn guard(
     testbed: &Testbed,
     client: &Client,
@@ -90,8 +90,11 @@ pub(crate) async fn guard(
         return ended;
     }
     for step in late_steps.take() {
-        let is_typed = testbed.scenario.steps_from == StepSource::Console;
-        names.add(if is_typed { NO_LINE } else { step.line() }, step.check());
+        let is_interactive = testbed.scenario.steps_from == StepSource::Console;
+        names.add(
+            if is_interactive { NO_LINE } else { step.line() },
+            step.check(),
+        );
     }
     for always in &testbed.scenario.always {
         names.add(always.line, always.invariant.check());
@@ -103,8 +106,9 @@ pub(crate) async fn guard(
                 line => format!("line {line}"),
             };
             return Err(run_error(Problem::new(
-                format!("{step} needs {object}, which Quorate has never seen in the cluster"),
-                "correct the name; write `NAMESPACE/NAME` if it is not in `default`",
+                format!("{step} refers to {object}, which was never seen in the cluster"),
+                "correct the name. Use `NAMESPACE/NAME` for a workload outside the `default` \
+                 namespace",
             )));
         }
     }
@@ -127,7 +131,7 @@ async fn observe_during<T>(
         .history()
         .pods
         .values()
-        .map(|it| it.owner.clone())
+        .map(|pod| pod.owner.clone())
         .collect();
     names.seen = owners;
     let steps = scenario.planned_steps();
@@ -147,7 +151,7 @@ async fn observe_during<T>(
 
 async fn exists_without_pods(testbed: &Testbed, client: &Client, object: &Object) -> bool {
     let mut parts = testbed.workloads.parts();
-    if parts.any(|it| it.manifest.objects.contains(object)) {
+    if parts.any(|rendered| rendered.manifest.objects.contains(object)) {
         return true;
     }
     let limit = testbed.fleet.timeout(LOOKUP_TIMEOUT);
@@ -162,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_a_typo_until_its_workload_appears() {
+    fn unseen_lists_a_name_until_its_workload_appears() {
         let mut names = Names::default();
         let check = Check::new(PodsConnected {
             of: "shop/web".into(),

@@ -1,4 +1,4 @@
-//! Gets objects of any kind from the API.
+//! Helpers for fetching and identifying API objects of any kind.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::core::{DynamicObject, GroupVersionKind};
@@ -6,7 +6,7 @@ use kube::discovery::Scope;
 use kube::{Api, Client, Error, ResourceExt, discovery};
 use quorate_model::Object;
 
-/// The API for the kind of an object, in its namespace. `None` if the cluster has no such kind.
+/// Returns the API for an object's kind and namespace, or `None` if the cluster has no such kind.
 pub(super) async fn api(
     client: &Client,
     object: &Object,
@@ -26,7 +26,7 @@ pub(super) async fn api(
     }))
 }
 
-/// An object, if it exists.
+/// Fetches an object. Returns `None` if the object or its kind does not exist.
 pub(crate) async fn get(client: &Client, object: &Object) -> kube::Result<Option<DynamicObject>> {
     match api(client, object).await? {
         Some(api) => api.get_opt(&object.name).await,
@@ -34,15 +34,15 @@ pub(crate) async fn get(client: &Client, object: &Object) -> kube::Result<Option
     }
 }
 
-/// Identifies a pod.
+/// Returns a reference to `pod`.
 pub(super) fn of_pod(pod: &Pod) -> Object {
     Object::core("Pod", &pod.namespace().unwrap_or_default(), &pod.name_any())
 }
 
-/// The object that would replace a pod.
+/// Returns a reference to the pod's controller, if it has one.
 pub(super) fn controller(pod: &Pod) -> Option<Object> {
     let mut owners = pod.owner_references().iter();
-    let owner = owners.find(|it| it.controller == Some(true))?;
+    let owner = owners.find(|owner| owner.controller == Some(true))?;
     Some(Object {
         api_version: owner.api_version.clone(),
         ..Object::core(&owner.kind, &pod.namespace()?, &owner.name)

@@ -1,4 +1,4 @@
-# An idle pod on every node. Observers send requests with its network, its DNS settings and its token.
+# An idle pod on every node. Observers borrow its network namespace, DNS settings and token.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -12,7 +12,7 @@ spec:
     spec:
       terminationGracePeriodSeconds: 1
       automountServiceAccountToken: true
-      # kubelet does not evict such a pod when its node lacks memory or disk space.
+      # Prevents eviction under memory or disk pressure.
       priorityClassName: system-node-critical
       tolerations:
       - operator: Exists
@@ -20,11 +20,11 @@ spec:
       - name: observer
         image: "{{ image }}"
         imagePullPolicy: IfNotPresent
-        # The relay finds the pod by this variable.
+        # The relay uses this variable to find the pod.
         env:
         - {name: QUORATE_OBSERVER, value: "1"}
 {%- if existing_nodes %}
-        # The cluster may enforce the Pod Security Standard `restricted`.
+        # An existing cluster may enforce the `restricted` Pod Security Standard.
         securityContext:
           runAsNonRoot: true
           runAsUser: 65535

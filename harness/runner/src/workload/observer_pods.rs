@@ -1,8 +1,8 @@
-//! Quorate's own pod on every node, from which observers send requests. A pod of the user's would
-//! not do: the scenario may evict or delete it.
+//! Manages the observer pods: one per node, from which observers send in-cluster requests. The
+//! user's pods are unsuitable, because the scenario may evict or delete them.
 //!
-//! A cluster that Quorate builds always has these pods. Any other gets them for one run,
-//! in the namespace of the observers, which the ledger removes.
+//! A disposable cluster always has observer pods. An existing cluster gets them for one run, in the
+//! observers' namespace, which is deleted during cleanup.
 
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -24,19 +24,20 @@ use super::{CHANGE_TIMEOUT, PAUSE, ready};
 use crate::testbed::Testbed;
 
 const NAME: &str = "quorate-observer";
-/// A web server that all machines of Quorate have. With it, the pods can test a network plugin too.
+/// A web server image that is preloaded on Quorate's machines, and lets the pods test a network
+/// plugin.
 const WEB_SERVER_IMAGE: &str = "hectorvido/sh-cgi";
-/// A node reports only its 50 largest images, so its own sandbox image may be unknown.
+/// The fallback sandbox image. A node reports only its 50 largest images, which may omit its own.
 const DEFAULT_SANDBOX_IMAGE: &str = "registry.k8s.io/pause:3.10";
 
-/// Creates the DaemonSet, and does not wait for its pods.
+/// Creates the DaemonSet without waiting for its pods.
 pub(super) async fn create(testbed: &Testbed, client: &Client) -> Result<()> {
     let attempt = async || apply(testbed, client).await;
-    repeat(testbed, "create the pods of the observers", attempt).await
+    retry(testbed, "create the observer pods", attempt).await
 }
 
-/// Makes sure that every node of a healthy cluster has its pod. If somebody else's cluster does not
-/// let them start, the run goes on without them unless a step needs them.
+/// Ensures that every node of a healthy cluster has a ready observer pod. If the pods cannot start
+/// on an existing cluster, the run continues without them unless a step needs them.
 pub(crate) async fn provide(testbed: &Testbed, client: &Client) -> Result<()> {
     let disposable = testbed.scenario.cluster.disposable;
     let attempt = async || {
@@ -49,7 +50,7 @@ pub(crate) async fn provide(testbed: &Testbed, client: &Client) -> Result<()> {
         if !disposable {
             require_perl(testbed).await?;
         }
-        repeat(testbed, "start the pods of the observers", attempt).await
+        retry(testbed, "start the observer pods", attempt).await
     };
     match start.await {
         Err(Failure::Error(reason)) if !disposable && !are_needed(&testbed.scenario) => {
@@ -60,24 +61,24 @@ pub(crate) async fn provide(testbed: &Testbed, client: &Client) -> Result<()> {
     }
 }
 
-/// Deletes the DaemonSet, if this namespace has it.
+/// Deletes the DaemonSet from `namespace`, if it exists.
 async fn delete(client: &Client, namespace: &str) -> kube::Result<()> {
-    let ours = ListParams::default().fields(&format!("metadata.name={NAME}"));
+    let selector = ListParams::default().fields(&format!("metadata.name={NAME}"));
     let api = Api::<DaemonSet>::namespaced(client.clone(), namespace);
-    api.delete_collection(&DeleteParams::default(), &ours)
+    api.delete_collection(&DeleteParams::default(), &selector)
         .await
         .map(drop)
 }
 
-/// The relay needs it to send requests from the pods.
+/// Fails unless every node has Perl, which the relay needs to send requests from pods.
 async fn require_perl(testbed: &Testbed) -> Result<()> {
-    for node in testbed.scenario.cluster.nodes().map(|it| &it.name) {
-        let trial = testbed
+    for node in testbed.scenario.cluster.nodes().map(|node| &node.name) {
+        let perl_check = testbed
             .fleet
             .ssh(node)
             .map_err(run_error)?
             .command(["perl", "-MSocket", "-e1"]);
-        trial.output().await.map_err(|error| {
+        perl_check.output().await.map_err(|error| {
             run_error(Problem::new(
                 format!("cannot send requests from pods: {error}"),
                 format!("install Perl on {node}"),
@@ -87,18 +88,19 @@ async fn require_perl(testbed: &Testbed) -> Result<()> {
     Ok(())
 }
 
-/// Some steps are not known yet, and no pod may be able to start when they arrive.
+/// Returns whether the scenario may need the pods. Steps that are not known in advance count,
+/// because faults may prevent pods from starting later.
 fn are_needed(scenario: &Scenario) -> bool {
     let mut apps = scenario.apps().into_iter();
     scenario.has_unknown_steps()
         || apps.any(App::is_in_pod)
         || scenario
             .checks()
-            .any(|(_, it)| it.spec().requires == Some(Requirement::Dns))
+            .any(|(_, check)| check.spec().requires == Some(Requirement::Dns))
 }
 
-/// Repeats an attempt until it succeeds or the time is up.
-async fn repeat(
+/// Retries `attempt` in a span until it succeeds or times out.
+async fn retry(
     testbed: &Testbed,
     title: &str,
     attempt: impl AsyncFn() -> Result<(), Error>,
@@ -118,7 +120,7 @@ async fn repeat(
         work,
     )
     .await;
-    end(&span, done).map_err(|it| it.map(|reason| format!("cannot {title}: {reason}")))
+    end(&span, done).map_err(|failure| failure.map(|reason| format!("cannot {title}: {reason}")))
 }
 
 fn namespace(testbed: &Testbed) -> &'static str {
@@ -156,7 +158,7 @@ fn manifest(image: &str, existing_nodes: &[Node]) -> Result<Json, Error> {
     Ok(serde_saphyr::from_str(&text)?)
 }
 
-/// The sandbox image that most nodes have. Its program does nothing.
+/// Returns the sandbox (pause) image that most nodes have.
 fn sandbox_image(nodes: &[Node]) -> &str {
     let names: Vec<&str> = nodes
         .iter()
@@ -174,9 +176,9 @@ fn sandbox_image(nodes: &[Node]) -> &str {
 
 async fn check_ready(testbed: &Testbed, client: &Client) -> Result<(), Error> {
     let namespace = namespace(testbed);
-    let ours = ListParams::default().labels(&format!("name={NAME}"));
+    let selector = ListParams::default().labels(&format!("name={NAME}"));
     let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
-    let pods = pods.list(&ours).await?.items;
+    let pods = pods.list(&selector).await?.items;
     if let Some(trouble) = pods.iter().find_map(ready::trouble) {
         return Err(trouble.into());
     }
@@ -203,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn the_pods_use_the_sandbox_image_that_most_nodes_have() {
+    fn sandbox_image_picks_the_most_common_pause_image() {
         let nodes = [node(&["r/pause:2"]), node(&["r/pause:2", "r/pause:1"])];
         assert_eq!(sandbox_image(&nodes), "r/pause:2");
         assert_eq!(
@@ -213,11 +215,11 @@ mod tests {
     }
 
     #[test]
-    fn only_the_nodes_of_a_cluster_file_get_a_pod() {
+    fn manifest_restricts_pods_to_cluster_file_nodes() {
         let affinity = "/spec/template/spec/affinity";
-        let attached = manifest("a", &[node(&[])]).unwrap();
+        let existing = manifest("a", &[node(&[])]).unwrap();
         assert!(
-            attached
+            existing
                 .pointer(affinity)
                 .unwrap()
                 .to_string()

@@ -1,5 +1,5 @@
-//! The objects of a scenario's own workload. None of them may exist before, and all are removed at
-//! the end. On a cluster that outlives the run, they are in the ledger before they exist.
+//! Tracks and removes the objects of a scenario's workload. None of them may exist before the run.
+//! On a cluster that outlives the run, each is recorded in the ledger before it is created.
 
 use std::time::Duration;
 
@@ -13,46 +13,45 @@ use quorate_model::{DEFAULT_NAMESPACE, Manifest, Object, WorkloadPart, WorkloadS
 use quorate_observers::probe::{ANSWER_TIMEOUT, within};
 use quorate_syntax::workload::manifest;
 
-use super::foreign::{Footprint, stays};
+use super::foreign::{Footprint, kept_note};
 use super::install::{Installer, missing_namespaces};
 use super::{PAUSE, objects};
 use crate::render::RenderedPart;
 use crate::state::{Entry, OwnedObjects};
 use crate::testbed::Testbed;
 
-/// The time limit for removing the workload. Databases take their time to shut down.
+/// The timeout for removing the workload. Databases can be slow to shut down.
 pub(crate) const LIMIT: Duration = Duration::from_secs(360);
-/// How long after the last event of a run a request of it may still have created an object.
+/// How long after a run's last event an in-flight request may still create an object.
 const IN_FLIGHT: Duration = Duration::from_secs(30);
 
-/// How many objects are read at a time.
+/// The number of concurrent reads.
 const PARALLEL: usize = 16;
 
-/// Helm keeps each revision of a release in a Secret. The name of the first has these two parts
-/// around the name of the release.
+/// Helm stores each revision of a release in a Secret named `sh.helm.release.v1.NAME.vREVISION`.
 const RELEASE_PREFIX: &str = "sh.helm.release.v1.";
 const FIRST_REVISION: &str = ".v1";
 
-/// What a part creates, in words.
+/// Describes the objects that a part creates, one line each.
 pub(crate) fn describe(rendered: &RenderedPart) -> Vec<String> {
     let namespaces = missing_namespaces(rendered)
         .into_iter()
-        .filter(|it| *it != DEFAULT_NAMESPACE);
+        .filter(|namespace| *namespace != DEFAULT_NAMESPACE);
     let mut lines: Vec<_> = namespaces
-        .map(|it| format!("the Namespace `{it}`, unless it exists"))
+        .map(|namespace| format!("the Namespace `{namespace}`, unless it exists"))
         .collect();
     let objects = created_by(&rendered.part, &rendered.manifest);
     lines.extend(objects.iter().map(Object::to_string));
     if let WorkloadSource::Chart(_) = rendered.part.source {
         lines.push(format!(
-            "whatever else {} renders once it sees the cluster",
+            "any other objects that {} renders for this cluster",
             rendered.part.name
         ));
     }
     lines
 }
 
-/// All objects that come with a part.
+/// Returns all objects that installing a part creates, including Helm's hooks and release Secret.
 pub(crate) fn created_by(part: &WorkloadPart, manifest: &Manifest) -> Vec<Object> {
     let release = release_secret(part);
     [release.as_slice(), &manifest.companions, &manifest.objects].concat()
@@ -63,7 +62,7 @@ async fn exists(installer: &Installer<'_>, object: &Object) -> Result<bool> {
     Ok(found.map_err(run_error)?.is_some())
 }
 
-/// Records the objects that a part is about to create. Fails if one of them exists.
+/// Records the objects that a part is about to create. Fails if any of them already exists.
 pub(super) async fn claim(installer: &Installer<'_>, rendered: &RenderedPart) -> Result<()> {
     let mut new = created_by(&rendered.part, &rendered.manifest);
     reject_existing(installer, &rendered.part, &new).await?;
@@ -76,8 +75,8 @@ pub(super) async fn claim(installer: &Installer<'_>, rendered: &RenderedPart) ->
     record(installer.testbed, new)
 }
 
-/// The same for what a chart renders only when it sees the cluster. Before Helm creates a hook, it
-/// deletes any object with its name.
+/// Like [`claim`], for objects that a chart renders only against a live cluster. This check matters
+/// because Helm deletes any existing object that has the same name as a hook.
 pub(super) async fn claim_rest_of_chart(
     installer: &Installer<'_>,
     rendered: &RenderedPart,
@@ -89,7 +88,7 @@ pub(super) async fn claim_rest_of_chart(
     let work = async {
         let claimed = created_by(part, manifest);
         let mut new = created_by(part, &installer.dry_run(chart, rendered).await?);
-        new.retain(|it| !claimed.contains(it));
+        new.retain(|object| !claimed.contains(object));
         reject_existing(installer, part, &new).await?;
         record(installer.testbed, new)
     };
@@ -108,17 +107,17 @@ async fn reject_existing(
         if exists(installer, object).await? {
             return Err(run_error(Problem::new(
                 format!(
-                    "{} would take over {object}, which exists already",
+                    "{} would take over {object}, which already exists",
                     part.name
                 ),
-                "give it another name or namespace, or remove it from the scenario's workload",
+                "change the object's name or namespace, or remove it from the scenario's workload",
             )));
         }
     }
     Ok(())
 }
 
-/// Records what Helm has installed. A chart may make up other names each time.
+/// Records the objects that Helm actually installed, since a chart may generate random names.
 pub(super) async fn claim_release(installer: &Installer<'_>, part: &WorkloadPart) -> Result<()> {
     let (WorkloadSource::Chart(chart), Some(secret)) = (&part.source, release_secret(part)) else {
         return Ok(());
@@ -137,11 +136,11 @@ pub(super) async fn claim_release(installer: &Installer<'_>, part: &WorkloadPart
         if installer.testbed.owned.borrow().objects.contains(&object) {
             continue;
         }
-        // Helm adopts what an earlier release of the same name has left.
+        // Skip older objects, which Helm adopted from an earlier release with the same name.
         let found = objects::get(&installer.client, &object).await;
         if found
             .map_err(run_error)?
-            .is_some_and(|it| it.creation_timestamp() >= release.creation_timestamp())
+            .is_some_and(|existing| existing.creation_timestamp() >= release.creation_timestamp())
         {
             new.push(object);
         }
@@ -149,15 +148,15 @@ pub(super) async fn claim_release(installer: &Installer<'_>, part: &WorkloadPart
     record(installer.testbed, new)
 }
 
-/// Learns the UIDs of those objects that exist by now.
+/// Adds the UIDs of the owned objects that now exist.
 async fn identify(client: &Client, owned: &mut OwnedObjects) {
     let unknown = owned
         .objects
         .iter()
-        .filter(|it| !owned.uids.contains_key(&it.to_string()));
-    let each = unknown.map(async |it| {
-        let found = within(ANSWER_TIMEOUT, "answer", objects::get(client, it)).await;
-        Some((it.to_string(), found.ok()??.uid()?))
+        .filter(|object| !owned.uids.contains_key(&object.to_string()));
+    let each = unknown.map(async |object| {
+        let found = within(ANSWER_TIMEOUT, "answer", objects::get(client, object)).await;
+        Some((object.to_string(), found.ok()??.uid()?))
     });
     let found: Vec<_> = stream::iter(each).buffered(PARALLEL).collect().await;
     owned.uids.extend(found.into_iter().flatten());
@@ -174,10 +173,10 @@ pub(super) async fn record_uids(installer: &Installer<'_>) -> Result<()> {
     testbed.owned.replace(owned);
     testbed
         .ledger()
-        .map_or(Ok(()), |it| it.enter(&entry).map_err(run_error))
+        .map_or(Ok(()), |ledger| ledger.enter(&entry).map_err(run_error))
 }
 
-/// The Secret in which Helm keeps a new release.
+/// Returns the Secret in which Helm stores a chart's first revision.
 fn release_secret(part: &WorkloadPart) -> Option<Object> {
     let WorkloadSource::Chart(chart) = &part.source else {
         return None;
@@ -199,8 +198,8 @@ fn record(testbed: &Testbed, mut objects: Vec<Object>) -> Result<()> {
     ledger.enter(&Entry::Objects { objects }).map_err(run_error)
 }
 
-/// Objects with a higher rank are removed first: an operator must outlive what it looks after, and a
-/// claim cannot go while a pod uses it.
+/// Returns an object's removal priority, highest first. For example, custom resources go before
+/// their operator, and pods go before the claims that they mount.
 fn rank(object: &Object) -> u8 {
     match object.kind.as_str() {
         "Namespace" => 0,
@@ -213,10 +212,10 @@ fn rank(object: &Object) -> u8 {
     }
 }
 
-/// Deletes objects, last first, and waits until they are gone. The caller must limit the time.
+/// Deletes objects in reverse order and waits until they are gone. The caller must set a timeout.
 ///
-/// This spares the work of others, and says what it has kept. If the run has `ended`, all that is
-/// newer counts as theirs.
+/// Objects that may belong to someone else are kept, and a note is returned for each. This includes
+/// objects created after `ended`, the end of the run.
 pub(crate) async fn remove(
     client: &Client,
     owned: &OwnedObjects,
@@ -233,10 +232,10 @@ pub(crate) async fn remove(
             match delete(client, object, &footprint).boxed_local().await {
                 Ok(Deletion::Done) => break,
                 Ok(Deletion::Refused(why)) => {
-                    kept.push(stays(object, &why));
+                    kept.push(kept_note(object, &why));
                     break;
                 }
-                Ok(Deletion::Begun) => report(format!("{object} still exists")),
+                Ok(Deletion::InProgress) => report(format!("{object} still exists")),
                 Err(error) => report(format!("cannot delete {object}: {error}")),
             }
             tokio::time::sleep(PAUSE / 2).await;
@@ -246,13 +245,13 @@ pub(crate) async fn remove(
 }
 
 enum Deletion {
-    Begun,
+    InProgress,
     Done,
-    /// It would harm somebody else, for this reason.
+    /// The object must be kept, for the given reason.
     Refused(String),
 }
 
-/// Begins to delete an object, unless that has begun.
+/// Starts deleting an object and reports its progress. Idempotent.
 async fn delete(
     client: &Client,
     object: &Object,
@@ -265,33 +264,34 @@ async fn delete(
         return Ok(Deletion::Done);
     };
     if found.metadata.deletion_timestamp.is_some() {
-        return Ok(Deletion::Begun);
+        return Ok(Deletion::InProgress);
     }
     if is_newer_than_run(&found, footprint) {
         return Ok(Deletion::Refused("it was created after the run".to_owned()));
     }
     if !footprint.has_created(object, &found.metadata) {
         return Ok(Deletion::Refused(
-            "somebody has replaced the one that Quorate created".to_owned(),
+            "it has replaced the object that Quorate created".to_owned(),
         ));
     }
     if let Some(reason) = footprint.objection(client, object).await {
         return Ok(Deletion::Refused(reason));
     }
     delete_later_revisions(&api, &found, footprint).await?;
-    // In the foreground, an object stays until its pods have ended.
+    // With foreground deletion, the object remains until its pods have terminated.
     let parameters = if object.has_pods() || object.is_custom() {
         DeleteParams::foreground()
     } else {
         DeleteParams::background()
     };
-    api.delete(&object.name, &only(&found, parameters)).await?;
+    api.delete(&object.name, &with_uid_precondition(&found, parameters))
+        .await?;
     let left = api.get_opt(&object.name).await?;
-    Ok(left.map_or(Deletion::Done, |_| Deletion::Begun))
+    Ok(left.map_or(Deletion::Done, |_| Deletion::InProgress))
 }
 
-/// If `first` is the first revision of a Helm release, deletes the others from the time of the run. Otherwise,
-/// Helm would refuse to install the release again.
+/// If `first` is a Helm release's first revision, deletes the later revisions created during the
+/// run. Otherwise, Helm would refuse to install the release again.
 async fn delete_later_revisions(
     api: &Api<DynamicObject>,
     first: &DynamicObject,
@@ -299,7 +299,7 @@ async fn delete_later_revisions(
 ) -> kube::Result<()> {
     let name = first.name_any();
     let rest = name.strip_prefix(RELEASE_PREFIX);
-    let Some(release) = rest.and_then(|it| it.strip_suffix(FIRST_REVISION)) else {
+    let Some(release) = rest.and_then(|suffix| suffix.strip_suffix(FIRST_REVISION)) else {
         return Ok(());
     };
     let later = ListParams::default().labels(&format!("owner=helm,name={release},version!=1"));
@@ -307,7 +307,7 @@ async fn delete_later_revisions(
         if revision.creation_timestamp() >= first.creation_timestamp()
             && !is_newer_than_run(&revision, footprint)
         {
-            let parameters = only(&revision, DeleteParams::background());
+            let parameters = with_uid_precondition(&revision, DeleteParams::background());
             api.delete(&revision.name_any(), &parameters).await?;
         }
     }
@@ -317,11 +317,13 @@ async fn delete_later_revisions(
 fn is_newer_than_run(object: &impl ResourceExt, footprint: &Footprint<'_>) -> bool {
     let latest = footprint.ended.checked_add(IN_FLIGHT);
     let latest = latest.unwrap_or(Timestamp::MAX);
-    object.creation_timestamp().is_some_and(|it| it.0 > latest)
+    object
+        .creation_timestamp()
+        .is_some_and(|created| created.0 > latest)
 }
 
-/// Spares any other object that has got the same name.
-fn only(object: &impl ResourceExt, parameters: DeleteParams) -> DeleteParams {
+/// Adds a UID precondition, so that a replacement with the same name is not deleted.
+fn with_uid_precondition(object: &impl ResourceExt, parameters: DeleteParams) -> DeleteParams {
     parameters.preconditions(Preconditions {
         uid: object.uid(),
         resource_version: None,
@@ -333,7 +335,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_object_is_removed_before_what_it_needs() {
+    fn rank_removes_dependents_first() {
         for (first, later) in [
             ("CronJob", "PersistentVolumeClaim"),
             ("StatefulSet", "PersistentVolumeClaim"),

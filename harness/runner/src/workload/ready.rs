@@ -1,4 +1,4 @@
-//! Says what a part of a workload lacks, and why.
+//! Checks whether a workload part is ready, and explains why if it is not.
 
 use std::fmt::Write;
 
@@ -13,20 +13,19 @@ use super::objects;
 use crate::render::RenderedPart;
 use crate::testbed::Testbed;
 
-/// How many pods a message names.
+/// The maximum number of pods to list in a message.
 const MAX_PODS: usize = 3;
-/// How many lines of a container's log it shows.
+/// The number of container log lines to show.
 const LAST_LINES: i64 = 5;
 
-/// The pods that must be ready.
+/// Selects the pods that must be ready.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Pods {
-    /// Those that the objects of a part ask for.
+    /// Only the pods of the objects in the part's manifest.
     OfObjects,
     /// All pods in the cluster, since an operator or a command may have started them.
     All,
-    /// On a cluster that somebody else built: all in the namespaces of the part that were created
-    /// after this time.
+    /// On an existing cluster, all pods in the part's namespaces that were created after this time.
     New(Timestamp),
 }
 
@@ -41,12 +40,12 @@ impl Pods {
         }
     }
 
-    /// Whether a pod is one of these, besides those that objects ask for.
+    /// Returns whether `pod` must be ready, in addition to the pods of the manifest's objects.
     pub(super) fn include(self, pod: &Pod, rendered: &RenderedPart) -> bool {
         match self {
             Self::OfObjects => false,
-            // The control plane and the DNS have checks of their own, and the DNS cannot start
-            // before the network plugin is complete.
+            // The control plane and DNS have their own checks, and DNS cannot start until the
+            // network plugin is installed.
             Self::All => {
                 !pod.annotations()
                     .contains_key("kubernetes.io/config.mirror")
@@ -58,39 +57,40 @@ impl Pods {
             Self::New(since) => {
                 let mut objects = rendered.manifest.objects.iter();
                 pod.creation_timestamp().is_some_and(|time| time.0 >= since)
-                    && objects.any(|it| {
-                        (it.has_pods() || it.is_custom())
-                            && pod.namespace().as_ref() == Some(&it.namespace)
+                    && objects.any(|object| {
+                        (object.has_pods() || object.is_custom())
+                            && pod.namespace().as_ref() == Some(&object.namespace)
                     })
             }
         }
     }
 }
 
-/// Why a part is not ready.
+/// The reason why a part is not ready.
 #[derive(Debug)]
 pub(super) struct NotReadyReason {
     pub(super) mismatch: Mismatch,
-    /// Whether waiting cannot help.
+    /// Whether the failure is permanent, so that waiting cannot help.
     pub(super) is_final: bool,
 }
 
-/// An object with pods, as the subject of a failure.
+/// Returns the failure subject for an object that has pods.
 pub(super) fn subject(object: &Object) -> Subject {
     Subject::workload(&object.kind, &object.qualified_name())
 }
 
-/// What a part lacks, if anything. With `may_be_gone`, the caller looks for missing objects itself.
+/// Returns why a part is not ready, or `None` if it is. If `may_be_gone` is true, missing objects
+/// are ignored, because the caller checks for them.
 pub(super) async fn lack(
     client: &Client,
     rendered: &RenderedPart,
     pods: Pods,
     may_be_gone: bool,
 ) -> kube::Result<Option<NotReadyReason>> {
-    // With a cluster to look at, Helm may install other objects than it has rendered.
+    // Against a live cluster, Helm may install different objects than `helm template` rendered.
     let is_chart = matches!(rendered.part.source, WorkloadSource::Chart(_));
     let objects = rendered.manifest.objects.iter();
-    for object in objects.filter(|it| it.has_pods() || it.is_custom()) {
+    for object in objects.filter(|object| object.has_pods() || object.is_custom()) {
         let found = objects::get(client, object).await?;
         let lacking = match &found {
             Some(found) if object.is_custom() => unmet_condition(&found.data),
@@ -103,7 +103,7 @@ pub(super) async fn lack(
         let Some(lacking) = lacking else { continue };
         let troubled = unhealthy_pods(client, |pod| belongs_to(pod, object)).await?;
         let troubles: String = troubled.iter().map(|(_, why)| format!("; {why}")).collect();
-        let has_failed = found.is_none_or(|it| has_condition(&it.data["status"], "Failed"));
+        let has_failed = found.is_none_or(|live| has_condition(&live.data["status"], "Failed"));
         return Ok(Some(NotReadyReason {
             mismatch: Mismatch::new(format!("{object} {lacking}{troubles}")).with(subject(object)),
             is_final: object.kind == "Job" && has_failed,
@@ -112,8 +112,8 @@ pub(super) async fn lack(
     if matches!(pods, Pods::OfObjects) {
         return Ok(None);
     }
-    let is_meant = |pod: &Pod| pods.include(pod, rendered) && !has_ended(pod);
-    let troubled = unhealthy_pods(client, is_meant).await?;
+    let is_relevant = |pod: &Pod| pods.include(pod, rendered) && !has_ended(pod);
+    let troubled = unhealthy_pods(client, is_relevant).await?;
     Ok(troubled
         .into_iter()
         .next()
@@ -123,43 +123,47 @@ pub(super) async fn lack(
         }))
 }
 
-/// The warnings and the last words of the pods of a part that are not ready, each on a new line.
-/// The symptom lists those pods.
+/// Returns the warning events and last log lines of a part's unready pods as indented lines, and a
+/// symptom that lists those pods.
 pub(super) async fn details(
     client: &Client,
     rendered: &RenderedPart,
     pods: Pods,
 ) -> (String, Symptom) {
     let manifest = &rendered.manifest;
-    let is_meant = |pod: &Pod| {
+    let is_relevant = |pod: &Pod| {
         let mut objects = manifest.objects.iter().chain(&manifest.companions);
-        pods.include(pod, rendered) || objects.any(|it| it.has_pods() && belongs_to(pod, it))
+        pods.include(pod, rendered)
+            || objects.any(|object| object.has_pods() && belongs_to(pod, object))
     };
     let mut details = String::new();
     let mut symptom = Symptom::default();
-    for (pod, _) in unhealthy_pods(client, is_meant).await.unwrap_or_default() {
+    for (pod, _) in unhealthy_pods(client, is_relevant)
+        .await
+        .unwrap_or_default()
+    {
         symptom = symptom.with(Subject::Pod(objects::of_pod(&pod).qualified_name()));
         let name = pod.name_any();
         for warning in warnings(client, &pod).await.unwrap_or_default() {
-            let _ = write!(details, "\n  event of {name}: {warning}");
+            let _ = write!(details, "\n  event for {name}: {warning}");
         }
         if let Some(log) = last_log_lines(client, &pod).await {
-            let _ = write!(details, "\n  last words of {name}:");
+            let _ = write!(details, "\n  last log lines of {name}:");
             details.extend(log.lines().map(|line| format!("\n    {line:.300}")));
         }
     }
     (details, symptom)
 }
 
-/// The first of these pods that are not ready, each with the reason.
+/// Returns the first few matching pods that are not ready, each with the reason.
 async fn unhealthy_pods(
     client: &Client,
-    is_meant: impl Fn(&Pod) -> bool,
+    is_relevant: impl Fn(&Pod) -> bool,
 ) -> kube::Result<Vec<(Pod, String)>> {
     let unfinished = ListParams::default().fields("status.phase!=Succeeded");
     let pods = Api::<Pod>::all(client.clone()).list(&unfinished).await?;
-    let meant = pods.into_iter().filter(is_meant);
-    let troubled = meant.filter_map(|pod| trouble(&pod).map(|why| (pod, why)));
+    let relevant = pods.into_iter().filter(is_relevant);
+    let troubled = relevant.filter_map(|pod| trouble(&pod).map(|why| (pod, why)));
     Ok(troubled.take(MAX_PODS).collect())
 }
 
@@ -167,17 +171,23 @@ fn belongs_to(pod: &Pod, object: &Object) -> bool {
     pod.namespace().as_ref() == Some(&object.namespace) && pod.name_any().starts_with(&object.name)
 }
 
-/// Whether a pod will never run again. Its controller starts another one.
+/// Returns whether a pod has failed or is terminating, and so will never run again.
 fn has_ended(pod: &Pod) -> bool {
-    let phase = pod.status.as_ref().and_then(|it| it.phase.as_deref());
+    let phase = pod
+        .status
+        .as_ref()
+        .and_then(|status| status.phase.as_deref());
     phase == Some("Failed") || pod.metadata.deletion_timestamp.is_some()
 }
 
-/// Whether a pod should keep running, on a node that was chosen for it. Static pods and those of
-/// DaemonSets come and go with their nodes.
+/// Returns whether a pod is long-running and freely scheduled. Excludes Job pods, and static and
+/// DaemonSet pods, which come and go with their nodes.
 pub(super) fn is_permanent(pod: &Pod) -> bool {
-    let phase = pod.status.as_ref().and_then(|it| it.phase.as_deref());
-    let kind = objects::controller(pod).map(|it| it.kind);
+    let phase = pod
+        .status
+        .as_ref()
+        .and_then(|status| status.phase.as_deref());
+    let kind = objects::controller(pod).map(|controller| controller.kind);
     !has_ended(pod)
         && phase != Some("Succeeded")
         && !matches!(kind.as_deref(), Some("Node" | "DaemonSet" | "Job"))
@@ -191,7 +201,7 @@ async fn warnings(client: &Client, pod: &Pod) -> kube::Result<Vec<String>> {
     Ok(latest.filter_map(|event| event.message).collect())
 }
 
-/// Why a Job that no longer exists has failed, if it has.
+/// Returns the failure of a deleted Job, according to its events.
 async fn failure_of_job(client: &Client, job: &Object) -> kube::Result<Option<String>> {
     let events: Api<Event> = Api::namespaced(client.clone(), &job.namespace);
     let fields = format!("involvedObject.kind=Job,involvedObject.name={}", job.name);
@@ -199,22 +209,22 @@ async fn failure_of_job(client: &Client, job: &Object) -> kube::Result<Option<St
     Ok(failure_in(events.items))
 }
 
-/// The failure that the events of a Job end with. An earlier Job may have had the same name.
+/// Returns the failure in a Job's last event. Older events may be from a Job with the same name.
 fn failure_in(events: Vec<Event>) -> Option<String> {
     let last = events
         .into_iter()
-        .max_by_key(|it| (it.creation_timestamp(), it.name_any()));
-    let failure = last.filter(|it| it.type_.as_deref() == Some("Warning"));
-    failure.map(|it| format!("has failed ({})", it.message.unwrap_or_default()))
+        .max_by_key(|event| (event.creation_timestamp(), event.name_any()));
+    let failure = last.filter(|event| event.type_.as_deref() == Some("Warning"));
+    failure.map(|event| format!("has failed ({})", event.message.unwrap_or_default()))
 }
 
-/// The end of the log of the first container that is not ready.
+/// Returns the last log lines of the pod's first unready container.
 async fn last_log_lines(client: &Client, pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
     let init = status.init_container_statuses.iter().flatten();
     let mut containers = init.chain(status.container_statuses.iter().flatten());
     let parameters = LogParams {
-        container: Some(containers.find(|it| !it.ready)?.name.clone()),
+        container: Some(containers.find(|container| !container.ready)?.name.clone()),
         tail_lines: Some(LAST_LINES),
         ..LogParams::default()
     };
@@ -223,10 +233,11 @@ async fn last_log_lines(client: &Client, pod: &Pod) -> Option<String> {
     (!log.trim().is_empty()).then_some(log)
 }
 
-/// Why an object of an operator is not ready, if it says so.
+/// Returns why a custom resource is not ready, if it has a `Ready` condition that is not true.
 fn unmet_condition(object: &Json) -> Option<String> {
     let mut conditions = object["status"]["conditions"].as_array()?.iter();
-    let ready = conditions.find(|it| it["type"] == "Ready" && it["status"] != "True")?;
+    let ready = conditions
+        .find(|condition| condition["type"] == "Ready" && condition["status"] != "True")?;
     let why = ready["message"].as_str().or(ready["reason"].as_str());
     Some(format!(
         "is not ready ({})",
@@ -234,7 +245,7 @@ fn unmet_condition(object: &Json) -> Option<String> {
     ))
 }
 
-/// What an object lacks, by its own status.
+/// Returns why a built-in workload is not ready, according to its status.
 fn lacks(kind: &str, generation: Option<i64>, object: &Json) -> Option<String> {
     let status = &object["status"];
     let count = |key: &str| status[key].as_i64().unwrap_or_default();
@@ -254,10 +265,10 @@ fn lacks(kind: &str, generation: Option<i64>, object: &Json) -> Option<String> {
             };
         }
         _ if status["observedGeneration"].as_i64() < generation => {
-            return Some("has not been seen by its controller".to_owned());
+            return Some("has not been observed by its controller".to_owned());
         }
         "DaemonSet" if count("desiredNumberScheduled") == 0 => {
-            return Some("fits no node".to_owned());
+            return Some("matches no node".to_owned());
         }
         "DaemonSet" => (count("numberReady"), count("desiredNumberScheduled")),
         _ => (
@@ -271,12 +282,13 @@ fn lacks(kind: &str, generation: Option<i64>, object: &Json) -> Option<String> {
     has_old_pods(kind, object).then(|| "still has pods of its previous version".to_owned())
 }
 
-/// Whether a rollout is under way. Until it ends, the old pods count as ready.
+/// Returns whether a rollout is in progress. Until it finishes, old pods count as ready.
 fn has_old_pods(kind: &str, object: &Json) -> bool {
     let count = |key: &str| object["status"][key].as_i64().unwrap_or_default();
     let strategy = &object["spec"]["updateStrategy"];
     let partition = strategy["rollingUpdate"]["partition"].as_i64();
-    let keeps_old_pods = strategy["type"] == "OnDelete" || partition.is_some_and(|it| it > 0);
+    let keeps_old_pods =
+        strategy["type"] == "OnDelete" || partition.is_some_and(|ordinal| ordinal > 0);
     match kind {
         _ if keeps_old_pods => false,
         "Deployment" | "StatefulSet" => count("updatedReplicas") < count("replicas"),
@@ -294,10 +306,10 @@ fn has_condition(status: &Json, condition: &str) -> bool {
         .as_array()
         .into_iter()
         .flatten()
-        .any(|it| it["type"] == condition && it["status"] == "True")
+        .any(|entry| entry["type"] == condition && entry["status"] == "True")
 }
 
-/// Why a pod is not ready, unless it is.
+/// Returns why a pod is not ready, or `None` if it is.
 pub(super) fn trouble(pod: &Pod) -> Option<String> {
     let status = serde_json::to_value(&pod.status)
         .ok()
@@ -305,13 +317,14 @@ pub(super) fn trouble(pod: &Pod) -> Option<String> {
     let all = |key: &str| status[key].as_array().into_iter().flatten();
     let waiting = all("initContainerStatuses")
         .chain(all("containerStatuses"))
-        .map(|it| &it["state"]["waiting"]);
-    let mut problems = waiting.chain(all("conditions").filter(|it| it["status"] == "False"));
-    let why = problems.find_map(|it| {
+        .map(|container| &container["state"]["waiting"]);
+    let mut problems =
+        waiting.chain(all("conditions").filter(|condition| condition["status"] == "False"));
+    let why = problems.find_map(|problem| {
         Some(format!(
             " ({}: {})",
-            it["reason"].as_str()?,
-            it["message"].as_str()?
+            problem["reason"].as_str()?,
+            problem["message"].as_str()?
         ))
     });
     let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
@@ -321,7 +334,7 @@ pub(super) fn trouble(pod: &Pod) -> Option<String> {
     let name = pod.name_any();
     if why.contains("volume node affinity") || why.contains("PersistentVolume's node affinity") {
         return Some(format!(
-            "{name} cannot move, because its volume is on a node that is not available{why}"
+            "{name} cannot be rescheduled, because its volume is on an unavailable node{why}"
         ));
     }
     Some(format!("{name}{place} is {phase} and not ready{why}"))
@@ -334,7 +347,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_object_must_have_all_its_pods() {
+    fn lacks_evaluates_each_workload_kind() {
         let ready = json!([{ "type": "Ready", "status": "True" }]);
         for (kind, status, expected) in [
             (
@@ -355,7 +368,7 @@ mod tests {
             (
                 "StatefulSet",
                 json!({ "observedGeneration": 1, "readyReplicas": 2 }),
-                Some("has not been seen by its controller"),
+                Some("has not been observed by its controller"),
             ),
             (
                 "DaemonSet",
@@ -370,7 +383,7 @@ mod tests {
             (
                 "DaemonSet",
                 json!({ "observedGeneration": 2 }),
-                Some("fits no node"),
+                Some("matches no node"),
             ),
             (
                 "Job",
@@ -405,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn an_object_of_an_operator_is_ready_unless_it_says_otherwise() {
+    fn unmet_condition_requires_an_explicit_ready_condition() {
         let with = |status| json!({ "status": { "conditions": [{ "type": "Ready", "status": status, "reason": "Starting" }] } });
         assert_eq!(unmet_condition(&json!({})), None);
         assert_eq!(unmet_condition(&with("True")), None);
@@ -418,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_is_not_ready_says_why() {
+    fn trouble_reports_why_a_pod_is_not_ready() {
         let trouble = |status: Json| {
             trouble(
                 &serde_json::from_value(
@@ -442,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_that_has_deleted_itself_has_failed_if_its_last_event_is_a_warning() {
+    fn failure_in_uses_the_last_job_event() {
         let failure = |types: &[&str]| {
             let event = |(second, kind): (usize, &&str)| {
                 let metadata =

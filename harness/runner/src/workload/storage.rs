@@ -1,4 +1,4 @@
-//! The default storage class. Its provisioner is in `cluster/volumes.rs`.
+//! Creates the default StorageClass. Its provisioner is in `cluster/volumes.rs`.
 
 use quorate_engine::failure::Result;
 use quorate_model::STORAGE_CLASS;
@@ -6,15 +6,16 @@ use quorate_model::STORAGE_CLASS;
 use super::CHANGE_TIMEOUT;
 use super::install::Installer;
 
-/// Creates the class, unless nothing can use it, or the workload has a class of the same name.
+/// Creates the StorageClass, unless the scenario runs no user code or brings its own with this
+/// name.
 pub(super) async fn provide(installer: &Installer<'_>) -> Result<()> {
     let testbed = installer.testbed;
     let mut objects = testbed
         .workloads
         .parts()
-        .flat_map(|it| &it.manifest.objects);
+        .flat_map(|rendered| &rendered.manifest.objects);
     if !testbed.scenario.runs_user_code()
-        || objects.any(|it| it.kind == "StorageClass" && it.name == STORAGE_CLASS)
+        || objects.any(|object| object.kind == "StorageClass" && object.name == STORAGE_CLASS)
     {
         return Ok(());
     }

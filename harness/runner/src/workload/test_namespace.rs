@@ -1,4 +1,4 @@
-//! The namespace that a run creates for the objects of a Rust test.
+//! Creates and deletes the namespace in which a Rust test puts its objects.
 
 use std::time::Duration;
 
@@ -12,15 +12,15 @@ use tokio_util::sync::CancellationToken;
 
 use crate::testbed::Testbed;
 
-/// The label of the namespaces of tests, and the beginning of their names.
+/// The label key and name prefix of test namespaces.
 const LABEL: &str = "quorate-test";
-/// The time limit for creating a namespace, and for deleting it. It is shorter than the grace period
-/// that the documentation suggests for nextest.
+/// The timeout for creating or deleting a namespace. It is shorter than the nextest grace period
+/// that the documentation recommends.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// The pause before a request is repeated.
+/// The delay between retries.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Creates the namespace for the test of this run, and returns its name.
+/// Creates this run's test namespace and returns its name.
 pub(crate) async fn create(testbed: &Testbed, api: &Client) -> Result<String> {
     let namespace = namespace(testbed);
     let span = testbed
@@ -40,7 +40,7 @@ pub(crate) async fn create(testbed: &Testbed, api: &Client) -> Result<String> {
     Ok(namespace)
 }
 
-/// Creates a namespace in which pods can start.
+/// Creates a namespace if necessary. Fails until pods can be created in it.
 async fn prepare(api: &Client, name: &str) -> kube::Result<()> {
     let namespaces: Api<Namespace> = Api::all(api.clone());
     if namespaces.get_opt(name).await?.is_none() {
@@ -57,7 +57,7 @@ async fn prepare(api: &Client, name: &str) -> kube::Result<()> {
             .create(&PostParams::default(), &namespace)
             .await?;
     }
-    // The API refuses pods until a controller has created this.
+    // The API rejects pods until a controller has created the default ServiceAccount.
     Api::<ServiceAccount>::namespaced(api.clone(), name)
         .get("default")
         .await?;
@@ -72,7 +72,7 @@ pub(super) fn is_namespace_of_test(name: &str) -> bool {
     name.starts_with(&format!("{LABEL}-"))
 }
 
-/// The namespaces that earlier tests have left.
+/// Returns the namespaces left by earlier tests.
 pub(super) async fn leftover_namespaces(api: &Client) -> kube::Result<Vec<String>> {
     let namespaces: Api<Namespace> = Api::all(api.clone());
     let labeled = ListParams::default().labels(&format!("{LABEL}=true"));
@@ -80,12 +80,12 @@ pub(super) async fn leftover_namespaces(api: &Client) -> kube::Result<Vec<String
         .list(&labeled)
         .await?
         .into_iter()
-        .map(|it| it.name_any());
-    Ok(names.filter(|it| is_namespace_of_test(it)).collect())
+        .map(|namespace| namespace.name_any());
+    Ok(names.filter(|name| is_namespace_of_test(name)).collect())
 }
 
-/// Deletes the namespace of an earlier test, and waits until its pods no longer run. The operator
-/// of one test must not do the work of the next one's.
+/// Deletes an earlier test's namespace and waits until its pods have stopped. Otherwise, an
+/// operator from that test could act on the next test's objects.
 pub(super) async fn clear(api: &Client, namespace: &str) -> kube::Result<()> {
     while delete(api, namespace).await? && has_running_pods(api, namespace).await? {
         tokio::time::sleep(RETRY_INTERVAL).await;
@@ -99,7 +99,7 @@ async fn has_running_pods(api: &Client, namespace: &str) -> kube::Result<bool> {
     Ok(!pods.list_metadata(&running).await?.items.is_empty())
 }
 
-/// Begins to delete a namespace, unless that has begun. Returns whether it still exists.
+/// Starts deleting a namespace, and returns whether it still exists. Idempotent.
 async fn delete(api: &Client, name: &str) -> kube::Result<bool> {
     let namespaces: Api<Namespace> = Api::all(api.clone());
     let Some(namespace) = namespaces.get_opt(name).await? else {
@@ -108,7 +108,7 @@ async fn delete(api: &Client, name: &str) -> kube::Result<bool> {
     if namespace.metadata.deletion_timestamp.is_none() {
         namespaces.delete(name, &DeleteParams::default()).await?;
     }
-    // Otherwise, each pod could take half a minute to end.
+    // Shorten the grace period, which is 30 seconds by default.
     let pods: Api<Pod> = Api::namespaced(api.clone(), name);
     pods.delete_collection(
         &DeleteParams::default().grace_period(1),
@@ -118,8 +118,8 @@ async fn delete(api: &Client, name: &str) -> kube::Result<bool> {
     Ok(true)
 }
 
-/// Deletes the test's namespace from a cluster that somebody else built, and waits until it is
-/// gone. In other clusters, the next test does that.
+/// On an existing cluster, deletes the test's namespace and waits until it is gone. On a disposable
+/// cluster, the next test deletes it.
 pub(crate) async fn clean_up(testbed: &Testbed) -> Result<()> {
     if testbed.scenario.steps_from != StepSource::Test
         || testbed.scenario.cluster.disposable
@@ -130,7 +130,7 @@ pub(crate) async fn clean_up(testbed: &Testbed) -> Result<()> {
     let name = namespace(testbed);
     let span = testbed
         .recorder
-        .span(Phase::CleanUp, "delete the namespace of the test");
+        .span(Phase::CleanUp, "delete the test namespace");
     let work = async {
         let api = testbed.access.through_balancer().await.map_err(run_error)?;
         loop {

@@ -1,7 +1,8 @@
-//! Notices if a run has changed the workload of the topology, for example by scaling it or by moving
-//! a pod. The next run would otherwise get another verdict than on a new cluster.
+//! Detects whether a run has changed the topology's workload, for example by scaling it or moving a
+//! pod. Reusing a changed cluster could give the next run a different verdict than a new one.
 //!
-//! It looks at the whole cluster, because operators and commands create objects that no manifest has.
+//! The comparison covers the whole cluster, because operators and commands create objects that
+//! appear in no manifest.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,12 +19,12 @@ use quorate_observers::probe;
 use serde_json::{Value as Json, json};
 use sha2::{Digest, Sha256};
 
-use super::{ask, objects, ready, test_namespace};
+use super::{objects, read_with_retry, ready, test_namespace};
 use crate::testbed::Testbed;
 
-/// How many changes a note names.
+/// The maximum number of changes to list in a caveat.
 const MAX_DIFFERENCES: usize = 4;
-/// The kinds of which all objects are compared, with their API groups.
+/// The API groups and kinds for which every object is compared.
 const KINDS: [(&str, &str); 11] = [
     ("apps", "Deployment"),
     ("apps", "StatefulSet"),
@@ -44,8 +45,8 @@ const KINDS: [(&str, &str); 11] = [
     ),
 ];
 
-/// Remembers the state of a new cluster that has passed the health check, or compares a reused one with it.
-/// People work with the cluster of `quorate up`, so a change there is only a note under the verdict.
+/// Saves the state of a new, healthy cluster, or compares a reused cluster with its saved state. On
+/// the persistent cluster, which users may modify, a change is only a caveat.
 pub(crate) async fn save_or_compare(testbed: &Testbed, client: &Client) -> Result<()> {
     if !testbed.scenario.cluster.disposable {
         return Ok(());
@@ -69,7 +70,7 @@ pub(crate) async fn save_or_compare(testbed: &Testbed, client: &Client) -> Resul
             format!(", and {} more", rest.len())
         };
         let message = format!(
-            "the cluster is no longer as `quorate up` built it: {}{more}",
+            "the persistent cluster has changed since `quorate up`: {}{more}",
             shown.join(", ")
         );
         testbed.recorder.record(EventKind::Caveat { message });
@@ -77,7 +78,7 @@ pub(crate) async fn save_or_compare(testbed: &Testbed, client: &Client) -> Resul
     Ok(())
 }
 
-/// Fails unless the workload is as it was installed.
+/// Fails if the workload has changed since it was installed.
 pub(super) async fn compare(testbed: &Testbed, client: &Client) -> Result<()> {
     let installed = Versions::load(&file(testbed))?;
     match Versions::current(testbed, client)
@@ -90,12 +91,13 @@ pub(super) async fn compare(testbed: &Testbed, client: &Client) -> Result<()> {
     }
 }
 
-/// It is next to the credentials, which belong to the cluster and not to one run.
+/// Returns the path of the saved state. Like the credentials, it belongs to the cluster, not a run.
 fn file(testbed: &Testbed) -> PathBuf {
     testbed.access.identity().with_file_name("workload.json")
 }
 
-/// Digests of what a run must leave as it is, by description. Several pods can have the same one.
+/// Digests of everything that a run must not change, keyed by description. Several pods can share a
+/// description.
 #[derive(Debug, Default)]
 struct Versions(BTreeMap<String, Vec<String>>);
 
@@ -110,7 +112,8 @@ impl Versions {
     }
 
     async fn current(testbed: &Testbed, client: &Client) -> Result<Self> {
-        let mut versions = ask(testbed, async || Self::read(testbed, client).await).await?;
+        let mut versions =
+            read_with_retry(testbed, async || Self::read(testbed, client).await).await?;
         let machines = testbed
             .fleet
             .machines()
@@ -124,7 +127,7 @@ impl Versions {
             Result::<_>::Ok((&machine.name, sums.map_err(run_error)?.stdout))
         });
         for (machine, sums) in try_join_all(each).await? {
-            for (sum, file) in sums.lines().filter_map(|it| it.split_once("  ")) {
+            for (sum, file) in sums.lines().filter_map(|line| line.split_once("  ")) {
                 versions.add(format!("{file} on {machine}"), sum.into());
             }
         }
@@ -145,10 +148,10 @@ impl Versions {
         let persistent = testbed
             .persistent
             .as_ref()
-            .map_or(&[][..], |it| &it.objects);
+            .map_or(&[][..], |state| &state.objects);
         let others = parts
-            .flat_map(|it| &it.manifest.objects)
-            .filter(|it| !persistent.contains(it));
+            .flat_map(|rendered| &rendered.manifest.objects)
+            .filter(|object| !persistent.contains(object));
         for object in others.chain(persistent) {
             if !kinds.iter().any(|listed| listed.kind == object.kind)
                 && let Some(found) = objects::get(client, object).await?
@@ -156,7 +159,7 @@ impl Versions {
                 versions.add_object(&object.kind, found);
             }
         }
-        // On a persistent cluster, earlier faults move pods all the time, so that is not worth a note.
+        // Faults routinely move pods on a persistent cluster, so do not report that.
         if testbed.persistent.is_none() {
             for pod in Api::<Pod>::all(client.clone()).list(&all).await? {
                 versions.add_pod(&pod);
@@ -175,11 +178,14 @@ impl Versions {
         if let Some(fields) = object.data.as_object_mut() {
             fields.remove("status");
         }
-        // Leaders renew their lock in the annotations of these kinds.
+        // Leader election renews its lock in the annotations of these kinds.
         if matches!(kind, "ConfigMap" | "Endpoints") {
             object.annotations_mut().clear();
         }
-        let namespace = object.namespace().map(|it| it + "/").unwrap_or_default();
+        let namespace = object
+            .namespace()
+            .map(|name| name + "/")
+            .unwrap_or_default();
         self.add(
             format!("the {kind} `{namespace}{}`", object.name_any()),
             json!([
@@ -191,8 +197,8 @@ impl Versions {
         );
     }
 
-    /// A replacement on the same node is as good as the original. Labels count, because they say
-    /// which pod of a database is the primary.
+    /// Adds a pod by controller and node, so that a replacement on the same node is not a change.
+    /// Labels are included, because they often mark a database's primary.
     fn add_pod(&mut self, pod: &Pod) {
         if belongs_to_run(pod) || !ready::is_permanent(pod) {
             return;
@@ -203,16 +209,21 @@ impl Versions {
             Some(controller) => format!("a pod of {controller} on {node}"),
             None => format!("{} on {node}", objects::of_pod(pod)),
         };
-        let images: Vec<_> = spec.containers.iter().map(|it| &it.image).collect();
+        let images: Vec<_> = spec
+            .containers
+            .iter()
+            .map(|container| &container.image)
+            .collect();
         self.add(description, json!([pod.labels(), images]));
     }
 
     fn add_node(&mut self, mut node: Node) {
         let spec = node.spec.take().unwrap_or_default();
         let mut taints = spec.taints.unwrap_or_default();
-        // These follow the health of the node, which the health check checks.
-        taints.retain(|it| {
-            it.key != "node.kubernetes.io/not-ready" && it.key != "node.kubernetes.io/unreachable"
+        // These taints reflect node health, which the health check covers.
+        taints.retain(|taint| {
+            taint.key != "node.kubernetes.io/not-ready"
+                && taint.key != "node.kubernetes.io/unreachable"
         });
         self.add(
             format!("the Node `{}`", node.name_any()),
@@ -227,30 +238,30 @@ impl Versions {
         digests.sort();
     }
 
-    /// The descriptions of all that differs from an earlier state.
+    /// Returns the descriptions of all entries that differ from `earlier`.
     fn changed<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a String> {
-        let new = self.0.keys().filter(|it| !earlier.0.contains_key(*it));
+        let new = self.0.keys().filter(|key| !earlier.0.contains_key(*key));
         earlier
             .0
             .keys()
-            .filter(|it| earlier.0.get(*it) != self.0.get(*it))
+            .filter(|key| earlier.0.get(*key) != self.0.get(*key))
             .chain(new)
     }
 
-    /// All that is not as it was installed, in words.
+    /// Returns a message for each entry that differs from `installed`.
     fn differences(&self, installed: &Self) -> Vec<String> {
-        let each = self
-            .changed(installed)
-            .map(|it| match (installed.0.get(it), self.0.get(it)) {
-                (_, None) => format!("{it} is gone"),
-                (None, _) => format!("{it} is new"),
-                _ => format!("{it} has changed"),
-            });
+        let each =
+            self.changed(installed)
+                .map(|item| match (installed.0.get(item), self.0.get(item)) {
+                    (_, None) => format!("{item} is gone"),
+                    (None, _) => format!("{item} is new"),
+                    _ => format!("{item} has changed"),
+                });
         each.collect()
     }
 }
 
-/// [`KINDS`], and the custom kinds of the cluster.
+/// Returns [`KINDS`] and the cluster's custom resource kinds.
 async fn kinds(client: &Client) -> kube::Result<Vec<ApiResource>> {
     let mut kinds: Vec<ApiResource> = KINDS
         .iter()
@@ -259,7 +270,11 @@ async fn kinds(client: &Client) -> kube::Result<Vec<ApiResource>> {
     let definitions: Api<CustomResourceDefinition> = Api::all(client.clone());
     for definition in definitions.list(&ListParams::default()).await? {
         let spec = definition.spec;
-        if let Some(version) = spec.versions.iter().find(|it| it.storage && it.served) {
+        if let Some(version) = spec
+            .versions
+            .iter()
+            .find(|version| version.storage && version.served)
+        {
             let kind = GroupVersionKind::gvk(&spec.group, &version.name, &spec.names.kind);
             kinds.push(ApiResource::from_gvk_with_plural(&kind, &spec.names.plural));
         }
@@ -270,13 +285,13 @@ async fn kinds(client: &Client) -> kube::Result<Vec<ApiResource>> {
 async fn list(client: &Client, kind: &ApiResource) -> kube::Result<Vec<DynamicObject>> {
     let api = Api::all_with(client.clone(), kind);
     match api.list(&ListParams::default()).await {
-        // The definition of a custom kind may just have been deleted.
+        // The CustomResourceDefinition may have just been deleted.
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(Vec::new()),
         listed => Ok(listed?.items),
     }
 }
 
-/// Whether it is in a namespace that Quorate clears between runs.
+/// Returns whether an object is in a namespace that Quorate clears between runs.
 fn belongs_to_run(object: &impl ResourceExt) -> bool {
     let namespace = object.namespace().unwrap_or_default();
     namespace == probe::NAMESPACE || test_namespace::is_namespace_of_test(&namespace)
@@ -285,9 +300,9 @@ fn belongs_to_run(object: &impl ResourceExt) -> bool {
 fn is_volatile(kind: &str, object: &DynamicObject) -> bool {
     match kind {
         "Job" | "Lease" => true,
-        // Calico keeps the addresses of pods in these.
+        // Calico stores pod IP allocations in these.
         "IPAMBlock" | "IPAMHandle" => true,
-        // What kubeadm needs for joins expires.
+        // kubeadm's join tokens and certificates expire.
         "ConfigMap" => object.name_any() == "cluster-info",
         "Secret" => {
             object.name_any() == "kubeadm-certs"
@@ -324,7 +339,7 @@ mod tests {
         versions
     }
 
-    /// The difference after one field of a cluster has got this value.
+    /// Sets one field of a sample cluster to `value`, and returns the first resulting difference.
     fn difference(field: &str, value: Json) -> Option<String> {
         let mut cluster = json!({
             "replica": pod("ReplicaSet"), "operated": pod("Database"), "bare": pod(""), "daemon": pod("DaemonSet"),
@@ -333,7 +348,9 @@ mod tests {
             "node": { "metadata": { "name": "master2" } },
         });
         let installed = versions(&cluster);
-        *field.split('.').fold(&mut cluster, |it, key| &mut it[key]) = value;
+        *field
+            .split('.')
+            .fold(&mut cluster, |parent, key| &mut parent[key]) = value;
         versions(&cluster)
             .differences(&installed)
             .into_iter()
@@ -341,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moved_pod_and_a_changed_object_or_node_are_noticed() {
+    fn differences_detects_moved_pods_and_changed_objects() {
         for (field, value) in [
             ("replica.spec.nodeName", json!("master1")),
             ("operated.spec.nodeName", json!("master1")),
@@ -361,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reboot_changes_nothing() {
+    fn differences_ignores_the_effects_of_a_reboot() {
         let taint = json!({ "key": "node.kubernetes.io/unreachable", "effect": "NoSchedule" });
         for (field, value) in [
             ("replica.metadata.name", json!("db-2")),

@@ -1,5 +1,4 @@
-//! Tests the script that finds out which containers keep crashing, with fake tools. End-to-end
-//! tests cover etcd.
+//! Tests `crashed.sh` with fake tools. Real-cluster tests cover an actual etcd crash.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -16,14 +15,14 @@ const HEALTHY: [(&str, &str, u32); 4] = [
     ("kube-scheduler", "RUNNING", 0),
 ];
 
-/// What the script says on a master with these containers (name, state, restarts; newest first),
-/// all with this log, and with this journal of kubelet, which has restarted this often.
+/// Runs the script on a fake master. `containers` lists name, state and restart count, newest
+/// first, and all have the same `log`. `journal` and `restarts` describe kubelet.
 fn crashed(containers: &[(&str, &str, u32)], log: &str, journal: &str, restarts: u32) -> String {
-    let containers: Vec<Value> = containers.iter().map(|it| container(*it, 10)).collect();
+    let containers: Vec<Value> = containers.iter().map(|spec| container(*spec, 10)).collect();
     crashed_among(&containers, log, journal, restarts)
 }
 
-/// A container that was created, and perhaps ended, this many seconds ago.
+/// Returns `crictl inspect` output for a container whose timestamps are `age` seconds old.
 fn container((name, state, attempt): (&str, &str, u32), age: i64) -> Value {
     let time = Timestamp::now() - SignedDuration::from_secs(age);
     let message = if attempt == 9 {
@@ -61,8 +60,8 @@ fn crashed_among(containers: &[Value], log: &str, journal: &str, restarts: u32) 
     write("log", log);
     write("journal", journal);
     let at = directory.path().display();
-    // A `REPLACED` container is gone when it is inspected, and the next list has its successor.
-    // A `HIDDEN` one can never be inspected.
+    // A `REPLACED` container disappears before it is inspected, and the next list has its
+    // successor. A `HIDDEN` container can never be inspected.
     let crictl = "case $1 in
         ps) jq --raw-output .status.id containers ;;
         inspect) sed '/REPLACED/d; /HIDDEN/d' containers && sed -i s/REPLACED/EXITED/ containers ;;
@@ -87,7 +86,7 @@ fn crashed_among(containers: &[Value], log: &str, journal: &str, restarts: u32) 
         output.status.success() && output.stderr.is_empty(),
         "{output:?}"
     );
-    // Leave out the first line of each paragraph, which has the times.
+    // Drop the first line of each paragraph, which contains timestamps.
     let output = String::from_utf8(output.stdout).unwrap();
     let messages = output
         .split("\n\n")
@@ -96,12 +95,12 @@ fn crashed_among(containers: &[Value], log: &str, journal: &str, restarts: u32) 
 }
 
 #[test]
-fn a_control_plane_that_runs_is_not_blamed() {
+fn crashed_ignores_a_healthy_control_plane() {
     assert_eq!(crashed(&HEALTHY, "Error: old", "Error: old", 0), "");
 }
 
 #[test]
-fn the_first_part_that_does_not_run_is_named_with_its_errors() {
+fn crashed_reports_the_first_failing_component() {
     let usage = "flag provided but not defined: -wrong\nUsage:\n\n  etcd [flags]\n    Start an etcd server.\n  etcd gateway\n    Run it.\n";
     let mut containers = HEALTHY.to_vec();
     containers[1] = ("kube-apiserver", "EXITED", 4);
@@ -127,7 +126,7 @@ fn the_first_part_that_does_not_run_is_named_with_its_errors() {
 }
 
 #[test]
-fn a_container_that_runs_for_a_moment_between_crashes_is_found() {
+fn crashed_detects_a_briefly_running_crash_loop() {
     let mut containers = HEALTHY.to_vec();
     containers.splice(
         1..2,
@@ -141,7 +140,7 @@ fn a_container_that_runs_for_a_moment_between_crashes_is_found() {
 }
 
 #[test]
-fn a_container_that_is_replaced_while_the_script_looks_is_found() {
+fn crashed_follows_a_container_replaced_during_inspection() {
     let mut containers = HEALTHY.to_vec();
     containers[0] = ("etcd", "REPLACED", 4);
     let expected = "etcd exited with 2 after 4 restarts:\nno space\n";
@@ -149,14 +148,14 @@ fn a_container_that_is_replaced_while_the_script_looks_is_found() {
 }
 
 #[test]
-fn a_container_that_cannot_be_inspected_is_not_blamed() {
+fn crashed_ignores_containers_that_cannot_be_inspected() {
     let mut containers = HEALTHY.to_vec();
     containers[0] = ("etcd", "HIDDEN", 0);
     assert_eq!(crashed(&containers, "", "", 0), "");
 }
 
 #[test]
-fn a_panic_is_shown_without_its_stack_trace() {
+fn crashed_omits_stack_traces() {
     let trace = "zap.(*Logger).Panicf()\n".repeat(6);
     let log = format!(
         "failed to dial\npanic: tocommit(9) is out of range\n\ngoroutine 1 [running]:\n{trace}"
@@ -166,7 +165,7 @@ fn a_panic_is_shown_without_its_stack_trace() {
 }
 
 #[test]
-fn a_container_of_the_workload_is_named_only_while_it_keeps_crashing() {
+fn crashed_reports_workload_containers_only_while_crashing() {
     let crashes = "shop in pod shop-x2x exited with 2 after 3 restarts:\nno database\n";
     for (attempts, expected) in [
         (vec![(("shop", "EXITED", 3), 40)], crashes),
@@ -185,8 +184,11 @@ fn a_container_of_the_workload_is_named_only_while_it_keeps_crashing() {
         (vec![(("shop", "EXITED", 3), 3600)], ""),
         (vec![(("job", "EXITED", 3), 40)], ""),
     ] {
-        let containers = HEALTHY.iter().map(|it| (*it, 600)).chain(attempts.clone());
-        let containers: Vec<Value> = containers.map(|(it, age)| container(it, age)).collect();
+        let containers = HEALTHY
+            .iter()
+            .map(|spec| (*spec, 600))
+            .chain(attempts.clone());
+        let containers: Vec<Value> = containers.map(|(spec, age)| container(spec, age)).collect();
         assert_eq!(
             crashed_among(&containers, "no database\n", "", 0),
             expected,
@@ -196,7 +198,7 @@ fn a_container_of_the_workload_is_named_only_while_it_keeps_crashing() {
 }
 
 #[test]
-fn a_missing_image_and_a_kubelet_that_stops_are_found_in_the_journal() {
+fn crashed_reads_image_and_kubelet_errors_from_the_journal() {
     let pull = r#"E1 "Error syncing pod, skipping" err="failed to pull image \"etcd:9\"" pod="kube-system/etcd-master1""#;
     let journal = format!(
         "{pull}\nE1 \"Error syncing pod, skipping\" pod=\"kube-system/kube-proxy\"\nI1 fine\n"

@@ -1,13 +1,13 @@
-//! What must not get into the image of the machines.
+//! Tests that credentials do not leak into the node image.
 
 use std::fs;
 
 use crate::common::bash;
 
 #[test]
-fn the_login_of_a_mirror_is_left_out() {
+fn hide_logins_strips_mirror_credentials() {
     let directory = tempfile::tempdir().unwrap();
-    let [tree, extra] = ["tree", "extra"].map(|it| directory.path().join(it));
+    let [tree, extra] = ["tree", "extra"].map(|name| directory.path().join(name));
     let files = [
         "etc/apt/sources.list",
         "etc/apt/sources.list.d/more.sources",

@@ -1,6 +1,6 @@
-//! Runs the scripts of machines on this host, with fake tools or in namespaces of their own.
+//! Tests the machine scripts on this host, using fake tools or unprivileged namespaces.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+#![allow(clippy::unwrap_used, reason = "test helpers may panic")]
 
 mod clock;
 mod common;

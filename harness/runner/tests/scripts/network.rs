@@ -1,5 +1,5 @@
-//! Tests the scripts of network faults with real packets. The tests are the functions of
-//! `network.sh`, which needs `nft`, `ping` and user namespaces.
+//! Tests the network fault scripts with real packets. Each test runs a function in `network.sh`,
+//! which requires `nft`, `ping` and user namespaces.
 
 use duct::cmd;
 
@@ -57,7 +57,7 @@ fn restore_reports_rules_that_were_changed_or_unused() {
 }
 
 #[test]
-fn without_nft_injection_is_refused_and_restore_fails() {
+fn faults_and_restore_fail_without_nft() {
     run("broken_nft");
 }
 

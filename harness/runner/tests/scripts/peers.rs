@@ -1,5 +1,4 @@
-//! Tests the script with which the health check waits for connections between etcd members, with a fake
-//! `ss`.
+//! Tests `peers.sh`, the health check for connections between etcd members, with a fake `ss`.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -10,15 +9,15 @@ use crate::common;
 // Lines that `ss -Htno state established` printed on a real machine.
 /// An idle connection.
 const IDLE: &str = "0      0      172.27.11.20:33240 172.27.11.10:2380  timer:(keepalive,11sec,0)";
-/// A connection that waits for its first answer.
+/// A connection that is waiting for its first acknowledgment.
 const WAITING: &str = "0      41     172.27.11.20:33244 172.27.11.10:2380  timer:(on,204ms,0)";
-/// A connection that has sent the same data seven times without an answer.
+/// A connection that has retransmitted seven times.
 const STUCK: &str = "0      1362   172.27.11.20:2380  172.27.11.30:39456 timer:(on,22sec,7)";
-/// The other end of that connection.
+/// The peer of the stuck connection.
 const PEER: &str = "172.27.11.30";
 
-/// Runs the script. The first `stuck` calls of `ss` print a stuck connection. `reachable` is
-/// the only address that accepts new connections. Also returns the number of calls.
+/// Runs the script, and returns its output and the number of `ss` calls. The first `stuck` calls
+/// show a stuck connection. Only `reachable` accepts new connections.
 fn peers(stuck: usize, args: &[&str], reachable: &str) -> (Output, usize) {
     let directory = tempfile::tempdir().unwrap();
     // The script connects under `timeout`, so this stub keeps the test off the network.
@@ -58,13 +57,13 @@ fn run(directory: &Path, args: &[&str]) -> Output {
 }
 
 #[test]
-fn idle_connections_and_first_attempts_are_healthy() {
+fn peers_accepts_idle_and_new_connections() {
     let (output, calls) = peers(0, &[], PEER);
     assert!(output.status.success() && calls == 1, "{calls}: {output:?}");
 }
 
 #[test]
-fn a_failing_ss_is_an_error() {
+fn peers_fails_if_ss_fails() {
     let directory = tempfile::tempdir().unwrap();
     let ss = directory.path().join("ss");
     std::fs::write(&ss, "#!/bin/sh\necho 'ss: cannot' >&2\nexit 1\n").unwrap();
@@ -77,7 +76,7 @@ fn a_failing_ss_is_an_error() {
 }
 
 #[test]
-fn the_script_waits_while_a_connection_is_stuck() {
+fn peers_waits_while_a_connection_is_stuck() {
     let (output, calls) = peers(3, &[], PEER);
     assert!(output.status.success() && calls == 4, "{calls}: {output:?}");
 }

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Creates a healthy master with HAProxy in $FAKE_ROOT, and replaces the tools that ask the kernel, systemd and etcd.
+# Creates a healthy master with HAProxy in $FAKE_ROOT, and stubs the tools that query the kernel,
+# systemd and etcd.
 # shellcheck disable=SC2317 # the scripts under test call these functions
 cd "$FAKE_ROOT" || exit
 
@@ -14,7 +15,7 @@ process() { # PID ARGUMENT...
   : > "proc/$1/environ"
 }
 
-# Tests cannot change the ctime of a file. This makes every file newer than its program.
+# Tests cannot set a file's ctime, so move the boot time back to make every file look edited.
 started_long_ago() { write proc/stat 'btime 1000'; }
 
 enable_unit() { write "etc/systemd/system/multi-user.target.wants/$1.service" "${@:2}"; } # UNIT LINE...
@@ -91,7 +92,7 @@ curl() {
   esac
 }
 
-# Only /run is a tmpfs, wherever the fake root is.
+# Report only /run as a tmpfs, regardless of where the fake root is stored.
 stat() {
   if [ "$1" != --file-system ]; then
     command stat "$@"

@@ -1,6 +1,7 @@
-//! The lock of a cluster that somebody else built, so that two runs never break it at once. Every
-//! machine has a copy, which expires unless its run renews it. See
-//! `docs/decisions/0028-cluster-lock.md`.
+//! A lock that prevents two runs from injecting faults into the same existing cluster.
+//!
+//! The lock is a file on every machine rather than a Kubernetes Lease, because faults can take down
+//! the API or any single machine. Each copy expires unless its run renews it.
 
 use std::time::Duration;
 
@@ -13,22 +14,22 @@ use quorate_steps::fault::LEASE;
 use tokio_util::sync::CancellationToken;
 
 const SCRIPT: &str = include_str!("lock.sh");
-/// The pause between two renewals.
+/// The interval between lock renewals.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);
-/// The time limit for logging in to a machine that may be left out, and for `lock.sh`.
+/// The timeout for connecting to a machine, and for running `lock.sh`.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A run's view of the lock of a cluster.
+/// A run's handle to the cluster lock.
 pub(super) struct Lock {
-    /// The run and its host, for other runs to read.
+    /// The run ID and host name, shown to other runs that find the lock held.
     holder: String,
-    /// The machines that answered, in the same order for every run.
+    /// The reachable machines, sorted by address so that all runs lock them in the same order.
     machines: Vec<Ssh>,
 }
 
 impl Lock {
-    /// Connects to the machines that are running. Leaves out the others, because a run may have
-    /// switched them off or cut them off.
+    /// Connects to the reachable machines. The others are skipped, because a run may have powered
+    /// them off or isolated them.
     pub(super) async fn of(run: &str, fleet: &Fleet, cancel: &CancellationToken) -> Self {
         let mut machines: Vec<&Machine> = fleet.machines().collect();
         machines.sort_by_key(|machine| machine.ip);
@@ -52,13 +53,12 @@ impl Lock {
         }
     }
 
-    /// Fails if another run holds the lock. Changes nothing.
+    /// Fails if another run holds the lock. Read-only.
     pub(super) async fn look(&self) -> Result<(), Problem> {
         self.run_on_all("look").await
     }
 
-    /// Takes the lock on one machine after another, so that one of two runs that start together
-    /// gets it.
+    /// Acquires the lock on each machine in order, so that exactly one of two competing runs wins.
     pub(super) async fn take(&self) -> Result<(), Error> {
         for machine in &self.machines {
             if let Some(held) = self.run_on(machine, "take").await? {
@@ -68,15 +68,15 @@ impl Lock {
         Ok(())
     }
 
-    /// Takes the lock to clean up after a run, at once if that run still holds it. A machine that
-    /// is shutting down need not answer.
+    /// Acquires the lock to clean up after a run, even if that run still holds it. Ignores
+    /// unresponsive machines, which may be shutting down.
     pub(super) async fn reacquire(&self) -> Result<(), Problem> {
         self.look().await?;
         self.run_on_all("take").await
     }
 
-    /// Renews the lock until `work` is done. Drops `work` if another run has taken the lock, for
-    /// example while this host slept.
+    /// Renews the lock until `work` completes. Cancels `work` if another run has taken the lock,
+    /// for example while this host was suspended.
     pub(super) async fn renew_during<T>(
         &self,
         work: impl Future<Output = T>,
@@ -95,27 +95,29 @@ impl Lock {
         }
     }
 
-    /// Removes the lock, unless another run holds it. It expires on machines that do not answer.
+    /// Releases the lock unless another run holds it. On unreachable machines, the lock expires.
     pub(super) async fn release(&self) {
         if let Err(held) = self.run_on_all("release").await {
-            tracing::debug!(%held, "the lock was not released");
+            tracing::debug!(%held, "failed to release the lock");
         }
     }
 
-    /// Fails if a machine says that another run holds the lock. Ignores machines that do not
-    /// answer.
+    /// Runs `lock.sh` on all machines, ignoring unresponsive ones. Fails if another run holds the
+    /// lock.
     async fn run_on_all(&self, verb: &str) -> Result<(), Problem> {
-        for answer in join_all(
+        for result in join_all(
             self.machines
                 .iter()
                 .map(|machine| self.run_on(machine, verb)),
         )
         .await
         {
-            match answer {
+            match result {
                 Ok(Some(held)) => return Err(held),
                 Ok(None) => {}
-                Err(error) => tracing::debug!(%error, "a machine did not answer about the lock"),
+                Err(error) => {
+                    tracing::debug!(%error, "a machine did not respond to a lock request")
+                }
             }
         }
         Ok(())
@@ -125,18 +127,18 @@ impl Lock {
     async fn run_on(&self, machine: &Ssh, verb: &str) -> Result<Option<Problem>, Error> {
         let script = machine.script(SCRIPT, &[verb, &self.holder, &LEASE.as_secs().to_string()]);
         let label = format!("{verb} the lock on {}", machine.machine());
-        let printed = script
+        let stdout = script
             .label(label)
             .deadline(TIMEOUT * quorate_model::slowness::slowness())
             .output()
             .await?
             .stdout;
-        Ok(printed.trim().split_once(' ').map(|(seconds, holder)| {
+        Ok(stdout.trim().split_once(' ').map(|(seconds, holder)| {
             Problem::new(
                 format!("another run is using the cluster: {holder}"),
                 format!(
-                    "wait until it has ended. If it was killed, run `quorate clean` on its host, or wait {seconds} s until its \
-                     lock expires"
+                    "wait for that run to finish. If it was killed, run `quorate clean` on its \
+                     host, or wait {seconds} s for the lock to expire"
                 ),
             )
         }))
@@ -197,13 +199,13 @@ mod tests {
     }
 
     #[test]
-    fn only_the_holder_can_take_renew_or_release_the_lock() {
+    fn lock_excludes_other_holders() {
         let machine = FakeMachine::new();
         assert_eq!(machine.run_on("take", "run a"), "");
         for verb in ["look", "take", "renew", "release", "look"] {
             assert_eq!(machine.run_on(verb, "run b"), "300 run a", "{verb}");
         }
-        // As `quorate clean` does after the run was killed.
+        // The same holder can reacquire the lock, as `quorate clean` does for a killed run.
         for verb in ["look", "take", "renew", "release"] {
             assert_eq!(machine.run_on(verb, "run a"), "", "{verb}");
         }
@@ -211,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lock_expires_unless_it_is_renewed() {
+    fn lock_expires_unless_renewed() {
         let machine = FakeMachine::new();
         machine.run_on("take", "run a");
         machine.at("first-boot", 1200);
@@ -224,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lock_survives_a_reboot_and_expires_after_it() {
+    fn lock_survives_a_reboot_and_then_expires() {
         let machine = FakeMachine::new();
         machine.run_on("take", "run a");
         machine.at("second-boot", 20);
@@ -234,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_left_after_a_look_or_a_release() {
+    fn look_and_release_leave_no_files() {
         let machine = FakeMachine::new();
         machine.run_on("look", "run a");
         assert!(!machine.has_files());

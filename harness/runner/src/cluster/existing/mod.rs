@@ -1,7 +1,8 @@
-//! Runs a scenario on a cluster that somebody else built. `restoration` leaves it as it was.
+//! Runs a scenario on an existing cluster. `lock` excludes other runs, and `restoration` undoes
+//! this run's changes.
 //!
-//! The ledger of the run always has the active faults, so `quorate clean` can revert them even if
-//! the run was killed.
+//! The ledger always lists the active faults, so `quorate clean` can revert them even if the run is
+//! killed.
 
 mod lock;
 pub(super) mod restoration;
@@ -31,7 +32,7 @@ use crate::testbed::Testbed;
 use crate::workload::clear::{ClearScope, clear_until_done};
 use crate::workload::owned;
 
-/// The time limit for connecting to the cluster, and for deleting what the observers created in it.
+/// The timeout for connecting to the cluster, and for deleting the observers' objects.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Locks the cluster and runs the scenario. Reverts the faults and collects the logs even if the
@@ -67,18 +68,18 @@ pub(super) async fn run(context: &mut Context, attachment: &Attachment) -> Resul
 /// Checks the machines, and locks them for this run.
 async fn check_and_lock(context: &Context, attachment: &Attachment) -> Result<(Fleet, Lock)> {
     let directory = &context.own.directory;
-    let attached =
+    let machines =
         ExistingMachines::new(attachment, context.scenario.cluster.network).map_err(run_error)?;
     directory.create_sockets().map_err(run_error)?;
     let fleet = Fleet::new(
-        attached,
+        machines,
         &context.scenario.cluster,
         directory.path(),
         directory.sockets(),
         context.recorder.clone(),
     );
     let locked = async {
-        // First, because the faults of another run would explain all other problems.
+        // Check the lock first, because another run's faults would explain any other problem.
         Lock::of(directory.run(), &fleet, &context.cancel)
             .await
             .look()
@@ -95,13 +96,13 @@ async fn check_and_lock(context: &Context, attachment: &Attachment) -> Result<(F
     Ok((fleet, locked?))
 }
 
-/// Fails if a machine is off, because logging in to it would only time out.
+/// Fails if a machine is not running. This is quicker and clearer than an ssh timeout.
 async fn require_running(fleet: &Fleet, cancel: &CancellationToken) -> Result<()> {
     for Machine { name, .. } in fleet.machines() {
         let report = fleet.state(name, cancel).await;
         let state = report.map_err(|error| stopped(&error, cancel))?.state;
         if state != State::Running {
-            let fix = "start it, or remove it from the cluster file";
+            let fix = "start the machine, or remove it from the cluster file";
             return Err(run_error(Problem::new(format!("{name} is {state}"), fix)));
         }
     }
@@ -135,7 +136,7 @@ async fn take_lock(
     Ok(lock)
 }
 
-/// Reads the credentials of the cluster, and deletes what an earlier run left in it.
+/// Fetches the cluster's credentials, and deletes any objects left by an earlier run.
 async fn connect(testbed: &Testbed, attachment: &Attachment) -> Result<()> {
     let span = testbed
         .recorder
@@ -144,25 +145,25 @@ async fn connect(testbed: &Testbed, attachment: &Attachment) -> Result<()> {
         if attachment.api.is_none() {
             testbed
                 .recorder
-                .notice("the cluster has no balancer: Quorate uses any master that answers");
+                .notice("the cluster has no load balancer, so Quorate uses any available master");
         }
         let cluster = &testbed.scenario.cluster;
         if let Some(Machine { name, .. }) = cluster.sole_api() {
             testbed.recorder.notice(format!(
-                "all requests go to {name}, because the cluster file has its address as `api`"
+                "all requests go to {name}, because `api` in the cluster file is its address"
             ));
         }
         credentials(&testbed.fleet, &testbed.access, cluster, attachment)
             .await
             .map_err(run_error)?;
         let client = testbed.access.through_balancer().await.map_err(run_error)?;
-        // A killed run may have left its objects.
+        // A killed run may have left objects behind.
         clear_until_done(client, ClearScope::Namespace, |error| {
             span.progress(error);
         })
         .await
         .map_err(run_error)?;
-        // From here on, there can be something to remove from the cluster.
+        // From this point on, the run may leave something in the cluster.
         testbed
             .directory
             .enter(&Entry::Existing {
@@ -173,13 +174,19 @@ async fn connect(testbed: &Testbed, attachment: &Attachment) -> Result<()> {
     end(&span, within(TIMEOUT, &span, &testbed.cancel, work).await)
 }
 
-/// What a run would create in the cluster, and where it would write. This runs Helm and Kustomize.
+/// Lists the objects and data that a run would create in an existing cluster, for `quorate plan`.
+/// Runs Helm and Kustomize to render the workload.
 pub async fn changes(scenario: &Scenario) -> Result<Vec<String>, Error> {
     let workloads = Workloads::render(scenario, None, &CancellationToken::new()).await?;
     let mut changes = vec![format!(
         "the Namespace `{NAMESPACE}`, with Quorate's own objects"
     )];
     changes.extend(workloads.own.iter().flat_map(owned::describe));
-    changes.extend(scenario.clients.iter().map(|it| it.destination("RUN")));
+    changes.extend(
+        scenario
+            .clients
+            .iter()
+            .map(|client| client.destination("RUN")),
+    );
     Ok(changes)
 }

@@ -1,7 +1,8 @@
-//! Brings a cluster that somebody else built back to what it was before a run.
+//! Restores an existing cluster to its state before a run.
 //!
-//! This needs nothing but the directory of the run. It goes on after each error, so a sick machine
-//! never keeps another one from getting its power back.
+//! Restoration needs only the run directory, so `quorate clean` can use it after a killed run. It
+//! continues after errors, so that one failing machine never prevents another from being powered
+//! on.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -33,35 +34,39 @@ use crate::state::{Entry, OwnedObjects, RunDirectory, active_faults, undeleted_w
 use crate::workload::clear::{ClearScope, clear_until_done};
 use crate::workload::{foreign, owned};
 
-/// The time limit for logging in to a machine that should have been running all along.
+/// The timeout for logging in to a machine that should already be running.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Only removes empty directories.
+/// Removes Quorate's directories from a machine, but only if they are empty.
 const CLEANUP: &str = "rmdir /etc/kubernetes/quorate-stopped /run/quorate 2> /dev/null || true";
 
-/// What became of all that a run left, in sentences.
+/// The outcome of a restoration, as messages for the user.
 #[derive(Debug, Default)]
 pub(in crate::cluster) struct RestorationNotes {
-    /// What was done, and what is left to the user.
+    /// Actions taken, and manual steps for the user.
     pub(in crate::cluster) notes: Vec<String>,
-    /// What another attempt may still remove.
+    /// Leftovers that a retry may still remove.
     pub(in crate::cluster) remains: Vec<String>,
 }
 
 impl RestorationNotes {
     fn add(&mut self, ended: RevertedFaults) {
-        self.notes
-            .extend(ended.reverted.iter().map(|it| format!("reverted {it}")));
+        self.notes.extend(
+            ended
+                .reverted
+                .iter()
+                .map(|fault| format!("reverted {fault}")),
+        );
         self.notes.extend(
             ended
                 .gone
                 .iter()
-                .map(|it| format!("nothing to do for {it}")),
+                .map(|fault| format!("nothing to do for {fault}")),
         );
         self.remains.extend(ended.failed);
     }
 }
 
-/// The cluster of a run that has ended.
+/// Restores the existing cluster that a finished run used.
 pub(in crate::cluster) struct Restoration<'a> {
     directory: &'a RunDirectory,
     ledger: Vec<Entry>,
@@ -69,12 +74,13 @@ pub(in crate::cluster) struct Restoration<'a> {
     attachment: Attachment,
     fleet: Fleet,
     access: Access,
-    /// Nothing cancels it.
+    /// Never canceled, because restoration must run to completion.
     cancel: CancellationToken,
 }
 
 impl<'a> Restoration<'a> {
-    /// Finds the cluster that `file` described when the run began. None if it no longer exists.
+    /// Opens the cluster that `file` described when the run began. Returns `None` if its machines
+    /// no longer exist.
     pub(in crate::cluster) fn open(
         directory: &'a RunDirectory,
         file: &Path,
@@ -82,14 +88,16 @@ impl<'a> Restoration<'a> {
         let copy = directory.cluster_file();
         let text = std::fs::read_to_string(&copy).map_err(|error| {
             format!(
-                "cannot read {}: {error}. Copy the cluster file of that run there",
+                "cannot read {}: {error}. Copy the run's cluster file to that path",
                 copy.display()
             )
         })?;
         let cluster = cluster_file::load(file, &text)
             .map_err(|problems| problems.render(Rendering::Plain))?;
         let ledger = directory.ledger()?;
-        let attachment = cluster.attachment().filter(|it| !is_gone(it, &ledger));
+        let attachment = cluster
+            .attachment()
+            .filter(|attachment| !is_gone(attachment, &ledger));
         let Some(attachment) = attachment.cloned() else {
             return Ok(None);
         };
@@ -112,20 +120,23 @@ impl<'a> Restoration<'a> {
         }))
     }
 
-    /// Releases the lock. If that fails, the lock expires.
+    /// Releases the lock. If that fails, the lock expires on its own.
     pub(in crate::cluster) async fn unlock(self) {
         self.lock().await.release().await;
         self.fleet.close().await;
     }
 
-    /// Reverts the faults, and removes what the run created. Fails if another run has the cluster.
+    /// Reverts the faults and removes what the run created. Fails if another run holds the lock.
     pub(in crate::cluster) async fn run(self) -> Result<RestorationNotes, Error> {
         let lock = self.lock().await;
         let restored = match lock.reacquire().await {
             Ok(()) => lock.renew_during(self.restore().boxed_local()).await,
             Err(held) => Err(held),
         };
-        if restored.as_ref().is_ok_and(|it| it.remains.is_empty()) {
+        if restored
+            .as_ref()
+            .is_ok_and(|outcome| outcome.remains.is_empty())
+        {
             self.unlock().await;
         } else {
             self.fleet.close().await;
@@ -133,7 +144,7 @@ impl<'a> Restoration<'a> {
         Ok(restored?)
     }
 
-    /// The lock on the machines that answer now.
+    /// Returns a handle to the lock on the machines that are currently reachable.
     async fn lock(&self) -> Lock {
         Lock::of(self.directory.run(), &self.fleet, &self.cancel).await
     }
@@ -151,8 +162,8 @@ impl<'a> Restoration<'a> {
         }
         restored.notes.extend(undeleted_writes(&self.ledger));
         let machines = self.cluster.machines.keys();
-        let tidied = join_all(machines.map(|it| self.clean_up_machine(it))).await;
-        restored.notes.extend(tidied.into_iter().flatten());
+        let cleanup_notes = join_all(machines.map(|machine| self.clean_up_machine(machine))).await;
+        restored.notes.extend(cleanup_notes.into_iter().flatten());
         restored
     }
 
@@ -169,9 +180,10 @@ impl<'a> Restoration<'a> {
             exports: BTreeMap::new(),
         };
         let machines = self.cluster.machines.keys();
-        let hit = machines.filter(|machine| faults.iter().any(|(it, _)| it == *machine));
+        let faulted =
+            machines.filter(|machine| faults.iter().any(|(target, _)| target == *machine));
         let mut restored = RestorationNotes::default();
-        for ended in join_all(hit.map(|it| self.power_on(&context, it))).await {
+        for ended in join_all(faulted.map(|machine| self.power_on(&context, machine))).await {
             restored.add(ended);
         }
         restored.add(
@@ -182,47 +194,50 @@ impl<'a> Restoration<'a> {
         restored
     }
 
-    /// Starts a machine and its services again, so that the other faults can be reverted.
+    /// Restarts a stopped machine and its services, so that its other faults can be reverted.
     async fn power_on(&self, context: &FaultContext<'_>, machine: &MachineName) -> RevertedFaults {
-        // It may still be booting or shutting down. If it stays silent, its faults will say so.
+        // The machine may be booting or shutting down. If it stays unreachable, reverting reports
+        // that.
         if self.is_running(machine).await {
             _ = self.fleet.connect_to(machine, TIMEOUT, &self.cancel).await;
         }
         context
-            .end_all(|it, fault| it == machine && fault.stops_machine_or_service())
+            .end_all(|target, fault| target == machine && fault.stops_machine_or_service())
             .await
     }
 
     async fn is_running(&self, machine: &MachineName) -> bool {
         let observed = self.fleet.state(machine, &self.cancel).await;
-        observed.is_ok_and(|it| it.state == State::Running)
+        observed.is_ok_and(|report| report.state == State::Running)
     }
 
     /// Deletes Quorate's own namespaces, including everything in them.
     async fn remove_namespaces(&self) -> Result<(), Error> {
-        let obstacle = RefCell::new("Kubernetes has not deleted them yet".to_owned());
-        let cleared = clear_until_done(self.client().await?, ClearScope::Namespace, |it| {
-            _ = obstacle.replace(it);
+        let last_error = RefCell::new("Kubernetes has not deleted them yet".to_owned());
+        let cleared = clear_until_done(self.client().await?, ClearScope::Namespace, |message| {
+            _ = last_error.replace(message);
         });
-        timeout(TIMEOUT, cleared).await.map_err(|_| obstacle.take())?
+        timeout(TIMEOUT, cleared)
+            .await
+            .map_err(|_| last_error.take())?
     }
 
-    /// Returns a sentence for each object that has to stay.
+    /// Removes the scenario's workload. Returns a note for each object that had to be kept.
     async fn remove_workload(&self) -> Result<Vec<String>, Error> {
         let client = self.client().await?;
         let ended = self.end_of_run()?;
         let ended = foreign::cluster_time(&client, ended).await.unwrap_or(ended);
         let owned = OwnedObjects::in_ledger(&self.ledger);
-        let obstacle = RefCell::new(String::new());
-        let removed = owned::remove(&client, &owned, Some(ended), |it| {
-            _ = obstacle.replace(it);
+        let last_error = RefCell::new(String::new());
+        let removed = owned::remove(&client, &owned, Some(ended), |message| {
+            _ = last_error.replace(message);
         });
         Ok(timeout(owned::LIMIT, removed)
             .await
-            .map_err(|_| obstacle.take())?)
+            .map_err(|_| last_error.take())?)
     }
 
-    /// The time of the last event. If the log is damaged, the time of its file has to do.
+    /// Returns the time of the run's last event, or the log's modification time if it is damaged.
     fn end_of_run(&self) -> Result<Timestamp, Error> {
         let path = self.directory.path().join(EVENTS);
         match log::read(&path).ok().and_then(|mut log| log.events.pop()) {
@@ -232,16 +247,17 @@ impl<'a> Restoration<'a> {
     }
 
     async fn client(&self) -> Result<Client, Error> {
-        // The user's kubeconfig may have a newer certificate by now, or be that of another cluster.
-        let users = self.attachment.kubeconfig.clone();
-        let users = users.filter(|it| self.access.has_same_authority(it));
-        let kubeconfig = users.unwrap_or_else(|| self.access.identity());
+        // Prefer the user's kubeconfig, which may have a renewed certificate, unless it now points
+        // to a different cluster.
+        let user_kubeconfig = self.attachment.kubeconfig.clone();
+        let user_kubeconfig = user_kubeconfig.filter(|path| self.access.has_same_authority(path));
+        let kubeconfig = user_kubeconfig.unwrap_or_else(|| self.access.identity());
         let server = api(&self.cluster, &self.attachment).await?;
         self.access.use_kubeconfig(&kubeconfig, &server)?;
         Ok(self.access.through_balancer().await?)
     }
 
-    /// Removes Quorate's directories from a machine, or says how to do that.
+    /// Removes Quorate's directories from a machine. If that fails, returns a note for the user.
     async fn clean_up_machine(&self, machine: &MachineName) -> Option<String> {
         if self.is_running(machine).await
             && let Ok(ssh) = self
@@ -253,13 +269,14 @@ impl<'a> Restoration<'a> {
             return None;
         }
         Some(format!(
-            "{machine} does not answer, so it keeps the lock until that expires. To remove the \
-             file, run `sudo rm /var/lib/quorate.lock` there"
+            "{machine} is unreachable, so its lock will expire instead of being released. To \
+             remove the lock file, run `sudo rm /var/lib/quorate.lock` on that machine"
         ))
     }
 }
 
-/// Whether the user has removed all machines with Vagrant, and perhaps created new ones.
+/// Returns whether the user has destroyed all of the run's Vagrant machines, even if new machines
+/// with the same names exist.
 fn is_gone(attachment: &Attachment, ledger: &[Entry]) -> bool {
     let created = vagrant::created(&attachment.vagrant);
     attachment.handles.values().all(|handle| {
@@ -268,7 +285,7 @@ fn is_gone(attachment: &Attachment, ledger: &[Entry]) -> bool {
         };
         match created.get(machine) {
             Some((_, id)) => !ledger.iter().any(
-                |it| matches!(it, Entry::Locked { vagrant_ids, .. } if vagrant_ids.contains(id)),
+                |entry| matches!(entry, Entry::Locked { vagrant_ids, .. } if vagrant_ids.contains(id)),
             ),
             None => vagrant::is_destroyed(&attachment.vagrant, machine),
         }

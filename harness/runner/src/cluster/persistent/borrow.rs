@@ -1,4 +1,4 @@
-//! Runs a scenario on the persistent cluster, if that fits the scenario.
+//! Runs a scenario on the persistent cluster, if the cluster matches the scenario.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::testbed::PersistentClusterState;
 /// How long the cluster may take to recover from the previous run. Its API may still be starting.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// The cluster of `quorate up`, if the run may use it and has the same topology.
+/// Returns the persistent cluster if the run is allowed to use it and the topologies match.
 pub(in crate::cluster) fn find(context: &Context) -> Result<Option<PersistentCluster>> {
     let found = PersistentCluster::find()
         .map_err(run_error)?
@@ -33,7 +33,7 @@ pub(in crate::cluster) fn find(context: &Context) -> Result<Option<PersistentClu
     Ok(found.filter(|_| is_usable))
 }
 
-/// Returns `None` if the run needs other software or another workload than the cluster has.
+/// Runs the scenario. Returns `None` if the cluster's software or workload does not match.
 pub(in crate::cluster) async fn run(
     context: &mut Context,
     persistent: PersistentCluster,
@@ -47,7 +47,7 @@ pub(in crate::cluster) async fn run(
     context.borrowed = Some(borrowed);
     context.scenario.cluster.move_to(record.network);
     record.share_workload(&mut context.workloads, &context.recorder);
-    context.record_settings(Some("of `quorate up`"));
+    context.record_settings(Some("persistent"));
 
     let context = &*context;
     let persistent = Some(PersistentClusterState {
@@ -80,7 +80,8 @@ pub(in crate::cluster) async fn run(
     Ok(Some(outcome))
 }
 
-/// Waits for the cluster of `quorate up`, and takes it if it has the right software and workload.
+/// Waits for the persistent cluster's lock, then borrows the cluster if its software and workload
+/// match.
 async fn take(
     context: &Context,
     persistent: PersistentCluster,
@@ -88,7 +89,7 @@ async fn take(
 ) -> Result<Option<BorrowedCluster>> {
     let span = context
         .recorder
-        .span(Phase::Prepare, "take the cluster that is up");
+        .span(Phase::Prepare, "lock the persistent cluster");
     let held = context
         .cancel
         .run_until_cancelled(persistent.hold(|note| context.recorder.notice(note)))
@@ -98,7 +99,7 @@ async fn take(
         Some(record) => record
             .other_software(image)
             .or_else(|| record.other_workload(&context.workloads)),
-        None => Some("is gone".to_owned()),
+        None => Some("no longer exists".to_owned()),
     };
     if !end(&span, fits(context, mismatch))? {
         return Ok(None);
@@ -110,16 +111,17 @@ async fn take(
         .await;
     let (taken, notes) = end(&span, taken.ok_or(Failure::Interrupted)?.map_err(run_error))?;
     notes.iter().for_each(|note| context.recorder.notice(note));
-    context.recorder.notice("using the cluster of `quorate up`");
+    context.recorder.notice("using the persistent cluster");
     Ok(Some(taken))
 }
 
-/// Says why the run cannot use the cluster of `quorate up`, if there is a reason.
+/// Returns `true` if there is no `mismatch`. A mismatch is an error for `quorate up`, and a notice
+/// for other runs, which then use a different cluster.
 fn fits(context: &Context, mismatch: Option<String>) -> Result<bool> {
     let Some(mismatch) = mismatch else {
         return Ok(true);
     };
-    let problem = format!("the cluster that is up {mismatch}");
+    let problem = format!("the persistent cluster {mismatch}");
     if context.options.ending == Ending::Persist {
         return Err(run_error(Problem::new(problem, "run `quorate down` first")));
     }

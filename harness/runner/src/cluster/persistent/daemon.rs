@@ -1,4 +1,4 @@
-//! Looks after the persistent cluster between runs, in a process of its own.
+//! The background process that maintains the persistent cluster between runs.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -17,26 +17,26 @@ use crate::cluster::images;
 use crate::cluster::volumes::Volumes;
 use crate::state::{LEDGER, RunDirectory, StoreError};
 
-/// The lock that the daemon holds for as long as it runs.
+/// The lock file that the daemon holds while it runs.
 pub(super) const RUNNING: &str = "daemon.lock";
-/// How often it looks whether a run wants the cluster, or has ended.
+/// How often the daemon checks whether a run has started or ended.
 const INTERVAL: Duration = Duration::from_millis(200);
 const TRIM_INTERVAL: Duration = Duration::from_secs(60);
 
 impl PersistentCluster {
-    /// Whether the cluster should have a daemon, but has none.
+    /// Returns whether the cluster needs a daemon and none is running.
     pub fn needs_daemon(&self) -> Result<bool, StoreError> {
         Ok(ClusterRecord::exists(&self.directory) && self.directory.try_lock(RUNNING)?.is_some())
     }
 
-    /// Serves images and volumes whenever no run does, and cleans up after runs that were killed. Ends
-    /// when the cluster is removed.
+    /// Serves images and volumes between runs, and cleans up after killed runs. Returns when the
+    /// cluster is removed, or immediately if another daemon is running.
     pub async fn run_daemon(&self) -> Result<(), Error> {
         let Some(_running) = self.directory.try_lock(RUNNING)? else {
             return Ok(());
         };
         while let Some(record) = self.record() {
-            // If that fails, the next command tries again, and shows the error.
+            // If cleanup fails, the next command retries it and reports the error.
             let has_failed = self.clean_up().await.is_err();
             if has_failed || is_clean(&self.directory)? {
                 self.serve(&record).await?;
@@ -46,11 +46,11 @@ impl PersistentCluster {
         Ok(())
     }
 
-    /// Serves until the ledger gets another entry.
+    /// Serves images and volumes until the ledger changes, which means that a run has started.
     async fn serve(&self, record: &ClusterRecord) -> Result<(), Error> {
         let directory = &self.directory;
         let before = self.ledger_size();
-        // A run that holds the cluster now may have written its entry already.
+        // Skip serving if a run holds the cluster, since it may have written its entry already.
         let Some(_serving) = self.try_acquire()?.and(directory.try_lock(SERVING)?) else {
             return Ok(());
         };
@@ -58,7 +58,7 @@ impl PersistentCluster {
         let images = Images::new(&recorder);
         images.adopt(images::used(directory)?);
         let cluster = record.cluster()?;
-        let nodes = cluster.nodes().map(|it| it.name.as_str());
+        let nodes = cluster.nodes().map(|node| node.name.as_str());
         let registry = Registry::start(
             &images,
             nodes,
@@ -69,7 +69,7 @@ impl PersistentCluster {
         let volumes = Volumes::new(
             directory,
             &ClusterRecord::access(directory),
-            cluster.masters().map(|it| it.ip).collect(),
+            cluster.masters().map(|master| master.ip).collect(),
         );
         let fleet = record.fleet(directory)?;
         let unchanged = async {
@@ -91,14 +91,14 @@ impl PersistentCluster {
     }
 }
 
-/// Returns the space of deleted files to the host. Otherwise, the disks of the machines only grow.
+/// Periodically returns freed space to the host. Otherwise, the machines' disk images only grow.
 async fn trim_periodically(fleet: &Fleet, directory: &RunDirectory) -> Infallible {
     loop {
         sleep(TRIM_INTERVAL).await;
         for machine in fleet.machines() {
             let ssh = Ssh::new(machine.name.as_str(), fleet.logins(), &directory.sockets());
             if let Err(error) = disk::trim(&ssh).output().await {
-                tracing::debug!(%error, "the disks of {} were not trimmed", machine.name);
+                tracing::debug!(%error, "failed to trim the disks of {}", machine.name);
             }
         }
     }

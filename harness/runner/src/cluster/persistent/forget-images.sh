@@ -1,5 +1,7 @@
 #!/usr/bin/env bash
-# Makes a node pull images again, and frees the space of each unless it has another tag: forget-images.sh NAME...
+# Removes image names from a node, so that it pulls them again. Also deletes each image's data
+# unless another tag refers to it.
+# Usage: forget-images.sh NAME...
 set -euo pipefail
 images() { ctr --namespace k8s.io images "$@"; }
 

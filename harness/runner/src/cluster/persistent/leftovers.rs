@@ -1,5 +1,5 @@
-//! Reverts the faults and removes the objects that a run has left on the persistent cluster, for
-//! example because the run was killed.
+//! Reverts faults and removes objects that a run left on the persistent cluster, for example
+//! because the run was killed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,10 +19,11 @@ use crate::state::{OwnedObjects, RunDirectory, active_faults};
 use crate::workload::clear::{ClearScope, clear_until_done};
 use crate::workload::owned;
 
-/// How long a run tries to delete its writes. Otherwise, the next one does that.
+/// The timeout for deleting a run's writes. After a timeout, the next run deletes them.
 const CLEAR_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Starts all machines, reverts the faults in the ledger, and removes its objects. Returns what was done.
+/// Starts all machines, then reverts the faults and removes the objects in the ledger. Returns a
+/// note for each action.
 pub(super) async fn remove(
     directory: &RunDirectory,
     record: &ClusterRecord,
@@ -44,13 +45,13 @@ async fn revert(
     let cancel = &CancellationToken::new();
     let access = &ClusterRecord::access(directory);
     let ledger = directory.ledger()?;
-    let switched = try_join_all(
+    let power_notes = try_join_all(
         fleet
             .machines()
-            .map(|it| power_on(machines, fleet, &it.name, cancel)),
+            .map(|machine| power_on(machines, fleet, &machine.name, cancel)),
     )
     .await?;
-    let mut notes = Vec::from_iter(switched.into_iter().flatten());
+    let mut notes = Vec::from_iter(power_notes.into_iter().flatten());
 
     let faults = active_faults(&ledger);
     if !faults.is_empty() {
@@ -69,7 +70,12 @@ async fn revert(
         if !ended.failed.is_empty() {
             return Err(ended.failed.join("; ").into());
         }
-        notes.extend(ended.reverted.iter().map(|it| format!("reverted {it}")));
+        notes.extend(
+            ended
+                .reverted
+                .iter()
+                .map(|fault| format!("reverted {fault}")),
+        );
     }
 
     let owned = OwnedObjects::in_ledger(&ledger);
@@ -81,7 +87,7 @@ async fn revert(
         );
         let kept = removed
             .await
-            .map_err(|_| "the workload of an earlier run cannot be removed")?;
+            .map_err(|_| "timed out removing the workload of an earlier run")?;
         notes.push("removed the workload of an earlier run".to_owned());
         notes.extend(kept);
     }
@@ -111,7 +117,7 @@ async fn power_on(
     }
 }
 
-/// Deletes what the observers and a test have written, so that the next run can begin at once.
+/// Deletes the objects written by observers and Rust tests, so that the next run can start sooner.
 pub(super) async fn clear_writes(directory: &RunDirectory) {
     if let Ok(client) = ClusterRecord::access(directory).through_balancer().await {
         let _ = timeout(

@@ -1,11 +1,14 @@
-//! The persistent cluster: that of `quorate up`, which stays until `quorate down`.
+//! The persistent cluster, which `quorate up` creates and `quorate down` removes.
 //!
-//! It belongs to the run that built it. Later runs take that run's lock, and write their faults and
-//! objects into its ledger. If the last entry there is not `up`, a run has left something behind.
+//! The cluster belongs to the run that built it. Later runs take that run's lock, and record their
+//! faults and objects in its ledger. If the ledger's last entry is not `up`, a run has left
+//! something behind.
 //!
-//! `borrow` runs a scenario on it. Its `record` says what it was built from, and `renewal` replaces
-//! rebuilt images. `leftovers` cleans up after a killed run. Between runs, the `daemon` serves images
-//! and volumes. Any other damage is not repaired: the user rebuilds the cluster.
+//! - `borrow` runs a scenario on the cluster.
+//! - `record` stores the settings that the cluster was built with.
+//! - `renewal` deploys rebuilt images.
+//! - `leftovers` cleans up after a killed run. Any other damage requires a rebuild.
+//! - `daemon` serves images and volumes between runs.
 
 mod borrow;
 mod daemon;
@@ -28,27 +31,27 @@ use crate::state::{Entry, RunDirectory, RunLock, StoreError};
 
 /// The fix for a persistent cluster that is no longer usable.
 const REBUILD: &str = "run `quorate down` and then `quorate up`";
-/// Held by the process that serves images and volumes.
+/// The lock file held by whichever process serves images and volumes.
 const SERVING: &str = "serving.lock";
-/// How often to try a lock.
+/// The polling interval for locks.
 const POLL: Duration = Duration::from_millis(100);
-/// How many times to try a lock before telling the user why we are waiting.
+/// The number of lock attempts before the user is told why the command is waiting.
 const QUIET_ATTEMPTS: u32 = 10;
 
-/// The cluster of `quorate up`.
+/// A handle to the cluster created by `quorate up`. Does not hold its lock.
 #[derive(Debug)]
 pub struct PersistentCluster {
     directory: RunDirectory,
 }
 
-/// The cluster while no other command can use it.
+/// The persistent cluster, locked against other commands.
 #[derive(Debug)]
 pub struct LockedCluster {
     directory: RunDirectory,
     _alive: RunLock,
 }
 
-/// The cluster while a run uses it.
+/// The persistent cluster, locked and in use by a run.
 #[derive(Debug)]
 pub(super) struct BorrowedCluster {
     held: LockedCluster,
@@ -57,36 +60,44 @@ pub(super) struct BorrowedCluster {
 }
 
 impl PersistentCluster {
-    /// The cluster, if one is up on this host.
+    /// Returns the persistent cluster, if this host has one.
     pub fn find() -> Result<Option<Self>, StoreError> {
-        // `quorate runs --machines` reports ledgers that cannot be read.
+        // Skip unreadable ledgers. `quorate runs --machines` reports them.
         let mut directories = RunDirectory::all()?.into_iter();
-        let found = directories.rfind(|it| it.ledger().is_ok_and(|it| it.contains(&Entry::Up)));
+        let found = directories.rfind(|directory| {
+            directory
+                .ledger()
+                .is_ok_and(|ledger| ledger.contains(&Entry::Up))
+        });
         Ok(found.map(|directory| Self { directory }))
     }
 
-    /// Fails if a cluster is up that [`Self::find`] misses, because its ledger cannot be read.
+    /// Fails if a persistent cluster has an unreadable ledger, which would hide it from
+    /// [`Self::find`].
     pub fn check_ledgers() -> Result<(), StoreError> {
         let mut directories = RunDirectory::all()?;
         directories.retain(ClusterRecord::exists);
-        directories.iter().try_for_each(|it| it.ledger().map(drop))
+        directories
+            .iter()
+            .try_for_each(|directory| directory.ledger().map(drop))
     }
 
-    /// What it was built from. `None` if Kubernetes could not be installed on its machines.
+    /// Returns the cluster's record, or `None` if provisioning did not finish.
     pub fn record(&self) -> Option<ClusterRecord> {
         ClusterRecord::read(&self.directory)
     }
 
-    /// Returns its machines, its kubeconfig, and the directory with its ssh configurations, without
-    /// taking its lock.
+    /// Returns the cluster, its kubeconfig path and its ssh configuration directory, without
+    /// locking.
     pub(crate) fn for_reading(&self) -> Option<(Cluster, PathBuf, PathBuf)> {
         let cluster = self.record()?.cluster().ok()?;
         let kubeconfig = ClusterRecord::access(&self.directory).identity();
         Some((cluster, kubeconfig, self.directory.path().join("ssh")))
     }
 
-    /// Waits until no other command uses it. Says so if that takes a while.
-    pub async fn hold(self, say: impl Fn(&str)) -> Result<LockedCluster, StoreError> {
+    /// Waits for the cluster's lock. Calls `notify` once if the wait takes more than about a
+    /// second.
+    pub async fn hold(self, notify: impl Fn(&str)) -> Result<LockedCluster, StoreError> {
         let mut attempts = 0;
         loop {
             if let Some(held) = self.try_acquire()? {
@@ -94,8 +105,9 @@ impl PersistentCluster {
             }
             attempts += 1;
             if attempts == QUIET_ATTEMPTS {
-                say(
-                    "waiting until the cluster is free: a console or a run has it, or its faults are being reverted",
+                notify(
+                    "waiting for the persistent cluster: a console or run is using it, or its \
+                     faults are being reverted",
                 );
             }
             tokio::time::sleep(POLL).await;
@@ -109,7 +121,8 @@ impl PersistentCluster {
         }))
     }
 
-    /// Reverts what a killed run has left, unless another command has the cluster. Returns what was done.
+    /// Cleans up after a killed run, unless another command holds the lock. Returns a note for each
+    /// action.
     pub async fn clean_up(&self) -> Result<Vec<String>, Error> {
         match self.try_acquire()? {
             Some(held) if !is_clean(&self.directory)? && held.record().is_some() => {
@@ -126,17 +139,19 @@ impl LockedCluster {
         ClusterRecord::read(&self.directory)
     }
 
-    /// Removes the cluster, and waits until its daemon has ended.
+    /// Stops the daemon and removes the cluster.
     pub async fn remove(self) -> Result<(), StoreError> {
         ClusterRecord::forget(&self.directory)?;
         lock(&self.directory, daemon::RUNNING).await?;
         self.directory.remove().await.map(drop)
     }
 
-    /// Takes the cluster for a run, after cleaning up what an earlier run has left. Returns a note for
-    /// each cleanup action, and fails if a machine has stopped outside of a run.
+    /// Borrows the cluster for a run, after cleaning up any leftovers of an earlier run. Returns a
+    /// note for each cleanup action. Fails if a machine stopped outside a run.
     pub(super) async fn take(self) -> Result<(BorrowedCluster, Vec<String>), Error> {
-        let record = self.record().ok_or("the cluster is gone")?;
+        let record = self
+            .record()
+            .ok_or("the persistent cluster no longer exists")?;
         self.directory.restore_sockets()?;
         let was_clean = is_clean(&self.directory)?;
         if was_clean {
@@ -153,7 +168,8 @@ impl LockedCluster {
             return Ok((taken, Vec::new()));
         }
         let notes = taken.remove_leftovers().await?;
-        // The objects of earlier runs are gone now, and the user may create others with their names.
+        // Reset the ledger's object list, because the user may now create objects with the same
+        // names.
         taken.directory().enter(&Entry::Up)?;
         taken.directory().enter(&Entry::Taken)?;
         Ok((taken, notes))
@@ -165,7 +181,7 @@ impl BorrowedCluster {
         &self.held.directory
     }
 
-    /// Gives it back to its daemon. `is_clean` says whether the run cleaned up after itself.
+    /// Returns the cluster to its daemon. `is_clean` is whether the run cleaned up after itself.
     pub(super) async fn return_cluster(self, is_clean: bool) -> Result<(), Error> {
         // A machine can also stop without a fault, for example if a `run` step powers it off.
         let fleet = self.record.fleet(self.directory())?;
@@ -208,7 +224,7 @@ fn is_clean(directory: &RunDirectory) -> Result<bool, StoreError> {
     Ok(directory.ledger()?.last() == Some(&Entry::Up))
 }
 
-/// Waits for a lock that the daemon is about to release.
+/// Waits for a lock file that the daemon is about to release.
 async fn lock(directory: &RunDirectory, name: &str) -> Result<RunLock, StoreError> {
     loop {
         if let Some(lock) = directory.try_lock(name)? {

@@ -1,4 +1,4 @@
-//! What the persistent cluster was built from, and whether a run can use it.
+//! Stores the settings that the persistent cluster was built with, and compares them with a run's.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -32,20 +32,20 @@ use crate::state::{RunDirectory, StoreError};
 use crate::testbed::Testbed;
 use crate::workload::{self, owned};
 
-/// What the cluster of `quorate up` was built from.
+/// The settings, machines and workload of the persistent cluster.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ClusterRecord {
-    /// The `up` that built it, with its arguments.
+    /// The `up` subcommand and arguments that built the cluster.
     pub command: Vec<String>,
-    /// Lines for a shell that point `kubectl` at the cluster.
+    /// Shell commands that point `kubectl` at the cluster.
     pub exports: Vec<String>,
     pub(in crate::cluster) provider: String,
     pub(in crate::cluster) network: Ipv4Net,
-    /// The objects of its workload.
+    /// The objects created by the installed workload.
     pub(super) objects: Vec<Object>,
-    /// The names of the installed parts of its workload, by their digests.
+    /// The names of the installed workload parts, keyed by digest.
     parts: BTreeMap<String, String>,
-    /// The address in its kubeconfig, if a run changes that.
+    /// The API address to restore in the kubeconfig, if runs replace it with a local load balancer.
     pub(super) server: Option<SocketAddr>,
     machines: Vec<(MachineName, Role, Ipv4Addr)>,
     node_image: String,
@@ -53,7 +53,7 @@ pub struct ClusterRecord {
 }
 
 impl ClusterRecord {
-    /// The record of a new cluster, before its workload is installed.
+    /// Creates the record for a new cluster whose workload is not installed yet.
     pub(in crate::cluster) fn new(
         testbed: &Testbed,
         options: &Options,
@@ -68,19 +68,19 @@ impl ClusterRecord {
             network: cluster.network,
             objects: Vec::new(),
             parts: BTreeMap::new(),
-            server: balancer::servers(testbed).map(|it| it[0]),
+            server: balancer::servers(testbed).map(|servers| servers[0]),
             machines: cluster
                 .machines
                 .values()
-                .map(|it| (it.name.clone(), it.role, it.ip))
+                .map(|machine| (machine.name.clone(), machine.role, machine.ip))
                 .collect(),
             node_image: image.reference.clone(),
             settings: identity(&testbed.scenario, options),
         }
     }
 
-    /// Installs the workload of a new cluster. The record exists even if that fails, so that the
-    /// user can look at the cluster.
+    /// Installs a new cluster's workload. The record is saved first, so that the user can inspect
+    /// the cluster if installation fails.
     pub(in crate::cluster) async fn install_workload(
         mut self,
         testbed: &Testbed,
@@ -96,7 +96,7 @@ impl ClusterRecord {
         self.save(testbed, &testbed.directory).map_err(run_error)
     }
 
-    /// It is among the credentials, because the command may contain passwords.
+    /// The record is stored with the credentials, because the command line may contain passwords.
     fn path(directory: &RunDirectory) -> PathBuf {
         directory.credentials().join("up.json")
     }
@@ -138,7 +138,7 @@ impl ClusterRecord {
         Access::new(directory.credentials(), API_PORT)
     }
 
-    /// Its machines.
+    /// Returns the provider's handle to the cluster's machines.
     pub(super) fn machines(&self, directory: &RunDirectory) -> Result<BuiltMachines, Error> {
         let site = MachineSite {
             run: directory.run().to_owned(),
@@ -158,11 +158,12 @@ impl ClusterRecord {
         Ok(machines.fleet(&self.cluster()?, directory.sockets(), Recorder::unwritten()))
     }
 
-    /// A topology with its machines. That is enough to start them and to revert faults, whatever has
-    /// become of the user's files.
+    /// Returns the default topology with this cluster's machines and network. This is enough to
+    /// start machines and revert faults, even if the user's files have changed.
     pub(super) fn cluster(&self) -> Result<Cluster, Error> {
-        let mut cluster = load_topology(None, &LoadOptions::default()).map_err(|it| it.brief())?;
-        let any = cluster.machines[0].clone();
+        let mut cluster =
+            load_topology(None, &LoadOptions::default()).map_err(|problems| problems.brief())?;
+        let template = cluster.machines[0].clone();
         let machines = self.machines.iter().cloned().map(|(name, role, ip)| {
             (
                 name.clone(),
@@ -170,7 +171,7 @@ impl ClusterRecord {
                     name,
                     role,
                     ip,
-                    ..any.clone()
+                    ..template.clone()
                 },
             )
         });
@@ -179,7 +180,8 @@ impl ClusterRecord {
         Ok(cluster)
     }
 
-    /// How the cluster differs from the one that a run would build, as the end of a sentence.
+    /// Returns why the cluster's topology does not suit a run, worded to follow "the persistent
+    /// cluster", or `None` if it does.
     pub(in crate::cluster) fn other_topology(
         &self,
         scenario: &Scenario,
@@ -187,50 +189,55 @@ impl ClusterRecord {
     ) -> Option<String> {
         let cluster = &scenario.cluster;
         if scenario.upgrades() {
-            return Some("must not be upgraded".to_owned());
+            return Some("cannot be upgraded".to_owned());
         }
         if options
             .provider
             .as_ref()
-            .is_some_and(|it| *it != self.provider)
+            .is_some_and(|provider| *provider != self.provider)
         {
             return Some(format!("runs on {}", self.provider));
         }
         let may_move =
             cluster.any_network && cluster.network.prefix_len() == self.network.prefix_len();
         if !may_move && cluster.network != self.network {
-            return Some(format!("has the network {}", self.network));
+            return Some(format!("uses the network {}", self.network));
         }
         let name = difference(&self.settings, &identity(scenario, options))?;
         Some(format!("differs in `{name}`"))
     }
 
-    /// The same for its software.
+    /// Like [`Self::other_topology`], but compares the node image.
     pub(in crate::cluster) fn other_software(&self, image: &NodeImage) -> Option<String> {
         (self.node_image != image.reference)
-            .then(|| "has another version of Kubernetes or of its tools".to_owned())
+            .then(|| "has a different version of Kubernetes or its tools".to_owned())
     }
 
-    /// The same for its workload. A run can add the parts of its scenario, unless others are in their way.
+    /// Like [`Self::other_topology`], but compares the workload. A run can add its scenario's parts
+    /// unless their objects conflict with installed ones.
     pub(in crate::cluster) fn other_workload(&self, workloads: &Workloads) -> Option<String> {
-        let clashing = workloads.own.iter().filter(|it| {
-            owned::created_by(&it.part, &it.manifest)
+        let clashing = workloads.own.iter().filter(|rendered| {
+            owned::created_by(&rendered.part, &rendered.manifest)
                 .iter()
-                .any(|it| self.objects.contains(it))
+                .any(|object| self.objects.contains(object))
         });
         let missing = workloads
             .shared
             .iter()
             .chain(clashing)
-            .find(|it| !self.has(it))?;
-        Some(format!("lacks this version of {}", missing.part.name))
+            .find(|rendered| !self.has(rendered))?;
+        Some(format!(
+            "does not have this version of {}",
+            missing.part.name
+        ))
     }
 
     fn has(&self, rendered: &RenderedPart) -> bool {
         self.parts.contains_key(&rendered.digest())
     }
 
-    /// Keeps a run from installing and removing what the cluster has. Notes what else it has.
+    /// Marks already installed parts as shared, so that the run neither installs nor removes them.
+    /// Records a caveat if the cluster runs parts that the scenario does not list.
     pub(in crate::cluster) fn share_workload(
         &self,
         workloads: &mut Workloads,
@@ -238,7 +245,7 @@ impl ClusterRecord {
     ) {
         workloads
             .shared
-            .extend(workloads.own.extract_if(.., |it| self.has(it)));
+            .extend(workloads.own.extract_if(.., |rendered| self.has(rendered)));
         let mut others = self.parts.clone();
         for rendered in workloads.parts() {
             others.remove(&rendered.digest());
@@ -246,15 +253,15 @@ impl ClusterRecord {
         if !others.is_empty() {
             let names = Vec::from_iter(others.into_values()).join(", ");
             let message = format!(
-                "the cluster of `quorate up` also runs {names}, which the scenario does not name"
+                "the persistent cluster also runs {names}, which the scenario does not list"
             );
             recorder.record(EventKind::Caveat { message });
         }
     }
 }
 
-/// The settings that cannot change while a cluster is up. Unlike the fingerprint of a cluster, they do
-/// not depend on the names of files, so a saved scenario fits the cluster that it was saved from.
+/// Returns the settings that are fixed for the lifetime of a cluster. Unlike a fingerprint, they do
+/// not depend on file names, so a saved scenario matches the cluster that it was saved from.
 fn identity(scenario: &Scenario, options: &Options) -> BTreeMap<String, String> {
     let cluster = &scenario.cluster;
     let mut all = settings::of(scenario);
@@ -268,7 +275,7 @@ fn identity(scenario: &Scenario, options: &Options) -> BTreeMap<String, String> 
     let addresses = cluster
         .machines
         .values()
-        .map(|it| it.ip)
+        .map(|machine| machine.ip)
         .chain(cluster.virtual_ip);
     let more = [
         ("quorate", env!("CARGO_PKG_VERSION").to_owned()),
@@ -278,7 +285,7 @@ fn identity(scenario: &Scenario, options: &Options) -> BTreeMap<String, String> 
             "ip",
             format!(
                 "{:?}",
-                Vec::from_iter(addresses.map(|it| relocate(it, DEFAULT_NETWORK)))
+                Vec::from_iter(addresses.map(|ip| relocate(ip, DEFAULT_NETWORK)))
             ),
         ),
         (
@@ -295,18 +302,18 @@ fn identity(scenario: &Scenario, options: &Options) -> BTreeMap<String, String> 
     all
 }
 
-/// The name of a setting that differs. Machines come first, because they change other settings.
+/// Returns the name of a setting that differs. Prefers machines, since they affect other settings.
 fn difference(one: &BTreeMap<String, String>, other: &BTreeMap<String, String>) -> Option<String> {
     let differing = one
         .keys()
         .chain(other.keys())
-        .filter(|it| one.get(*it) != other.get(*it));
+        .filter(|name| one.get(*name) != other.get(*name));
     differing
-        .min_by_key(|it| (!it.starts_with("machines."), !it.contains('.')))
+        .min_by_key(|name| (!name.starts_with("machines."), !name.contains('.')))
         .cloned()
 }
 
-/// Lines for a shell that point it at a kubeconfig of the cluster.
+/// Returns shell commands that select `kubeconfig` and bypass any HTTP proxy for the cluster.
 fn exports(testbed: &Testbed, kubeconfig: &Path) -> Vec<String> {
     let mut lines = vec![format!(
         "export KUBECONFIG={}",
@@ -314,12 +321,15 @@ fn exports(testbed: &Testbed, kubeconfig: &Path) -> Vec<String> {
     )];
     let overrides = HELM_OVERRIDES
         .iter()
-        .filter(|it| std::env::var_os(it).is_some());
+        .filter(|name| std::env::var_os(name).is_some());
     lines.extend(overrides.map(|name| format!("unset {name}")));
     let binaries = testbed.workloads.binaries.iter();
-    lines.extend(
-        binaries.map(|it| format!("export PATH=\"$PATH\":{}", quote(&it.display().to_string()))),
-    );
+    lines.extend(binaries.map(|directory| {
+        format!(
+            "export PATH=\"$PATH\":{}",
+            quote(&directory.display().to_string())
+        )
+    }));
     if !proxy::variables().is_empty() {
         let bypass = proxy::bypass(&testbed.scenario.cluster);
         lines.extend(bypass.map(|(name, hosts)| format!("export {name}={}", quote(&hosts))));
@@ -347,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_fits_whatever_its_name_but_not_with_another_setting() {
+    fn difference_ignores_name_and_network_but_not_settings() {
         for (keys, expected) in [
             ("name: other", None),
             ("network: 172.27.99.0/24", None),

@@ -1,4 +1,4 @@
-//! Gives the persistent cluster the images that the user has rebuilt.
+//! Deploys images that the user has rebuilt to the persistent cluster.
 
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::Pod;
@@ -16,7 +16,7 @@ use crate::state::RunDirectory;
 use crate::testbed::Testbed;
 use crate::workload::{self, owned};
 
-/// Replaces the pods whose images have changed. Nodes would not pull a name that they have.
+/// Replaces the pods whose images have changed. Nodes would not pull a name that they have cached.
 pub(super) async fn renew_images(
     testbed: &Testbed,
     images: &Images,
@@ -24,10 +24,10 @@ pub(super) async fn renew_images(
 ) -> Result<()> {
     let used = images::used(directory).map_err(run_error)?;
     let mut changed = images.digests();
-    changed.retain(|name, digest| used.get(name).is_some_and(|it| it != digest));
+    changed.retain(|name, digest| used.get(name).is_some_and(|previous| previous != digest));
     images.adopt(used.clone());
     for name in changed.keys() {
-        let title = format!("replace the pods of {name}");
+        let title = format!("replace the pods that use {name}");
         let span = testbed.recorder.span(Phase::BringUp, title);
         let work = Box::pin(async { renew(testbed, name).await.map_err(run_error) });
         let limit = testbed.fleet.timeout(owned::LIMIT);
@@ -53,46 +53,46 @@ async fn renew(testbed: &Testbed, image: &str) -> Result<(), Error> {
     let pods = running_pods(client).await?;
     let each = pods
         .into_iter()
-        .filter(|it| uses(it, image))
-        .map(|it| replace(client, it));
+        .filter(|pod| uses(pod, image))
+        .map(|pod| replace(client, pod));
     try_join_all(each).await.map(drop)
 }
 
 fn uses(pod: &Pod, image: &str) -> bool {
-    let containers = pod.spec.iter().flat_map(|it| {
-        it.containers
+    let containers = pod.spec.iter().flat_map(|spec| {
+        spec.containers
             .iter()
-            .chain(it.init_containers.iter().flatten())
+            .chain(spec.init_containers.iter().flatten())
     });
-    let mut names = containers.filter_map(|it| ImageName::parse(it.image.as_ref()?));
-    names.any(|it| it.to_string() == image)
+    let mut names = containers.filter_map(|container| ImageName::parse(container.image.as_ref()?));
+    names.any(|name| name.to_string() == image)
 }
 
-/// Deletes a pod, and creates it again unless a controller does that.
+/// Deletes a pod, and recreates it if it has no controller.
 async fn replace(client: &Client, pod: Pod) -> Result<(), Error> {
     let pods: Api<Pod> = Api::namespaced(client.clone(), &pod.namespace().unwrap_or_default());
     let name = pod.name_any();
     // Its controller may have replaced it since it was listed.
     let current = pods.get_opt(&name).await?;
-    let Some(pod) = current.filter(|it| it.uid() == pod.uid()) else {
+    let Some(pod) = current.filter(|latest| latest.uid() == pod.uid()) else {
         return Ok(());
     };
-    let only_this = Preconditions {
+    let same_uid = Preconditions {
         uid: pod.uid(),
         resource_version: None,
     };
     match pods
-        .delete(&name, &DeleteParams::default().preconditions(only_this))
+        .delete(&name, &DeleteParams::default().preconditions(same_uid))
         .await
     {
-        // Its controller has replaced it already.
+        // The controller has already replaced the pod.
         Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => return Ok(()),
         deleted => drop(deleted?),
     }
     while pods
         .get_opt(&name)
         .await?
-        .is_some_and(|it| it.uid() == pod.uid())
+        .is_some_and(|latest| latest.uid() == pod.uid())
     {
         tokio::time::sleep(workload::PAUSE).await;
     }

@@ -6,7 +6,7 @@ use crate::state::{Entry, LEDGER};
 
 const DAY: Duration = Duration::from_secs(86400);
 
-/// Creates a run of 10 kB for each age in days.
+/// Creates a 10 kB run for each of the given ages in days.
 fn runs(ages: &[i64]) -> tempfile::TempDir {
     let temp = private_directory();
     for days in ages {
@@ -28,7 +28,7 @@ fn now() -> Timestamp {
     "2026-11-23T00:00:00Z".parse().unwrap()
 }
 
-/// Fails unless exactly the runs with these ages in days are left.
+/// Asserts that exactly the runs with these ages in days remain.
 fn assert_left(temp: &tempfile::TempDir, ages: &[i64]) {
     let left: Vec<_> = RunDirectory::all_in(temp.path())
         .unwrap()
@@ -39,7 +39,7 @@ fn assert_left(temp: &tempfile::TempDir, ages: &[i64]) {
 }
 
 #[test]
-fn runs_that_are_too_old_are_deleted_except_the_newest() {
+fn prune_deletes_old_runs_except_the_newest() {
     let temp = runs(&[90, 31, 2]);
     let deleted = prune_in(temp.path(), 30 * DAY, u64::MAX, &[], now()).unwrap();
     assert_eq!(
@@ -55,7 +55,7 @@ fn runs_that_are_too_old_are_deleted_except_the_newest() {
 }
 
 #[test]
-fn the_oldest_runs_are_deleted_when_the_total_size_exceeds_the_limit() {
+fn prune_deletes_the_oldest_runs_over_the_size_limit() {
     let temp = runs(&[5, 4, 3, 2]);
     prune_in(temp.path(), Duration::MAX, u64::MAX, &[], now()).unwrap();
     assert_left(&temp, &[5, 4, 3, 2]);
@@ -70,7 +70,7 @@ fn the_oldest_runs_are_deleted_when_the_total_size_exceeds_the_limit() {
 }
 
 #[test]
-fn runs_that_are_in_progress_or_may_have_left_machines_are_not_touched() {
+fn prune_keeps_active_runs_and_runs_with_resources() {
     let temp = runs(&[100, 99, 98, 97, 1]);
     let directories = RunDirectory::all_in(temp.path()).unwrap();
     std::fs::write(directories[0].path().join(LEDGER), "damaged\n").unwrap();
@@ -86,7 +86,7 @@ fn runs_that_are_in_progress_or_may_have_left_machines_are_not_touched() {
 }
 
 #[test]
-fn directories_that_are_not_runs_are_not_deleted() {
+fn prune_ignores_directories_that_are_not_runs() {
     let temp = runs(&[2, 1]);
     for name in ["0", "20200101-old"] {
         std::fs::create_dir(temp.path().join(name)).unwrap();
@@ -100,7 +100,7 @@ fn directories_that_are_not_runs_are_not_deleted() {
 }
 
 #[test]
-fn limits_have_a_unit_or_are_off() {
+fn limits_require_a_unit_or_off() {
     let hours = |hours: u64| Ok(Duration::from_secs(3600 * hours));
     for (text, expected) in [
         ("30d", hours(720)),
@@ -118,7 +118,7 @@ fn limits_have_a_unit_or_are_off() {
 }
 
 #[test]
-fn runs_that_are_needed_stay() {
+fn prune_keeps_needed_runs() {
     let temp = runs(&[4, 3, 2]);
     prune_in(temp.path(), DAY, 0, &[temp.path().join(run(4))], now()).unwrap();
     assert_left(&temp, &[4, 2]);
