@@ -648,7 +648,7 @@ fn an_unusual_cluster_is_as_it_was_after_every_fault(bench: Bench) {
         .run_on(&workspace().join("scenarios/full-disk.yaml"), &file)
         .finish();
     full.assert(Verdict::Error)
-        .assert_reason(&["/data/etcd is not a file system of its own"]);
+        .assert_reason(&["/data/etcd is not a separate file system"]);
     assert_unchanged();
 
     bench
@@ -1015,9 +1015,9 @@ fn clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine(ben
     let cleaned = text(&bench.quorate(&["clean"]));
     for line in [
         "reverted `kill master3`",
-        "`trial` stays, because the PersistentVolumeClaim `trial/theirs`",
-        "stays, because the Gadget `theirs`",
-        "master2 does not answer",
+        "`trial` because the PersistentVolumeClaim `trial/theirs`",
+        "because the Gadget `theirs`",
+        "master2 is unreachable",
     ] {
         assert!(cleaned.contains(line), "{line} is missing in\n{cleaned}");
     }

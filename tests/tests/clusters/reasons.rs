@@ -73,7 +73,7 @@ fn a_lost_write_fails_the_run(bench: Bench) {
 fn commands_report_what_they_restart_and_must_fail_if_they_say_so(bench: Bench) {
     let run = bench.run(&fixture("error-expected.yaml"), &[]);
     run.assert(Failed)
-        .assert_reason(&["step 3", "exit 0 succeeded, but it must fail"]);
+        .assert_reason(&["step 3", "exit 0 succeeded, but was expected to fail"]);
     assert_eq!(run.restarts(1), [""; 0]);
     assert_eq!(run.restarts(2), ["kubelet on master1"]);
 }

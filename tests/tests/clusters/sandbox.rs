@@ -101,11 +101,12 @@ fn only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_mac
     for expected in [
         "looked up db.example.test,",
         "from the pod default/sh-cgi-",
-        ".9:5432 (tcp). No Service has",
         &format!("{outside}:80 (tcp)"),
     ] {
         assert!(listed.contains(expected), "{listed}");
     }
+    // Connections to unused Service addresses are not reported.
+    assert!(!listed.contains(".9:5432"), "{listed}");
 
     let flush = "sudo nft flush table inet quorate-firewall";
     on_master(flush);
@@ -115,7 +116,7 @@ fn only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_mac
     let as_root = "run --rm --network host --cap-add NET_ADMIN";
     let delete = format!("{as_root} {image} nft delete table inet {table}");
     host::output("docker", &Vec::from_iter(delete.split(' ')));
-    assert!(notes().contains("removed the fence inside master1"));
+    assert!(notes().contains("firewall inside master1 was removed"));
     on_master(flush);
     assert_isolated();
     notes();
@@ -131,7 +132,7 @@ fn a_run_ignores_a_login_to_another_cluster_and_spares_the_objects_of_the_user(b
     assert!(other.accept().is_err(), "the other cluster got a request");
     for note in [
         "`shop/mine` is not part of the workload",
-        "somebody has replaced",
+        "has replaced the object that Quorate created",
     ] {
         assert!(run.output.contains(note), "{}", run.output);
     }

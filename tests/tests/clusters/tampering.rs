@@ -33,8 +33,8 @@ fn a_machine_killed_by_hand_breaks_the_run(bench: Bench) {
     host::output("docker", &["kill", &format!("{}-master2", run.label())]);
     let run = run.finish();
     let reason = [
-        "master2 is stopped, but not by this scenario",
-        "perhaps the host ran out of memory",
+        "master2 is stopped, but no step caused this",
+        "the host may have run out of memory",
     ];
     run.assert(Verdict::Error)
         .assert_reason(&reason)

@@ -81,7 +81,7 @@ fn a_new_image_gets_a_new_cluster_and_a_crash_is_shown_with_its_last_words(bench
     first.assert_verdict(Verdict::Passed);
     second
         .assert(Verdict::Error)
-        .assert_reason(&["last words of crashing-0", "the disk is on fire"])
+        .assert_reason(&["last log lines of crashing-0", "the disk is on fire"])
         .assert_clean(&bench);
     assert_reused(&second, false);
 }

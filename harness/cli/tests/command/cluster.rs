@@ -1,16 +1,15 @@
-//! Tests `quorate plan --cluster`, which finds out what cannot work on a cluster before anything is
-//! touched.
+//! Tests `quorate plan --cluster`, which detects unsupported steps without modifying the cluster.
 
 use crate::common;
 
-/// Plans one step on a cluster of a distribution, whose machines are reached by ssh. Returns the
-/// exit code and the output.
+/// Plans one step on an existing cluster with the given distribution. Returns the exit code and the
+/// combined output.
 fn plan(distribution: &str, topology: &str, step: &str) -> (Option<i32>, String) {
     let scenario = format!("name: planned\ntopology: {topology}\nsteps:\n  - {step}\n");
     plan_with("planned.yaml", distribution, &scenario)
 }
 
-/// The same with this argument for `quorate plan`. `scenario` is the text of `planned.yaml`.
+/// Runs `quorate plan ARGUMENT --cluster`, with `scenario` written to `planned.yaml`.
 fn plan_with(argument: &str, distribution: &str, scenario: &str) -> (Option<i32>, String) {
     let directory = tempfile::tempdir().unwrap();
     let machines: String = [
@@ -29,7 +28,7 @@ fn plan_with(argument: &str, distribution: &str, scenario: &str) -> (Option<i32>
     std::fs::write(directory.path().join("cluster.yaml"), cluster).unwrap();
     std::fs::write(directory.path().join("planned.yaml"), scenario).unwrap();
     let command = ["plan", argument, "--cluster", "cluster.yaml"];
-    // This is for clusters that Quorate builds, and many users have set it.
+    // Many users set `QUORATE_PROVIDER` globally. It must not affect existing clusters.
     let output = common::command(command)
         .env("QUORATE_PROVIDER", "docker")
         .dir(directory.path())
@@ -42,7 +41,7 @@ fn plan_with(argument: &str, distribution: &str, scenario: &str) -> (Option<i32>
 }
 
 #[test]
-fn a_supported_fault_is_planned_with_the_step_that_reverts_it() {
+fn plan_shows_the_step_that_reverts_a_supported_fault() {
     for (distribution, step, expected) in [
         (
             "kubeadm",
@@ -66,7 +65,7 @@ fn a_supported_fault_is_planned_with_the_step_that_reverts_it() {
 }
 
 #[test]
-fn without_a_power_switch_the_suite_begins_by_cutting_off_each_master() {
+fn suite_starts_with_cut_off_each_master_without_power_control() {
     let (code, printed) = plan_with("--suite", "k3s", "");
     let position = |text| printed.find(text).unwrap_or_else(|| panic!("{printed}"));
     assert!(position("cut-off-each-master") < position("crashed-master"));
@@ -77,7 +76,7 @@ fn without_a_power_switch_the_suite_begins_by_cutting_off_each_master() {
 }
 
 #[test]
-fn what_a_cluster_cannot_do_is_refused_with_line_reason_and_alternative() {
+fn plan_rejects_unsupported_steps_with_position_and_fix() {
     for (distribution, topology, step, problem, fix) in [
         (
             "k3s",
@@ -118,7 +117,7 @@ fn what_a_cluster_cannot_do_is_refused_with_line_reason_and_alternative() {
             "kubeadm",
             "stacked-3",
             "block: { on: m1, ports: [22] }",
-            "this would cut off Quorate",
+            "would cut off Quorate",
             "other ports",
         ),
         (
