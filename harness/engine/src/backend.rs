@@ -1,5 +1,5 @@
-//! What the engine needs from a cluster. The real one is in `run`, and the tests of verdicts have a
-//! scripted one.
+//! The interface through which the engine acts on a cluster. `quorate-runner` implements it for
+//! real clusters, and the engine's tests implement it with a fake cluster.
 
 use async_trait::async_trait;
 use quorate_model::history::History;
@@ -13,26 +13,26 @@ use tokio_util::sync::CancellationToken;
 use crate::failure::Result;
 use crate::scenario::Step;
 
-/// A cluster with its observers, which record what they see as events. So do faults and procedures.
+/// A cluster and its observers. Observations, faults and commands are all recorded as events.
 #[async_trait(?Send)]
 pub trait ClusterBackend {
     /// Makes every observer report the current state again, even if nothing has changed.
     fn refresh(&self);
 
-    /// Starts the client of an application, unless it runs already.
+    /// Starts the client `app`, unless it is already running.
     fn use_app(&self, app: &App) -> Result<()>;
 
-    /// Waits until the requests that these clients have sent so far are recorded.
+    /// Waits until all in-flight requests of `clients` have been recorded.
     async fn await_requests(&self, clients: &[App]);
 
-    /// Accepts a step that arrives during the run. Fails if the cluster does not support it.
+    /// Admits a step submitted during the run. Fails if the cluster does not support the step.
     async fn admit(&self, step: &Step) -> Result<()>;
 
-    /// Injects a fault or starts machines, and proves that.
+    /// Injects a fault or starts machines, and verifies the effect.
     async fn inject(&self, step: usize, verb: &FaultAction, on: &[MachineName]) -> Result<()>;
 
-    /// Ends the faults on these machines, or `only` the one with this name, and proves that.
-    /// Those that are `spared` stay.
+    /// Runs a `restore` step: reverts the faults on `on`, except the `spared` ones, and verifies
+    /// the result. `only` restricts the step to the fault with that name.
     async fn restore(
         &self,
         step: usize,
@@ -41,16 +41,16 @@ pub trait ClusterBackend {
         spared: &[FaultAction],
     ) -> Result<()>;
 
-    /// Reverts the faults on these machines that are not `spared`, and says which of them had already ended.
+    /// Reverts the faults on `on`, except the `spared` ones, and reports the outcome for each.
     async fn revert(&self, on: &[MachineName], spared: &[FaultAction]) -> RevertedFaults;
 
-    /// Records the state of the cluster for a diagnosis.
+    /// Records a snapshot of the cluster state for diagnosis.
     async fn record_snapshot(&self);
 
-    /// Looks for the cause of a failure, and then reverts all faults.
+    /// Diagnoses a failure, then reverts all faults.
     async fn wind_down(&self, ended: &Result<()>);
 
-    /// Runs the procedure of a step, on these machines or on this host.
+    /// Runs a command or an upgrade on the machines `on`, or on the host if `on` is `None`.
     async fn run(
         &self,
         step: usize,
@@ -59,7 +59,7 @@ pub trait ClusterBackend {
         cancel: &CancellationToken,
     ) -> Result<()>;
 
-    /// Tests the cluster once for a check that needs a test. `history` is what is known so far.
+    /// Runs the on-demand test for `check` once. `history` holds the events so far.
     async fn test(
         &self,
         check: &Check,
@@ -67,51 +67,51 @@ pub trait ClusterBackend {
         cancel: &CancellationToken,
     ) -> TestOutcome;
 
-    /// The running pods that a selector matches.
+    /// Lists the running pods that match `selector`.
     async fn pods(&self, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown>;
 
-    /// The pods or nodes that a command on this host prints.
+    /// Runs `command` on the host, and looks up the pods or nodes named in its output.
     async fn named_by(&self, command: &str) -> Result<Vec<NodeOrPod>, Unknown>;
 
-    /// Who holds a Lease.
+    /// Returns the current holder of a Lease.
     async fn holder(&self, lease: &str) -> Result<Holder, Unknown>;
 
-    /// The parts of the health check that apply to this cluster, besides its checks.
+    /// Returns the health inspections that apply to this cluster.
     async fn inspections(&self) -> Vec<Inspection>;
 
-    /// Gives every node the pod from which observers send requests.
+    /// Starts a pod on every node, from which observers send in-cluster requests.
     async fn start_observer_pods(&self) -> Result<()>;
 
-    /// Looks once at a part of the cluster.
+    /// Runs one health inspection, without retrying.
     async fn inspect(&self, inspection: Inspection) -> Result<()>;
 
-    /// Stops the writer, and waits until its watch has delivered all acknowledged writes or given
-    /// up.
+    /// Stops writing to the API, then waits until the watch has delivered every acknowledged write
+    /// or given up.
     async fn stop_writing(&self) -> Result<()>;
 
-    /// Reads back all writes to an application, or to the API, and records what is missing.
+    /// Reads back the writes to the application `of`, or to the API if `None`, and records losses.
     async fn audit(&self, of: Option<&str>) -> Result<(), Unknown>;
 }
 
-/// A part of the health check that the observers do not see.
+/// A part of the health check that queries the cluster directly instead of using the observers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Inspection {
-    /// The clocks of the machines agree with the host's.
+    /// The machines' clocks match the host's clock.
     Clocks,
-    /// The container runtime of each node runs.
+    /// The container runtime is running on every node.
     Runtimes,
-    /// The programs of the control plane have been running for a moment.
+    /// The control plane components are running and have not just restarted.
     ControlPlanes,
     /// No connection between etcd members is stuck.
     Peers,
-    /// The cluster's DNS has all its pods.
+    /// The cluster DNS has all of its pods.
     Dns,
-    /// The workloads of the topology and the scenario have all their pods.
+    /// The topology's and the scenario's workloads have all of their pods.
     Workload,
 }
 
 impl Inspection {
-    /// The problem that exists if this part is unhealthy.
+    /// The symptom to report if this inspection fails.
     pub(super) fn symptom(self) -> SymptomKind {
         match self {
             Self::Clocks | Self::Runtimes => SymptomKind::NodeNotReady,
@@ -126,8 +126,8 @@ impl Inspection {
             Self::Clocks => "check the clocks",
             Self::Runtimes => "check the container runtimes",
             Self::ControlPlanes => "check the control planes",
-            Self::Peers => "check the connections of etcd",
-            Self::Dns => "check the DNS",
+            Self::Peers => "check the etcd peer connections",
+            Self::Dns => "check the cluster DNS",
             Self::Workload => "check the workload",
         }
     }

@@ -1,5 +1,5 @@
-//! Why a run did not pass. A cluster that misbehaved is never confused with a harness that could
-//! not do its job.
+//! The engine's error type. [`Failure`] distinguishes a misbehaving cluster (verdict `failed`) from
+//! a problem with Quorate or its host (verdict `error`).
 
 use std::any::Any;
 use std::fmt::Display;
@@ -11,27 +11,27 @@ use quorate_model::record::Span;
 use quorate_model::{Mismatch, Obstacle, Symptom, SymptomKind, Unknown};
 use tokio_util::sync::CancellationToken;
 
-/// The result of a part of a run.
+/// The result of a run, or of one of its phases or steps.
 pub type Result<T, E = Failure> = std::result::Result<T, E>;
 
-/// Why a run did not pass.
+/// The reason that a run did not pass.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Failure {
-    /// The cluster misbehaved.
+    /// A step or the final health check failed because of the cluster.
     Failed(Mismatch),
-    /// The cluster violated an invariant or hid its evidence, whichever step was under way.
+    /// The cluster violated an invariant or prevented its evaluation. Not tied to a step.
     Violated(Mismatch),
-    /// The cluster or its workload was not ready for the first step. The run is broken, because the
-    /// scenario has not done anything yet.
+    /// The cluster or its workload was unhealthy before the first step. The verdict is `error`,
+    /// because nothing has been tested yet.
     Unhealthy(Mismatch),
-    /// Quorate or its host could not do its job.
+    /// Quorate or its host failed, or there were too few observations for a verdict.
     Error(String),
     /// The user stopped the run.
     Interrupted,
 }
 
 impl Failure {
-    /// The verdict of a run that ends this way.
+    /// Returns the verdict of a run that ends with this failure.
     pub fn verdict(&self) -> Verdict {
         match self {
             Self::Failed(_) | Self::Violated(_) => Verdict::Failed,
@@ -40,7 +40,7 @@ impl Failure {
         }
     }
 
-    /// The reason for the verdict, as reports show it.
+    /// Returns the reason that reports show next to the verdict.
     pub fn reason(&self) -> String {
         match self {
             Self::Failed(mismatch) | Self::Violated(mismatch) | Self::Unhealthy(mismatch) => {
@@ -51,7 +51,7 @@ impl Failure {
         }
     }
 
-    /// The symptom, if the cluster is the cause.
+    /// Returns the symptom, if the cluster caused the failure.
     pub fn symptom(&self) -> Option<&Symptom> {
         match self {
             Self::Failed(mismatch) | Self::Violated(mismatch) | Self::Unhealthy(mismatch) => {
@@ -61,7 +61,7 @@ impl Failure {
         }
     }
 
-    /// Adds to the symptom, if the cluster has failed the work that this failure ended.
+    /// Extends the symptom of a [`Failure::Failed`]. Other variants are returned unchanged.
     #[must_use]
     pub fn with(self, symptom: impl Into<Symptom>) -> Self {
         match self {
@@ -70,7 +70,8 @@ impl Failure {
         }
     }
 
-    /// Adds to the reason, unless the failure has nothing to do with the work that it ended.
+    /// Rewrites the reason, typically to add context. Violations and interrupts are returned
+    /// unchanged, because they are unrelated to the operation that they aborted.
     pub fn map(self, reason: impl FnOnce(String) -> String) -> Self {
         match self {
             Self::Failed(failed) => Self::Failed(failed.map(reason)),
@@ -81,7 +82,8 @@ impl Failure {
     }
 }
 
-/// The failure when nobody could look for too long. The run has failed only if the cluster is why.
+/// Builds the failure for a result that stayed unknown, prefixing the reason with `problem`. The
+/// verdict is `failed` if the cluster prevented the observation, and `error` otherwise.
 pub fn unobserved(
     problem: &str,
     Unknown {
@@ -95,18 +97,18 @@ pub fn unobserved(
     }
 }
 
-/// A failure of the cluster.
+/// Builds a [`Failure::Failed`], which blames the cluster.
 pub fn failed(symptom: impl Into<Symptom>, reason: impl Display) -> Failure {
     Failure::Failed(Mismatch::new(reason.to_string()).with(symptom))
 }
 
-/// Turns an error of Quorate or its host into a failure.
+/// Builds a [`Failure::Error`], which blames Quorate or its host.
 pub fn run_error(error: impl Display) -> Failure {
     Failure::Error(error.to_string())
 }
 
-/// Like [`run_error`], but [`Failure::Interrupted`] if the run was interrupted, because errors are
-/// expected then.
+/// Like [`run_error`], but returns [`Failure::Interrupted`] if `cancel` has fired, because
+/// cancellation routinely causes errors.
 pub fn stopped(error: &impl Display, cancel: &CancellationToken) -> Failure {
     if cancel.is_cancelled() {
         Failure::Interrupted
@@ -115,7 +117,7 @@ pub fn stopped(error: &impl Display, cancel: &CancellationToken) -> Failure {
     }
 }
 
-/// Turns a panic into a failure.
+/// Converts a panic payload to a [`Failure::Error`].
 pub fn bug(panic: &(dyn Any + Send)) -> Failure {
     let message = panic
         .downcast_ref::<String>()
@@ -126,11 +128,11 @@ pub fn bug(panic: &(dyn Any + Send)) -> Failure {
             "bug in Quorate: {}",
             message.unwrap_or("panic without a message")
         ),
-        "please report it",
+        "please report this bug",
     ))
 }
 
-/// The event that ends a run with this result.
+/// Builds the final `run-ended` event from the result of a run.
 pub fn last_event(ended: Result<()>) -> EventKind {
     match ended {
         Ok(()) => EventKind::RunEnded {
@@ -146,7 +148,7 @@ pub fn last_event(ended: Result<()>) -> EventKind {
     }
 }
 
-/// Ends a span with the result of its work, and returns the result.
+/// Ends `span` with the verdict of `result`, and returns `result`.
 pub fn end<T>(span: &Span, result: Result<T>) -> Result<T> {
     match &result {
         Ok(_) => span.end(Verdict::Passed, None),
@@ -155,7 +157,8 @@ pub fn end<T>(span: &Span, result: Result<T>) -> Result<T> {
     result
 }
 
-/// Awaits the work of a span, which must be done within a limit, unless the run is interrupted.
+/// Awaits `work`, failing if `cancel` fires or `limit` elapses. The timeout error includes the
+/// latest progress message of `span`.
 pub async fn within<T>(
     limit: Duration,
     span: &Span,

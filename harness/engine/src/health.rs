@@ -1,5 +1,5 @@
-//! The health check: proves that the cluster is healthy, before the first step and again after the last
-//! one.
+//! The health check, which verifies that the cluster works before the first step and again after
+//! the last one.
 
 use std::time::Duration;
 
@@ -17,20 +17,19 @@ use quorate_steps::check::{
 use crate::failure::{Failure, Result, end, run_error};
 use crate::{Engine, Inspection};
 
-/// The time limit for each part of the health check.
-const LIMIT: Duration = Duration::from_secs(180);
-/// The same for a cluster that somebody else built: it should be healthy already.
+/// The timeout for each part of the health check.
+const TIMEOUT: Duration = Duration::from_secs(180);
+/// The timeout for the initial check of an existing cluster, which should already be healthy.
 const TIMEOUT_EXISTING: Duration = Duration::from_secs(60);
-/// The time limit for pods after the last step. If a container failed to start while the API was
-/// down, kubelet waits up to five minutes before it tries again.
+/// The timeout for pods after the last step. If a container failed to start during an API outage,
+/// the kubelet backs off for up to five minutes.
 const TIMEOUT_PODS: Duration = Duration::from_secs(360);
-/// The pause before a failed attempt is repeated.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Waits until the cluster is healthy.
+/// Waits for the cluster to become healthy.
 ///
-/// If the cluster is unhealthy before the first step, the run is broken, because the scenario has
-/// not done anything yet. After the last step ([`Phase::Scenario`]), the run has failed.
+/// An unhealthy cluster gives the verdict `error` before the first step, because nothing has been
+/// tested yet. After the last step ([`Phase::Scenario`]), the verdict is `failed`.
 pub(super) async fn check(engine: &Engine<'_>, phase: Phase) -> Result<()> {
     let health = HealthCheck { engine, phase };
     let (clocks, inspections) = engine
@@ -45,7 +44,8 @@ pub(super) async fn check(engine: &Engine<'_>, phase: Phase) -> Result<()> {
         basics.await?;
         details.await?;
     } else {
-        // No fault has been injected, so the details need not wait. The basics still explain them.
+        // No fault has been injected yet, so run both groups concurrently. A failed basic check
+        // still takes precedence, because it is the likelier root cause.
         let ((), details) = try_join(basics, details.map(Ok)).await?;
         details?;
         engine.backend.start_observer_pods().await?;
@@ -69,11 +69,15 @@ impl HealthCheck<'_> {
             ("check the nodes", Check::new(NodesAre::ALL_READY)),
             ("check the controllers", Check::new(ControllersWorking)),
         ];
-        // The nodes and controllers of a cluster also fail when its etcd does. So all checks end,
-        // and the cause comes first.
+        // An etcd failure also fails the node and controller checks. Let every check finish, and
+        // report the first failure in list order, which puts causes before effects.
         let (clocks, checks) = join(
             join_all(clocks.into_iter().map(|clocks| self.inspect_once(clocks))),
-            join_all(checks.iter().map(|(title, it)| self.expect(title, it))),
+            join_all(
+                checks
+                    .iter()
+                    .map(|(title, check)| self.expect(title, check)),
+            ),
         )
         .await;
         clocks.into_iter().chain(checks).collect()
@@ -82,29 +86,44 @@ impl HealthCheck<'_> {
     async fn details(&self, inspections: Vec<Inspection>) -> Result<()> {
         let cluster = &self.engine.scenario.cluster;
         let network = quorate_steps::check::network_checks(cluster).into_iter();
-        let mut checks: Vec<_> = network.map(|it| ("check the network plugin", it)).collect();
-        checks.extend(self.api_servers().map(|it| ("check the API servers", it)));
-        // In a cluster that somebody else built, the address may belong to a machine that Quorate
-        // does not know.
+        let mut checks: Vec<_> = network
+            .map(|check| ("check the network plugin", check))
+            .collect();
+        checks.extend(
+            self.api_servers()
+                .map(|check| ("check the API servers", check)),
+        );
+        // In an existing cluster, a machine that is not in the cluster file may hold the virtual
+        // IP.
         if cluster.disposable && cluster.virtual_ip.is_some() {
-            checks.push(("check the virtual address", Check::new(VirtualIpHeld)));
+            checks.push(("check the virtual IP", Check::new(VirtualIpHeld)));
         }
         try_join(
-            try_join_all(inspections.into_iter().map(|it| self.inspect(it))),
-            try_join_all(checks.iter().map(|(title, it)| self.expect(title, it))),
+            try_join_all(
+                inspections
+                    .into_iter()
+                    .map(|inspection| self.inspect(inspection)),
+            ),
+            try_join_all(
+                checks
+                    .iter()
+                    .map(|(title, check)| self.expect(title, check)),
+            ),
         )
         .await
         .map(drop)
     }
 
-    /// Each API server must be ready: one that is shutting down still runs, and its node is Ready.
-    /// In a cluster that somebody else built, this host may be unable to reach some of them.
+    /// Returns a check that every API server is ready. Node status is not enough: a node stays
+    /// Ready while its API server shuts down. In an existing cluster, servers that Quorate has
+    /// never reached are skipped.
     fn api_servers(&self) -> Option<Check> {
         let cluster = &self.engine.scenario.cluster;
         let known = &self.engine.monitor.history().known_servers;
-        let masters = cluster.masters().map(|it| it.name.clone());
-        let masters =
-            Vec::from_iter(masters.filter(|it| cluster.disposable || known.contains(it.as_str())));
+        let masters = cluster.masters().map(|master| master.name.clone());
+        let masters = Vec::from_iter(
+            masters.filter(|name| cluster.disposable || known.contains(name.as_str())),
+        );
         (!masters.is_empty()).then(|| {
             let on = Target::Machines(masters);
             Check::new(ApiIs::Ready { on, ready: true })
@@ -130,10 +149,13 @@ impl HealthCheck<'_> {
 
     fn limit(&self) -> Duration {
         let is_existing = self.phase == Phase::BringUp && !self.engine.scenario.cluster.disposable;
-        if is_existing { TIMEOUT_EXISTING } else { LIMIT }
+        if is_existing {
+            TIMEOUT_EXISTING
+        } else {
+            TIMEOUT
+        }
     }
 
-    /// Waits for a check.
     async fn expect(&self, title: &str, check: &Check) -> Result<()> {
         let span = self.span(title);
         let result = self.engine.expect(check, self.limit(), &span).await;
@@ -152,8 +174,8 @@ impl HealthCheck<'_> {
         )
     }
 
-    /// Looks again until all is well or the time is up. The last attempt decides whether the run
-    /// has failed or is broken.
+    /// Retries an inspection until it passes or times out. The last attempt determines whether the
+    /// verdict is `failed` or `error`.
     async fn inspect(&self, inspection: Inspection) -> Result<()> {
         let limit = match (self.phase, inspection) {
             (Phase::Scenario, Inspection::Dns | Inspection::Workload) => TIMEOUT_PODS,
@@ -161,14 +183,14 @@ impl HealthCheck<'_> {
         };
         let limit = limit * slowness();
         let span = self.span(inspection.title());
-        let mut last = run_error("no answer");
+        let mut last = run_error("no response");
         let attempts = async {
             while let Err(failure) = self.engine.backend.inspect(inspection).await {
                 if failure != last {
                     span.progress(failure.reason());
                 }
                 last = failure;
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_INTERVAL).await;
             }
         };
         let result = match self

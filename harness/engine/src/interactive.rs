@@ -13,7 +13,7 @@ use crate::failure::{Failure, Result, run_error};
 use crate::scenario::{Scenario, Step, next_step};
 use crate::{Engine, Monitor, plan};
 
-/// Lets the user control a run. The engine calls at most one of these methods, and only once.
+/// Gives the user control of a run. The engine makes at most one call per run.
 #[async_trait(?Send)]
 pub trait Console: Debug {
     /// Runs typed steps instead of the scenario's steps, and returns the first failure.
@@ -38,7 +38,7 @@ pub struct Controls<'a> {
 }
 
 impl<'a> Controls<'a> {
-    /// Hands the run over to the user. From now on, a violated invariant does not stop the steps.
+    /// Hands the run over to the user. From now on, invariant violations do not abort steps.
     pub(crate) fn open(engine: &'a Engine<'a>) -> Self {
         engine.is_interactive.set(true);
         engine.recorder.record(EventKind::ConsoleOpened);
@@ -51,10 +51,10 @@ impl<'a> Controls<'a> {
         }
     }
 
-    /// Parses a step, and returns it with its warnings. Adds the step's named selectors to `scope`.
+    /// Parses a step and returns it with its warnings. Adds any named selectors to `scope`.
     ///
     /// # Errors
-    /// All errors and warnings about the step.
+    /// Returns all errors and warnings if the step is invalid.
     pub fn parse(&self, node: &Node, scope: &mut Scope) -> Result<(Step, Problems), Problems> {
         next_step(node, scope, &self.monitor.history())
     }
@@ -69,19 +69,20 @@ impl<'a> Controls<'a> {
         self.engine.backend.admit(step).await
     }
 
-    /// Runs an admitted step.
+    /// Runs a step that [`Self::admit`] has accepted.
     ///
     /// `stop` must be a child of [`Self::cancel`]. It aborts a check or a command, but not a fault.
     ///
     /// # Errors
-    /// The step has failed or was stopped.
+    /// The step failed or was stopped.
     pub async fn run(&self, step: &Step, stop: &CancellationToken) -> Result<()> {
         let engine = self.engine;
-        // The session continues after a failure, so `known-failure` must not excuse one.
-        let heading = engine.plan_step(step.to_string(), NO_LINE, step.expects(), None);
+        // Ignore `known-failure`: the session continues after a failed step, so the marker could
+        // hide later failures.
+        let label = engine.plan_step(step.to_string(), NO_LINE, step.expects(), None);
         let outer_stop = engine.stop.replace(stop.clone());
-        let work = engine.as_step(&heading, async |span| {
-            engine.step(heading.index, step, span).await
+        let work = engine.as_step(&label, async |span| {
+            engine.step(label.index, step, span).await
         });
         let result = Box::pin(work).await;
         engine.stop.replace(outer_stop);
@@ -95,8 +96,8 @@ impl<'a> Controls<'a> {
         quorate_diagnosis::diagnose(&self.monitor.history(), None, at)
     }
 
-    /// Reverts all faults, and describes those that could not be reverted. Unlike a `restore` step,
-    /// this includes a fault whose injection failed halfway.
+    /// Reverts all faults, and returns a description of each revert that failed. Unlike a `restore`
+    /// step, this also covers partially injected faults.
     pub async fn revert_all(&self) -> Vec<String> {
         let machines = Vec::from_iter(self.scenario.cluster.machines.keys().cloned());
         self.engine.backend.revert(&machines, &[]).await.failed

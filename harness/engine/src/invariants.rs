@@ -1,4 +1,6 @@
-//! Watches the invariants while the steps run. `verdict` judges them afterwards.
+//! Monitors the scenario's invariants while the steps run. An invariant is either a check, such as
+//! `nodes: ready`, or a threshold, such as `outage-below: 15s`. `verdict` evaluates them at the
+//! end.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::time::Duration;
@@ -17,16 +19,16 @@ use crate::failure::{Failure, Result, end};
 use crate::monitor::Tracked;
 use crate::tracker::{Breach, CheckTracker};
 
-/// An invariant under watch.
+/// The monitoring state of one invariant.
 pub(super) struct WatchedInvariant<'a> {
-    /// Its position in `always`, from 0.
+    /// The zero-based position in `always`.
     index: usize,
     pub(super) always: &'a Always,
-    /// For a check: its tracker, and after the steps another one, which takes only new evidence.
+    /// For a check, its tracker. A second one is added after the steps to get a fresh observation.
     pub(super) trackers: RefCell<Vec<Tracked>>,
-    /// For a limit: up to when it was not violated.
+    /// For a threshold, the time up to which violations have been searched for.
     checked: Cell<Moment>,
-    /// The first time that it did not hold.
+    /// The first breach, if any.
     pub(super) breach: OnceCell<Breach>,
 }
 
@@ -41,18 +43,16 @@ impl<'a> WatchedInvariant<'a> {
         }
     }
 
-    /// Whether it has been violated as its scenario has announced.
+    /// Returns true if the invariant is marked `known-failure` and has been violated.
     pub(super) fn shows_known_failure(&self) -> bool {
         self.always.known_failure.is_some() && matches!(self.breach.get(), Some(Breach::False(_)))
     }
 
-    /// The breach of its check, if it is a check and has one.
+    /// Returns the first breach among the trackers. Always `None` for a threshold.
     fn breach_of_check(&self) -> Option<Breach> {
-        let (breach, tolerance) = self
-            .trackers
-            .borrow()
-            .iter()
-            .find_map(|it| Some((it.borrow().breach.clone()?, it.borrow().tolerance)))?;
+        let (breach, tolerance) = self.trackers.borrow().iter().find_map(|tracked| {
+            Some((tracked.borrow().breach.clone()?, tracked.borrow().tolerance))
+        })?;
         Some(match breach {
             Breach::False(violation) => Breach::False(Violation {
                 message: format!(
@@ -63,13 +63,13 @@ impl<'a> WatchedInvariant<'a> {
             }),
             Breach::Unobserved(unknown) => {
                 let time = format_duration(tolerance);
-                let reason = format!("nobody could tell for {time}: {}", unknown.reason);
+                let reason = format!("the result was unknown for {time}: {}", unknown.reason);
                 Breach::Unobserved(Unknown { reason, ..unknown })
             }
         })
     }
 
-    /// The failure of a run that has violated the invariant. `details` add to its declared symptom.
+    /// Builds the failure for a violation. `details` extends the invariant's declared symptom.
     pub(super) fn violated(&self, reason: String, details: impl Into<Symptom>) -> Failure {
         let symptom = self.always.invariant.symptom().with(details);
         Failure::Violated(
@@ -79,7 +79,7 @@ impl<'a> WatchedInvariant<'a> {
         )
     }
 
-    /// The failure of a run in which nobody could judge it.
+    /// Builds the failure for an invariant that could not be evaluated.
     pub(super) fn inconclusive(&self, unknown: &Unknown) -> Failure {
         let reason = format!("cannot evaluate `{}`: {}", self.always, unknown.reason);
         match unknown.obstacle {
@@ -88,8 +88,8 @@ impl<'a> WatchedInvariant<'a> {
         }
     }
 
-    /// The failure that its breach gives to the step under way. A violation has no details here,
-    /// because its number is still growing.
+    /// Returns the failure that aborts the current step, if there is a breach. The message omits
+    /// the measurement, because an outage may still be growing.
     pub(super) fn failure(&self) -> Option<Failure> {
         Some(match self.breach.get()? {
             Breach::False(violation) => self.violated(
@@ -102,7 +102,7 @@ impl<'a> WatchedInvariant<'a> {
 }
 
 impl Engine<'_> {
-    /// Begins to watch the invariants, and waits for the first evidence of each.
+    /// Starts monitoring the invariants, and waits for a first observation of each.
     pub(super) async fn watch_invariants(&self) -> Result<()> {
         if self.invariants.is_empty() {
             return Ok(());
@@ -112,7 +112,7 @@ impl Engine<'_> {
             always, trackers, ..
         } in &self.invariants
         {
-            // A known failure that is there before the first step has not been reproduced.
+            // A known failure counts as reproduced only if the check passed first.
             let tracker = if always.starts_up() || always.known_failure.is_some() {
                 CheckTracker::once_true
             } else {
@@ -122,56 +122,63 @@ impl Engine<'_> {
                 always
                     .invariant
                     .check()
-                    .map(|it| self.track_check(it, tracker)),
+                    .map(|check| self.track_check(check, tracker)),
             ));
         }
         self.backend.refresh();
         let seen = async {
-            // An application that may start later counts at once if it works already.
+            // Invariants with a start-up exception may be false for now. Still wait for an
+            // observation, so that an application that is already up is monitored from the start.
             self.wait(TOLERANCE * slowness(), |history| {
                 let mut all = self.invariants.iter();
-                all.all(|it| match self.all_clients_succeeded(it, history) {
-                    Evaluation::True => true,
-                    Evaluation::False(_) => it.always.starts_up(),
-                    Evaluation::Unknown(_) => false,
-                })
+                all.all(
+                    |watched| match self.all_clients_succeeded(watched, history) {
+                        Evaluation::True => true,
+                        Evaluation::False(_) => watched.always.starts_up(),
+                        Evaluation::Unknown(_) => false,
+                    },
+                )
                 .then_some(())
             })
             .await?;
-            self.await_first_success(Duration::ZERO, |it| !it.starts_up())
+            self.await_first_success(Duration::ZERO, |always| !always.starts_up())
                 .await
         };
         end(&span, seen.await)
     }
 
-    /// Waits until every start-up is over. A fault that came earlier would go unnoticed.
+    /// Waits until every invariant with `except: { during: start-up }` has held once. The effect of
+    /// a fault injected before then would go unnoticed.
     pub(super) async fn await_start_up(&self) -> Result<()> {
         self.await_first_success(TOLERANCE * slowness(), Always::starts_up)
             .await
     }
 
-    /// Waits until these invariants have been seen to hold. Otherwise the scenario cannot test
-    /// them, and the run is broken.
+    /// Waits until every invariant that matches `filter` has held once. A timeout is an `error`,
+    /// because the scenario cannot test an invariant that never held.
     async fn await_first_success(
         &self,
-        limit: Duration,
-        is_meant: fn(&Always) -> bool,
+        timeout: Duration,
+        filter: fn(&Always) -> bool,
     ) -> Result<()> {
-        let mut lack = None;
-        self.wait(limit, |history| {
-            let mut meant = self.invariants.iter().filter(|it| is_meant(it.always));
-            lack = meant.find_map(|watched| {
+        let mut problem = None;
+        self.wait(timeout, |history| {
+            let mut matching = self
+                .invariants
+                .iter()
+                .filter(|watched| filter(watched.always));
+            problem = matching.find_map(|watched| {
                 let worked = self.all_clients_succeeded(watched, history);
                 Some(format!(
-                    "cannot watch `{}`: {}",
+                    "cannot monitor `{}`: {}",
                     watched.always,
                     worked.reason()?
                 ))
             });
-            lack.is_none().then_some(())
+            problem.is_none().then_some(())
         })
         .await?;
-        lack.map_or(Ok(()), |lack| Err(Failure::Error(lack)))
+        problem.map_or(Ok(()), |problem| Err(Failure::Error(problem)))
     }
 
     fn all_clients_succeeded(
@@ -192,7 +199,7 @@ impl Engine<'_> {
         tracker.latest.clone()
     }
 
-    /// The time from the first step until now.
+    /// Returns the measurement window from the first step until now.
     pub(super) fn window_so_far(&self, history: &History) -> Window {
         Window {
             from: self.steps_began.get().unwrap_or(history.now),
@@ -215,40 +222,40 @@ impl Engine<'_> {
         }
     }
 
-    /// Fails if the breach of an invariant ends the steps. A known failure does that only on a
-    /// cluster of the user's, which must not get worse.
-    pub(super) fn no_breach(&self, history: &History) -> Result<()> {
+    /// Fails if an invariant has been breached. A known failure aborts the steps only on an
+    /// existing cluster, where further faults could do more damage.
+    pub(super) fn require_no_breach(&self, history: &History) -> Result<()> {
         if self.is_interactive.get() {
             return Ok(());
         }
-        self.note_breaches(history);
+        self.record_breaches(history);
         let is_existing = !self.scenario.cluster.disposable;
         let mut fatal = self
             .invariants
             .iter()
-            .filter(|it| is_existing || !it.shows_known_failure());
+            .filter(|watched| is_existing || !watched.shows_known_failure());
         fatal
             .find_map(WatchedInvariant::failure)
             .map_or(Ok(()), Err)
     }
 
-    /// Looks for new breaches, and records the violations among them.
-    pub(super) fn note_breaches(&self, history: &History) {
+    /// Detects new breaches, and records an event for each violation.
+    pub(super) fn record_breaches(&self, history: &History) {
         for watched in self
             .invariants
             .iter()
-            .filter(|it| it.breach.get().is_none())
+            .filter(|watched| watched.breach.get().is_none())
         {
             if let Some(breach) = watched
                 .breach_of_check()
                 .or_else(|| self.breach_of_threshold(watched, history))
             {
-                self.note_breach(watched, breach);
+                self.record_breach(watched, breach);
             }
         }
     }
 
-    pub(super) fn note_breach(&self, watched: &WatchedInvariant<'_>, breach: Breach) {
+    pub(super) fn record_breach(&self, watched: &WatchedInvariant<'_>, breach: Breach) {
         watched.breach.get_or_init(|| {
             if let Breach::False(violation) = &breach {
                 self.recorder.record(EventKind::Violation {
@@ -267,13 +274,14 @@ impl Engine<'_> {
         watched: &WatchedInvariant<'_>,
         history: &History,
     ) -> Option<Breach> {
-        // A fault is recorded when it is verified. Until then, nobody knows what is left out.
+        // A fault is recorded only after verification. Until then, the periods that `except`
+        // excludes are unknown.
         if self.steps_began.get().is_none() || history.injection.is_some() {
             return None;
         }
-        let limit = self.threshold(watched, history, self.window_so_far(history));
-        // More requests may end at the very same time.
+        let threshold = self.threshold(watched, history, self.window_so_far(history));
+        // More requests may complete with the current timestamp, so recheck it next time.
         let checked = watched.checked.replace(history.now.just_before());
-        limit.violation_since(checked).map(Breach::False)
+        threshold.violation_since(checked).map(Breach::False)
     }
 }

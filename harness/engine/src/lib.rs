@@ -1,19 +1,22 @@
-//! Runs the steps of a scenario on a cluster that is up, and decides the verdict. It knows the
-//! cluster only as a [`ClusterBackend`] and by its events, so verdicts can be tested without machines.
+//! Runs a scenario's steps against a running cluster and decides the verdict.
 //!
-//! [`scenario`] reads the steps, and [`plan`] refuses those that cannot work.
+//! [`scenario`] parses the steps, and [`plan`] validates them before any machine starts. The runner
+//! then calls [`Engine::check_health`], followed by [`Engine::run`], which:
 //!
-//! `monitor` follows the events, and a `tracker` says what they mean for one check. `health` proves
-//! the cluster healthy, `invariants` watches `always`, `selector` turns targets into machines, and
-//! `on_demand` runs the tests that some checks need. `server` takes the steps that a Rust test asks
-//! for with a `request`, and `interactive` those that the user types in a [`Console`].
-//! `verdict` ends the run.
+//! 1. Starts monitoring the scenario's `always` entries (`invariants`).
+//! 2. Runs the steps, which come from a scenario file, a Rust test ([`StepServer`]) or the user
+//!    ([`Console`]). `selector` resolves targets such as `etcd-leader` to machines.
+//! 3. Repeats the health check (`health`), unless a fault is still active.
+//! 4. Evaluates the invariants and returns the result (`verdict`).
 //!
-//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
+//! The engine acts through a [`ClusterBackend`] and observes the cluster through recorded events,
+//! so verdicts can be tested without machines. The [`Monitor`] builds a history from those events.
+//!
+//! This crate is internal to Quorate and has no stable API. To write tests, use `quorate`.
 
 #![allow(
     rustdoc::private_intra_doc_links,
-    reason = "maintainers read it with `--document-private-items`"
+    reason = "these docs are built with `--document-private-items`"
 )]
 
 mod backend;
@@ -64,50 +67,49 @@ use tracker::{Breach, CheckTracker};
 
 use crate::scenario::{Action, Scenario, Step, StepSource};
 
-/// How long a step whose time is up waits for requests that are under way.
+/// How long a step that has timed out keeps waiting for in-flight requests.
 const PENDING_REQUESTS_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A scenario and the cluster that it runs on.
+/// Runs one scenario against one cluster.
 pub struct Engine<'a> {
     scenario: &'a Scenario,
     backend: &'a dyn ClusterBackend,
     monitor: &'a Monitor,
     recorder: &'a Recorder,
     cancel: &'a CancellationToken,
-    /// Stops the check or the command that is under way. `cancel` cancels it too.
+    /// Cancels the current check or command. Cancelling `cancel` also cancels this token.
     stop: RefCell<CancellationToken>,
     console: Option<&'a dyn Console>,
-    /// Whether a person takes the steps. A violated invariant does not stop them.
+    /// Whether the console has been opened. Invariant violations do not abort typed steps.
     is_interactive: Cell<bool>,
-    /// Whether the invariants are no longer watched.
+    /// Whether the measurement window for invariants has ended.
     is_closed: Cell<bool>,
-    /// How many steps have been recorded.
-    planned: Cell<usize>,
-    /// The seed of random choices.
+    /// The number of steps recorded so far, which is also the index of the next one.
+    step_count: Cell<usize>,
+    /// The seed for random selectors such as `one-master`.
     seed: u64,
     invariants: Vec<WatchedInvariant<'a>>,
-    /// When the first step began.
     steps_began: Cell<Option<Moment>>,
-    /// Once a step has failed: whether its scenario has announced that.
+    /// Set by the first step that fails: whether that step is marked `known-failure`.
     step_failed_as_known: OnceCell<bool>,
-    /// For each step that has injected a fault into chosen machines, the step that has chosen them.
+    /// Maps the index of a fault step to the index of the step whose selector picked its machines.
     selecting_steps: RefCell<BTreeMap<usize, usize>>,
-    /// What tests could not try on this cluster.
+    /// Features that on-demand tests had to skip. Each is reported once.
     untried: RefCell<BTreeSet<String>>,
-    /// The targets that a search has found, such as `node-of role=primary`.
+    /// Selectors that have matched at least once, such as `node-of role=primary`.
     found_targets: RefCell<BTreeSet<String>>,
-    /// The index of the master at which `next-master` goes on.
-    turn: Cell<usize>,
-    /// Shared by each `hold` whose check has not been true yet.
+    /// The index of the master that `next-master` tries first.
+    next_master_index: Cell<usize>,
+    /// Read-locked by each `hold` step until its check first passes. See [`Self::await_holds`].
     settling: RwLock<()>,
 }
 
-/// How reports name a step.
+/// Identifies a step in reports, for example `step 2 (line 14, kill master2)`.
 #[derive(Debug, Clone)]
 struct StepLabel {
-    /// Its index, from 0.
+    /// The zero-based step index.
     index: usize,
-    /// Its line, from 1, or [`NO_LINE`].
+    /// The one-based source line, or [`NO_LINE`].
     line: u32,
     title: String,
     is_known_to_fail: bool,
@@ -128,8 +130,8 @@ impl fmt::Display for StepLabel {
     }
 }
 
-/// Records the steps and the invariants of a scenario, so that reports also list those that were
-/// not reached.
+/// Records a scenario's steps and invariants in advance, so that reports can also list the ones
+/// that the run never reached.
 pub fn record_plan(scenario: &Scenario, recorder: &Recorder) {
     for (index, step) in scenario.planned_steps().iter().enumerate() {
         recorder.record(EventKind::StepPlanned {
@@ -160,23 +162,23 @@ fn record_known_failure(of: ScenarioPart, link: Option<&str>, recorder: &Recorde
     }
 }
 
-/// The event that announces the work on these machines.
+/// Builds the event that marks the start of an injection or revert on the machines `on`.
 fn injection_began(verb: &FaultAction, on: &[MachineName]) -> EventKind {
-    let names_if = |is_hit: bool| {
+    let machine_names_if = |is_hit: bool| {
         on.iter()
             .filter(|_| is_hit)
             .map(ToString::to_string)
             .collect()
     };
     EventKind::InjectionBegan {
-        machines: names_if(!verb.hits_only_pods() && !verb.reverts()),
-        pods_on: names_if(verb.hits_only_pods() && verb.lasts()),
+        machines: machine_names_if(!verb.hits_only_pods() && !verb.reverts()),
+        pods_on: machine_names_if(verb.hits_only_pods() && verb.lasts()),
         halts: verb.halts() || verb.powers_off(),
     }
 }
 
 impl<'a> Engine<'a> {
-    /// An engine that has not taken a step yet.
+    /// Creates an engine. `seed` determines which machines random selectors pick.
     pub fn new(
         scenario: &'a Scenario,
         backend: &'a dyn ClusterBackend,
@@ -195,7 +197,7 @@ impl<'a> Engine<'a> {
             console: None,
             is_interactive: Cell::default(),
             is_closed: Cell::default(),
-            planned: Cell::new(scenario.planned_steps().len()),
+            step_count: Cell::new(scenario.planned_steps().len()),
             seed,
             invariants: scenario
                 .always
@@ -208,25 +210,26 @@ impl<'a> Engine<'a> {
             selecting_steps: RefCell::default(),
             untried: RefCell::default(),
             found_targets: RefCell::default(),
-            turn: Cell::default(),
+            next_master_index: Cell::default(),
             settling: RwLock::default(),
         }
     }
 
-    /// Gives it the console for a scenario whose steps may come from there.
+    /// Sets the console, which replaces the scenario's steps or opens after a failure.
     #[must_use]
     pub fn with_console(self, console: Option<&'a dyn Console>) -> Self {
         Self { console, ..self }
     }
 
-    /// Waits until the cluster is healthy, before the first step.
+    /// Waits for the cluster to become healthy. Call this before [`Self::run`].
     pub async fn check_health(&self) -> Result<()> {
         self.monitor
             .follow(health::check(self, Phase::BringUp))
             .await
     }
 
-    /// Runs the steps, repeats the health check, and judges the invariants.
+    /// Runs `steps` while monitoring the invariants, repeats the health check, and returns the
+    /// result of the run. `steps` is usually [`Self::take_all`] or [`StepServer::serve`].
     pub async fn run(&self, steps: impl Future<Output = Result<()>>) -> Result<()> {
         let checks: Vec<&Check> = self
             .scenario
@@ -246,25 +249,26 @@ impl<'a> Engine<'a> {
             self.await_start_up().await
         };
         let watched = async {
-            // A command of the user's goes on after a violation, but the log must say when it happened.
-            let noting = self.monitor.find(|history| {
-                self.note_breaches(history);
+            // A `run` command keeps running after a violation, so record violations concurrently to
+            // give them accurate timestamps.
+            let recording = self.monitor.find(|history| {
+                self.record_breaches(history);
                 None
             });
             let ended = tokio::select! {
                 biased;
                 ended = work => ended,
-                never = noting => never,
+                never = recording => never,
             };
             self.close(ended).await
         };
         let evaluated = async {
-            let closing = Box::pin(self.test_during(&checks, watched)).await;
-            if self.has_unexpected_failure(&closing.ended) {
-                self.open_console_on_failure(&closing.ended).await;
+            let final_state = Box::pin(self.with_on_demand_tests(&checks, watched)).await;
+            if self.has_unexpected_failure(&final_state.ended) {
+                self.open_console_on_failure(&final_state.ended).await;
             }
-            let verdict = self.evaluate(closing).await;
-            // Some failures, such as lost writes, show only now.
+            let verdict = self.evaluate(final_state).await;
+            // Some failures, such as lost writes, are detected only during evaluation.
             if !self.scenario.has_known_failure() {
                 self.open_console_on_failure(&verdict).await;
             }
@@ -273,7 +277,7 @@ impl<'a> Engine<'a> {
         self.monitor.follow(evaluated).await
     }
 
-    /// Opens the console if the run has failed and the user has asked for that, but only once.
+    /// Opens the console after a failure, unless it was opened before or the run was interrupted.
     async fn open_console_on_failure(&self, ended: &Result<()>) {
         if let (Some(console), Err(failure)) = (self.console, ended)
             && !self.is_interactive.get()
@@ -283,36 +287,41 @@ impl<'a> Engine<'a> {
         }
     }
 
-    /// Starts the clients of invariants, and those whose connection must be open before a fault.
-    /// Others wait for their step: if one looks up a Service before it exists, the cluster's DNS
-    /// caches the negative answer for 30 s.
+    /// Starts the clients that invariants use, and those that must connect before the first fault.
+    ///
+    /// Other clients start with their step. If a client looked up a Service before the Service
+    /// existed, the cluster DNS would cache the negative response for 30 s.
     fn start_clients(&self, invariants: &[&Check]) -> Result<()> {
         let always = invariants.iter().flat_map(|check| check.spec().apps);
-        let reused = self.scenario.apps().into_iter().filter(|it| it.is_reused());
+        let reused = self
+            .scenario
+            .apps()
+            .into_iter()
+            .filter(|app| app.is_reused());
         always
             .chain(reused)
             .try_for_each(|app| self.backend.use_app(app))
     }
 
-    /// Takes the steps of a scenario file, or those that are typed instead.
+    /// Runs the scenario's steps in order, or hands over to the console if they come from there.
     pub async fn take_all(&self) -> Result<()> {
         if let (Some(console), StepSource::Console) = (self.console, self.scenario.steps_from) {
             return console.instead_of_steps(Controls::open(self)).await;
         }
         for (index, step) in self.scenario.planned_steps().iter().enumerate() {
-            let heading = StepLabel {
+            let label = StepLabel {
                 index,
                 line: step.line(),
                 title: step.to_string(),
                 is_known_to_fail: step.known_failure.is_some(),
             };
-            self.as_step(&heading, async |span| self.step(index, step, span).await)
+            self.as_step(&label, async |span| self.step(index, step, span).await)
                 .await?;
         }
         Ok(())
     }
 
-    /// Records a step that has arrived during the run.
+    /// Records a step that a Rust test or the console submitted during the run.
     fn plan_step(
         &self,
         title: String,
@@ -320,7 +329,7 @@ impl<'a> Engine<'a> {
         expects: Option<String>,
         known_failure: Option<&str>,
     ) -> StepLabel {
-        let index = self.planned.replace(self.planned.get() + 1);
+        let index = self.step_count.replace(self.step_count.get() + 1);
         self.recorder.record(EventKind::StepPlanned {
             step: index,
             title: title.clone(),
@@ -336,25 +345,25 @@ impl<'a> Engine<'a> {
         }
     }
 
-    /// Does some work as a step of the run: it has a span, and its failure names it.
+    /// Runs `work` in the span of a step, and prefixes any failure with the step's label.
     async fn as_step<T>(
         &self,
-        heading: &StepLabel,
+        label: &StepLabel,
         work: impl AsyncFnOnce(&Span) -> Result<T>,
     ) -> Result<T> {
-        let title = heading.title.clone();
+        let title = label.title.clone();
         let span = self
             .recorder
-            .span_about(Phase::Scenario, title, SpanOf::Step(heading.index));
+            .span_about(Phase::Scenario, title, SpanOf::Step(label.index));
         let ended = end(&span, work(&span).await);
         if let Err(Failure::Failed(_)) = ended {
             self.step_failed_as_known
-                .get_or_init(|| heading.is_known_to_fail);
+                .get_or_init(|| label.is_known_to_fail);
         }
         ended.map_err(|failure| {
             failure
-                .with(ScenarioPart::Step(heading.index))
-                .map(|reason| format!("{heading}: {reason}"))
+                .with(ScenarioPart::Step(label.index))
+                .map(|reason| format!("{label}: {reason}"))
         })
     }
 
@@ -372,12 +381,12 @@ impl<'a> Engine<'a> {
         }
         let active = active.join(", ");
         self.recorder.notice(format!(
-            "the cluster was not checked after the last step, because these faults are still active: {active}"
+            "skipped the final health check because faults are still active: {active}"
         ));
         Ok(())
     }
 
-    /// Returns the machines of the step's fault, if it is one.
+    /// Runs one step. For a fault, returns the affected machines; otherwise, an empty list.
     async fn step(&self, index: usize, step: &Step, span: &Span) -> Result<Vec<MachineName>> {
         if (step.fault().is_some() || step.upgrade().is_some()) && !self.is_closed.get() {
             self.await_start_up().await?;
@@ -396,37 +405,38 @@ impl<'a> Engine<'a> {
             Action::Run(procedure) => self.run_step(index, procedure, span).await?,
             Action::Fault(fault) => machines = self.inject(index, fault, span).await?,
         }
-        self.no_breach(&self.monitor.history())?;
-        self.end_turn();
+        self.require_no_breach(&self.monitor.history())?;
+        self.advance_next_master();
         Ok(machines)
     }
 
-    /// Waits until a check is true.
+    /// Runs an `expect` step: waits up to `within` for `check` to pass.
     async fn expect(&self, check: &Check, within: Duration, span: &Span) -> Result<()> {
         let tracked = self.track_check(check, CheckTracker::once_true);
-        self.test_during(&[check], self.await_true(check, &tracked, within, span))
+        self.with_on_demand_tests(&[check], self.await_true(check, &tracked, within, span))
             .await
     }
 
-    /// Fails unless a check is true from its first answer on, for some time.
+    /// Runs a `hold` step: `check` must pass on its first conclusive result and stay true for
+    /// `time`.
     async fn hold(&self, step: usize, check: &Check, time: Duration, span: &Span) -> Result<()> {
         let tracked = self.track_check(check, CheckTracker::at_once);
         let held = async {
             let settling = self.settling.read().await;
-            span.progress("waiting for the first evidence");
-            self.await_answer(check, &[&tracked]).await?;
-            span.progress("true so far");
+            span.progress("waiting for the first observation");
+            self.await_trackers(check, &[&tracked]).await?;
+            span.progress("passing so far");
             drop(settling);
             self.wait(time, |_| self.check_breach(check, &tracked))
                 .await?
                 .map_or(Ok(()), Err)?;
-            // Nobody may have looked for a while, so new evidence must confirm it.
+            // The latest observation may be stale, so confirm the check with a fresh one.
             let confirmation = self.track_check(check, CheckTracker::at_once);
             let CheckSpec { apps, uses_api, .. } = check.spec();
             self.await_requests(apps, uses_api).await?;
-            self.await_answer(check, &[&tracked, &confirmation]).await
+            self.await_trackers(check, &[&tracked, &confirmation]).await
         };
-        let held = self.test_during(&[check], held).await;
+        let held = self.with_on_demand_tests(&[check], held).await;
         let duration = tracked.borrow().unobserved;
         if !duration.is_zero() {
             self.recorder
@@ -435,8 +445,8 @@ impl<'a> Engine<'a> {
         held
     }
 
-    /// Waits for the requests that these clients have sent so far. `with_api` adds the usual clients of the
-    /// API. A request that hangs is recorded only when its time is up.
+    /// Waits until the in-flight requests of `apps` are recorded, and those of the default API
+    /// clients if `with_api` is set. A hung request is not recorded until it times out.
     async fn await_requests<'b>(
         &self,
         apps: impl IntoIterator<Item = &'b App>,
@@ -445,7 +455,7 @@ impl<'a> Engine<'a> {
         let mut clients = Vec::from_iter(apps.into_iter().cloned());
         if with_api {
             let balancers = self.scenario.cluster.balancers();
-            clients.extend(balancers.map(|it| App::ApiFromWorker(it.name.clone())));
+            clients.extend(balancers.map(|balancer| App::ApiFromWorker(balancer.name.clone())));
             clients.push(App::API);
         }
         tokio::select! {
@@ -455,29 +465,32 @@ impl<'a> Engine<'a> {
         }
     }
 
-    /// Waits until all trackers of a check have seen it true. Fails if one is breached.
-    async fn await_answer(&self, check: &Check, all: &[&Tracked]) -> Result<()> {
+    /// Waits until every tracker has seen `check` pass. Fails on a breach or a timeout.
+    async fn await_trackers(&self, check: &Check, trackers: &[&Tracked]) -> Result<()> {
         let answered = self.wait(2 * self.tolerance(check), |_| {
-            match all.iter().find_map(|it| self.check_breach(check, it)) {
+            match trackers
+                .iter()
+                .find_map(|tracked| self.check_breach(check, tracked))
+            {
                 Some(failure) => Some(Err(failure)),
-                None => all
+                None => trackers
                     .iter()
-                    .all(|it| it.borrow().first_true.is_some())
+                    .all(|tracked| tracked.borrow().first_true.is_some())
                     .then_some(Ok(())),
             }
         });
         answered
             .await?
-            .unwrap_or_else(|| Err(self.unmet(check, &all[all.len() - 1].borrow())))
+            .unwrap_or_else(|| Err(self.unmet(check, &trackers[trackers.len() - 1].borrow())))
     }
 
-    /// Waits until the check of every `hold` that is under way has been true. It would not notice a
-    /// short fault before that.
+    /// Waits until the check of every running `hold` step has passed once. A `hold` could miss a
+    /// short fault that is injected earlier.
     async fn await_holds(&self) {
         drop(self.settling.write().await);
     }
 
-    /// Tracks a check, by what the observers see from now on.
+    /// Starts tracking `check`. Only observations made from now on count.
     fn track_check(
         &self,
         check: &Check,
@@ -492,7 +505,7 @@ impl<'a> Engine<'a> {
         tracked
     }
 
-    /// For how long a check that must hold may be without evidence.
+    /// Returns how long the result of a `hold` or `always` check may remain unknown.
     fn tolerance(&self, check: &Check) -> Duration {
         let for_writes = match check.spec().awaits_writes {
             true => PENDING_REQUESTS_TIMEOUT + self.scenario.next_write_timeout(),
@@ -501,7 +514,7 @@ impl<'a> Engine<'a> {
         TOLERANCE.max(for_writes) * slowness()
     }
 
-    /// Waits until a check has been true. The span reports what is still missing.
+    /// Waits up to `within` for `check` to pass, and reports why it has not as progress on `span`.
     async fn await_true(
         &self,
         check: &Check,
@@ -526,8 +539,8 @@ impl<'a> Engine<'a> {
         if seen.is_some() {
             return Ok(());
         }
-        // Requests that hang are still under way. If they fail, the cluster was too slow, not the
-        // time too short.
+        // Hung requests may still be in flight. Wait for their outcome: if they fail, the cluster
+        // is at fault, and the result must not be a "timeout too short" error.
         let unmet = self.unmet(check, &tracked.borrow());
         let is_early = || {
             matches!(
@@ -538,8 +551,8 @@ impl<'a> Engine<'a> {
                 })
             )
         };
-        let patience = PENDING_REQUESTS_TIMEOUT + self.scenario.next_write_timeout();
-        self.wait(patience * slowness(), |_| (!is_early()).then_some(()))
+        let grace = PENDING_REQUESTS_TIMEOUT + self.scenario.next_write_timeout();
+        self.wait(grace * slowness(), |_| (!is_early()).then_some(()))
             .await?;
         let tracker = tracked.borrow();
         Err(if tracker.first_true.is_some() {
@@ -549,54 +562,55 @@ impl<'a> Engine<'a> {
         })
     }
 
-    /// Fails if Quorate did not run when a time limit ended, or for a quarter of it.
+    /// Returns an error if the host stalled Quorate at `deadline`, or for more than a quarter of
+    /// the timeout `within`. The timeout then says nothing about the cluster.
     fn require_no_stall(&self, deadline: Moment, within: Duration) -> Result<()> {
         let history = self.monitor.history();
         let stalled = history.stalled(deadline - within, deadline);
         if history.has_stalled(deadline, deadline) || stalled > within / 4 {
             return Err(run_error(
-                "the host did not let Quorate run for a part of this time",
+                "Quorate was stalled on the host for part of this step",
             ));
         }
         Ok(())
     }
 
-    /// The failure of a check that was not seen to be true in time.
+    /// Builds the failure for a check that did not pass before its timeout.
     fn unmet(&self, check: &Check, tracker: &CheckTracker) -> Failure {
         let since = self.monitor.evaluated().clock.show(tracker.latest_since);
         match &tracker.latest {
             Evaluation::Unknown(unknown) if unknown.obstacle == Obstacle::TooEarly => {
                 let needed = PENDING_REQUESTS_TIMEOUT + self.scenario.next_write_timeout();
                 let fix = format!(
-                    "give this check at least {}",
+                    "allow at least {} for this check",
                     format_duration(needed.max(TOLERANCE))
                 );
                 Failure::Error(format!(
-                    "the time was too short to tell: {}; {fix}",
+                    "timed out before the check could be evaluated: {}; {fix}",
                     unknown.reason
                 ))
             }
-            Evaluation::Unknown(unknown) => unobserved("nobody could tell", unknown.clone()),
+            Evaluation::Unknown(unknown) => unobserved("the result was unknown", unknown.clone()),
             Evaluation::False(mismatch) => failed(
                 mismatch.symptom.clone(),
                 format!("{} (since {since})", mismatch.reason),
             ),
             Evaluation::True => failed(
                 check.symptom(),
-                format!("it became true too late, at {since}"),
+                format!("the check passed only after the timeout, at {since}"),
             ),
         }
         .with(check.symptom())
     }
 
-    /// The failure of a check that must stay true, if it has not.
+    /// Returns a failure if a `hold` check has been false, or unknown for too long.
     fn check_breach(&self, check: &Check, tracked: &Tracked) -> Option<Failure> {
         let tracker = tracked.borrow();
         let failure = match tracker.breach.clone()? {
             Breach::False(violation) => failed(violation.symptom, violation.message),
             Breach::Unobserved(unknown) => unobserved(
                 &format!(
-                    "nobody could tell for {}",
+                    "the result was unknown for {}",
                     format_duration(tracker.tolerance)
                 ),
                 unknown,
@@ -605,8 +619,8 @@ impl<'a> Engine<'a> {
         Some(failure.with(check.symptom()))
     }
 
-    /// Waits until `find` finds something, or the time is up. Fails if an invariant is breached or
-    /// the run is interrupted.
+    /// Waits until `find` returns a value, or returns `None` after `limit`. Fails if an invariant
+    /// is breached or the run is interrupted.
     async fn wait<T>(
         &self,
         limit: Duration,
@@ -619,7 +633,7 @@ impl<'a> Engine<'a> {
         }
     }
 
-    /// Waits until the run is interrupted, or an invariant is breached.
+    /// Resolves when the current step is cancelled or an invariant is breached.
     async fn aborted(&self) -> Failure {
         let stop = self.stop.borrow().clone();
         tokio::select! {
@@ -629,10 +643,10 @@ impl<'a> Engine<'a> {
         }
     }
 
-    /// Waits until an invariant is breached.
+    /// Resolves when the breach of an invariant must abort the steps.
     async fn breach(&self) -> Failure {
         self.monitor
-            .find(|history| self.no_breach(history).err())
+            .find(|history| self.require_no_breach(history).err())
             .await
     }
 
@@ -646,7 +660,7 @@ impl<'a> Engine<'a> {
             Some(target) => {
                 let on = self.machines(index, target, span).await?;
                 let spared = match &procedure.repairs_selection {
-                    Some(choice) => self.faults_of_other_selections(choice, &on),
+                    Some(selection) => self.faults_of_other_selections(selection, &on),
                     None => Vec::new(),
                 };
                 self.expect_repaired(&on, &spared).await
@@ -655,8 +669,8 @@ impl<'a> Engine<'a> {
         }
     }
 
-    /// Runs the procedure of a step. A violated invariant stops an upgrade, but not a command of
-    /// the user's: that could leave their cluster half changed.
+    /// Runs a command or an upgrade. An invariant violation cancels an upgrade but not a user's
+    /// command, because interrupting the command could leave the cluster half modified.
     async fn run_procedure(
         &self,
         step: usize,
@@ -672,10 +686,11 @@ impl<'a> Engine<'a> {
                 work.await
             }
         };
-        self.no_breach(&self.monitor.history()).and(ended)
+        self.require_no_breach(&self.monitor.history()).and(ended)
     }
 
-    /// Fails if machines still had a fault that is not `spared`. They have no such fault afterwards.
+    /// Verifies that a `run` step with `repairs` ended all faults on `on` except the `spared` ones.
+    /// Any that remain are reverted, and the step fails.
     async fn expect_repaired(&self, on: &[MachineName], spared: &[FaultAction]) -> Result<()> {
         let RevertedFaults {
             reverted,
@@ -689,7 +704,7 @@ impl<'a> Engine<'a> {
         if !reverted.is_empty() {
             return Err(crate::failure::failed(
                 SymptomKind::CommandFailed,
-                format!("not repaired: {}", reverted.join(", ")),
+                format!("faults not repaired: {}", reverted.join(", ")),
             ));
         }
         if !missed.is_empty() {
@@ -698,7 +713,7 @@ impl<'a> Engine<'a> {
         Ok(())
     }
 
-    /// Injects or reverts a fault, and returns the machines.
+    /// Injects or reverts a fault, and returns the affected machines.
     async fn inject(&self, step: usize, fault: &Fault, span: &Span) -> Result<Vec<MachineName>> {
         let Fault {
             verb,
@@ -710,15 +725,16 @@ impl<'a> Engine<'a> {
         let injected = tokio::time::timeout(deadline, async {
             let mut verb = verb.in_step(step);
             let on = match &mut verb.from {
-                Some(from) => self.sides(step, target, from, span).await?,
+                Some(from) => self.partition_sides(step, target, from, span).await?,
                 None => self.machines(step, target, span).await?,
             };
-            if let Some(choice) = self.selecting_step(step, fault) {
-                self.selecting_steps.borrow_mut().insert(step, choice);
+            if let Some(selection) = self.selecting_step(step, fault) {
+                self.selecting_steps.borrow_mut().insert(step, selection);
             }
-            // Choosing takes time, and no fault may follow a failure.
+            // An invariant may have been violated while the selector was being resolved. Never
+            // inject a fault after a failure.
             if !verb.reverts() {
-                self.no_breach(&self.monitor.history())?;
+                self.require_no_breach(&self.monitor.history())?;
             }
             self.recorder.record(injection_began(&verb, &on));
             if verb.is_restore() {
@@ -742,7 +758,7 @@ impl<'a> Engine<'a> {
     }
 }
 
-// The console's tests include the fake cluster too, so it refers to this crate by name.
+// The fake cluster is shared with the console's tests, so it imports this crate by name.
 #[cfg(test)]
 extern crate self as quorate_engine;
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Follows the events of a run, and judges every check that is being tracked after each
-//! of them.
+//! Builds the history of a run from its events, and re-evaluates every tracked check after each
+//! event.
 
 use std::cell::{Cell, Ref, RefCell};
 use std::convert::Infallible;
@@ -15,15 +15,15 @@ use tokio::sync::{Notify, mpsc};
 
 use crate::tracker::CheckTracker;
 
-/// How often everything is judged if there are no events. Evidence gets old without any.
+/// How often checks are re-evaluated when no events arrive, so that stale observations are noticed.
 const TICK: Duration = Duration::from_millis(250);
-/// If this much time passes between two ticks, the host has not let Quorate run.
+/// A longer gap between updates means that the host stalled Quorate, for example under heavy load.
 const STALL: Duration = Duration::from_secs(1);
 
 /// A tracker that the monitor keeps up to date until it is dropped.
 pub(super) type Tracked = Rc<RefCell<CheckTracker>>;
 
-/// The history of the cluster, and what it means for the checks.
+/// Maintains the [`History`] of a run and the trackers of its checks.
 #[derive(Debug)]
 pub struct Monitor {
     cluster: Cluster,
@@ -31,13 +31,13 @@ pub struct Monitor {
     events: RefCell<mpsc::UnboundedReceiver<Event>>,
     history: RefCell<History>,
     trackers: RefCell<Vec<Weak<RefCell<CheckTracker>>>>,
-    /// When the history was last brought up to date, while [`Monitor::follow`] runs.
+    /// The time of the last update, used to detect stalls. `None` outside [`Monitor::follow`].
     updated: Cell<Option<Moment>>,
     changed: Notify,
 }
 
 impl Monitor {
-    /// Collects all events from now on.
+    /// Creates a monitor that receives every event recorded from now on.
     pub fn new(recorder: &Recorder, cluster: &Cluster) -> Self {
         Self {
             cluster: cluster.clone(),
@@ -50,18 +50,18 @@ impl Monitor {
         }
     }
 
-    /// The history up to now. Do not keep it across an `await`.
+    /// Applies pending events and returns the history. Do not hold the result across an `await`.
     pub fn history(&self) -> Ref<'_, History> {
         self.update(None);
         self.history.borrow()
     }
 
-    /// The history that the trackers have last been judged by.
+    /// Returns the history as the trackers last saw it, without applying pending events.
     pub(super) fn evaluated(&self) -> Ref<'_, History> {
         self.history.borrow()
     }
 
-    /// Awaits `work`, and meanwhile judges each event as it happens.
+    /// Awaits `work` while processing events as they arrive.
     pub async fn follow<T>(&self, work: impl Future<Output = T>) -> T {
         self.updated.set(Some(self.recorder.now()));
         let done = tokio::select! {
@@ -81,7 +81,7 @@ impl Monitor {
         }
     }
 
-    /// Keeps a tracker up to date.
+    /// Registers a tracker, which is updated until the returned handle is dropped.
     pub(super) fn track(&self, mut tracker: CheckTracker) -> Tracked {
         tracker.update(&self.cluster, &self.history());
         let tracked = Rc::new(RefCell::new(tracker));
@@ -89,7 +89,7 @@ impl Monitor {
         tracked
     }
 
-    /// Waits until `find` finds something in the history or in trackers. Only while [`Monitor::follow`] runs.
+    /// Calls `find` after each update until it returns a value. Requires [`Monitor::follow`].
     pub(super) async fn find<T>(&self, mut find: impl FnMut(&History) -> Option<T>) -> T {
         self.update(None);
         loop {
@@ -100,15 +100,15 @@ impl Monitor {
         }
     }
 
-    /// Adds `first` and all other new events to the history, and judges after each: a check may be
-    /// false for one of them only.
+    /// Applies `first` and all other pending events to the history. Trackers are evaluated after
+    /// every event, because a check may be false for just one of them.
     fn update(&self, first: Option<Event>) {
         let now = self.recorder.now();
         let mut history = self.history.borrow_mut();
         if let Some(before) = self.updated.get() {
             if now - before > STALL * slowness() {
-                // Requests that ran into their time limit meanwhile may be in the log before this
-                // event.
+                // Apply the stall immediately, because requests that timed out during the stall may
+                // precede its event in the log.
                 history.stall(before, now);
                 self.recorder.record(EventKind::Stall {
                     from: before,
@@ -122,7 +122,7 @@ impl Monitor {
             trackers.retain(|tracker| {
                 tracker
                     .upgrade()
-                    .map(|it| it.borrow_mut().update(&self.cluster, history))
+                    .map(|tracked| tracked.borrow_mut().update(&self.cluster, history))
                     .is_some()
             });
         };

@@ -1,5 +1,5 @@
-//! Tests of the cluster that are too expensive to run all the time. They run only while a check
-//! needs them.
+//! On-demand tests: probes that are too expensive to run continuously, such as starting a pod for
+//! `cluster: working`. A test repeats only while a check needs its result.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -11,12 +11,12 @@ use tokio_util::sync::CancellationToken;
 
 use crate::Engine;
 
-/// The pause between two tests.
-const PAUSE: Duration = Duration::from_secs(1);
+/// The delay between repetitions of a test.
+const TEST_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Engine<'_> {
-    /// Awaits `work`, and meanwhile runs the tests that the checks need.
-    pub(super) async fn test_during<T>(
+    /// Awaits `work` while repeating the on-demand tests of `checks`.
+    pub(super) async fn with_on_demand_tests<T>(
         &self,
         checks: &[&Check],
         work: impl Future<Output = T>,
@@ -30,7 +30,7 @@ impl Engine<'_> {
             join_all(tested.map(|(check, id)| self.keep_testing(check, id, &cancel))).await;
             std::future::pending().await
         };
-        // The work comes first, because only tests that begin after it count.
+        // Poll `work` first: its trackers ignore tests that began before they were created.
         tokio::select! {
             biased;
             done = work => done,
@@ -50,20 +50,20 @@ impl Engine<'_> {
             let last_change = history.last_change();
             let outdated = self
                 .monitor
-                .find(|it| (it.last_change() > last_change).then_some(()));
+                .find(|latest| (latest.last_change() > last_change).then_some(()));
             let (evaluation, found) = tokio::select! {
                 biased;
                 tested = self.backend.test(check, history, cancel) => tested,
                 () = outdated, if check.spec().is_outdated_by_faults => continue,
             };
-            for part in found["untried"]
+            for feature in found["untried"]
                 .as_array()
                 .into_iter()
                 .flatten()
-                .filter_map(|it| it.as_str())
+                .filter_map(|value| value.as_str())
             {
-                if self.untried.borrow_mut().insert(part.to_owned()) {
-                    let message = format!("Quorate could not test {part}");
+                if self.untried.borrow_mut().insert(feature.to_owned()) {
+                    let message = format!("Quorate could not test {feature}");
                     self.recorder.record(EventKind::Caveat { message });
                 }
             }
@@ -74,7 +74,7 @@ impl Engine<'_> {
                 evaluation,
                 found,
             }));
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(TEST_INTERVAL).await;
         }
     }
 }

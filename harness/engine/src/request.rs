@@ -1,4 +1,4 @@
-//! What a Rust test says to the engine while it runs, and what it gets back.
+//! Messages between a running Rust test and the [`StepServer`](crate::StepServer).
 
 use std::panic::Location;
 use std::time::Duration;
@@ -8,75 +8,75 @@ use tokio::sync::{oneshot, watch};
 
 use crate::scenario::Written;
 
-/// What a test asks of the engine. If a step does not pass, the run ends without a reply.
+/// A request from a Rust test. If the step does not pass, the run ends and `reply` is dropped.
 #[derive(Debug)]
 pub enum TestRequest {
-    /// Takes a step that a scenario file could have.
+    /// Runs a step that is also available in scenario files.
     Take {
-        /// The step.
+        /// The step to run.
         step: Written,
-        /// Gets the step once it has passed.
+        /// Notified when the step has passed.
         reply: oneshot::Sender<PassedStep>,
     },
     /// Reverts the fault of an earlier step.
     Revert {
-        /// The index of that step.
+        /// The index of the step that injected the fault.
         of: usize,
-        /// The code that asks for it.
+        /// The call site in the test.
         at: &'static Location<'static>,
-        /// Gets the step once it has passed.
+        /// Notified when the fault has been reverted.
         reply: oneshot::Sender<PassedStep>,
     },
-    /// Follows a step that consists of the test's own code.
+    /// Monitors a custom step, whose code runs in the test.
     Custom {
-        /// The step.
+        /// The step to monitor.
         step: CustomStep,
-        /// Gets the step once it has passed.
+        /// Notified when the step has passed.
         reply: oneshot::Sender<PassedStep>,
     },
-    /// The test has succeeded, and takes no more steps.
+    /// Reports that the test has finished successfully.
     Pass,
-    /// The test's code has failed outside of a step.
+    /// Reports that the test failed outside any step, for example by panicking.
     Fail {
-        /// Why it has failed.
+        /// The error or panic message.
         reason: String,
-        /// Where it has failed.
+        /// The location of the failure.
         at: Line,
     },
 }
 
-/// A step that consists of the test's own code.
+/// A step implemented by the test. The engine only enforces the timeout and records the result.
 #[derive(Debug)]
 pub struct CustomStep {
-    /// What the step shows.
+    /// The title shown in reports.
     pub title: String,
-    /// The time limit.
+    /// The timeout.
     pub within: Duration,
-    /// The code of the step.
+    /// The call site in the test.
     pub at: Line,
-    /// The link to the open bug that makes it fail.
+    /// The URL of an open bug, if the step is expected to fail.
     pub known_failure: Option<String>,
-    /// What is still missing.
+    /// Progress messages that say what the step is waiting for.
     pub progress: watch::Receiver<String>,
-    /// Whether the code has succeeded, or why not.
+    /// Receives success or an error message when the step's code finishes.
     pub ended: oneshot::Receiver<Result<(), String>>,
 }
 
-/// A step that has passed.
+/// The reply to a step that has passed.
 #[derive(Debug)]
 pub struct PassedStep {
-    /// Its index, from 0.
+    /// The zero-based step index.
     pub index: usize,
-    /// The machines that it has acted on, if it is a fault.
+    /// The affected machines. Empty unless the step is a fault.
     pub machines: Vec<MachineName>,
 }
 
-/// A line of code.
+/// A location in a test's source code.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Line {
-    /// The file, as the compiler names it.
+    /// The path, as `file!()` returns it.
     pub file: String,
-    /// The number of the line, from 1.
+    /// The one-based line number.
     pub number: u32,
 }
 

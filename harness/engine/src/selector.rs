@@ -1,5 +1,7 @@
-//! Chooses the machines that a step acts on: the current leader, or random machines (reproducible
-//! with the run's seed).
+//! Resolves the target of a step to machines when the step runs.
+//!
+//! A *selector* such as `etcd-leader` or `one-master` is written in a step, and a *selection* is
+//! its result. Random selections are reproducible from the run's seed.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -21,16 +23,16 @@ use sha2::{Digest, Sha256};
 use crate::Engine;
 use crate::failure::{Result, failed, run_error};
 
-/// The time limit for finding a leader. A lease of the control plane expires after 15 s, and etcd
-/// elects a leader within 2 s.
+/// The timeout for resolving a selector. Control plane Leases expire after 15 s, and an etcd
+/// election takes up to 2 s.
 const SELECTOR_TIMEOUT: Duration = Duration::from_secs(30);
-/// The pause before the next look for pods or for the holder of a Lease.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Whatever the distribution, the pods of the cluster's DNS have this label.
+/// The label of the cluster DNS pods, which is the same across Kubernetes distributions.
 const DNS_LABEL: &str = "k8s-app=kube-dns";
 
-/// The machines of a target, if they were named or chosen before.
+/// Resolves a target that consists of machine names or earlier selections, such as `chosen`.
+/// Returns `None` if the target needs a new selection.
 pub fn known(target: &Target, cluster: &Cluster, history: &History) -> Option<Vec<MachineName>> {
     match target {
         Target::Machines(machines) => Some(machines.clone()),
@@ -40,7 +42,7 @@ pub fn known(target: &Target, cluster: &Cluster, history: &History) -> Option<Ve
                 cluster
                     .machines
                     .keys()
-                    .filter(|name| chosen.iter().any(|it| it == name.as_str()))
+                    .filter(|name| chosen.iter().any(|selected| selected == name.as_str()))
                     .cloned()
                     .collect(),
             )
@@ -56,7 +58,7 @@ fn rest(except: &Except, without: &[MachineName]) -> Vec<MachineName> {
 }
 
 impl Engine<'_> {
-    /// The machines that a target currently selects.
+    /// Resolves `target`, and records the selection if it is a selector.
     pub(super) async fn machines(
         &self,
         step: usize,
@@ -66,8 +68,9 @@ impl Engine<'_> {
         self.machines_avoiding(&[], step, target, span).await
     }
 
-    /// The machines that get a partition. Replaces a choice in `from` by the other side.
-    pub(super) async fn sides(
+    /// Resolves both sides of a partition. Returns the machines of `on`, and replaces a selector in
+    /// `from` with machine names.
+    pub(super) async fn partition_sides(
         &self,
         step: usize,
         on: &Target,
@@ -79,23 +82,25 @@ impl Engine<'_> {
             Peers::Machines(peers) => return self.machines_avoiding(peers, step, on, span).await,
             _ => return self.machines(step, on, span).await,
         };
-        // A random choice is made second, so that it can avoid the other side.
+        // Resolve a random selector second, so that it can avoid the machines of the other side.
         let own = match matches!(peers, Target::Selector { .. }) && !on.is_random() {
             true => Some(self.select(&[], step, on, span).await?),
             false => None,
         };
-        let avoided = own.as_ref().map_or(&[][..], |it| &it.machines);
+        let avoided = own
+            .as_ref()
+            .map_or(&[][..], |selection| &selection.machines);
         let peers = self.machines_avoiding(avoided, step, &peers, span).await?;
         let own = match own {
             Some(own) => own,
             None => self.select(&peers, step, on, span).await?,
         };
         *from = Peers::Machines(peers);
-        // `chosen` in later steps means the machines with the fault, so they are recorded last.
+        // Record `on` last, so that `chosen` in later steps refers to the machines with the fault.
         Ok(self.record_selection(step, on, own, span))
     }
 
-    /// Like [`Self::machines`], but a random choice takes the `avoided` machines only if it must.
+    /// Like [`Self::machines`], but a random selector picks from `avoided` only as a last resort.
     async fn machines_avoiding(
         &self,
         avoided: &[MachineName],
@@ -107,7 +112,7 @@ impl Engine<'_> {
         Ok(self.record_selection(step, target, selection, span))
     }
 
-    /// Records the selection of a target that is a new choice, and returns its machines.
+    /// Records a selection if `target` is a selector, and returns the selected machines.
     fn record_selection(
         &self,
         step: usize,
@@ -128,7 +133,7 @@ impl Engine<'_> {
         machines
     }
 
-    /// Finds the machines of a target without recording them.
+    /// Resolves `target` without recording the result.
     async fn select(
         &self,
         avoided: &[MachineName],
@@ -192,19 +197,22 @@ impl Engine<'_> {
         }
     }
 
-    /// Gives the next turn to the master after the one that `next-master` has last chosen.
-    pub(super) fn end_turn(&self) {
+    /// Moves `next-master` on to the master after the one that it last selected.
+    pub(super) fn advance_next_master(&self) {
         let history = self.monitor.history();
         let last = history
             .selections
             .iter()
-            .rfind(|it| it.rule == SelectorRule::NextMaster);
-        let was_last = |name: &MachineName| last.is_some_and(|it| it.machines == [name.as_str()]);
+            .rfind(|selection| selection.rule == SelectorRule::NextMaster);
+        let was_last = |name: &MachineName| {
+            last.is_some_and(|selection| selection.machines == [name.as_str()])
+        };
         let position = candidates(self, SelectorRule::NextMaster).position(was_last);
-        self.turn.set(position.map_or(0, |it| it + 1));
+        self.next_master_index
+            .set(position.map_or(0, |index| index + 1));
     }
 
-    /// The step that has chosen the machines of a fault. That may be the current `step`.
+    /// Returns the index of the step that selected the machines of `fault`, possibly `step` itself.
     pub(super) fn selecting_step(&self, step: usize, fault: &Fault) -> Option<usize> {
         match fault.earlier_selection.as_ref().unwrap_or(&fault.on) {
             Target::Selector { .. } => Some(step),
@@ -212,55 +220,58 @@ impl Engine<'_> {
         }
     }
 
-    /// The step that has made the earlier choice to which a target refers.
+    /// Returns the index of the step whose selection `chosen` or a selection name refers to.
     fn step_of_selection(&self, target: &Target) -> Option<usize> {
         let Target::Chosen(name) = target else {
             return None;
         };
         let selections = &self.monitor.history().selections;
-        let choice = selections
+        let earlier = selections
             .iter()
-            .rfind(|it| name.is_none() || it.name == *name);
-        choice.map(|it| it.step)
+            .rfind(|selection| name.is_none() || selection.name == *name);
+        earlier.map(|selection| selection.step)
     }
 
-    /// The faults that `restore` leaves alone on the machines `on`.
+    /// Returns the faults that a `restore` step must leave active on the machines `on`.
     pub(super) fn spared_by(&self, restore: &Fault, on: &[MachineName]) -> Vec<FaultAction> {
-        if let Some(choice) = &restore.earlier_selection {
-            return self.faults_of_other_selections(choice, on);
+        if let Some(earlier) = &restore.earlier_selection {
+            return self.faults_of_other_selections(earlier, on);
         }
         let history = self.monitor.history();
-        let faults = history.injected().map(|it| it.verb.clone());
-        faults.filter(|it| restore.spares(it)).collect()
+        let faults = history.injected().map(|fault| fault.verb.clone());
+        faults.filter(|fault| restore.spares(fault)).collect()
     }
 
-    /// The faults on the machines `on` that have nothing to do with an earlier choice: two choices may
-    /// happen to share a machine.
+    /// Returns the active faults on `on` that belong to other selections. Two selections can share
+    /// a machine by chance, and restoring one must not revert the other's pod faults, for example.
     pub(super) fn faults_of_other_selections(
         &self,
-        choice: &Target,
+        earlier: &Target,
         on: &[MachineName],
     ) -> Vec<FaultAction> {
-        let own = self.step_of_selection(choice);
+        let own = self.step_of_selection(earlier);
         let history = self.monitor.history();
         let selecting_steps = self.selecting_steps.borrow();
-        // A choice that has injected no fault stands for its machines, so nothing is spared.
-        if !selecting_steps.values().any(|it| Some(*it) == own) {
+        // A selection that was never used for a fault is just a list of machines: spare nothing.
+        if !selecting_steps.values().any(|step| Some(*step) == own) {
             return Vec::new();
         }
-        let choice_of = |fault: &FaultRecord| selecting_steps.get(&fault.step?).copied();
-        let active = on.iter().flat_map(|it| history.active_faults(it.as_str()));
-        let chosen = active.filter(|it| choice_of(it).is_some());
-        let (own, others): (Vec<_>, Vec<_>) = chosen.partition(|it| choice_of(it) == own);
-        // Only a step that has chosen machines, and not just pods, restores the machines.
-        let is_about_pods = !own.is_empty() && own.iter().all(|it| it.verb.hits_only_pods());
-        let verbs = others.into_iter().map(|it| it.verb.clone());
+        let selection_of = |fault: &FaultRecord| selecting_steps.get(&fault.step?).copied();
+        let active = on
+            .iter()
+            .flat_map(|machine| history.active_faults(machine.as_str()));
+        let chosen = active.filter(|fault| selection_of(fault).is_some());
+        let (own, others): (Vec<_>, Vec<_>) = chosen.partition(|fault| selection_of(fault) == own);
+        // Restoring a selection of pods spares every other selection's faults. Restoring a
+        // selection of machines spares only their pod faults.
+        let is_about_pods = !own.is_empty() && own.iter().all(|fault| fault.verb.hits_only_pods());
+        let verbs = others.into_iter().map(|fault| fault.verb.clone());
         verbs
-            .filter(|it| is_about_pods || it.hits_only_pods())
+            .filter(|fault| is_about_pods || fault.hits_only_pods())
             .collect()
     }
 
-    /// Faults in pods count too, so that no random choice can be in their way.
+    /// Includes pod faults, so that a random selection never conflicts with one.
     fn has_fault(&self, machine: &MachineName) -> bool {
         self.monitor
             .history()
@@ -270,7 +281,7 @@ impl Engine<'_> {
     }
 }
 
-/// The machines of a target, and why they were selected.
+/// Selected machines, with an explanation for the report.
 struct Selection {
     machines: Vec<MachineName>,
     why: String,
@@ -283,7 +294,7 @@ impl Selection {
     }
 }
 
-/// Makes a choice that is about nothing but its part.
+/// Resolves a selector that takes no argument, such as `etcd-leader`.
 async fn by_rule(
     engine: &Engine<'_>,
     step: usize,
@@ -294,7 +305,7 @@ async fn by_rule(
     let random = format!("at random, seed {}", engine.seed);
     let lease_of = |service: Service| format!("kube-system/{service}");
     Ok(match rule {
-        SelectorRule::NextMaster => Selection::new(vec![next_master(engine)?], "it is its turn"),
+        SelectorRule::NextMaster => Selection::new(vec![next_master(engine)?], "next in rotation"),
         SelectorRule::NotEtcdLeader => {
             let leader = leader(engine, rule, span).await?;
             Selection::new(
@@ -302,9 +313,10 @@ async fn by_rule(
                 format!("{random}; the etcd leader is on {leader}"),
             )
         }
-        SelectorRule::EtcdLeader => {
-            Selection::new(vec![leader(engine, rule, span).await?], "it is the leader")
-        }
+        SelectorRule::EtcdLeader => Selection::new(
+            vec![leader(engine, rule, span).await?],
+            "current etcd leader",
+        ),
         SelectorRule::ControllerManagerLeader => {
             let lease = lease_of(Service::KubeControllerManager);
             holder_of(engine, &rule, &lease, span).await?
@@ -314,7 +326,7 @@ async fn by_rule(
         }
         SelectorRule::VipHolder => Selection::new(
             vec![leader(engine, rule, span).await?],
-            "it has the virtual address",
+            "holds the virtual IP",
         ),
         SelectorRule::DnsMaster => {
             search(engine, &rule, span, async || {
@@ -323,8 +335,8 @@ async fn by_rule(
                     namespace: None,
                 };
                 let pods = running_pods(engine, &dns).await?;
-                let nodes = Vec::from_iter(pods.into_iter().map(|it| it.machine));
-                most_pods(engine, rule, "the cluster's DNS", &nodes)
+                let nodes = Vec::from_iter(pods.into_iter().map(|pod| pod.machine));
+                most_pods(engine, rule, "the cluster DNS", &nodes)
             })
             .await?
         }
@@ -332,7 +344,7 @@ async fn by_rule(
     })
 }
 
-/// The rest of a group. A step must not act on no machine at all.
+/// Resolves `GROUP except TARGET`. Fails if no machine remains.
 async fn others(
     engine: &Engine<'_>,
     step: usize,
@@ -344,25 +356,25 @@ async fn others(
     if rest.is_empty() {
         let without = MachineName::list(&without);
         return Err(run_error(format!(
-            "`{except}` leaves no machine: the choice is {without}"
+            "`{except}` matches no machines after excluding {without}"
         )));
     }
     Ok(Selection::new(rest, except.to_string()))
 }
 
-/// Looks for the machines of a choice until they are found, or the time is up.
+/// Retries `attempt` until it returns a selection or [`SELECTOR_TIMEOUT`] elapses.
 async fn search(
     engine: &Engine<'_>,
     target: &impl std::fmt::Display,
     span: &Span,
-    look: impl AsyncFn() -> Result<Selection, Unknown>,
+    attempt: impl AsyncFn() -> Result<Selection, Unknown>,
 ) -> Result<Selection> {
-    span.progress(format!("looking for `{target}`"));
+    span.progress(format!("resolving `{target}`"));
     let limit = SELECTOR_TIMEOUT * slowness();
     let deadline = engine.recorder.now() + limit;
     let target = target.to_string();
     loop {
-        let unknown = match look().await {
+        let unknown = match attempt().await {
             Ok(chosen) => {
                 engine.found_targets.borrow_mut().insert(target);
                 return Ok(chosen);
@@ -371,12 +383,12 @@ async fn search(
         };
         let reason = unknown.reason;
         if unknown.obstacle == Obstacle::Quorate {
-            return Err(run_error(format!("cannot choose `{target}`: {reason}")));
+            return Err(run_error(format!("cannot select `{target}`: {reason}")));
         }
         if engine.recorder.now() >= deadline {
             let limit = format_duration(limit);
-            let reason = format!("cannot choose `{target}` within {limit}: {reason}");
-            // A target that was found before has no typo.
+            let reason = format!("cannot select `{target}` within {limit}: {reason}");
+            // A selector that matched earlier cannot be a typo, so the cluster is at fault.
             return Err(match engine.found_targets.borrow().contains(&target) {
                 true => failed(SymptomKind::ConditionUnmet, reason).with(Subject::Mention(target)),
                 false => run_error(reason),
@@ -386,16 +398,17 @@ async fn search(
     }
 }
 
-/// The pods with some labels. The API says which they are, and the history whether they really run.
+/// Lists the matching pods that are actually running. The API keeps reporting pods on a dead node,
+/// so its list is filtered against the history.
 async fn running_pods(
     engine: &Engine<'_>,
     selector: &PodSelector,
 ) -> Result<Vec<RunningPod>, Unknown> {
     let mut pods = engine.backend.pods(selector).await?;
     let none = if pods.is_empty() {
-        "no running pod has these labels"
+        "no running pod matches the labels"
     } else {
-        "all pods with these labels are on nodes that are down or NotReady"
+        "all matching pods are on nodes that are down or NotReady"
     };
     pods.retain(|pod| is_pod_running(engine, pod));
     if pods.is_empty() {
@@ -404,7 +417,7 @@ async fn running_pods(
     Ok(pods)
 }
 
-/// The same without those that are paused or wait for a restart. They keep their labels, but serve nobody.
+/// Like [`running_pods`], but without paused or restarting pods, which serve no requests.
 async fn serving_pods(
     engine: &Engine<'_>,
     selector: &PodSelector,
@@ -414,7 +427,7 @@ async fn serving_pods(
     if pods.is_empty() {
         return Err(Unknown::new(
             Obstacle::Cluster,
-            "all pods with these labels are paused or wait for a restart",
+            "all matching pods are paused or restarting",
         ));
     }
     Ok(pods)
@@ -445,34 +458,35 @@ fn nodes_of(
 
 async fn named_by(engine: &Engine<'_>, command: &str) -> Result<Selection, Unknown> {
     let mut nodes = Vec::new();
-    let mut why_none = "the command printed nothing".to_owned();
+    let mut empty_reason = "the command printed nothing".to_owned();
     for named in engine.backend.named_by(command).await? {
         let (node, pod) = match &named {
             NodeOrPod::Node(node) => (node, None),
             NodeOrPod::Pod(pod) => (&pod.machine, Some(pod)),
             NodeOrPod::IdlePod(name) => {
-                why_none = format!("the command names {name}, which does not run");
+                empty_reason = format!("the command printed pod {name}, which is not running");
                 continue;
             }
         };
         if is_lost(engine, node) {
-            why_none = format!("the command leads to {node}, which is down or NotReady");
-        } else if let Some(RunningPod { name, .. }) = pod.filter(|it| !serves(engine, it)) {
-            why_none = format!("the command names {name}, which is paused or waits for a restart");
+            empty_reason =
+                format!("the command's output refers to node {node}, which is down or NotReady");
+        } else if let Some(RunningPod { name, .. }) = pod.filter(|pod| !serves(engine, pod)) {
+            empty_reason = format!("the command printed pod {name}, which is paused or restarting");
         } else {
             nodes.push(node.clone());
         }
     }
     if nodes.is_empty() {
-        return Err(Unknown::new(Obstacle::Cluster, why_none));
+        return Err(Unknown::new(Obstacle::Cluster, empty_reason));
     }
     Ok(Selection::new(
         in_order(engine, nodes.iter())?,
-        format!("by the output of `{command}`"),
+        format!("from the output of `{command}`"),
     ))
 }
 
-/// These machines, each once and in the order of the topology.
+/// Converts names to machines, deduplicated and in topology order.
 fn in_order<'a>(
     engine: &Engine<'_>,
     names: impl Iterator<Item = &'a String>,
@@ -484,8 +498,8 @@ fn in_order<'a>(
     Ok(machines)
 }
 
-/// Looks for the holder of a Lease. A Lease goes on naming a dead holder until it expires. So after
-/// a fault, the holder must renew it while Quorate is looking.
+/// Finds the holder of a Lease. A Lease names a dead holder until it expires, so once any fault has
+/// been injected, the holder is accepted only after an observed renewal.
 async fn holder_of(
     engine: &Engine<'_>,
     target: &impl std::fmt::Display,
@@ -498,7 +512,7 @@ async fn holder_of(
         let holder = engine.backend.holder(lease).await?;
         let why = format!("{} holds the Lease {lease}", holder.identity);
         if needs_renewal && *first_seen.get_or_init(|| holder.renewed) == holder.renewed {
-            let reason = format!("{why}, but does not renew it");
+            let reason = format!("{why}, but is not renewing it");
             return Err(Unknown::new(Obstacle::Cluster, reason));
         }
         Ok(Selection::new(
@@ -509,7 +523,7 @@ async fn holder_of(
     .await
 }
 
-/// Whether what the API says about the pods of a node is out of date.
+/// Returns true if a node is down or NotReady, which makes the API's status of its pods stale.
 fn is_lost(engine: &Engine<'_>, machine: &str) -> bool {
     engine.monitor.history().liveness(machine, None) != Liveness::Running
 }
@@ -518,7 +532,7 @@ fn in_topology(engine: &Engine<'_>, name: &str) -> Result<MachineName, Unknown> 
     let mut machines = engine.scenario.cluster.machines.keys();
     let known = machines.find(|machine| machine.as_str() == name);
     known.cloned().ok_or_else(|| {
-        let reason = format!("the chosen machine {name} is not in the topology");
+        let reason = format!("the selected machine {name} is not in the topology or cluster file");
         Unknown::new(Obstacle::Quorate, reason)
     })
 }
@@ -535,13 +549,13 @@ fn candidates<'a>(
         .map(|machine| &machine.name)
 }
 
-/// The place of a machine in a random order. It is the same in every release of Quorate.
+/// Returns a sort key that shuffles machines. The order must not change between releases.
 fn rank(seed: u64, step: usize, name: &MachineName) -> impl Ord + use<> {
     Sha256::digest(format!("{seed} {step} {name}"))
 }
 
-/// Picks random machines without an active fault. The result depends on the seed and the step, not
-/// on earlier choices.
+/// Picks random machines that have no active fault. The order depends only on the seed and the step
+/// index, not on earlier selections.
 fn pick(
     engine: &Engine<'_>,
     step: usize,
@@ -556,7 +570,7 @@ fn pick(
     if healthy.len() < size {
         let healthy = healthy.len();
         return Err(run_error(format!(
-            "cannot choose `{rule}`: too few machines without an active fault ({healthy} of the {size} needed)"
+            "cannot select `{rule}`: too few machines without an active fault (found {healthy}, need {size})"
         )));
     }
     healthy.sort_by_cached_key(|name| (avoided.contains(name), rank(engine.seed, step, name)));
@@ -568,41 +582,48 @@ fn pick(
         .collect())
 }
 
-/// The master whose turn it is, or the next one without an active fault.
+/// Returns the next master in rotation, skipping masters with an active fault.
 fn next_master(engine: &Engine<'_>) -> Result<MachineName> {
-    let turn = engine.turn.get();
+    let next_master_index = engine.next_master_index.get();
     let masters: Vec<&MachineName> = candidates(engine, SelectorRule::NextMaster).collect();
-    let mut from_turn = masters.iter().cycle().skip(turn).take(masters.len());
-    let next = from_turn.find(|master| !engine.has_fault(master));
+    let mut rotation = masters
+        .iter()
+        .cycle()
+        .skip(next_master_index)
+        .take(masters.len());
+    let next = rotation.find(|master| !engine.has_fault(master));
     next.map(|master| (*master).clone())
-        .ok_or_else(|| run_error("cannot choose `next-master`: every master has an active fault"))
+        .ok_or_else(|| run_error("cannot select `next-master`: every master has an active fault"))
 }
 
-/// Waits until the leader of etcd or the holder of the virtual address is known.
+/// Waits for a fresh observation of the etcd leader or the virtual IP holder.
 async fn leader(engine: &Engine<'_>, rule: SelectorRule, span: &Span) -> Result<MachineName> {
     let since = engine.recorder.now();
     engine.backend.refresh();
     let find = |history: &History| match rule {
-        SelectorRule::VipHolder => address_holder(history, since),
-        // The others follow a lost leader until their election timeout.
-        _ => etcd_leader(history, since)
-            .filter(|it| !history.cut_off(it, &engine.scenario.cluster).is_ongoing()),
+        SelectorRule::VipHolder => virtual_ip_holder(history, since),
+        // Followers keep reporting a disconnected leader until their election timeout.
+        _ => etcd_leader(history, since).filter(|machine| {
+            !history
+                .cut_off(machine, &engine.scenario.cluster)
+                .is_ongoing()
+        }),
     };
-    span.progress(format!("looking for `{rule}`"));
+    span.progress(format!("resolving `{rule}`"));
     let limit = SELECTOR_TIMEOUT * slowness();
     let name = engine.wait(limit, find).await?;
     let name = name.ok_or_else(|| {
         run_error(format!(
-            "cannot choose `{rule}`: Quorate saw none for {}",
+            "cannot select `{rule}`: no matching machine was observed within {}",
             format_duration(limit)
         ))
     })?;
     in_topology(engine, &name).map_err(|unknown| run_error(unknown.reason))
 }
 
-/// The node of each running pod of a workload.
+/// Returns the node of each running pod of `workload` (`NAME` or `NAMESPACE/NAME`).
 async fn nodes_running(engine: &Engine<'_>, workload: &str) -> Result<Vec<String>, Unknown> {
-    let namespace = workload.split_once('/').map_or("default", |it| it.0);
+    let namespace = workload.split_once('/').map_or("default", |parts| parts.0);
     let whole_namespace = PodSelector {
         labels: String::new(),
         namespace: Some(namespace.to_owned()),
@@ -616,13 +637,14 @@ async fn nodes_running(engine: &Engine<'_>, workload: &str) -> Result<Vec<String
     pods.retain(|pod| {
         pod.application
             .as_ref()
-            .is_some_and(|it| owners.contains(it))
+            .is_some_and(|owner| owners.contains(owner))
             && is_pod_running(engine, pod)
     });
     Ok(pods.into_iter().map(|pod| pod.machine).collect())
 }
 
-/// The machine with the most pods `of` an application, and how many it runs. `nodes` has the node of each.
+/// Selects the fault-free machine that runs the most pods of the application `of`. `nodes` has one
+/// entry per pod.
 fn most_pods(
     engine: &Engine<'_>,
     rule: SelectorRule,
@@ -636,17 +658,20 @@ fn most_pods(
             .count()
     };
     let cluster = &engine.scenario.cluster;
-    let is_master = |name: &MachineName| cluster.masters().any(|it| it.name == *name);
+    let is_master = |name: &MachineName| cluster.masters().any(|master| master.name == *name);
     let history = engine.monitor.history();
-    let healthy = candidates(engine, rule)
-        .filter(|name| history.faults_of(name.as_str()).all(|it| it.over.is_some()));
+    let healthy = candidates(engine, rule).filter(|name| {
+        history
+            .faults_of(name.as_str())
+            .all(|fault| fault.over.is_some())
+    });
     match healthy
         .map(|machine| (count(machine), machine))
         .max_by_key(|(count, machine)| (*count, is_master(machine)))
     {
         Some((count @ 1.., machine)) => Ok(Selection::new(
             vec![machine.clone()],
-            format!("it runs {count} of {} pods of {of}", nodes.len()),
+            format!("runs {count} of {} pods of {of}", nodes.len()),
         )),
         _ => {
             let role = rule.among(cluster.roles());
@@ -658,16 +683,16 @@ fn most_pods(
     }
 }
 
-/// The machine with the virtual address. One that is cut off keeps it, so a holder without a fault comes first.
-fn address_holder(history: &History, since: Moment) -> Option<String> {
-    let has_fault = |machine: &str| history.faults_of(machine).any(|it| it.over.is_none());
+/// Returns the virtual IP holder. An isolated machine keeps the IP, so prefer one without a fault.
+fn virtual_ip_holder(history: &History, since: Moment) -> Option<String> {
+    let has_fault = |machine: &str| history.faults_of(machine).any(|fault| fault.over.is_none());
     let holders = history.addressed.iter().filter(|(_, held)| ***held);
     let (machine, held) =
         holders.min_by_key(|(machine, held)| (has_fault(machine), held.at < since))?;
     (held.at >= since).then(|| machine.clone())
 }
 
-/// The machine of the member that more than half of all members follow.
+/// Returns the machine of the etcd member that a majority of all members report as leader.
 fn etcd_leader(history: &History, since: Moment) -> Option<String> {
     let mut followers: BTreeMap<&str, usize> = BTreeMap::new();
     let members = history.etcd.values().filter(|member| member.at >= since);
@@ -688,9 +713,9 @@ fn etcd_leader(history: &History, since: Moment) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// Otherwise, nobody could repeat the runs of an earlier release.
+    /// A seed from an earlier release must reproduce the same run.
     #[test]
-    fn a_seed_always_chooses_the_same_machines() {
+    fn rank_is_stable_across_releases() {
         let first = |seed, step| {
             let names = ["master1", "master2", "master3"].map(|name| MachineName(name.to_owned()));
             names
@@ -706,7 +731,7 @@ mod tests {
     }
 
     #[test]
-    fn the_etcd_leader_needs_more_than_half_of_all_members() {
+    fn etcd_leader_requires_majority_of_all_members() {
         for (members, followers, expected) in [
             (3, 1, None),
             (4, 2, None),

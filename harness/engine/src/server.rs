@@ -1,7 +1,7 @@
-//! Takes the steps that a Rust test asks for while it runs.
+//! Runs the steps that a Rust test requests.
 //!
-//! A test can wait for several steps at once. Checks and the test's own steps then run side by
-//! side. Faults and procedures take turns, because each is planned from the faults before it.
+//! A test may await several steps at once. Checks and custom steps run concurrently. Faults,
+//! commands and upgrades are serialized, because each is validated against the preceding faults.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -26,29 +26,30 @@ use crate::request::{CustomStep, Line, PassedStep, TestRequest};
 use crate::scenario::{Action, Step, Written, next_step, place};
 use crate::{Engine, StepLabel, plan};
 
-/// The title of the step that stands for the code between the steps of a test.
+/// The title of the synthetic step that reports a failure between a test's steps.
 const TEST_CODE: &str = "the test's own code";
 
 /// Serves the requests of a Rust test.
 pub struct StepServer<'a> {
     engine: &'a Engine<'a>,
-    /// What the next step can refer to.
+    /// The names that the next step can refer to.
     scope: RefCell<Scope>,
 
-    /// The faults and procedures so far by their index, with the machines that were chosen.
+    /// Completed faults and procedures by step index. The targets of faults are resolved to
+    /// machines.
     changes: RefCell<BTreeMap<usize, Step>>,
     /// Held while a fault is injected or reverted, or a procedure runs.
     changing: Mutex<()>,
-    /// Ends the steps that change nothing, once the run has failed.
+    /// Cancelled when the run fails. Stops checks, custom steps, and changes that have not begun.
     stop: CancellationToken,
-    /// The first step of its own that the test has dropped before it had ended.
+    /// The first custom step whose future the test dropped before completion.
     dropped: OnceCell<StepLabel>,
-    /// Whether the test's own code has failed, before anything else did.
+    /// Whether the first failure came from the test's own code.
     has_test_code_failed: Cell<bool>,
 }
 
 impl<'a> StepServer<'a> {
-    /// A server that takes the steps of a test with this engine.
+    /// Creates a server that runs steps on `engine`.
     pub fn new(engine: &'a Engine<'a>) -> Self {
         Self {
             engine,
@@ -61,17 +62,18 @@ impl<'a> StepServer<'a> {
         }
     }
 
-    /// Whether the run has failed only because of the test's own code.
+    /// Returns true if the run's first failure came from the test's own code.
     pub fn has_test_code_failed(&self) -> bool {
         self.has_test_code_failed.get()
     }
 
-    /// Serves requests until the test has ended, or the run has failed.
+    /// Serves requests until the test finishes or the run fails.
     pub async fn serve(&self, mut requests: mpsc::UnboundedReceiver<TestRequest>) -> Result<()> {
         let mut in_flight = FuturesUnordered::new();
         let mut ended = loop {
             tokio::select! {
-                // A step that is under way reports a violation or an interrupt itself.
+                // Poll in-flight steps first, so that they report a violation or interrupt
+                // themselves.
                 biased;
                 Some(step) = in_flight.next() => if let Err(failure) = step { break Err(failure) },
                 failure = self.engine.aborted() => break Err(failure),
@@ -82,7 +84,7 @@ impl<'a> StepServer<'a> {
                 },
             }
         };
-        // This tells the test to stop.
+        // Closing the channel tells the test to stop.
         drop(requests);
         loop {
             if ended.is_err() {
@@ -90,49 +92,50 @@ impl<'a> StepServer<'a> {
             }
             match in_flight.next().await {
                 Some(step) => ended = ended.and(step),
-                None => return ended.and_then(|()| self.no_dropped_step()),
+                None => return ended.and_then(|()| self.require_no_dropped_step()),
             }
         }
     }
 
-    /// A step that has not ended proves nothing. A panic drops steps too, so this counts only if
-    /// nothing else has gone wrong.
-    fn no_dropped_step(&self) -> Result<()> {
+    /// Fails if the test dropped a custom step, which then has verified nothing. A panic also drops
+    /// steps, so this error is reported only if there is no other failure.
+    fn require_no_dropped_step(&self) -> Result<()> {
         let Some(step) = self.dropped.get() else {
             return Ok(());
         };
         Err(run_error(Problem::new(
-            format!("{step}: the test dropped this step before it had ended"),
-            "await it to its end: it has a time limit of its own",
+            format!("{step}: the test dropped this step before it finished"),
+            "await the step to completion; it already has its own timeout",
         )))
     }
 
     async fn handle(&self, request: TestRequest) -> Result<()> {
-        let (taken, reply) = match request {
+        let (passed, reply) = match request {
             TestRequest::Take { step, reply } => (self.take(&step).await?, reply),
             TestRequest::Revert { of, at, reply } => (self.revert(of, at).await?, reply),
-            TestRequest::Custom { step, reply } => {
-                (self.unless_stopped(self.follow(step)).await?, reply)
-            }
+            TestRequest::Custom { step, reply } => (
+                self.unless_stopped(self.await_custom_step(step)).await?,
+                reply,
+            ),
             TestRequest::Fail { reason, at } => {
-                let heading = self.plan(
+                let label = self.plan(
                     TEST_CODE,
                     Some(format!("{TEST_CODE} to succeed")),
                     &at,
                     None,
                 );
                 let fail = async |_: &Span| Err(self.test_code_failure(&reason));
-                return self.engine.as_step(&heading, fail).await;
+                return self.engine.as_step(&label, fail).await;
             }
             TestRequest::Pass => return Ok(()),
         };
-        // The test may no longer wait for it.
-        let _ = reply.send(taken);
+        // The test may have stopped waiting for the reply.
+        let _ = reply.send(passed);
         Ok(())
     }
 
-    /// Records the next step. Reports show only the test's own file, so a step in another one names
-    /// its place in its title.
+    /// Records the next step. Reports show only the test's main source file, so a step defined in
+    /// another file gets its location appended to its title.
     fn plan(
         &self,
         title: &str,
@@ -171,9 +174,9 @@ impl<'a> StepServer<'a> {
         }
     }
 
-    /// Takes a step, unless it could not be the next one in a scenario file.
+    /// Validates a step against the preceding ones, as for a scenario file, and runs it.
     async fn run(&self, step: &Step, at: &Location<'_>) -> Result<PassedStep> {
-        let heading = self.plan(
+        let label = self.plan(
             &step.to_string(),
             step.expects(),
             &at.into(),
@@ -183,34 +186,34 @@ impl<'a> StepServer<'a> {
             let cluster = &self.engine.scenario.cluster;
             plan::check_next(cluster, self.changes.borrow().values(), step).map_err(run_error)?;
             self.engine.backend.admit(step).await?;
-            self.engine.step(heading.index, step, span).await
+            self.engine.step(label.index, step, span).await
         };
-        let machines = self.engine.as_step(&heading, work).await?;
+        let machines = self.engine.as_step(&label, work).await?;
         Ok(PassedStep {
-            index: heading.index,
+            index: label.index,
             machines,
         })
     }
 
-    /// Takes a fault or a procedure. Once it has begun, it is not stopped halfway.
+    /// Runs a fault or a procedure. Once started, it continues even if a concurrent step fails.
     async fn change(&self, mut step: Step, at: &Location<'_>) -> Result<PassedStep> {
-        let turn = async {
-            let turn = self.changing.lock().await;
+        let guard = async {
+            let guard = self.changing.lock().await;
             self.engine.await_holds().await;
-            Ok(turn)
+            Ok(guard)
         };
-        let _turn = self.unless_stopped(turn).await?;
-        let taken = self.run(&step, at).await?;
+        let _guard = self.unless_stopped(guard).await?;
+        let passed = self.run(&step, at).await?;
         if let Action::Fault(fault) = &mut step.action {
             if fault.earlier_selection.is_some() {
-                let spared = self.engine.spared_by(fault, &taken.machines);
+                let spared = self.engine.spared_by(fault, &passed.machines);
                 fault.spared = SparedFaults::These(spared);
             }
-            fault.verb = fault.verb.in_step(taken.index);
-            fault.on = Target::Machines(taken.machines.clone());
+            fault.verb = fault.verb.in_step(passed.index);
+            fault.on = Target::Machines(passed.machines.clone());
         }
-        self.changes.borrow_mut().insert(taken.index, step);
-        Ok(taken)
+        self.changes.borrow_mut().insert(passed.index, step);
+        Ok(passed)
     }
 
     async fn revert(&self, of: usize, at: &Location<'_>) -> Result<PassedStep> {
@@ -222,7 +225,7 @@ impl<'a> StepServer<'a> {
             .cloned();
         let inverse = injected.and_then(|fault| fault.revert_on(of, fault.on.clone()));
         let Some(inverse) = inverse else {
-            // Such a fault was over as soon as it had happened.
+            // Transient faults, such as `reboot`, have nothing to revert.
             return Ok(PassedStep {
                 index: of,
                 machines: Vec::new(),
@@ -236,11 +239,11 @@ impl<'a> StepServer<'a> {
         self.change(step, at).await
     }
 
-    /// Waits for a step that consists of the test's own code.
-    async fn follow(&self, mut step: CustomStep) -> Result<PassedStep> {
+    /// Waits for a custom step to finish, forwarding its progress and enforcing its timeout.
+    async fn await_custom_step(&self, mut step: CustomStep) -> Result<PassedStep> {
         let engine = self.engine;
         let expects = format!("{} within {}", step.title, format_duration(step.within));
-        let heading = self.plan(
+        let label = self.plan(
             &step.title,
             Some(expects),
             &step.at,
@@ -267,8 +270,8 @@ impl<'a> StepServer<'a> {
                         .with(Subject::Mention(reason))
                 }),
                 Ok(Err(_)) => {
-                    span.end(Verdict::Interrupted, Some("the test dropped it".to_owned()));
-                    self.dropped.get_or_init(|| heading.clone());
+                    span.end(Verdict::Interrupted, Some("dropped by the test".to_owned()));
+                    self.dropped.get_or_init(|| label.clone());
                     Ok(())
                 }
                 Err(_) => {
@@ -277,9 +280,9 @@ impl<'a> StepServer<'a> {
                 }
             }
         };
-        engine.as_step(&heading, work).await?;
+        engine.as_step(&label, work).await?;
         Ok(PassedStep {
-            index: heading.index,
+            index: label.index,
             machines: Vec::new(),
         })
     }

@@ -1,4 +1,5 @@
-//! Follows one check through time. `expect`, `hold` and `always` differ only in what they wait for.
+//! Tracks the result of one check over time. `expect`, `hold` and `always` all use a
+//! [`CheckTracker`], and differ only in the state that they wait for.
 
 use std::time::Duration;
 
@@ -7,43 +8,42 @@ use quorate_model::{Cluster, Evaluation, Moment, Obstacle, Unknown};
 use quorate_steps::check;
 use quorate_steps::check::{Check, Violation};
 
-/// What has been seen of a check.
+/// The results of a check so far.
 #[derive(Debug, Clone)]
 pub(super) struct CheckTracker {
     check: Check,
-    /// Only what was seen from then on counts.
+    /// Observations from before this time are ignored.
     pub(super) since: Moment,
-    /// The latest answer.
     pub(super) latest: Evaluation,
-    /// Since when that has been the answer.
+    /// When `latest` last changed.
     pub(super) latest_since: Moment,
-    /// When it was first seen to be true.
+    /// When the check first passed.
     pub(super) first_true: Option<Moment>,
-    /// Whether it must hold from the start. Otherwise it must hold once it has been true.
+    /// Whether the check must hold from the start, rather than only after it has first passed.
     applies_at_once: bool,
-    /// Until then, it did not have to hold.
+    /// The time from which the check has been required to hold.
     applies_since: Moment,
-    /// For how long it may be without evidence.
+    /// How long the result may remain unknown before that counts as a breach.
     pub(super) tolerance: Duration,
-    /// When there was last evidence, or no need for any.
+    /// The last time that the result was known, or that the check did not apply.
     last_evidence: Moment,
-    /// The longest time without evidence since it was first true.
+    /// The longest period with an unknown result since the check first passed.
     pub(super) unobserved: Duration,
-    /// The first time that it did not hold.
+    /// The first breach, if any.
     pub(super) breach: Option<Breach>,
 }
 
-/// Why something that must hold does not.
+/// The way in which an invariant or a `hold` check failed to hold.
 #[derive(Debug, Clone)]
 pub(super) enum Breach {
-    /// It was seen to be false.
+    /// The condition was observed to be false.
     False(Violation),
-    /// Nobody could look for too long.
+    /// The result was unknown for too long.
     Unobserved(Unknown),
 }
 
 impl CheckTracker {
-    /// Follows a check that must hold from `since` on.
+    /// Creates a tracker for a check that must hold from `since` onward.
     pub(super) fn at_once(check: Check, since: Moment, tolerance: Duration) -> Self {
         Self {
             applies_at_once: true,
@@ -51,12 +51,12 @@ impl CheckTracker {
         }
     }
 
-    /// Follows a check that must hold once it has been true.
+    /// Creates a tracker for a check that may be false at first, but must hold once it has passed.
     pub(super) fn once_true(check: Check, since: Moment, tolerance: Duration) -> Self {
         Self {
             check,
             since,
-            latest: Evaluation::unknown(Obstacle::TooEarly, "nobody has looked yet"),
+            latest: Evaluation::unknown(Obstacle::TooEarly, "no observations yet"),
             latest_since: since,
             first_true: None,
             applies_at_once: false,
@@ -68,13 +68,13 @@ impl CheckTracker {
         }
     }
 
-    /// Judges it again, unless it has been breached.
+    /// Re-evaluates the check. Does nothing after a breach.
     pub(super) fn update(&mut self, cluster: &Cluster, history: &History) {
         if self.breach.is_some() {
             return;
         }
         let now = history.now;
-        self.note(
+        self.set_latest(
             check::evaluate(&self.check, cluster, history, self.since),
             now,
         );
@@ -93,7 +93,7 @@ impl CheckTracker {
                 }));
             }
             Evaluation::Unknown(unknown) if applies => {
-                // An answer counts for a while, so its evidence may be older than the last `True`.
+                // An observation stays valid for a while, so it may predate the last `True` result.
                 self.last_evidence = unknown
                     .since
                     .unwrap_or(self.last_evidence)
@@ -112,7 +112,7 @@ impl CheckTracker {
         }
     }
 
-    fn note(&mut self, evaluation: Evaluation, now: Moment) {
+    fn set_latest(&mut self, evaluation: Evaluation, now: Moment) {
         if evaluation == Evaluation::True {
             self.first_true.get_or_insert(now);
         }

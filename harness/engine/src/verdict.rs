@@ -1,5 +1,5 @@
-//! Ends a run, however its steps have ended: waits for the last evidence, reads the writes back,
-//! gives each invariant its result, and decides the verdict from all of them.
+//! The last phase of a run: waits for final observations, reads back the writes, evaluates each
+//! invariant, and picks the failure to report. This phase also runs after a step has failed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,35 +20,34 @@ use crate::failure::{Failure, Result, end};
 use crate::invariants::WatchedInvariant;
 use crate::tracker::{Breach, CheckTracker};
 
-/// How long the end of a run waits for evidence, besides the time that its limits allow. The
-/// slowest client sends enough requests in 40 s.
+/// How long to wait for final observations, in addition to the time that thresholds allow. The
+/// slowest client needs 40 s to send enough requests.
 const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The whole wait after a failure. It is short, because the faults are still active.
+/// The total wait after an unexpected failure. Kept short because faults are still active.
 const EVIDENCE_TIMEOUT_AFTER_FAILURE: Duration = Duration::from_secs(5);
-/// How long the API may take to accept writes again after a failure, and to list them.
+/// The timeout for the API to accept writes again after a failure, and for reading them back.
 const API_AUDIT_TIMEOUT: Duration = Duration::from_secs(45);
-/// How long the end of a run tries to read back the writes to an application. It must become whole
-/// first, and an old primary may take minutes to step down.
+/// The timeout for reading back an application's writes. The application must fully recover first,
+/// and a former primary can take minutes to step down.
 const APPLICATION_AUDIT_TIMEOUT: Duration = Duration::from_secs(300);
-/// The pause between two attempts at that.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The state of a run when it has stopped waiting for evidence.
+/// The state of a run at the end of its measurement window.
 pub(super) struct FinalState {
-    /// How the steps have ended.
+    /// The result of the steps and of the wait for final observations.
     pub(super) ended: Result<()>,
     window: Window,
-    /// For each invariant, the evidence that was still missing.
+    /// For each invariant, why it still lacks a final observation, if it does.
     missing: Vec<Option<Unknown>>,
-    /// For each invariant that is a check, what had been seen of it.
+    /// For each invariant that is a check, a copy of its first tracker.
     trackers: Vec<Option<CheckTracker>>,
     span: Span,
 }
 
-/// Why the writes to an application, or to the API, could not be read back.
+/// Errors from reading back writes, keyed by application name (`None` for the API).
 type AuditErrors<'a> = BTreeMap<Option<&'a str>, Unknown>;
 
-/// Why a run did not pass. Of several reasons, the first one here is the one to report.
+/// The priority of a failure. If a run has several, the earliest variant is reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     LostWrites,
@@ -60,7 +59,8 @@ enum Rank {
 }
 
 impl Engine<'_> {
-    /// Waits until each invariant is breached or has its last evidence.
+    /// Waits until each invariant is breached or has a final observation, then ends the measurement
+    /// window. `ended` is the result of the steps.
     pub(super) async fn close(&self, mut ended: Result<()>) -> FinalState {
         let phase = if ended.is_ok() {
             Phase::Scenario
@@ -74,23 +74,25 @@ impl Engine<'_> {
         let mut window = self.window_so_far(&self.monitor.history());
         for watched in &self.invariants {
             let mut trackers = watched.trackers.borrow_mut();
-            let has_been_true = trackers.iter().any(|it| it.borrow().first_true.is_some());
+            let has_been_true = trackers
+                .iter()
+                .any(|tracked| tracked.borrow().first_true.is_some());
             let check = watched.always.invariant.check().filter(|_| has_been_true);
-            trackers.extend(check.map(|it| self.track_check(it, CheckTracker::at_once)));
+            trackers.extend(check.map(|check| self.track_check(check, CheckTracker::at_once)));
         }
         self.backend.refresh();
         let had_failed = self.has_unexpected_failure(&ended);
         let mut is_reported = false;
         let complete = self.monitor.find(|history| {
-            self.note_breaches(history);
+            self.record_breaches(history);
             window.to = history.now;
             if !had_failed && let Some(failure) = self.unexpected_breach() {
                 return Some(Err(failure));
             }
             let mut all = self.invariants.iter();
-            let Some((always, unknown)) =
-                all.find_map(|it| Some((it.always, self.missing(it, history, window)?)))
-            else {
+            let Some((always, unknown)) = all.find_map(|watched| {
+                Some((watched.always, self.missing(watched, history, window)?))
+            }) else {
                 return Some(Ok(()));
             };
             if !is_reported && window.to > window.steps_ended + Duration::from_secs(1) {
@@ -101,9 +103,10 @@ impl Engine<'_> {
         });
         let waited = self
             .cancel
-            .run_until_cancelled(timeout(self.patience(&ended), complete))
+            .run_until_cancelled(timeout(self.final_observation_timeout(&ended), complete))
             .await;
-        ended = ended.and(waited.map_or(Err(Failure::Interrupted), |it| it.unwrap_or(Ok(()))));
+        ended =
+            ended.and(waited.map_or(Err(Failure::Interrupted), |result| result.unwrap_or(Ok(()))));
         let history = self.monitor.evaluated();
         self.recorder.record(EventKind::Measured(window));
         self.is_closed.set(true);
@@ -113,21 +116,27 @@ impl Engine<'_> {
             window,
             missing: all
                 .clone()
-                .map(|it| self.missing(it, &history, window))
+                .map(|watched| self.missing(watched, &history, window))
                 .collect(),
             trackers: all
-                .map(|it| it.trackers.take().first().map(|it| it.borrow().clone()))
+                .map(|watched| {
+                    watched
+                        .trackers
+                        .take()
+                        .first()
+                        .map(|tracked| tracked.borrow().clone())
+                })
                 .collect(),
             span,
         }
     }
 
-    /// The failure of the first invariant whose breach is not a known failure.
+    /// Returns the failure of the first breached invariant that is not a known failure.
     fn unexpected_breach(&self) -> Option<Failure> {
         let mut unexpected = self
             .invariants
             .iter()
-            .filter(|it| !it.shows_known_failure());
+            .filter(|watched| !watched.shows_known_failure());
         unexpected.find_map(WatchedInvariant::failure)
     }
 
@@ -140,8 +149,8 @@ impl Engine<'_> {
         }
     }
 
-    /// How long to wait for the last evidence.
-    fn patience(&self, ended: &Result<()>) -> Duration {
+    /// Returns how long to wait for final observations.
+    fn final_observation_timeout(&self, ended: &Result<()>) -> Duration {
         if !has_verdict(ended) {
             return Duration::ZERO;
         }
@@ -149,16 +158,21 @@ impl Engine<'_> {
             return EVIDENCE_TIMEOUT_AFTER_FAILURE * slowness();
         }
         let allowed = self.scenario.always.iter().map(|always| {
-            let plus = always.except.iter().map(|it| it.plus).max();
+            let plus = always.except.iter().map(|exception| exception.plus).max();
             always.invariant.allowed_time() + plus.unwrap_or_default()
         });
-        // A write that hangs is recorded when its client gives up.
-        let write = self.scenario.clients.iter().map(|it| it.timeout).max();
+        // A hung write is not recorded until its client times out.
+        let write = self
+            .scenario
+            .clients
+            .iter()
+            .map(|client| client.timeout)
+            .max();
         allowed.max().unwrap_or_default()
             + (EVIDENCE_TIMEOUT + write.unwrap_or_default()) * slowness()
     }
 
-    /// The evidence that an invariant still needs after the steps.
+    /// Returns why an invariant still lacks a final observation, or `None` if it needs no more.
     fn missing(
         &self,
         watched: &WatchedInvariant<'_>,
@@ -169,7 +183,7 @@ impl Engine<'_> {
             return None;
         }
         let trackers = watched.trackers.borrow();
-        let Some(tracker) = trackers.last().map(|it| it.borrow()) else {
+        let Some(tracker) = trackers.last().map(|tracked| tracked.borrow()) else {
             return self
                 .threshold(watched, history, window)
                 .require_final_observation()
@@ -178,22 +192,22 @@ impl Engine<'_> {
         match &tracker.latest {
             _ if tracker.first_true.is_some() => None,
             Evaluation::Unknown(unknown) => Some(unknown.clone()),
-            _ => Some(Unknown::new(Obstacle::TooEarly, "it was never true")),
+            _ => Some(Unknown::new(Obstacle::TooEarly, "the check never passed")),
         }
     }
 
-    /// Reads the writes back, records the result of each invariant, and returns that of the run.
-    pub(super) async fn evaluate(&self, mut closing: FinalState) -> Result<()> {
-        let has_passed_so_far = closing.ended.is_ok();
-        let unread = self.read_back(&closing).await.unwrap_or_else(|failure| {
-            closing.ended = closing.ended.clone().and(Err(failure));
+    /// Reads back the writes, records each invariant's result, and returns the result of the run.
+    pub(super) async fn evaluate(&self, mut state: FinalState) -> Result<()> {
+        let has_passed_so_far = state.ended.is_ok();
+        let unread = self.read_back(&state).await.unwrap_or_else(|failure| {
+            state.ended = state.ended.clone().and(Err(failure));
             AuditErrors::new()
         });
         let mut reasons = Vec::new();
         for (index, watched) in self.invariants.iter().enumerate() {
-            let is_first = closing.ended.as_ref().err() == watched.failure().as_ref()
-                && closing.ended.is_err();
-            let (result, failure) = self.result(index, &closing, &unread);
+            let is_first =
+                state.ended.as_ref().err() == watched.failure().as_ref() && state.ended.is_err();
+            let (result, failure) = self.result(index, &state, &unread);
             let rank = rank(watched, &result, failure.as_ref(), is_first);
             reasons.extend(failure.map(|failure| (rank, failure)));
             let invariant = watched.always.to_string();
@@ -203,8 +217,8 @@ impl Engine<'_> {
                 result,
             });
         }
-        if let Err(failure @ Failure::Failed(_)) = &closing.ended {
-            let is_known = !self.has_unexpected_failure(&closing.ended);
+        if let Err(failure @ Failure::Failed(_)) = &state.ended {
+            let is_known = !self.has_unexpected_failure(&state.ended);
             let rank = if is_known {
                 Rank::KnownFailure
             } else {
@@ -213,17 +227,17 @@ impl Engine<'_> {
             reasons.insert(0, (rank, failure.clone()));
         }
         let verdict = match reasons.into_iter().min_by_key(|(rank, _)| *rank) {
-            Some((_, failure)) if has_verdict(&closing.ended) => Err(self.with_services(failure)),
-            _ => closing.ended,
+            Some((_, failure)) if has_verdict(&state.ended) => Err(self.with_services(failure)),
+            _ => state.ended,
         };
         if has_passed_so_far {
-            return end(&closing.span, verdict);
+            return end(&state.span, verdict);
         }
-        closing.span.end(Verdict::Passed, None);
+        state.span.end(Verdict::Passed, None);
         verdict
     }
 
-    /// Adds the Services of the applications whose clients are subjects of a failure.
+    /// Adds the Service of each application that a failure names to its symptom, for diagnosis.
     fn with_services(&self, mut failure: Failure) -> Failure {
         if let Failure::Failed(mismatch) | Failure::Violated(mismatch) = &mut failure {
             let names = mismatch.symptom.names();
@@ -242,15 +256,15 @@ impl Engine<'_> {
         failure
     }
 
-    /// Reads back all writes. After a failure, that needs the faults to be reverted first.
+    /// Reads back all writes. After a failure, active faults are reverted first.
     async fn read_back(
         &self,
         FinalState { ended, span, .. }: &FinalState,
     ) -> Result<AuditErrors<'_>> {
-        let invariants = self.scenario.always.iter().map(|it| &it.invariant);
+        let invariants = self.scenario.always.iter().map(|always| &always.invariant);
         let needs_api = invariants
-            .filter(|it| it.is_about_each_write())
-            .any(|it| matches!(it.traffic(), Some(Traffic::Writes | Traffic::Watch)));
+            .filter(|invariant| invariant.is_about_each_write())
+            .any(|invariant| matches!(invariant.traffic(), Some(Traffic::Writes | Traffic::Watch)));
         if !has_verdict(ended) {
             return Ok(AuditErrors::new());
         }
@@ -266,7 +280,7 @@ impl Engine<'_> {
                 .scenario
                 .clients
                 .iter()
-                .map(|it| Some(it.name.as_str()));
+                .map(|client| Some(client.name.as_str()));
             let each = [None].into_iter().chain(applications);
             let audits =
                 join_all(each.map(async |of| Some((of, self.audit(of, span).await.err()?))));
@@ -278,24 +292,25 @@ impl Engine<'_> {
             .unwrap_or(Err(Failure::Interrupted))
     }
 
-    /// Gives the API time to come back. Until then, the watch cannot deliver the last writes.
+    /// Waits for the API to accept a write. The watch cannot deliver the last writes before then.
     async fn await_write(&self) {
         let since = self.recorder.now();
         let written = self.monitor.find(|history| {
             between(&history.writes, since, history.now)
-                .any(|it| it.ok)
+                .any(|write| write.ok)
                 .then_some(())
         });
-        // If it does not come back, the audit says so.
+        // Ignore a timeout: the audit reports an API that is still down.
         let _ = timeout(API_AUDIT_TIMEOUT * slowness(), written).await;
     }
 
-    /// Reads back all writes to an application, or to the API. Tries again for a while if an
-    /// invariant needs that.
+    /// Reads back the writes to the application `of`, or to the API if `None`. Retries until a
+    /// timeout if an invariant depends on the result.
     async fn audit(&self, of: Option<&str>, span: &Span) -> Result<(), Unknown> {
         let mut all = self.scenario.always.iter();
         let is_needed = all.any(|always| always.invariant.needs_audit(of));
-        let is_added = of.is_some_and(|of| self.scenario.clients.iter().all(|it| it.name != of));
+        let is_added =
+            of.is_some_and(|of| self.scenario.clients.iter().all(|client| client.name != of));
         let limit = of.map_or(API_AUDIT_TIMEOUT, |_| APPLICATION_AUDIT_TIMEOUT);
         let end = self.recorder.now() + limit * slowness();
         loop {
@@ -308,43 +323,43 @@ impl Engine<'_> {
                 }
                 audited => return audited,
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
 
-    /// The result of an invariant, and the failure that follows from it.
+    /// Evaluates the invariant at `index`, and returns its result and any resulting failure.
     fn result(
         &self,
         index: usize,
-        closing: &FinalState,
+        state: &FinalState,
         unread: &AuditErrors<'_>,
     ) -> (InvariantResult, Option<Failure>) {
         let watched = &self.invariants[index];
         let history = self.monitor.history();
-        let limit = self.threshold(watched, &history, closing.window);
-        let mut result = match &closing.trackers[index] {
-            Some(tracker) => coverage_of_check(watched, tracker, closing.window),
+        let threshold = self.threshold(watched, &history, state.window);
+        let mut result = match &state.trackers[index] {
+            Some(tracker) => coverage_of_check(watched, tracker, state.window),
             None => InvariantResult {
-                excluded: limit.excluded(),
-                unobserved: limit.longest_silence(),
+                excluded: threshold.excluded(),
+                unobserved: threshold.longest_silence(),
                 ..InvariantResult::default()
             },
         };
         let mut breach = watched.breach.get().cloned();
-        if let Some(number) = limit.measure() {
-            result.measurement = Some(number.measurement);
-            breach = number.violation.map(Breach::False).or(breach);
+        if let Some(metric) = threshold.measure() {
+            result.measurement = Some(metric.measurement);
+            breach = metric.violation.map(Breach::False).or(breach);
         }
         let breach = breach.or_else(|| {
-            let cut_short = (!has_verdict(&closing.ended))
+            let ended_early = (!has_verdict(&state.ended))
                 .then(|| Unknown::new(Obstacle::Quorate, "the run ended early"));
             let unread = unread
                 .iter()
                 .find(|(of, _)| watched.always.invariant.needs_audit(**of));
-            cut_short
+            ended_early
                 .or(unread.map(|(_, unknown)| unknown.clone()))
-                .or(closing.missing[index].clone())
-                .or(limit.was_observed().err())
+                .or(state.missing[index].clone())
+                .or(threshold.was_observed().err())
                 .map(Breach::Unobserved)
         });
         let failure = match breach {
@@ -353,7 +368,7 @@ impl Engine<'_> {
                 None
             }
             Some(Breach::False(violation)) => {
-                self.note_breach(watched, Breach::False(violation.clone()));
+                self.record_breach(watched, Breach::False(violation.clone()));
                 result.outcome = InvariantOutcome::Violated;
                 result.reason = Some(violation.message.clone());
                 result.since = violation.began;
@@ -369,12 +384,12 @@ impl Engine<'_> {
     }
 }
 
-/// Whether a run whose steps have ended like this says anything about the cluster.
+/// Returns false if the steps ended with an error or an interrupt, and so prove nothing.
 fn has_verdict(ended: &Result<()>) -> bool {
     !matches!(ended, Err(Failure::Error(_) | Failure::Interrupted))
 }
 
-/// What was left out of a check, and for how long nobody could tell.
+/// Returns a result with a check's excluded start-up period and its longest unobserved period.
 fn coverage_of_check(
     watched: &WatchedInvariant<'_>,
     tracker: &CheckTracker,
@@ -387,9 +402,9 @@ fn coverage_of_check(
         .first()
         .filter(|_| !duration.is_zero());
     InvariantResult {
-        excluded: Vec::from_iter(start_up.map(|it| Exclusion {
+        excluded: Vec::from_iter(start_up.map(|exception| Exclusion {
             machine: None,
-            why: it.why(),
+            why: exception.why(),
             duration,
         })),
         unobserved: tracker.unobserved,
@@ -397,7 +412,7 @@ fn coverage_of_check(
     }
 }
 
-/// The rank of an invariant that has not held. `is_first` says whether it has ended the steps.
+/// Ranks an invariant that did not hold. `is_first` is true if its breach aborted the steps.
 fn rank(
     watched: &WatchedInvariant<'_>,
     result: &InvariantResult,

@@ -324,7 +324,7 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was(bench: Bench) {
     let refused = bench.run_on(&fixture("portable.yaml"), &file).finish();
     assert_eq!(refused.exit_code(), Some(2));
     assert!(
-        refused.output.contains("write `allow-disruption: true`"),
+        refused.output.contains("`allow-disruption: true`"),
         "{}",
         refused.output
     );

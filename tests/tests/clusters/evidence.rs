@@ -172,7 +172,7 @@ fn a_frozen_quorate_is_not_blamed_on_the_cluster(bench: Bench) {
     run.signal(Signal::CONT);
     run.finish()
         .assert(Error)
-        .assert_reason(&["the host did not let Quorate run"])
+        .assert_reason(&["Quorate was stalled on the host"])
         .assert_clean(&bench);
 }
 

@@ -1,5 +1,5 @@
-//! Tests that the scenarios that ship with Quorate need no checkout: all commands run in an empty
-//! directory.
+//! Tests the built-in scenarios. Every command runs in an empty directory, to verify that none of
+//! them depends on a source checkout.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use crate::common;
 
-/// Scenarios that name machines, or need the pods of `sh-cgi` or machines for etcd.
+/// Scenarios that refer to machines by name, or require `sh-cgi` pods or dedicated etcd machines.
 const NOT_PORTABLE: [&str; 11] = [
     "balancers-on-masters",
     "failed-upgrade",
@@ -44,7 +44,7 @@ fn text(printed: Vec<u8>) -> String {
     String::from_utf8(printed).unwrap()
 }
 
-/// The error of a command that must fail.
+/// Runs a command that must exit with 2, and returns its stderr.
 fn error(directory: &TempDir, args: &[&str]) -> String {
     let output = quorate(directory, args);
     assert_eq!(output.status.code(), Some(2), "{args:?}: {output:?}");
@@ -52,7 +52,7 @@ fn error(directory: &TempDir, args: &[&str]) -> String {
 }
 
 #[test]
-fn the_list_has_every_scenario_and_its_question() {
+fn scenarios_lists_every_scenario_with_its_summary() {
     let listed = text(quorate(&tempfile::tempdir().unwrap(), &["scenarios"]).stdout);
     for entry in Path::new("../../scenarios").read_dir().unwrap() {
         let path = entry.unwrap().path();
@@ -76,7 +76,7 @@ fn the_list_has_every_scenario_and_its_question() {
 }
 
 #[test]
-fn scenarios_are_planned_by_name_like_their_copies() {
+fn plan_is_identical_for_a_built_in_scenario_and_its_copy() {
     let directory = tempfile::tempdir().unwrap();
     for name in ["kill-one-master", "worker-lost"] {
         let copy = format!("copy-of-{name}.yaml");
@@ -94,8 +94,8 @@ fn scenarios_are_planned_by_name_like_their_copies() {
     }
 }
 
-/// Validates a file for each scenario, and returns the names of the scenarios whose files are not
-/// valid.
+/// Writes `text(scenario)` to a file for each built-in scenario, and returns the names of those
+/// that fail validation.
 fn invalid(directory: &TempDir, text: fn(&ShippedScenario) -> String) -> Vec<&'static str> {
     let file = |scenario: &ShippedScenario| format!("{}.yaml", scenario.name);
     let files: Vec<_> = ShippedScenario::all().map(file).collect();
@@ -121,7 +121,7 @@ fn invalid(directory: &TempDir, text: fn(&ShippedScenario) -> String) -> Vec<&'s
 }
 
 #[test]
-fn every_scenario_can_be_copied() {
+fn copies_of_built_in_scenarios_are_valid() {
     assert!(
         invalid(&tempfile::tempdir().unwrap(), |scenario| scenario
             .text()
@@ -131,7 +131,7 @@ fn every_scenario_can_be_copied() {
 }
 
 #[test]
-fn scenarios_without_names_of_machines_work_on_other_clusters() {
+fn portable_scenarios_are_valid_on_another_topology() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("other.yaml"), OTHER_CLUSTER).unwrap();
     let moved = |scenario: &ShippedScenario| {
@@ -159,7 +159,7 @@ fn unknown_names_get_a_suggestion() {
 }
 
 #[test]
-fn a_name_never_hides_a_file_of_the_user() {
+fn built_in_name_does_not_shadow_a_local_file() {
     let directory = tempfile::tempdir().unwrap();
     let copy = quorate(&directory, &["scenarios", "single"]).stdout;
     fs::write(directory.path().join("single.yaml"), &copy).unwrap();
@@ -179,11 +179,11 @@ fn a_name_never_hides_a_file_of_the_user() {
 }
 
 #[test]
-fn the_suite_ignores_files_of_the_user_and_says_what_it_skips() {
+fn suite_ignores_local_files_and_reports_skipped_scenarios() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("kill-one-master.yaml"), "mine").unwrap();
     for (options, skips_calico) in [(&[][..], false), (&["--topology", "stacked-3"], true)] {
-        // `--baseline` stops the command after it has read all scenarios.
+        // The missing baseline stops the command after it has loaded all scenarios.
         let output = common::command([&["run", "--suite", "--baseline", "none"], options].concat())
             .env("QUORATE_STATE", directory.path().join("state"))
             .dir(directory.path())
@@ -203,7 +203,7 @@ fn the_suite_ignores_files_of_the_user_and_says_what_it_skips() {
 }
 
 #[test]
-fn an_upgrade_that_skips_a_release_is_neither_run_nor_fetched() {
+fn run_and_fetch_reject_an_upgrade_that_skips_a_release() {
     let directory = tempfile::tempdir().unwrap();
     for command in [&["run", "upgrade"][..], &["setup", "fetch"]] {
         let printed = error(
@@ -218,7 +218,7 @@ fn an_upgrade_that_skips_a_release_is_neither_run_nor_fetched() {
 }
 
 #[test]
-fn problems_in_shipped_files_have_positions() {
+fn errors_in_built_in_files_have_positions() {
     let directory = tempfile::tempdir().unwrap();
     let printed = error(
         &directory,
@@ -231,7 +231,7 @@ fn problems_in_shipped_files_have_positions() {
 }
 
 #[test]
-fn batches_that_cannot_work_are_refused_before_anything_runs() {
+fn invalid_batches_are_rejected_before_any_run() {
     let directory = tempfile::tempdir().unwrap();
     for (args, expected) in [
         (
@@ -250,7 +250,7 @@ fn batches_that_cannot_work_are_refused_before_anything_runs() {
         ("run --suite --partition 3/2", "such as `1/3`"),
         ("run --suite --jobs 0", "--jobs"),
         ("explore dns-lost", "has no invariants"),
-        ("report --batch", "no batch yet"),
+        ("report --batch", "no batches have been run"),
         ("run single --source cache", "write `kubernetes=upstream`"),
     ] {
         let printed = error(&directory, &args.split(' ').collect::<Vec<_>>());

@@ -1,5 +1,5 @@
-//! Goes through the steps of a scenario. Before any machine starts, it refuses steps that cannot
-//! work, such as `kill` of a machine that is off.
+//! Validates the sequence of a scenario's steps before any machine starts. For example, a `kill` is
+//! rejected if an earlier step has already powered off that machine.
 
 pub mod planner;
 
@@ -19,13 +19,13 @@ use crate::scenario::{Action, LoadedScenario, Scenario, Step};
 
 /// Returns an error for each step that conflicts with an earlier one or cannot work on the topology.
 pub fn check(scenario: &Scenario) -> Problems {
-    let mut walk = Planner::new(&scenario.cluster);
+    let mut planner = Planner::new(&scenario.cluster);
     let mut problems = Problems::default();
     for step in scenario.steps.iter().chain(&scenario.finally) {
         if problems.has_too_many_errors() {
             break;
         }
-        if let Err(Problem { what, fix }) = walk.step(step) {
+        if let Err(Problem { what, fix }) = planner.step(step) {
             problems.error(&step.place, what).fix(fix);
         }
         if let Some(Fault { verb, .. }) = step.fault()
@@ -37,18 +37,18 @@ pub fn check(scenario: &Scenario) -> Problems {
     problems
 }
 
-/// Reads a scenario file, and checks its steps.
+/// Loads a scenario file and validates its sequence of steps.
 ///
 /// # Errors
-/// All errors and warnings about the files.
+/// Returns all errors and warnings if the scenario or a file that it references is invalid.
 pub fn load(file: &Path, resolver: &dyn Resolver) -> Result<LoadedScenario, Problems> {
     checked(scenario::load(file, resolver)?)
 }
 
-/// Checks the steps of a scenario that was read.
+/// Validates the sequence of steps in a loaded scenario.
 ///
 /// # Errors
-/// All errors and warnings about it.
+/// Returns all errors and warnings if any step is invalid.
 pub fn checked(mut loaded: LoadedScenario) -> Result<LoadedScenario, Problems> {
     loaded.warnings.extend(check(&loaded.scenario));
     if loaded.warnings.has_errors() {
@@ -58,26 +58,26 @@ pub fn checked(mut loaded: LoadedScenario) -> Result<LoadedScenario, Problems> {
     }
 }
 
-/// Why the next step of a Rust test cannot work after its earlier ones.
+/// Validates the next step of a Rust test against its `earlier` steps.
 pub(crate) fn check_next<'a>(
     cluster: &Cluster,
     earlier: impl IntoIterator<Item = &'a Step>,
     next: &Step,
 ) -> Result<(), Problem> {
-    let mut walk = Planner::new(cluster);
+    let mut planner = Planner::new(cluster);
     for step in earlier {
-        walk.step(step)?;
+        planner.step(step)?;
     }
-    check_after(walk, cluster, next)
+    check_after(planner, cluster, next)
 }
 
-/// Why a step cannot work on the cluster as it is now.
+/// Validates a step against the faults that are currently active according to `history`.
 pub(crate) fn check_now(cluster: &Cluster, history: &History, next: &Step) -> Result<(), Problem> {
     check_after(Planner::after(cluster, history), cluster, next)
 }
 
-fn check_after(mut walk: Planner<'_>, cluster: &Cluster, next: &Step) -> Result<(), Problem> {
-    walk.step(next)?;
+fn check_after(mut planner: Planner<'_>, cluster: &Cluster, next: &Step) -> Result<(), Problem> {
+    planner.step(next)?;
     let impossible = next
         .fault()
         .and_then(|fault| fault::impossible(&fault.verb, cluster.layout));
@@ -85,7 +85,7 @@ fn check_after(mut walk: Planner<'_>, cluster: &Cluster, next: &Step) -> Result<
 }
 
 impl Step {
-    /// The longest that it may take.
+    /// Returns the step's timeout, or the duration of a `hold`.
     pub fn deadline(&self) -> Duration {
         match &self.action {
             Action::Expect { within, .. } => *within,

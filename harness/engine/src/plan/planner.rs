@@ -1,5 +1,5 @@
-//! Walks through the steps of a scenario and tracks the active faults, to find steps that cannot
-//! work.
+//! Simulates a scenario's steps and tracks which faults are active, in order to reject impossible
+//! steps and suggest a fix.
 
 use std::fmt;
 
@@ -19,41 +19,41 @@ use quorate_steps::procedure::{Procedure, Snapshot};
 
 use crate::scenario::{Action, Step};
 
-/// Each step is compared with all active faults, so their number is limited. A fault counts once
-/// for each machine.
+/// Bounds validation time, because each step is compared with every active fault. A fault counts
+/// once per machine.
 const MAX_ACTIVE_FAULTS: usize = 500;
 
 fn invalid<T>(problem: impl Into<String>, fix: impl Into<String>) -> Result<T, Problem> {
     Err(Problem::new(problem.into(), fix.into()))
 }
 
-/// What a fault acts on, as far as this is known before the run.
+/// The target of a fault, as far as it is known before the run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum PlannedTarget {
     Machine(MachineName),
     Chosen(PlannedSelection),
 }
 
-/// Machines that are chosen during the run.
+/// Machines that a selector will pick during the run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct PlannedSelection {
     rule: SelectorRule,
-    /// The line of the step that chooses.
+    /// The line of the step with the selector.
     line: u32,
-    /// How later steps can refer to them.
+    /// The name given with `as NAME`.
     name: Option<String>,
-    /// The machines that can be chosen.
+    /// The candidate machines.
     among: Vec<MachineName>,
-    /// How many of them are chosen. For `node-of`, this assumes one node.
+    /// The number of machines selected. Assumed to be one for `node-of`.
     size: usize,
 }
 
 impl PlannedTarget {
-    /// The machines that it can be.
+    /// Returns the machines that this target may resolve to.
     fn among(&self) -> &[MachineName] {
         match self {
             Self::Machine(name) => std::slice::from_ref(name),
-            Self::Chosen(choice) => &choice.among,
+            Self::Chosen(selection) => &selection.among,
         }
     }
 }
@@ -65,7 +65,7 @@ impl fmt::Display for PlannedTarget {
             Self::Chosen(PlannedSelection {
                 name: Some(name), ..
             }) => f.write_str(name),
-            // A fault in pods makes this choice without saying so.
+            // Pod faults use `node-of` implicitly, so the user may not recognize that name.
             Self::Chosen(PlannedSelection {
                 rule: SelectorRule::NodeOf,
                 line,
@@ -80,23 +80,22 @@ impl fmt::Display for PlannedTarget {
 
 type PlannedFault = (PlannedTarget, FaultAction);
 
-/// The state of the cluster between two steps.
+/// The simulated state of the cluster between two steps.
 #[derive(Debug)]
 pub struct Planner<'a> {
     cluster: &'a Cluster,
     active: ActiveFaults<PlannedTarget>,
     /// All faults so far, each with the line of its step.
     injected: Vec<(PlannedFault, u32)>,
-    /// The choices so far.
     selections: Vec<PlannedSelection>,
-    /// Whether a procedure has saved a snapshot of etcd.
+    /// Whether an earlier step has saved an etcd snapshot.
     any_snapshot: bool,
-    /// What the refused steps act on. What later steps find there is unknown.
-    refused: Vec<Target>,
+    /// The targets of rejected steps. Their state is unknown, so follow-up errors are suppressed.
+    rejected: Vec<Target>,
 }
 
 impl<'a> Planner<'a> {
-    /// Begins with a cluster that has no fault.
+    /// Creates a planner for a cluster with no active faults.
     pub fn new(cluster: &'a Cluster) -> Self {
         Self {
             cluster,
@@ -104,27 +103,30 @@ impl<'a> Planner<'a> {
             injected: Vec::new(),
             selections: Vec::new(),
             any_snapshot: false,
-            refused: Vec::new(),
+            rejected: Vec::new(),
         }
     }
 
-    /// Begins in the middle of a run. Its faults have no lines, and any command may have run.
+    /// Creates a planner for a run in progress. The faults in `history` have no line numbers, and
+    /// any earlier command may have saved a snapshot.
     pub(super) fn after(cluster: &'a Cluster, history: &History) -> Self {
-        let mut walk = Self {
+        let mut planner = Self {
             any_snapshot: true,
             ..Self::new(cluster)
         };
         for fault in history.injected() {
             let machine = PlannedTarget::Machine(MachineName(fault.machine.clone()));
             if fault.over.is_none() {
-                walk.active.add(machine.clone(), &fault.verb);
+                planner.active.add(machine.clone(), &fault.verb);
             }
-            walk.injected.push(((machine, fault.verb.clone()), NO_LINE));
+            planner
+                .injected
+                .push(((machine, fault.verb.clone()), NO_LINE));
         }
-        walk
+        planner
     }
 
-    /// Checks the next step and updates the active faults.
+    /// Validates the next step and updates the active faults.
     pub(super) fn step(&mut self, step: &Step) -> Result<(), Problem> {
         match &step.action {
             Action::Hold { check: None, .. } => Ok(()),
@@ -133,7 +135,7 @@ impl<'a> Planner<'a> {
             | Action::Hold {
                 check: Some(check), ..
             } => {
-                if self.refused.is_empty() {
+                if self.rejected.is_empty() {
                     self.check(check)
                 } else {
                     Ok(())
@@ -146,10 +148,10 @@ impl<'a> Planner<'a> {
                     }
                     _ => true,
                 };
-                let is_known = !self.refused.iter().any(may_share);
+                let is_known = !self.rejected.iter().any(may_share);
                 let result = self.act(fault, step.line());
                 if result.is_err() {
-                    self.refused.push(on.clone());
+                    self.rejected.push(on.clone());
                 }
                 if is_known { result } else { Ok(()) }
             }
@@ -163,9 +165,9 @@ impl<'a> Planner<'a> {
         match procedure.snapshot {
             Some(Snapshot::Saved) => self.any_snapshot = true,
             Some(Snapshot::Restored) if !self.any_snapshot => {
-                let fix = "add `snapshot: saved` to the step that saves it, which must come before this one";
+                let fix = "add `snapshot: saved` to an earlier step that saves the snapshot";
                 return invalid(
-                    "no earlier step saves the snapshot of etcd that this one restores",
+                    "no earlier step saves an etcd snapshot for this step to restore",
                     fix,
                 );
             }
@@ -186,8 +188,8 @@ impl<'a> Planner<'a> {
     /// Fails if Quorate cannot upgrade Kubernetes on these machines.
     fn can_upgrade(&self, on: Option<&Target>) -> Result<(), Problem> {
         if !self.cluster.disposable {
-            let fix = "upgrade yours the usual way, in a `run` step";
-            return invalid("Quorate upgrades only clusters that it built", fix);
+            let fix = "run your own upgrade procedure in a `run` step";
+            return invalid("`upgrade` is not supported on existing clusters", fix);
         }
         let Some(Target::Machines(machines)) = on else {
             return Ok(());
@@ -198,13 +200,13 @@ impl<'a> Planner<'a> {
         {
             Some(other) => {
                 let problem = format!("{other} does not run Kubernetes, so it cannot be upgraded");
-                invalid(problem, "name masters and workers")
+                invalid(problem, "list only masters and workers")
             }
             None => Ok(()),
         }
     }
 
-    /// Whether the machines of `subject` are certain to be among these.
+    /// Returns true if `subjects` covers `subject`, whichever machines the selectors pick.
     fn includes(subjects: &[PlannedTarget], subject: &PlannedTarget) -> bool {
         let is_named =
             |name: &MachineName| subjects.contains(&PlannedTarget::Machine(name.clone()));
@@ -219,11 +221,11 @@ impl<'a> Planner<'a> {
         } = check.spec()
         {
             let what = if roles.contains(&Role::Worker) {
-                "node of the cluster"
+                "Kubernetes node"
             } else {
                 "API server"
             };
-            self.has(self.chosen(name.as_ref())?, roles, what)?;
+            self.require_role(self.chosen(name.as_ref())?, roles, what)?;
         }
         if let Some(Target::Except(except)) = check.spec().on {
             self.rest(except)?;
@@ -231,7 +233,7 @@ impl<'a> Planner<'a> {
         match check.spec().requires {
             Some(Requirement::EarlierFault(lease)) if self.injected.is_empty() => invalid(
                 format!(
-                    "the lease of {lease} cannot have moved: there is no fault before this step"
+                    "the {lease} Lease cannot have moved, because no earlier step injects a fault"
                 ),
                 "add a fault before this step, for example `stop-service`",
             ),
@@ -240,16 +242,16 @@ impl<'a> Planner<'a> {
                 "add a worker to the topology",
             ),
             Some(Requirement::Balancing) if self.cluster.has_local_balancers() => invalid(
-                "Quorate cannot see which masters the balancers on the workers use",
-                "check the masters with `api: reachable` and `on`",
+                "Quorate cannot observe which masters the workers' local load balancers use",
+                "check the masters directly with `api: { is: reachable, on: masters }`",
             ),
-            Some(Requirement::VirtualIp) => self.has_virtual_ip(),
+            Some(Requirement::VirtualIp) => self.require_virtual_ip(),
             _ => Ok(()),
         }
     }
 
     /// Fails if the cluster is known to have neither HAProxy nor nginx.
-    fn has_proxy(&self) -> Result<(), Problem> {
+    fn require_proxy(&self) -> Result<(), Problem> {
         match self.cluster.balancer {
             Some(BalancerKind::KubeVip) => invalid(
                 "this cluster has kube-vip instead of HAProxy",
@@ -257,49 +259,53 @@ impl<'a> Planner<'a> {
             ),
             Some(BalancerKind::Keepalived) => invalid(
                 "this cluster has keepalived without a proxy",
-                "write `service: kube-apiserver`, or name the file of your proxy with `haproxy` or `nginx` under `load-balancer`",
+                "write `service: kube-apiserver`, or add a proxy by setting `haproxy` or `nginx` under `load-balancer`",
             ),
             _ => Ok(()),
         }
     }
 
-    fn has_virtual_ip(&self) -> Result<(), Problem> {
+    fn require_virtual_ip(&self) -> Result<(), Problem> {
         match self.cluster.virtual_ip {
             Some(_) => Ok(()),
             None => invalid(
-                "the cluster has no virtual address",
-                "use the topology `stacked-3-vip`",
+                "the cluster has no virtual IP",
+                "use a topology with a virtual IP, such as `stacked-3-vip`",
             ),
         }
     }
 
-    /// All machines on which a step may inject or revert a fault.
+    /// Returns every machine on which `step` might inject or revert a fault.
     pub fn machines(&mut self, step: &Step) -> Vec<MachineName> {
         let fault = step
             .fault()
             .map(|Fault { verb, on, .. }| self.subjects(verb, on, step.line()));
         if let Action::Run(Procedure { on: Some(on), .. }) = &step.action {
-            // Later steps may act on the same machines.
+            // Register the selection, because later steps may refer to it.
             _ = self.choose(on, step.line());
         }
         let subjects = fault.and_then(Result::ok).unwrap_or_default();
-        let may_be_one = |name: &&MachineName| subjects.iter().any(|it| it.among().contains(name));
+        let is_candidate = |name: &&MachineName| {
+            subjects
+                .iter()
+                .any(|subject| subject.among().contains(name))
+        };
         let machines = self.cluster.machines.keys();
-        machines.filter(may_be_one).cloned().collect()
+        machines.filter(is_candidate).cloned().collect()
     }
 
-    /// Injects a fault or reverts one, and returns what it acts on.
+    /// Simulates injecting or reverting a fault.
     fn act(&mut self, fault: &Fault, line: u32) -> Result<(), Problem> {
         let Fault { verb, on, .. } = fault;
         let subjects = self.subjects(verb, on, line)?;
         if fault::spec(verb).acts_on.is_some_and(Service::is_balancer) {
-            self.has_proxy()?;
+            self.require_proxy()?;
         }
         if verb.is_restore() {
             return self.restore(&subjects, fault);
         }
         if verb.has(&Effect::EtcdDataLost) {
-            self.keeps_quorum(&subjects)?;
+            self.require_quorum(&subjects)?;
         }
         if !verb.reverts() && self.active.0.len() + subjects.len() > MAX_ACTIVE_FAULTS {
             let problem = format!(
@@ -320,7 +326,7 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    /// What a fault or its revert acts on.
+    /// Resolves and validates the targets of a fault or a revert.
     fn subjects(
         &mut self,
         verb: &FaultAction,
@@ -329,23 +335,23 @@ impl<'a> Planner<'a> {
     ) -> Result<Vec<PlannedTarget>, Problem> {
         if matches!(on, Target::Selector { .. }) && verb.reverts() {
             let problem = format!(
-                "`{}` cannot choose machines: it reverts an earlier fault",
+                "`{}` reverts an earlier fault, so it cannot use a selector",
                 verb.name
             );
-            return invalid(problem, self.instead(verb, &[]));
+            return invalid(problem, self.suggest_alternative(verb, &[]));
         }
         if let Some(Peers::Selector(from)) = &verb.from {
             if matches!((on, from), (Target::Chosen(None), Target::Selector { .. })) {
                 return invalid(
-                    "`from` makes a new choice, so `chosen` would be the same machines",
-                    "name the earlier choice with `as NAME`, and write `on: NAME`",
+                    "`from` makes a new selection, so `chosen` would refer to the same machines",
+                    "name the earlier selection with `as NAME`, and write `on: NAME`",
                 );
             }
             self.choose(from, line)?;
         }
         let subjects = self.choose(on, line)?;
         if let (Target::Chosen(name), Some(service)) = (on, fault::spec(verb).acts_on) {
-            self.has(
+            self.require_role(
                 self.chosen(name.as_ref())?,
                 service.roles(self.cluster.roles()),
                 service.as_str(),
@@ -354,9 +360,9 @@ impl<'a> Planner<'a> {
         Ok(subjects)
     }
 
-    /// What a target means. Remembers a new choice.
+    /// Resolves `target`. A new selection is stored so that later steps can refer to it.
     fn choose(&mut self, target: &Target, line: u32) -> Result<Vec<PlannedTarget>, Problem> {
-        let choice = match target {
+        let selection = match target {
             Target::Machines(machines) => {
                 return Ok(machines
                     .iter()
@@ -375,7 +381,7 @@ impl<'a> Planner<'a> {
                             _ => among.len(),
                         }
                     }
-                    // These follow the pods, also to a machine with a fault.
+                    // These selectors can also pick a machine that has an active fault.
                     Some(
                         SelectorArgument::Pods(_)
                         | SelectorArgument::PodsOfFault(_)
@@ -385,24 +391,24 @@ impl<'a> Planner<'a> {
                     ) => 1,
                     Some(SelectorArgument::Workload(_)) | None => self.size(*rule, among.len())?,
                 };
-                let choice = PlannedSelection {
+                let selection = PlannedSelection {
                     rule: *rule,
                     line,
                     name: name.clone(),
                     among,
                     size,
                 };
-                self.selections.push(choice.clone());
-                choice
+                self.selections.push(selection.clone());
+                selection
             }
         };
-        Ok(vec![PlannedTarget::Chosen(choice)])
+        Ok(vec![PlannedTarget::Chosen(selection)])
     }
 
-    /// How many machines a part chooses out of so many. Fails if there are too few.
+    /// Returns how many machines `rule` selects from `of` candidates. Fails if there are too few.
     fn size(&self, rule: SelectorRule, of: usize) -> Result<usize, Problem> {
         if rule == SelectorRule::VipHolder {
-            self.has_virtual_ip()?;
+            self.require_virtual_ip()?;
         }
         let what = rule.among(self.cluster.roles());
         if rule.size(of) == 0 {
@@ -419,13 +425,13 @@ impl<'a> Planner<'a> {
         let faulty: usize = roles.iter().map(|role| self.at_least(*role, &active)).sum();
         if of.saturating_sub(faulty) < rule.size(of) {
             let problem =
-                format!("cannot choose `{rule}`: {faulty} of {of} {what} have an active fault");
+                format!("cannot select `{rule}`: {faulty} of {of} {what} have an active fault");
             return invalid(problem, "revert some of these faults before this step");
         }
         Ok(rule.size(of))
     }
 
-    /// A group without an earlier choice. It is the same in each step that writes it.
+    /// Resolves `GROUP except SELECTION`. Every step with the same target gets an equal value.
     fn rest(&self, except: &Except) -> Result<PlannedSelection, Problem> {
         let without = match &*except.without {
             Target::Chosen(name) => self.chosen(name.as_ref())?,
@@ -441,12 +447,16 @@ impl<'a> Planner<'a> {
         })
     }
 
-    /// How many machines of a group a choice leaves. Fails if it is certain to leave none.
+    /// Returns how many machines of a group remain after `without`. Fails if none can remain.
     fn left(except: &Except, without: &PlannedSelection) -> Result<usize, Problem> {
         let group = &except.machines;
-        let shared = without.among.iter().filter(|it| group.contains(it)).count();
+        let shared = without
+            .among
+            .iter()
+            .filter(|name| group.contains(name))
+            .count();
         if without.size == without.among.len() && shared == group.len() {
-            let problem = format!("`{except}` leaves no machine");
+            let problem = format!("`{except}` matches no machines");
             return invalid(
                 problem,
                 "use a larger group, or a topology with more machines",
@@ -459,28 +469,34 @@ impl<'a> Planner<'a> {
         self.cluster.machines[machine].role
     }
 
-    /// The latest choice, or the one with this name.
+    /// Returns the selection called `name`, or the latest selection if `name` is `None`.
     fn chosen(&self, name: Option<&String>) -> Result<&PlannedSelection, Problem> {
-        let is_meant = |choice: &&PlannedSelection| name.is_none() || choice.name.as_ref() == name;
-        match (self.selections.iter().rfind(is_meant), name) {
-            (Some(choice), _) => Ok(choice),
+        let matches_name =
+            |selection: &&PlannedSelection| name.is_none() || selection.name.as_ref() == name;
+        match (self.selections.iter().rfind(matches_name), name) {
+            (Some(selection), _) => Ok(selection),
             (None, Some(name)) => invalid(
-                format!("no earlier step chooses machines as `{name}`"),
-                "use the name only in steps after the one that chooses them",
+                format!("no earlier step defines the selection `{name}`"),
+                "move this step after the one that defines the name with `as`",
             ),
             (None, None) => invalid(
-                "no earlier step has chosen machines",
-                "choose them with a fault, for example `- kill: one-master`, or name the machine",
+                "`chosen` is undefined, because no earlier step uses a selector",
+                "use a machine name, or add an earlier step such as `- kill: one-master`",
             ),
         }
     }
 
-    /// Fails if the chosen machines have none of these roles. `what` is the missing part, for the
-    /// message.
-    fn has(&self, choice: &PlannedSelection, roles: &[Role], what: &str) -> Result<(), Problem> {
+    /// Fails if no candidate of `selection` has one of `roles`. `what` names the required component
+    /// in the error message.
+    fn require_role(
+        &self,
+        selection: &PlannedSelection,
+        roles: &[Role],
+        what: &str,
+    ) -> Result<(), Problem> {
         let PlannedSelection {
             rule, line, among, ..
-        } = choice;
+        } = selection;
         if among.iter().any(|name| roles.contains(&self.role(name))) {
             return Ok(());
         }
@@ -488,13 +504,13 @@ impl<'a> Planner<'a> {
             .first()
             .map_or("machines", |name| self.role(name).plural());
         let problem = format!(
-            "`chosen` is one of the {of}, chosen by `{rule}` on line {line}, and has no {what}"
+            "`chosen` refers to one of the {of} (`{rule}` on line {line}), which has no {what}"
         );
-        invalid(problem, "name the machines")
+        invalid(problem, "list the machines by name")
     }
 
-    /// How many machines of a role these are: those that steps name, and those that steps choose.
-    /// They may be the same ones.
+    /// Counts the machines with `role` among `subjects`, as `(named, selected)`. The two groups may
+    /// overlap at run time.
     fn count<'s>(
         &self,
         role: Role,
@@ -519,15 +535,14 @@ impl<'a> Planner<'a> {
         (named, chosen)
     }
 
-    /// The minimum number of machines of a role with these faults.
+    /// Returns a lower bound on the number of machines with `role` that `faults` affect.
     fn at_least(&self, role: Role, faults: &[&PlannedFault]) -> usize {
         let (named, chosen) = self.count(role, faults.iter().map(|(subject, _)| subject));
         named.max(chosen)
     }
 
-    /// Fails if etcd may lose its quorum when these members are wiped: without quorum, no member
-    /// can join again.
-    fn keeps_quorum(&self, wiped: &[PlannedTarget]) -> Result<(), Problem> {
+    /// Fails if wiping these members could cost etcd its quorum, without which they cannot rejoin.
+    fn require_quorum(&self, wiped: &[PlannedTarget]) -> Result<(), Problem> {
         let lost = self
             .active
             .0
@@ -544,14 +559,14 @@ impl<'a> Planner<'a> {
             format!(
                 "etcd would lose its quorum: {count} of {members} members would be wiped or unreachable"
             ),
-            "wipe fewer members at a time, or revert other faults first: without quorum, no member can join again",
+            "wipe fewer members at a time, or revert other faults first; members cannot rejoin without quorum",
         )
     }
 
-    /// Fails if the machine is not in the state that the step needs.
+    /// Fails if the state of `subject` or one of its active faults conflicts with `verb`.
     fn allows(&self, verb: &FaultAction, subject: &PlannedTarget) -> Result<(), Problem> {
         if !verb.has(&Effect::PoweredOn) {
-            self.is_running(subject)?;
+            self.require_running(subject)?;
         }
         let mut active = self.active.0.iter().filter(|(on, _)| on == subject);
         if let Some(other) = active
@@ -560,18 +575,24 @@ impl<'a> Planner<'a> {
         {
             let step = verb.describe(subject);
             let since = self.since(other);
-            let problem = format!("cannot `{step}` while `{}` is active there{since}", other.1);
+            let problem = format!(
+                "cannot `{step}` while `{}` is active on that machine{since}",
+                other.1
+            );
             return invalid(problem, self.revert_first(other));
         }
         if verb.reverts() && !active.any(|(_, active)| active.has(&Effect::PoweredOff)) {
             let problem = format!("{subject} is not off");
-            return invalid(problem, self.instead(verb, std::slice::from_ref(subject)));
+            return invalid(
+                problem,
+                self.suggest_alternative(verb, std::slice::from_ref(subject)),
+            );
         }
         Ok(())
     }
 
-    /// Fails if a fault has switched off or paused the machine.
-    fn is_running(&self, subject: &PlannedTarget) -> Result<(), Problem> {
+    /// Fails if a fault has powered off or paused the machine.
+    fn require_running(&self, subject: &PlannedTarget) -> Result<(), Problem> {
         let Some(fault) = self
             .active
             .0
@@ -592,20 +613,25 @@ impl<'a> Planner<'a> {
         invalid(problem, self.revert_first(fault))
     }
 
-    /// Ends the faults on these machines. Some of them may have none.
+    /// Simulates a `restore` step. At least one of `subjects` must have a matching fault.
     fn restore(&mut self, subjects: &[PlannedTarget], step: &Fault) -> Result<(), Problem> {
         let only = step.only.as_deref();
         let faulty = self.active.0.iter().map(|(subject, _)| subject.clone());
-        let faulty: Vec<_> = faulty.filter(|it| Self::includes(subjects, it)).collect();
+        let faulty: Vec<_> = faulty
+            .filter(|subject| Self::includes(subjects, subject))
+            .collect();
         let mut faults = self.active.restored_by(&faulty, only);
         faults.retain(|(fault, _)| !step.spares(fault));
         if faults.is_empty() {
             let names: Vec<_> = subjects.iter().map(ToString::to_string).collect();
             let name = only
-                .map(|it| format!(" {}", quoted(it)))
+                .map(|name| format!(" {}", quoted(name)))
                 .unwrap_or_default();
             let problem = format!("there is no fault{name} on {}", names.join(", "));
-            return invalid(problem, self.instead(&fault::restore(), subjects));
+            return invalid(
+                problem,
+                self.suggest_alternative(&fault::restore(), subjects),
+            );
         }
         for (fault, on) in &faults {
             on.iter().try_for_each(|subject| self.end(fault, subject))?;
@@ -613,7 +639,7 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    /// Ends one fault, unless a boot has done so. Fails if another fault prevents that.
+    /// Reverts one fault, unless a boot has already cleared it. Fails if another fault blocks that.
     fn end(&mut self, fault: &FaultAction, subject: &PlannedTarget) -> Result<(), Problem> {
         if !self.active.has(subject, fault) {
             return Ok(());
@@ -623,11 +649,14 @@ impl<'a> Planner<'a> {
             return Ok(());
         }
         if !fault.halts() {
-            self.is_running(subject)?;
+            self.require_running(subject)?;
         }
         let needed = fault::spec(fault).needs_to_restore;
         let stopped = self.active.0.iter().find(|(on, other)| {
-            on == subject && other.service().is_some_and(|it| needed.contains(&it))
+            on == subject
+                && other
+                    .service()
+                    .is_some_and(|service| needed.contains(&service))
         });
         if let Some(other) = stopped {
             let problem = format!(
@@ -641,7 +670,7 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    /// The line of the step that injected an active fault.
+    /// Returns the line of the step that injected an active fault.
     fn line(&self, active: &PlannedFault) -> u32 {
         self.injected
             .iter()
@@ -649,7 +678,7 @@ impl<'a> Planner<'a> {
             .map_or(NO_LINE, |(_, line)| *line)
     }
 
-    /// The end of a sentence that says where a fault was injected.
+    /// Returns the suffix `, since line N`, or an empty string if the line is unknown.
     fn since(&self, active: &PlannedFault) -> String {
         match self.line(active) {
             NO_LINE => String::new(),
@@ -657,9 +686,9 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// The advice for a step that has nothing to revert on these machines: the step that reverts
-    /// their fault, or the same step on the machines that have such a fault.
-    fn instead(&self, verb: &FaultAction, subjects: &[PlannedTarget]) -> String {
+    /// Suggests a fix for a step that has nothing to revert: the correct revert for the fault on
+    /// `subjects`, or else the same step on the machines that do have a matching fault.
+    fn suggest_alternative(&self, verb: &FaultAction, subjects: &[PlannedTarget]) -> String {
         let here: Vec<_> = self
             .active
             .0
@@ -681,13 +710,13 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// The advice to revert a fault before this step.
+    /// Suggests reverting `fault` before the current step.
     fn revert_first(&self, fault: &PlannedFault) -> String {
         format!("write {} before this step", self.undo(&[fault]))
     }
 
-    /// The steps that revert faults. If nothing names the machines of a choice, this includes how
-    /// to name them.
+    /// Formats the YAML steps that revert `faults`. If an earlier selection has no name, the text
+    /// also shows how to name it.
     fn undo(&self, faults: &[&PlannedFault]) -> String {
         let undo = |(subject, verb): &&PlannedFault| {
             let mut naming = String::new();
@@ -696,13 +725,15 @@ impl<'a> Planner<'a> {
                 PlannedTarget::Chosen(PlannedSelection {
                     name: Some(name), ..
                 }) => name,
-                PlannedTarget::Chosen(choice) if self.selections.last() == Some(choice) => "chosen",
+                PlannedTarget::Chosen(selection) if self.selections.last() == Some(selection) => {
+                    "chosen"
+                }
                 PlannedTarget::Chosen(PlannedSelection { rule, line, .. }) => {
                     let rule = match rule {
                         SelectorRule::WorkerOf => "worker-of NAME",
                         SelectorRule::NodeOf => "node-of SELECTOR",
                         SelectorRule::HolderOf => "holder-of LEASE",
-                        SelectorRule::Except => "GROUP except CHOICE",
+                        SelectorRule::Except => "GROUP except SELECTOR",
                         _ => rule.as_str(),
                     };
                     naming = format!(" (with `{rule} as victim` on line {line})");

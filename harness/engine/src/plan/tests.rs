@@ -5,7 +5,7 @@ use quorate_builder::topology::LoadOptions;
 use super::*;
 use crate::scenario::load;
 
-/// Plans that work, one per line: the steps, and before them the topology if it is not `stacked-3`.
+/// Valid plans, one per line, as `[TOPOLOGY | ]STEP; STEP`. The default topology is `stacked-3`.
 const GOOD: &str = "
 isolate: etcd-leader; restore: chosen
 partition: { on: master1 }; block: { on: master1, ports: [6443] }; restore: machines
@@ -43,11 +43,11 @@ pause: one-master; hold: { not: { nodes: ready }, for: 10s }; restore: chosen
 run: { command: sleep 1, within: 1m, snapshot: saved }; run: { command: sleep 1, within: 1m, snapshot: restored }
 ";
 
-/// The same for plans that are refused, with the index of the refused step, the start of the
-/// problem and the start of the fix.
+/// Invalid plans, as `STEPS => INDEX: PROBLEM => FIX`. `INDEX` identifies the rejected step, and
+/// `PROBLEM` and `FIX` are prefixes of the expected messages.
 const BAD: &str = "
-upgrade: [master1, balancer] => 0: balancer does not run Kubernetes => name masters and workers
-drain: master1; drain: masters => 1: cannot `drain master1` while `drain` is active there => write `- restore: master1`
+upgrade: [master1, balancer] => 0: balancer does not run Kubernetes => list only masters and workers
+drain: master1; drain: masters => 1: cannot `drain master1` while `drain` is active on that machine => write `- restore: master1`
 drain: master1; kill: master1; restore: { on: master1, only: drain } => 2: master1 has been off since line 5 => write `- start: master1`
 kill-pod: app=db; restore: chosen => 1: there is no fault on the node chosen on line 4 => remove
 fault: { name: a, on: master1, inject: a, verify: a, revert: a }; fault: { name: a, on: masters, inject: b, verify: b, revert: b } => 1: cannot `fault a on master1` while `fault a` is active => write `- restore: master1`
@@ -55,10 +55,10 @@ restore: master1 => 0: there is no fault on master1 => remove
 stop-service: { service: kubelet, on: master1 }; start: master1 => 1: master1 is not off => write `- restore: master1`
 isolate: master1; pause: master1; restore: { on: master1, only: slow } => 2: there is no fault `slow` on master1 => write `- restore: { on: master1, only: pause }`
 isolate: master1; restore: master2 => 1: there is no fault on master2 => write `- restore: master1` instead
-isolate: master1; isolate: masters => 1: cannot `isolate master1` while `isolate` is active there, since line 4 => write
+isolate: master1; isolate: masters => 1: cannot `isolate master1` while `isolate` is active on that machine, since line 4 => write
 isolate: master1; partition: { on: master1 } => 1: cannot `partition master1 from all others` while `isolate` is active => write
 skew-clock: { on: master1, by: 5m }; pause: master1 => 1: cannot `pause master1` while `skew-clock` is active => write
-partition: { on: master1 }; kill: master1 => 1: cannot `kill master1` while `partition` is active there => write
+partition: { on: master1 }; kill: master1 => 1: cannot `kill master1` while `partition` is active on that machine => write
 slow-disk: { on: master1, rate: 1MiB }; reboot: master1 => 1: cannot `reboot master1` while `slow-disk` is active => write
 isolate: minority; stop: chosen => 1: cannot `stop minority from line 4` while `isolate` is active => write `- restore: chosen`
 kill: one-worker => 0: `one-worker` selects no machine out of 0 workers => use a topology with more workers
@@ -67,16 +67,16 @@ wipe: masters => 0: etcd would lose its quorum: 3 of 3 => wipe fewer
 kill: master1; wipe: master2 => 1: etcd would lose its quorum: 2 of 3 => wipe fewer
 isolate: one-master; wipe: one-master => 1: etcd would lose its quorum: 2 of 3 => wipe fewer
 pause: master1; isolate: master1 => 1: master1 has been paused since line 4 => write `- restore: master1`
-stop-service: { service: kubelet, on: master1 }; stop-service: { service: etcd, on: master1 } => 1: cannot `stop-service etcd on master1` while `stop-service kubelet` is active there, since line 4 => write `- restore: master1`
+stop-service: { service: kubelet, on: master1 }; stop-service: { service: etcd, on: master1 } => 1: cannot `stop-service etcd on master1` while `stop-service kubelet` is active on that machine, since line 4 => write `- restore: master1`
 stop-service: { service: kubelet, on: master1 }; restart-service: { service: kube-scheduler, on: masters } => 1: cannot `restart-service kube-scheduler on master1` => write
 stop-service: { service: etcd, on: master1 }; stop-service: { service: kubelet, on: master1 }; restore: { on: master1, only: etcd } => 2: `restore` cannot revert `stop-service etcd` while `stop-service kubelet on master1` is active => write
 stop-service: { service: containerd, on: master1 }; wipe: master1 => 1: cannot `wipe master1` while `stop-service containerd` is active => write
 wipe: master1; stop-service: { service: kubelet, on: master1 }; restore: { on: master1, only: wipe } => 2: `restore` cannot revert `wipe` while `stop-service kubelet on master1` is active, since line 5 => write
 fill-etcd: master1; stop-service: { service: etcd, on: master1 } => 1: cannot `stop-service etcd on master1` while `fill-etcd` is active => write
 partition: { on: master1, from: others }; wipe: master1 => 1: cannot `wipe master1` while `partition` is active => write
-stop-service: { service: etcd, on: master1 }; slow-disk: { on: master1, rate: 1MiB } => 1: cannot `slow-disk master1 to 1MiB/s` while `stop-service etcd` is active there => write
-stop-service: { service: etcd, on: master1 }; wipe: master1 => 1: cannot `wipe master1` while `stop-service etcd` is active there => write
-wipe: master1; slow-disk: { on: master1, rate: 1MiB } => 1: cannot `slow-disk master1 to 1MiB/s` while `wipe` is active there => write
+stop-service: { service: etcd, on: master1 }; slow-disk: { on: master1, rate: 1MiB } => 1: cannot `slow-disk master1 to 1MiB/s` while `stop-service etcd` is active on that machine => write
+stop-service: { service: etcd, on: master1 }; wipe: master1 => 1: cannot `wipe master1` while `stop-service etcd` is active on that machine => write
+wipe: master1; slow-disk: { on: master1, rate: 1MiB } => 1: cannot `slow-disk master1 to 1MiB/s` while `wipe` is active on that machine => write
 wipe: master1; kill-service: { service: etcd, on: master1 } => 1: cannot `kill-service etcd on master1` while `wipe` is active => write
 slow-disk: { on: master1, rate: 1MiB }; restart-service: { service: etcd, on: master1 } => 1: cannot `restart-service etcd on master1` while `slow-disk` is active => write
 isolate: master1; wipe: master1 => 1: cannot `wipe master1` while `isolate` is active => write
@@ -85,14 +85,14 @@ stress-memory: { on: master1, leave: 64MiB }; fill-etcd: master1 => 1: cannot `f
 stress-memory: { on: master1, leave: 64MiB }; expire: { on: master1, certificate: apiserver } => 1: cannot `expire apiserver on master1` while `stress-memory` is active => write
 slow-disk: { on: master1, rate: 1MiB }; stress-memory: { on: master1, leave: 64MiB } => 1: cannot `stress-memory master1 leaving 64MiB` while `slow-disk` is active => write
 stop-service: { service: kubelet, on: master1 }; reboot: master1; restore: master1 => 2: there is no fault on master1 => remove
-kill: masters; kill: one-master => 1: cannot choose `one-master`: 3 of 3 masters => revert
-kill: majority; kill: majority => 1: cannot choose `majority`: 2 of 3 masters => revert
+kill: masters; kill: one-master => 1: cannot select `one-master`: 3 of 3 masters => revert
+kill: majority; kill: majority => 1: cannot select `majority`: 2 of 3 masters => revert
 kill: one-master; start: master1 => 1: master1 is not off => write `- start: chosen` instead
-external-etcd | kill: one-master; wipe: chosen => 1: `chosen` is one of the masters, chosen by `one-master` => name the machines
-external-etcd | kill: etcd-leader; expect: { node: chosen, is: not-ready, within: 1m } => 1: `chosen` is one of the etcd machines => name
-external-etcd | pause: etcd-leader; expect: { api: { is: reachable, on: chosen }, within: 1m } => 1: `chosen` is one of the etcd machines => name
-external-etcd | isolate: etcd-leader; restart-service: { service: kube-apiserver, on: chosen } => 1: `chosen` is one of the etcd machines => name
-expect: { not: { lease: kube-scheduler, is: moved }, within: 60s } => 0: the lease of kube-scheduler cannot have moved => add a fault
+external-etcd | kill: one-master; wipe: chosen => 1: `chosen` refers to one of the masters (`one-master` on line 4) => list the machines
+external-etcd | kill: etcd-leader; expect: { node: chosen, is: not-ready, within: 1m } => 1: `chosen` refers to one of the etcd machines => list
+external-etcd | pause: etcd-leader; expect: { api: { is: reachable, on: chosen }, within: 1m } => 1: `chosen` refers to one of the etcd machines => list
+external-etcd | isolate: etcd-leader; restart-service: { service: kube-apiserver, on: chosen } => 1: `chosen` refers to one of the etcd machines => list
+expect: { not: { lease: kube-scheduler, is: moved }, within: 60s } => 0: the kube-scheduler Lease cannot have moved => add a fault
 kill: master2; kill: master2; start: [master1, master2] => 1: master2 has been off since line 4 => write
 kill: master2; stop: masters => 1: master2 has been off since line 4 => write
 stop: master2; pause: master2 => 1: master2 has been off since line 4 => write
@@ -101,31 +101,31 @@ start: master2 => 0: master2 is not off => remove
 pause: master2; start: master2 => 1: master2 is not off => write `- restore: master2`
 kill: master2; start: masters => 1: master1 is not off => write `- start: master2` instead
 kill: master2; start: master2; start: master2 => 2: master2 is not off => remove
-stop-service: { on: master1, service: cron }; stop-service: { on: masters, service: cron } => 1: cannot `stop-service cron on master1` while `stop-service cron` is active there, since line 4 => write `- restore: master1`
-run: { command: sleep 1, within: 1m, on: chosen } => 0: no earlier step has chosen machines => choose them
-run: { command: sleep 1, within: 1m, snapshot: restored } => 0: no earlier step saves the snapshot of etcd => add `snapshot: saved`
-partition: { on: master1, from: chosen } => 0: no earlier step has chosen machines => choose them
-expire: { on: master1, certificate: apiserver }; reboot: master1 => 1: cannot `reboot master1` while `expire apiserver` is active there, since line 4 => write `- restore: master1`
+stop-service: { on: master1, service: cron }; stop-service: { on: masters, service: cron } => 1: cannot `stop-service cron on master1` while `stop-service cron` is active on that machine, since line 4 => write `- restore: master1`
+run: { command: sleep 1, within: 1m, on: chosen } => 0: `chosen` is undefined => use a machine name
+run: { command: sleep 1, within: 1m, snapshot: restored } => 0: no earlier step saves an etcd snapshot => add `snapshot: saved`
+partition: { on: master1, from: chosen } => 0: `chosen` is undefined => use a machine name
+expire: { on: master1, certificate: apiserver }; reboot: master1 => 1: cannot `reboot master1` while `expire apiserver` is active on that machine, since line 4 => write `- restore: master1`
 kill: majority; run: { command: x, within: 1m, on: one-master }; start: chosen => 2: one-master from line 5 is not off => write `- start: victim` (with `majority as victim` on line 4) instead
-kill: vip-holder => 0: the cluster has no virtual address => use the topology `stacked-3-vip`
-expect: { virtual-ip: held, within: 1m } => 0: the cluster has no virtual address => use the topology
+kill: vip-holder => 0: the cluster has no virtual IP => use a topology with a virtual IP, such as `stacked-3-vip`
+expect: { virtual-ip: held, within: 1m } => 0: the cluster has no virtual IP => use a topology
 kill: worker-of sh-cgi => 0: `worker-of` selects no machine out of 0 workers => use a topology
-stop-service: { service: etcd, on: master1 }; kill-service: { service: etcd, on: masters } => 1: cannot `kill-service etcd on master1` while `stop-service etcd` is active there => write `- restore
+stop-service: { service: etcd, on: master1 }; kill-service: { service: etcd, on: masters } => 1: cannot `kill-service etcd on master1` while `stop-service etcd` is active on that machine => write `- restore
 kill: master1; stop-service: { service: etcd, on: master1 } => 1: master1 has been off since line 4 => write
-start: chosen => 0: no earlier step has chosen machines => choose them
-expect: { node: chosen, is: ready, within: 1m } => 0: no earlier step has chosen machines => choose them
-reboot: one-master; partition: { on: chosen, from: one-master } => 1: `from` makes a new choice => name the earlier choice
-kill: one-master; start: one-master => 1: `start` cannot choose machines => write `- start: chosen` instead
+start: chosen => 0: `chosen` is undefined => use a machine name
+expect: { node: chosen, is: ready, within: 1m } => 0: `chosen` is undefined => use a machine name
+reboot: one-master; partition: { on: chosen, from: one-master } => 1: `from` makes a new selection => name the earlier selection
+kill: one-master; start: one-master => 1: `start` reverts an earlier fault => write `- start: chosen` instead
 kill: one-master; kill: chosen => 1: one-master from line 4 has been off since line 4 => write `- start: chosen`
 kill: one-master; kill: one-master; start: chosen; start: chosen => 3: one-master from line 5 is not off => write `- start: victim` (with `one-master as victim` on line 4) instead
 pause: etcd-leader; start: chosen => 1: etcd-leader from line 4 is not off => write `- restore: chosen`
-start: first; kill: one-master as first => 0: no earlier step chooses machines as `first` => use the name only in steps after
+start: first; kill: one-master as first => 0: no earlier step defines the selection `first` => move this step after
 kill: one-master as first; start: first; start: first => 2: first is not off => remove
 kill: one-master as first; kill: one-master as second; start: second; kill: first => 3: first has been off => write `- start: first`
 isolate: one-master as first; kill: one-master; kill: first => 2: cannot `kill first` => write `- restore: first`
 ";
 
-/// Plans steps that are separated by semicolons. The first is on line 4.
+/// Loads a scenario from semicolon-separated steps. The first step is on line 4.
 fn scenario(steps: &str) -> Scenario {
     let (topology, steps) = steps.split_once(" | ").unwrap_or(("stacked-3", steps));
     let directory = tempfile::tempdir().unwrap();
@@ -153,7 +153,7 @@ fn titles(steps: &str) -> Vec<String> {
 }
 
 #[test]
-fn steps_that_work_together_are_planned() {
+fn check_accepts_compatible_steps() {
     for steps in GOOD.trim().lines() {
         let problems = plan(steps);
         assert!(!problems.has_errors(), "{steps}: {problems:?}");
@@ -161,7 +161,7 @@ fn steps_that_work_together_are_planned() {
 }
 
 #[test]
-fn half_of_the_members_are_no_quorum() {
+fn check_rejects_wiping_half_of_the_members() {
     let fourth = "master4: { role: master, ip: 172.27.11.40, memory: 2GiB, cpus: 2 }";
     let problems = plan(&format!(
         "{{ extends: stacked-3, machines: {{ {fourth} }} }} | wipe: [master1, master2]"
@@ -175,7 +175,7 @@ fn half_of_the_members_are_no_quorum() {
 }
 
 #[test]
-fn steps_that_cannot_work_are_refused_with_their_line_and_a_fix() {
+fn check_rejects_impossible_steps_with_line_and_fix() {
     for case in BAD.trim().lines() {
         let [steps, problem, fix] = *case.split(" => ").collect::<Vec<_>>() else {
             panic!("{case}")
@@ -186,8 +186,8 @@ fn steps_that_cannot_work_are_refused_with_their_line_and_a_fix() {
     }
 }
 
-/// Checks the only problem. `expected` has the index of its step and the start of its message: `1:
-/// master1 is off`.
+/// Asserts that there is exactly one problem. `expected` is the step index and a prefix of the
+/// message, such as `1: master1 is off`.
 fn assert_only(problems: &Problems, expected: &str, fix: &str, case: &str) {
     let (index, message) = expected.split_once(": ").unwrap();
     let [problem] = *problems.iter().collect::<Vec<_>>() else {
@@ -220,7 +220,7 @@ fn check_accepts_all_shipped_scenarios() {
 }
 
 #[test]
-fn all_steps_that_cannot_work_are_reported_at_once() {
+fn check_reports_all_independent_errors() {
     let problems = plan("start: master1; kill: master2; start: master3");
     assert!(problems.has_errors());
     assert_eq!(
@@ -257,7 +257,7 @@ fn steps_keep_their_order_lines_and_deadlines() {
 }
 
 #[test]
-fn titles_include_the_parameters_of_a_fault() {
+fn titles_include_fault_parameters() {
     for (step, title) in [
         (
             "stop-service: { service: etcd, on: master2 }",

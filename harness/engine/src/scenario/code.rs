@@ -1,5 +1,5 @@
-//! A scenario that is written in Rust. A test says the same as a scenario file, and the same
-//! decoders read it. But its steps arrive one by one, and their places are lines of Rust code.
+//! Scenarios defined by Rust tests. The test's values are converted to the node tree of a scenario
+//! file and go through the same decoders, with errors pointing at lines of Rust code.
 
 use std::panic::Location;
 use std::sync::Arc;
@@ -16,37 +16,37 @@ use serde_json::{Value as Json, json};
 use super::file::decode_scenario;
 use super::{LoadedScenario, StepSource};
 
-/// A part of a scenario, and the code that has written it.
+/// A scenario fragment, such as a step, and the call site that created it.
 #[derive(Debug, Clone)]
 pub struct Written {
-    /// What a scenario file would say.
+    /// The fragment, in the structure of a scenario file.
     pub value: Json,
-    /// The code.
+    /// The call site in the test.
     pub at: &'static Location<'static>,
 }
 
-/// What a test says before its first step.
+/// The settings that a Rust test declares before its first step.
 #[derive(Debug, Clone)]
 pub struct TestDeclaration {
-    /// The name or the path of its topology.
+    /// The name or path of the topology.
     pub topology: Written,
-    /// The paths of the parts of its workload.
+    /// The manifests, charts and other workload parts to install.
     pub workload: Vec<Written>,
-    /// Its images that no registry has.
+    /// Local images that are not available from a registry.
     pub images: Vec<Written>,
-    /// The clients of each application, with its name.
+    /// The clients of each application.
     pub clients: Vec<DeclaredClients>,
-    /// Its invariants.
+    /// The invariants.
     pub always: Vec<Written>,
-    /// Steps that the cluster must be built for.
+    /// Steps declared in advance because they affect how the cluster is built, such as `upgrade`.
     pub announced: Vec<Written>,
-    /// The steps that run at the end, whatever has happened.
+    /// Cleanup steps, which run regardless of the verdict.
     pub finally: Vec<Written>,
-    /// What keeps the cluster busy.
+    /// The background load.
     pub load: Option<Written>,
 }
 
-/// The clients of an application in a test.
+/// The clients that a Rust test declares for one application.
 #[derive(Debug, Clone)]
 pub struct DeclaredClients {
     name: String,
@@ -55,7 +55,7 @@ pub struct DeclaredClients {
 }
 
 impl DeclaredClients {
-    /// Clients that the caller has written.
+    /// Declares the clients of the application `name` at the caller's location.
     #[track_caller]
     pub fn here(name: &str, clients: Clients) -> Self {
         Self {
@@ -67,10 +67,10 @@ impl DeclaredClients {
 }
 
 impl TestDeclaration {
-    /// Reads it as the scenario of the test with this name.
+    /// Converts the declaration to a scenario called `name`.
     ///
     /// # Errors
-    /// All errors and warnings about the test and its topology.
+    /// Returns all errors and warnings if the declaration or its topology is invalid.
     pub fn load(&self, name: &str, resolver: &dyn Resolver) -> Result<LoadedScenario, Problems> {
         let node = self.node();
         let decode =
@@ -85,7 +85,7 @@ impl TestDeclaration {
         Ok(LoadedScenario { scenario, warnings })
     }
 
-    /// What a scenario file would contain.
+    /// Builds the node tree of the equivalent scenario file.
     fn node(&self) -> Node {
         let place = place(self.topology.at);
         let here = |value| Node {
@@ -93,7 +93,7 @@ impl TestDeclaration {
             value,
         };
         let list = |all: &[Written]| here(Value::List(all.iter().map(Written::node).collect()));
-        // A scenario needs a step. This one stands for those that the test will take.
+        // The decoder requires at least one step, so add a placeholder.
         let mut steps = vec![node(&json!({ "hold": "1s" }), &place)];
         steps.extend(self.announced.iter().map(Written::node));
         let mut entries = vec![
@@ -111,7 +111,7 @@ impl TestDeclaration {
             let each = self
                 .clients
                 .iter()
-                .map(|it| entry(&it.name, it.settings.node()));
+                .map(|clients| entry(&clients.name, clients.settings.node()));
             entries.push(entry("clients", here(Value::Map(each.collect()))));
         }
         if !self.always.is_empty() {
@@ -126,7 +126,7 @@ impl TestDeclaration {
 }
 
 impl Written {
-    /// A value that the caller has written.
+    /// Serializes `value` and attaches the caller's location.
     #[track_caller]
     pub fn here(value: impl Serialize) -> Self {
         Self {
@@ -135,7 +135,7 @@ impl Written {
         }
     }
 
-    /// The step `expect`.
+    /// Creates an `expect` step.
     #[track_caller]
     pub fn expect(check: Check, within: Duration) -> Self {
         Self::here(
@@ -143,20 +143,20 @@ impl Written {
         )
     }
 
-    /// The step `hold` with a check.
+    /// Creates a `hold` step with a check.
     #[track_caller]
     pub fn hold(check: Check, time: Duration) -> Self {
         let time = json!({ "for": format_duration(time) });
         Self::here(json!({ "hold": merged(time, json_of(check)) }))
     }
 
-    /// The step `hold` without a check.
+    /// Creates a `hold` step that only waits.
     #[track_caller]
     pub fn wait(time: Duration) -> Self {
         Self::here(json!({ "hold": format_duration(time) }))
     }
 
-    /// Says that the step fails because of the open bug at this link.
+    /// Marks the step as expected to fail because of the open bug at the URL `link`.
     #[must_use]
     pub fn known_failure(mut self, link: &str) -> Self {
         self.value[known_failure::KEY] = json!(link);
@@ -168,7 +168,7 @@ impl Written {
     }
 }
 
-/// The rest of the line that begins at this location.
+/// Returns the source range from `at` to the end of its line.
 pub(crate) fn place(at: &Location<'_>) -> Place {
     let source: Arc<Source> = Source::of_code(at);
     let line = source.line(at.line() as usize - 1);
@@ -185,7 +185,7 @@ fn entry(key: &str, value: Node) -> MapEntry {
     }
 }
 
-/// A value whose parts all have the same place.
+/// Converts JSON to a node tree in which every node has the position `place`.
 fn node(value: &Json, place: &Place) -> Node {
     let value = match value {
         Json::Null => Value::Null,

@@ -1,4 +1,4 @@
-//! Reads scenario files. A [`Resolver`] turns their topologies into clusters.
+//! Loads scenario files. Topologies are passed to a [`Resolver`], which returns the cluster.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -21,70 +21,69 @@ use super::{Action, Scenario, StepSource, shipped, step};
 
 const MAX_INVARIANTS: usize = 100;
 
-/// The keys of a scenario file.
+/// The top-level keys of a scenario file.
 pub static SCENARIO: Table = Table {
     what: "a scenario",
     fields: &[
         Field::required(
             "name: kill-master2",
-            "Name of the scenario: lowercase letters, digits and hyphens",
+            "Scenario name, made of lowercase letters, digits and hyphens",
             name::label_schema,
         ),
         Field::optional(
             "description: a master loses power",
-            "What the scenario tests, and what a failure means",
+            "Description of what the scenario tests and what a failure means",
             text_schema,
         ),
         Field::required(
             "topology: stacked-3",
-            "Cluster to test: the name of a topology, the path of its file relative to this one, or the topology \
-             itself",
+            "Cluster to test: a built-in topology name, a path relative to this file, or an inline topology",
             || json!({ "oneOf": [text_schema(), { "type": "object" }] }),
         ),
         Field::optional(
             "workload: shop.yaml",
-            "What to install before the first step and remove at the end, on your own cluster too: manifests, Kustomize directories and Helm charts",
+            "Manifests, Kustomize directories and Helm charts to install before the first step and remove at the end. Also applies to existing clusters",
             workload::schema,
         ),
         Field::optional(
             "images: [shop:dev]",
-            "Images that no registry has, besides those of the topology: names in Docker on this host, or paths of archives",
+            "Local images to load in addition to the topology's: image names in the host's Docker, or paths to image archives",
             || json!({ "type": "array", "items": text_schema() }),
         ),
         Field::optional(
             "clients: { db: { postgres: \"postgres://app@db-rw.default.svc/app\", from: workers } }",
-            "Clients that write to your applications all the time, by the name of the application",
+            "Clients that continuously write to your applications, keyed by application name",
             clients::schema,
         ),
         Field::optional(
             "always: [{ api: { outage-below: 1m } }]",
-            "Invariants, which must hold from the first step to the end",
+            "Invariants that must hold from the first step to the end of the run",
             invariant::schema,
         ),
         Field::required(
             "steps: [{ expect: { nodes: ready, within: 5m } }]",
-            "What happens, in order",
+            "Steps to run, in order",
             step::schema,
         ),
         Field::optional(
             "repeat: per-master",
-            "Take all steps once for each master of the cluster. `next-master` chooses them in turn. Default: once",
+            "Repeat the steps once per master. Use `next-master` to select a different master each time. Default: run the steps once",
             || PER_MASTER.schema(),
         ),
         Field::optional(
             "load: { writes: 200 }",
-            "What keeps the cluster busy while the steps run. Default: only what Quorate checks",
+            "Background load to generate while the steps run. Default: only Quorate's own probes",
             || load::LOAD.schema(),
         ),
         Field::optional(
             "finally: [{ run: { command: ./remove-shop.sh, within: 1m } }]",
-            "`run` steps at the end, after all faults were reverted. They run even if the scenario failed or was interrupted",
+            "Cleanup `run` steps, executed after all faults have been reverted, even if the scenario failed or was interrupted",
             step::finally_schema,
         ),
     ],
 };
 
-/// The JSON Schema of a scenario file, given the builder's schema of an inline topology.
+/// Returns the JSON Schema for scenario files. `topology` is the schema of an inline topology.
 pub fn schema(topology: Json) -> Json {
     let mut schema = SCENARIO.schema();
     schema["properties"]["topology"]["oneOf"][1] = topology;
@@ -96,36 +95,36 @@ static PER_MASTER: Keywords<()> = Keywords {
     keywords: &[("per-master", ())],
 };
 
-/// A scenario with the warnings about it.
+/// A valid scenario and its warnings.
 #[derive(Debug, Clone)]
 pub struct LoadedScenario {
-    /// What the file says.
+    /// The decoded scenario.
     pub scenario: Scenario,
-    /// Problems that do not keep it from running.
+    /// Problems that do not prevent the scenario from running.
     pub warnings: Problems,
 }
 
-/// Reads a scenario and its topology.
+/// Loads a scenario and its topology. `path` may also be the name of a built-in scenario.
 ///
 /// # Errors
-/// All errors and warnings about the files.
+/// Returns all errors and warnings if the scenario or a file that it references is invalid.
 pub fn load(path: &Path, resolver: &dyn Resolver) -> Result<LoadedScenario, Problems> {
     match validate(path, resolver)? {
         (Some(scenario), warnings) => Ok(LoadedScenario { scenario, warnings }),
         (None, mut problems) => {
             problems
                 .file_error(path, "this is a topology, not a scenario")
-                .fix("use a scenario that refers to it with `topology`");
+                .fix("write a scenario that references this file in its `topology` key");
             Err(problems)
         }
     }
 }
 
-/// Reads a scenario from a text. `path` names it in reports, and the paths in it are relative to
-/// `directory`.
+/// Loads a scenario from `text`. `path` is the file name to show in reports, and relative paths in
+/// the scenario are resolved against `directory`.
 ///
 /// # Errors
-/// All errors and warnings about the text and its files.
+/// Returns all errors and warnings if the text or a file that it references is invalid.
 pub fn load_text(
     text: &str,
     path: &Path,
@@ -144,10 +143,10 @@ pub fn load_text(
     Ok(LoadedScenario { scenario, warnings })
 }
 
-/// Reads the topology of a file, which may also be a scenario, or the default topology.
+/// Loads the cluster from a topology, scenario or cluster file. `None` means the default topology.
 ///
 /// # Errors
-/// All errors and warnings about the files.
+/// Returns all errors and warnings if a file is invalid.
 pub fn load_topology(path: Option<&Path>, resolver: &dyn Resolver) -> Result<Cluster, Problems> {
     let decoded = finish(|problems| match path {
         Some(path) => Some(decode(&shipped::read(path, problems)?, resolver, problems)?.1),
@@ -156,10 +155,10 @@ pub fn load_topology(path: Option<&Path>, resolver: &dyn Resolver) -> Result<Clu
     decoded.map(|(cluster, _)| cluster)
 }
 
-/// Checks a scenario or a topology. Returns the scenario, if it is one, and the warnings.
+/// Validates a scenario, topology or cluster file. Returns the scenario, if any, and the warnings.
 ///
 /// # Errors
-/// All errors and warnings about the files.
+/// Returns all errors and warnings if a file is invalid.
 pub fn validate(
     path: &Path,
     resolver: &dyn Resolver,
@@ -168,13 +167,13 @@ pub fn validate(
     decoded.map(|((scenario, _), warnings)| (scenario, warnings))
 }
 
-/// Whether a file is a topology, not a scenario.
+/// Returns true if a parsed file looks like a topology rather than a scenario.
 pub fn is_topology(node: &Node) -> bool {
     let has = |key| node.get(key).is_some();
     !has("steps") && (has("machines") || has("extends") || has("network"))
 }
 
-/// Reads a file of any kind: its topology, and the scenario if it is one.
+/// Detects the kind of a file and decodes it. Returns the scenario, if any, and the cluster.
 fn decode(
     source: &Arc<Source>,
     resolver: &dyn Resolver,
@@ -184,7 +183,7 @@ fn decode(
     if node.get("apiVersion").is_some() && node.get("kind").is_some() {
         problems
             .error(&node.place, "this is a Kubernetes manifest, not a scenario")
-            .fix("use it as the `workload` of a topology; `quorate scenarios kill-one-master` prints a scenario");
+            .fix("reference the manifest under `workload` in a scenario; for an example scenario, run `quorate scenarios kill-one-master`");
         None
     } else if cluster_file::is_cluster(&node) {
         Some((
@@ -248,8 +247,8 @@ pub fn decode_scenario(
     let repeat = fields.read("repeat", problems, |n, p| PER_MASTER.decode(n, p));
     let rounds = repeat
         .and(cluster.as_ref())
-        .map_or(1, |it| it.masters().count());
-    let steps = steps.map(|it| vec![it; rounds].concat());
+        .map_or(1, |cluster| cluster.masters().count());
+    let steps = steps.map(|steps| vec![steps; rounds].concat());
     let finally = fields.read("finally", problems, |n, p| {
         step::decode_finally(n, &scope, p)
     });
@@ -272,22 +271,21 @@ pub fn decode_scenario(
         scope,
     };
     if let Some(node) = fields.get("clients").filter(|_| !problems.has_errors()) {
-        warn_of_inconclusive(node, &scenario, problems);
+        warn_about_unchecked_writes(node, &scenario, problems);
     }
     let requirements = requirements(&scenario);
     resolver.require(&mut scenario.cluster, &requirements, problems);
     Some(scenario)
 }
 
-/// Warns of each application whose lost writes would not change the verdict.
-fn warn_of_inconclusive(node: &Node, scenario: &Scenario, problems: &mut Problems) {
+/// Warns about each application that has clients but no `none-lost` invariant.
+fn warn_about_unchecked_writes(node: &Node, scenario: &Scenario, problems: &mut Problems) {
     for entry in node.entries().unwrap_or_default() {
         let name = &entry.key;
         let invariants = scenario.invariants();
-        if !invariants
-            .iter()
-            .any(|it| matches!(it, Invariant::WritesNoneLost(_)) && it.needs_audit(Some(name)))
-        {
+        if !invariants.iter().any(|invariant| {
+            matches!(invariant, Invariant::WritesNoneLost(_)) && invariant.needs_audit(Some(name))
+        }) {
             problems
                 .warning(
                     &entry.place,
@@ -304,7 +302,7 @@ fn has_commands(step: &Node) -> bool {
     step.get("run").or(step.get("fault")).is_some()
 }
 
-/// What the builder must prepare for a scenario.
+/// Collects the requirements that affect how the cluster is built.
 fn requirements(scenario: &Scenario) -> Requirements {
     let upgrades = scenario
         .steps
@@ -318,7 +316,7 @@ fn requirements(scenario: &Scenario) -> Requirements {
     }
 }
 
-/// The addresses in the URLs, commands and manifests of a scenario.
+/// Collects the literal IPv4 addresses in a scenario's URLs, commands, scripts and manifests.
 fn literal_addresses(scenario: &Scenario) -> BTreeSet<Ipv4Addr> {
     let mut addresses: BTreeSet<_> = scenario
         .apps()
@@ -350,7 +348,7 @@ fn literal_addresses(scenario: &Scenario) -> BTreeSet<Ipv4Addr> {
         addresses.extend(
             part.manifest()
                 .into_iter()
-                .flat_map(|it| addresses_in(&it.text)),
+                .flat_map(|manifest| addresses_in(&manifest.text)),
         );
     }
     addresses

@@ -1,7 +1,7 @@
-//! Reads scenarios, from a file or from a Rust test. The crate `steps` has the keys of each step,
-//! and a [`Resolver`] reads the topology.
+//! The [`Scenario`] type, loaded from a YAML file or declared by a Rust test. `quorate-steps`
+//! defines the syntax of each fault and check, and a [`Resolver`] loads the topology.
 //!
-//! [`crate::plan`] checks afterwards whether the steps make sense in their order.
+//! Loading validates each step in isolation. [`crate::plan`] then validates the sequence.
 
 mod code;
 mod file;
@@ -39,63 +39,63 @@ pub(crate) use step::next as next_step;
 /// A scenario and its cluster.
 #[derive(Debug, Clone)]
 pub struct Scenario {
-    /// Its name in reports and baselines.
+    /// The name used in reports and baselines.
     pub name: String,
-    /// Its file.
+    /// The path of the scenario file, or the name of a built-in scenario.
     pub path: PathBuf,
-    /// The text of the file.
+    /// The contents of the scenario file.
     pub text: String,
-    /// The cluster that it runs on.
+    /// The cluster under test.
     pub cluster: Cluster,
-    /// What it installs before the first step, and removes at its end.
+    /// The workload to install before the first step and remove at the end.
     pub workload: Workload,
-    /// Who writes to its applications meanwhile.
+    /// The clients that write to applications during the run.
     pub clients: Vec<ClientSpec>,
-    /// What keeps the cluster busy meanwhile.
+    /// The background load.
     pub load: Load,
     /// The invariants, which must hold from the first step to the end.
     pub always: Vec<Always>,
-    /// The steps, in order. Never empty. Unless they come from a file, these are only the steps that
-    /// the cluster must be built for.
+    /// The steps, in order. Never empty. For Rust tests and the console, these steps are not run
+    /// and only determine how the cluster is built.
     pub steps: Vec<Step>,
-    /// The `run` steps at the end, which run whatever has happened.
+    /// Cleanup `run` steps, which run regardless of the verdict.
     pub finally: Vec<Step>,
-    /// Where its steps come from.
+    /// The source of the steps to run.
     pub steps_from: StepSource,
-    /// The file as a tree.
+    /// The parsed YAML.
     pub written: Node,
-    /// What the command line has changed in its topology.
+    /// The topology overrides from the command line.
     pub overrides: Vec<Override>,
-    /// The resolver for a copy of the scenario that has these changes written into it.
+    /// A resolver without the overrides, for loading a saved copy that already includes them.
     pub resolver: Arc<dyn Resolver>,
-    /// What steps that arrive later can refer to.
+    /// The names that steps submitted during the run can refer to.
     pub scope: Scope,
 }
 
 /// Where the steps of a run come from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StepSource {
-    /// From a scenario file.
+    /// A scenario file.
     File,
-    /// From a scenario file, and from the console if the run fails.
+    /// A scenario file, followed by the console if the run fails.
     FileThenConsole,
-    /// From a Rust test, while it runs.
+    /// A running Rust test.
     Test,
-    /// From the console.
+    /// The console.
     Console,
-    /// There are none. The run only provides a healthy cluster.
+    /// No steps: the run only provides a healthy cluster, as in `quorate up`.
     NoSteps,
 }
 
 impl StepSource {
-    /// Whether a person may type steps.
+    /// Returns true if the user may type steps.
     pub fn has_console(self) -> bool {
         matches!(self, Self::FileThenConsole | Self::Console)
     }
 }
 
 impl Scenario {
-    /// The steps that the run is known to take before it begins.
+    /// Returns the steps that are known before the run starts. Empty unless they come from a file.
     pub fn planned_steps(&self) -> &[Step] {
         match self.steps_from {
             StepSource::File | StepSource::FileThenConsole => &self.steps,
@@ -103,15 +103,15 @@ impl Scenario {
         }
     }
 
-    /// Whether its cluster must be ready for any step.
+    /// Returns true if steps may be submitted during the run, so any step must be supported.
     pub fn has_unknown_steps(&self) -> bool {
         self.steps_from != StepSource::File
     }
 
-    /// The directory in which its commands run.
+    /// Returns the working directory for the scenario's commands.
     pub fn directory(&self) -> &Path {
         let directory = self.written.place.source.directory();
-        // A scenario that ships with Quorate has none.
+        // Built-in scenarios have no directory on disk.
         if directory.is_dir() {
             directory
         } else {
@@ -119,17 +119,17 @@ impl Scenario {
         }
     }
 
-    /// The directory that the paths in its file start from, if the file is somewhere else. That is
-    /// true of the schedules of `quorate explore`.
+    /// Returns the base directory for relative paths if it is not the file's own directory, as with
+    /// the scenarios that `quorate explore` generates.
     pub fn external_base_dir(&self) -> Option<PathBuf> {
         let source = &self.written.place.source;
         let directory = Path::new(".").join(source.directory());
-        let is_distant = source.path.parent() != Some(source.directory());
-        (self.steps_from == StepSource::File && is_distant && directory.is_dir())
+        let is_external = source.path.parent() != Some(source.directory());
+        (self.steps_from == StepSource::File && is_external && directory.is_dir())
             .then_some(directory)
     }
 
-    /// Keeps only what `quorate up` builds: the cluster and its workload.
+    /// Reduces the scenario to the cluster and workload that `quorate up` creates.
     #[must_use]
     pub fn into_cluster(mut self) -> Self {
         self.cluster.workload.parts.append(&mut self.workload.parts);
@@ -143,7 +143,7 @@ impl Scenario {
         }
     }
 
-    /// What it tests, in the words of its author.
+    /// Returns the `description` key, or `None` if the file's steps will not be run.
     pub fn description(&self) -> Option<&str> {
         self.written
             .get("description")?
@@ -151,7 +151,7 @@ impl Scenario {
             .filter(|_| !self.planned_steps().is_empty())
     }
 
-    /// The invariants without their positions.
+    /// Returns the invariants without their line numbers and exceptions.
     pub fn invariants(&self) -> Vec<Invariant> {
         self.always
             .iter()
@@ -159,13 +159,16 @@ impl Scenario {
             .collect()
     }
 
-    /// Whether it says that a step or an invariant fails because of an open bug.
+    /// Returns true if any step or invariant is marked `known-failure`.
     pub fn has_known_failure(&self) -> bool {
-        self.steps.iter().any(|it| it.known_failure.is_some())
-            || self.always.iter().any(|it| it.known_failure.is_some())
+        self.steps.iter().any(|step| step.known_failure.is_some())
+            || self
+                .always
+                .iter()
+                .any(|always| always.known_failure.is_some())
     }
 
-    /// All checks, each with its step. Invariants belong to the first one.
+    /// Returns every check with its step. The checks of invariants are paired with the first step.
     pub fn checks(&self) -> impl Iterator<Item = (&Step, &Check)> {
         let in_steps = self
             .steps
@@ -178,34 +181,34 @@ impl Scenario {
         in_steps.chain(in_invariants)
     }
 
-    /// The parts of the cluster's workload, followed by its own.
+    /// Returns the parts of the topology's workload, followed by those of the scenario's.
     pub fn workload_parts(&self) -> impl Iterator<Item = &WorkloadPart> {
         let shared = self.cluster.workload.parts.iter();
         shared.chain(&self.workload.parts)
     }
 
-    /// Whether the machines revert all of its faults by themselves if Quorate is gone.
+    /// Returns true if the machines revert every fault automatically should Quorate die.
     pub fn faults_end_themselves(&self) -> bool {
         let faults = self.steps.iter().filter_map(Step::fault);
         let mut changes = faults.filter_map(|step| fault::spec(&step.verb).changes);
-        changes.all(|it| it.ends_itself)
+        changes.all(|change| change.ends_itself)
     }
 
-    /// Fails if it would run on a cluster of the user's that must not be broken.
+    /// Fails if the cluster is an existing one whose cluster file does not set `allow-disruption`.
     pub fn check_disruption_allowed(&self) -> Result<(), Problem> {
         match self.cluster.attachment() {
             Some(attachment) if !attachment.allow_disruption => Err(Problem::new(
                 format!(
-                    "{} does not allow Quorate to break the cluster",
+                    "{} does not allow Quorate to inject faults",
                     attachment.file.display()
                 ),
-                "if you can afford to lose it, write `allow-disruption: true` there",
+                "if you can afford to lose this cluster, set `allow-disruption: true` in that file",
             )),
             _ => Ok(()),
         }
     }
 
-    /// Whether it makes no sense on a cluster without DNS.
+    /// Returns true if a check, selector or client requires the cluster DNS.
     pub fn needs_dns(&self) -> bool {
         let is_name =
             |host: &str| host.parse::<IpAddr>().is_err() && self.cluster.machine_at(host).is_none();
@@ -231,28 +234,30 @@ impl Scenario {
                 .any(|app| app.is_in_pod() && !app.address().is_empty() && is_name(&app.host()))
     }
 
-    /// The applications that limits and checks are about, without duplicates.
+    /// Returns the clients that thresholds and checks refer to.
     pub fn apps(&self) -> BTreeSet<&App> {
         let checked = self.checks().flat_map(|(_, check)| check.spec().apps);
         self.apps_with_thresholds().chain(checked).collect()
     }
 
-    /// The applications that limits are about. Their clients start with the observers.
+    /// Returns the clients that thresholds refer to. They start together with the observers.
     pub fn apps_with_thresholds(&self) -> impl Iterator<Item = &App> {
-        self.always.iter().flat_map(|it| it.invariant.apps())
+        self.always
+            .iter()
+            .flat_map(|always| always.invariant.apps())
     }
 
-    /// How long it can take until a client has given up both the write that is under way and the next.
+    /// Returns the time for an application client's in-flight write and its next one to time out.
     pub(crate) fn next_write_timeout(&self) -> Duration {
         2 * self
             .clients
             .iter()
-            .map(|it| it.timeout)
+            .map(|client| client.timeout)
             .max()
             .unwrap_or_default()
     }
 
-    /// Whether a step may run a command of the user's, or upgrades Kubernetes.
+    /// Returns true if any step may run a user's command or upgrade Kubernetes.
     pub(crate) fn has_procedure(&self) -> bool {
         self.has_unknown_steps()
             || self
@@ -261,7 +266,7 @@ impl Scenario {
                 .any(|step| matches!(step.action, Action::Run(_)) || step.custom_fault().is_some())
     }
 
-    /// What the observers must look at.
+    /// Returns the targets that the observers must watch for this scenario.
     pub fn subjects(&self) -> ObserverTargets<'_> {
         ObserverTargets {
             cluster: &self.cluster,
@@ -279,19 +284,20 @@ impl Scenario {
         }
     }
 
-    /// Whether a step upgrades Kubernetes.
+    /// Returns true if any step upgrades Kubernetes.
     pub fn upgrades(&self) -> bool {
         self.steps.iter().any(|step| step.upgrade().is_some())
     }
 
-    /// Whether a step fills the disk of etcd, which then needs its own file system.
+    /// Returns true if any step fills etcd's disk, which requires a separate file system.
     pub fn fills_disk(&self) -> bool {
         let needs_disk =
             |step: &Fault| fault::spec(&step.verb).requires == Some(Capability::SeparateDisk);
         self.steps.iter().filter_map(Step::fault).any(needs_disk)
     }
 
-    /// Whether it has a command or a workload of the user's. Those can claim volumes and scale applications.
+    /// Returns true if the run may include user commands or workloads, which can claim volumes and
+    /// scale applications.
     pub fn runs_user_code(&self) -> bool {
         let mut parts = self.workload_parts();
         self.has_procedure() || parts.any(|part| !part.is_shipped())
@@ -301,21 +307,21 @@ impl Scenario {
 /// One step of a scenario.
 #[derive(Debug, Clone)]
 pub struct Step {
-    /// What it does.
+    /// The action to perform.
     pub action: Action,
-    /// Its position in the file.
+    /// The step's position in the source file.
     pub place: Place,
-    /// The link to the open bug that makes it fail.
+    /// The URL of an open bug, if the step is expected to fail.
     pub known_failure: Option<String>,
 }
 
 impl Step {
-    /// Its line in the file, from 1.
+    /// Returns the one-based line number.
     pub fn line(&self) -> u32 {
         self.place.line_number()
     }
 
-    /// Its check, if it has one.
+    /// Returns the check of an `expect` or `hold` step.
     pub fn check(&self) -> Option<&Check> {
         match &self.action {
             Action::Expect { check, .. } => Some(check),
@@ -324,7 +330,7 @@ impl Step {
         }
     }
 
-    /// How it upgrades Kubernetes, if it does.
+    /// Returns the settings of an `upgrade` step.
     pub fn upgrade(&self) -> Option<&UpgradeStep> {
         if let Action::Run(procedure) = &self.action {
             procedure.upgrade.as_deref()
@@ -333,12 +339,12 @@ impl Step {
         }
     }
 
-    /// The commands of the custom fault that the step injects, if any.
+    /// Returns the commands of the custom fault that the step injects, if any.
     fn custom_fault(&self) -> Option<&CustomCommands> {
         self.fault()?.verb.commands.as_deref()
     }
 
-    /// The fault that it injects or reverts.
+    /// Returns the fault that the step injects or reverts, if any.
     pub fn fault(&self) -> Option<&Fault> {
         match &self.action {
             Action::Fault(fault) => Some(fault),
@@ -347,25 +353,25 @@ impl Step {
     }
 }
 
-/// What a step does.
+/// The action that a step performs.
 #[derive(Debug, Clone)]
 #[allow(clippy::large_enum_variant, reason = "a scenario has few steps")]
 pub enum Action {
-    /// Waits until a check is true.
+    /// Waits until a check passes.
     Expect {
-        /// What must become true.
+        /// The check to wait for.
         check: Check,
-        /// The time limit.
+        /// The timeout.
         within: Duration,
     },
-    /// Lets time pass.
+    /// Waits for a fixed time.
     Hold {
-        /// A check that must stay true.
+        /// A check that must stay true throughout.
         check: Option<Check>,
-        /// For how long.
+        /// The time to wait.
         time: Duration,
     },
-    /// Runs a command of the user's, or upgrades Kubernetes.
+    /// Runs a user's command or upgrades Kubernetes.
     Run(Procedure),
     /// Injects or reverts a fault.
     Fault(Fault),

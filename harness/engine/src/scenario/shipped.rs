@@ -1,4 +1,4 @@
-//! The scenarios that ship with Quorate. They are part of the command, so it needs no checkout.
+//! The built-in scenarios. They are embedded in the binary, so users can run them by name.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,23 +8,24 @@ use quorate_model::text::quoted;
 use quorate_syntax::catalog::shipped_path;
 use quorate_syntax::{Diagnostic, Problems, did_you_mean};
 
-/// A scenario that ships with Quorate.
+/// A built-in scenario.
 #[derive(Debug)]
 pub struct ShippedScenario {
-    /// The name by which commands find it.
+    /// The name used on the command line.
     pub name: &'static str,
-    /// What a run answers.
+    /// The question that the scenario answers, shown by `quorate scenarios`.
     pub question: &'static str,
-    /// How long it takes on two cores, with the creation of its cluster.
+    /// The approximate run time on two CPU cores, including cluster creation.
     pub minutes: u32,
-    /// Whether `quorate run --suite` runs it.
+    /// Whether the scenario is part of `quorate run --suite`.
     pub in_suite: bool,
-    /// The scenario that the suite runs instead, if this one does not fit a cluster.
+    /// The name of the suite's fallback for clusters that do not support this scenario.
     stand_in: Option<&'static str>,
     file: &'static str,
 }
 
-/// `harness/engine/scenarios` links to `scenarios/`, so the files are part of the package too.
+/// `harness/engine/scenarios` is a symlink to `scenarios/`, so the published crate includes the
+/// files.
 macro_rules! scenario {
     ($minutes:literal, $name:literal, $question:literal) => {
         ShippedScenario {
@@ -38,10 +39,10 @@ macro_rules! scenario {
     };
 }
 
-/// All scenarios, in groups with titles. The suite has one for each common failure.
+/// The built-in scenarios, grouped by topic. The suite includes one for each common failure.
 pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
     (
-        "A machine dies",
+        "Machine failures",
         &[
             scenario!(
                 7,
@@ -53,20 +54,29 @@ pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
             scenario!(
                 8,
                 "cut-off-each-master",
-                "The same if Quorate cannot switch your machines off"
+                "Does the cluster survive isolating each master? (needs no power control)"
             ),
-            scenario!(3, "kill-one-master", "The same for one random master"),
-            scenario!(3, "kill-master2", "The same, but it is always master2").in_suite(),
+            scenario!(
+                3,
+                "kill-one-master",
+                "Does the cluster survive the loss of a random master?"
+            ),
+            scenario!(
+                3,
+                "kill-master2",
+                "Does the cluster survive the loss of master2?"
+            )
+            .in_suite(),
             scenario!(
                 7,
                 "original-recipe",
-                "Does a cluster with Calico survive a dead master, and then a stopped etcd?"
+                "Does a Calico cluster survive losing a master, then an etcd member?"
             )
             .in_suite(),
             scenario!(
                 2,
                 "crashed-master",
-                "Does a master that crashes come back by itself?"
+                "Does a crashed master recover automatically?"
             )
             .in_suite(),
             scenario!(
@@ -77,7 +87,7 @@ pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
             scenario!(
                 4,
                 "five-masters",
-                "Do five masters survive when two die at once?"
+                "Does a five-master cluster survive losing two masters at once?"
             ),
             scenario!(
                 3,
@@ -100,38 +110,38 @@ pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
             scenario!(
                 2,
                 "balancer-lost",
-                "Does the cluster recover when the balancer dies?"
+                "Does the cluster recover after losing its load balancer?"
             )
             .in_suite(),
             scenario!(
                 4,
                 "two-balancers",
-                "Does another balancer take over when one dies?"
+                "Does the standby load balancer take over from a failed one?"
             ),
             scenario!(
                 5,
                 "balancers-on-masters",
-                "Does the virtual address move when its master dies?"
+                "Does the virtual IP move when the master holding it dies?"
             ),
             scenario!(
                 4,
                 "local-balancers",
-                "Do workers with their own balancers survive a dead master?"
+                "Do workers with local load balancers survive losing a master?"
             ),
             scenario!(
                 4,
                 "dns-lost",
-                "Does the cluster's DNS survive when a master dies?"
+                "Does the cluster DNS survive losing a master?"
             ),
             scenario!(
                 4,
                 "external-etcd",
-                "Does a cluster with external etcd survive a dead machine?"
+                "Does a cluster with external etcd survive losing a machine?"
             ),
             scenario!(
                 3,
                 "frozen-leader",
-                "Does the API survive when a master freezes and wakes up?"
+                "Does the API survive when a master freezes and resumes?"
             ),
         ],
     ),
@@ -141,22 +151,18 @@ pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
             scenario!(
                 3,
                 "rolling-reboot",
-                "Can I reboot the masters one after the other?"
+                "Can I reboot the masters one at a time?"
             ),
             scenario!(
                 14,
                 "upgrade",
-                "What does a Kubernetes upgrade cost my users?"
+                "How many requests fail during a Kubernetes upgrade?"
             ),
-            scenario!(
-                16,
-                "failed-upgrade",
-                "Can I go on after an upgrade has failed?"
-            ),
+            scenario!(16, "failed-upgrade", "Can I resume a failed upgrade?"),
             scenario!(
                 6,
                 "renewed-certificates",
-                "Can I renew certificates, also after they have expired?"
+                "Can I renew certificates, even after they have expired?"
             ),
             scenario!(4, "replace-dead-master", "Can I replace a dead master?"),
             scenario!(
@@ -167,12 +173,12 @@ pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
             scenario!(
                 1,
                 "single",
-                "Does a cluster with only one master survive a reboot?"
+                "Does a single-master cluster survive a reboot?"
             ),
         ],
     ),
     (
-        "A process dies",
+        "Process failures",
         &[
             scenario!(
                 4,
@@ -183,10 +189,14 @@ pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
             scenario!(
                 3,
                 "kubelet-stopped",
-                "Does the API survive when kubelet stops?"
+                "Does the API survive when a kubelet stops?"
             )
             .in_suite(),
-            scenario!(3, "containerd-stopped", "The same for containerd"),
+            scenario!(
+                3,
+                "containerd-stopped",
+                "Does the API survive when containerd stops on a master?"
+            ),
             scenario!(
                 2,
                 "stop-etcd",
@@ -195,7 +205,7 @@ pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
             scenario!(
                 3,
                 "stop-etcd-on-master2",
-                "The same on master2, and does each master keep its DaemonSet pod?"
+                "Do the API and a DaemonSet survive when etcd stops on master2?"
             )
             .in_suite()
             .or("stop-etcd"),
@@ -208,12 +218,12 @@ pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
         ],
     ),
     (
-        "The network breaks",
+        "Network failures",
         &[
             scenario!(
                 4,
                 "isolated-leader",
-                "Does the API survive when a master is unplugged?"
+                "Does the API survive when the etcd leader is disconnected?"
             )
             .in_suite(),
             scenario!(
@@ -229,12 +239,12 @@ pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
             scenario!(
                 3,
                 "split-balancers",
-                "Does the API survive when two balancers cannot hear each other?"
+                "Does the API survive a split brain between two load balancers?"
             ),
         ],
     ),
     (
-        "Disks fail",
+        "Disk failures",
         &[
             scenario!(
                 6,
@@ -251,7 +261,7 @@ pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
             scenario!(
                 3,
                 "slow-member",
-                "Does one slow disk or network slow down everyone?"
+                "Does one slow disk or network slow down the whole cluster?"
             ),
         ],
     ),
@@ -272,17 +282,17 @@ impl ShippedScenario {
         }
     }
 
-    /// The scenario that the suite runs instead, if this one does not fit a cluster.
+    /// Returns the suite's fallback for clusters that do not support this scenario.
     pub fn stand_in(&self) -> Option<&'static Self> {
-        Self::all().find(|it| Some(it.name) == self.stand_in)
+        Self::all().find(|scenario| Some(scenario.name) == self.stand_in)
     }
 
-    /// All scenarios.
+    /// Returns all built-in scenarios.
     pub fn all() -> impl Iterator<Item = &'static Self> {
         SCENARIOS.iter().flat_map(|(_, scenarios)| *scenarios)
     }
 
-    /// The scenario with this name.
+    /// Looks up a scenario by name. If there is none, adds an error to `problems`.
     pub fn named(name: &str, problems: &mut Problems) -> Option<&'static Self> {
         let found = Self::all().find(|scenario| scenario.name == name);
         if found.is_none() {
@@ -291,13 +301,12 @@ impl ShippedScenario {
         found
     }
 
-    /// Its file.
+    /// Returns the scenario's YAML.
     pub fn text(&self) -> &'static str {
         without_schema(self.file)
     }
 
-    /// A path for [`super::load`]. It names the scenario even if the user has a file with the same
-    /// name.
+    /// Returns a virtual path for [`super::load`] that cannot collide with a user's file.
     pub fn path(&self) -> PathBuf {
         shipped_path("", self.name)
     }
@@ -307,14 +316,14 @@ impl ShippedScenario {
     }
 }
 
-/// How the user names a file: a scenario that ships with Quorate by its name, others by their path.
+/// Returns the path as the user writes it: for a built-in scenario, just the name.
 pub(super) fn as_written(path: &Path) -> PathBuf {
     let shipped = ShippedScenario::all().find(|scenario| scenario.path() == path);
     shipped.map_or_else(|| path.to_owned(), |scenario| scenario.name.into())
 }
 
-/// Reads what the user names: a file, or a scenario that ships with Quorate if there is neither a
-/// `/` nor an extension.
+/// Reads a file or a built-in scenario. A `path` with no `/` and no extension is a scenario name,
+/// and is rejected as ambiguous if a local file of that name has different contents.
 pub fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Source>> {
     let name = path
         .to_str()
@@ -326,7 +335,7 @@ pub fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Source>> {
             .map(ShippedScenario::source)
             .or_else(|| quorate_syntax::file::read(path, problems));
     };
-    // The user may mean one of these. It does not matter if it is a copy.
+    // Local files that the user might mean. An unmodified copy of the scenario is not ambiguous.
     let files = [
         name.to_owned(),
         format!("{name}.yaml"),
@@ -336,23 +345,23 @@ pub fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Source>> {
     let is_other = |file: &&String| {
         let file = Path::new(file);
         let source = Source::open(file, file.parent().unwrap_or(file));
-        source.is_ok_and(|it| {
-            shipped.is_none_or(|shipped| shipped.text() != without_schema(&it.text))
+        source.is_ok_and(|local| {
+            shipped.is_none_or(|shipped| shipped.text() != without_schema(&local.text))
         })
     };
     match (files.iter().find(is_other), shipped) {
         (None, Some(shipped)) => return Some(shipped.source()),
         (None, None) => unknown(name, problems),
         (Some(file), None) => {
-            unknown(name, problems).fix(format!("for the file, write `./{file}`"))
+            unknown(name, problems).fix(format!("to use the local file, write `./{file}`"))
         }
         (Some(file), Some(_)) => problems
             .option_error(format!(
-                "{} is the name of a file, not only of a scenario",
+                "{} matches both a built-in scenario and a local file",
                 quoted(name)
             ))
             .fix(format!(
-                "for the file, write `./{file}`; to use a scenario of Quorate, rename the file"
+                "to use the local file, write `./{file}`; to use the built-in scenario, rename the file"
             )),
     };
     None
@@ -361,17 +370,17 @@ pub fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Source>> {
 fn unknown<'a>(name: &str, problems: &'a mut Problems) -> &'a mut Diagnostic {
     let fix = did_you_mean(name, ShippedScenario::all().map(|scenario| scenario.name))
         .unwrap_or_else(|| {
-            "`quorate scenarios` lists all names; for a file, write its path".to_owned()
+            "run `quorate scenarios` to list the built-in scenarios, or pass a file path".to_owned()
         });
     problems
         .option_error(format!(
-            "no scenario named {} comes with Quorate",
+            "there is no built-in scenario named {}",
             quoted(name)
         ))
         .fix(fix)
 }
 
-/// A scenario without the line that tells editors in the repository where its schema is.
+/// Strips the `yaml-language-server` line, whose schema path is valid only in this repository.
 fn without_schema(text: &str) -> &str {
     match text.split_once('\n') {
         Some((first, rest)) if first.starts_with("# yaml-language-server:") => rest,

@@ -1,4 +1,4 @@
-//! The steps of a scenario: how they are read, and their words in plans and reports.
+//! Decodes steps from YAML, and formats their titles for plans and reports.
 
 use std::fmt;
 use std::sync::LazyLock;
@@ -21,19 +21,19 @@ const MAX_STEPS: usize = 1000;
 
 const RUN: Field = Field::required(
     "run: { command: ./replace-master.sh, within: 10m }",
-    "Run a script or another command of yours, and fail if it fails",
+    "Run a shell command or script. The step fails if the command does",
     || json!({ "anyOf": [text_schema(), procedure::PROCEDURE.schema()] }),
 );
 
-static OWN: [Field; 4] = [
+static NON_FAULT_STEPS: [Field; 4] = [
     Field::required(
         "expect: { nodes: ready, within: 2m }",
-        "Wait until a check is true",
+        "Wait until a check passes",
         || check::EXPECTED.schema(),
     ),
     Field::required(
         "hold: 30s",
-        "Let time pass. With a check, the check must stay true for that time",
+        "Wait for a fixed time. If a check is given, it must stay true throughout",
         hold_schema,
     ),
     RUN,
@@ -44,13 +44,13 @@ static OWN: [Field; 4] = [
     ),
 ];
 
-static LAST: Table = Table {
-    what: "a step of `finally`",
+static FINALLY_STEP: Table = Table {
+    what: "a `finally` step",
     fields: &[RUN],
 };
 
 static STEPS: LazyLock<TableUnion> = LazyLock::new(|| {
-    let own = OWN.iter().map(|key| Table {
+    let own = NON_FAULT_STEPS.iter().map(|key| Table {
         what: "a step",
         fields: std::slice::from_ref(key),
     });
@@ -67,7 +67,7 @@ pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
     let items = list(node, problems)?;
     if items.is_empty() {
         problems
-            .error(&node.place, "there are no steps")
+            .error(&node.place, "the scenario has no steps")
             .fix("add a step: `- expect: { nodes: ready, within: 5m }`");
         return None;
     }
@@ -78,7 +78,7 @@ pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
     steps.into_iter().collect()
 }
 
-/// Reads the steps that run at the end.
+/// Decodes the steps under `finally`.
 pub(super) fn decode_finally(
     node: &Node,
     scope: &Scope,
@@ -88,26 +88,29 @@ pub(super) fn decode_finally(
     Some(
         list(node, problems)?
             .iter()
-            .filter_map(|item| decode_last(item, scope, problems))
+            .filter_map(|item| decode_finally_step(item, scope, problems))
             .collect(),
     )
 }
 
-fn decode_last(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Step> {
-    let procedure = procedure::decode(LAST.open(node, problems)?.get("run")?, scope, problems)?;
+fn decode_finally_step(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Step> {
+    let procedure = procedure::decode(
+        FINALLY_STEP.open(node, problems)?.get("run")?,
+        scope,
+        problems,
+    )?;
     let Procedure {
         on,
         repairs,
         snapshot,
         ..
     } = &procedure;
-    let is_part = matches!(on, Some(Target::Selector { .. }));
-    if is_part || repairs.is_some() || snapshot.is_some() {
-        let problem =
-            "a step of `finally` cannot choose machines, act on faults or have a `snapshot`";
+    let has_selector = matches!(on, Some(Target::Selector { .. }));
+    if has_selector || repairs.is_some() || snapshot.is_some() {
+        let problem = "a `finally` step cannot use a selector, `repairs` or `snapshot`";
         problems
             .error(&node.place, problem)
-            .fix("use only `command`, `within`, and `on` with names or `chosen`");
+            .fix("use only `command`, `within`, and `on` with machine names or `chosen`");
         return None;
     }
     Some(Step {
@@ -120,8 +123,8 @@ fn decode_last(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<St
     })
 }
 
-/// Reads a step that arrives during the run, and returns it with its warnings. `chosen` and the names
-/// of choices mean the machines that they mean now, whatever other steps choose later.
+/// Decodes a step submitted during the run, and returns it with its warnings. `chosen` and named
+/// selections are bound to their current machines, so later selections do not affect the step.
 pub(crate) fn next(
     node: &Node,
     scope: &mut Scope,
@@ -129,7 +132,7 @@ pub(crate) fn next(
 ) -> Result<(Step, Problems), Problems> {
     let latest = [(None, history.chosen(None))]
         .into_iter()
-        .filter(|(_, it)| !it.is_empty());
+        .filter(|(_, machines)| !machines.is_empty());
     let named = history
         .named_selections
         .iter()
@@ -139,7 +142,7 @@ pub(crate) fn next(
             .chosen
             .insert(name, machines.iter().cloned().map(MachineName).collect());
     }
-    // Unlike a file, a test can give a name again, for example in a loop.
+    // Unlike a file, a Rust test may redefine a selection name, for example in a loop.
     let selections = target::selections(node);
     scope
         .selections
@@ -179,7 +182,7 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Ste
                 &node.place,
                 "`hold` without a check cannot be a known failure",
             )
-            .fix("move it to the invariant that is violated meanwhile");
+            .fix("move `known-failure` to the invariant that is violated during the `hold`");
     }
     Some(Step {
         action,
@@ -197,11 +200,11 @@ pub(super) fn schema() -> Json {
 }
 
 pub(super) fn finally_schema() -> Json {
-    json!({ "type": "array", "items": LAST.schema() })
+    json!({ "type": "array", "items": FINALLY_STEP.schema() })
 }
 
 impl Step {
-    /// Its check and its time, if it has a check.
+    /// Describes the step's check and timing, such as `all nodes Ready within 1m`.
     pub(crate) fn expects(&self) -> Option<String> {
         match &self.action {
             Action::Expect { check, within } => {
@@ -229,12 +232,16 @@ impl fmt::Display for Step {
                     write!(f, "run `{}`", procedure.title())?;
                     on.iter().try_for_each(|on| write!(f, " on {on}"))?;
                 }
-                f.write_str(if procedure.parallel { " at once" } else { "" })?;
+                f.write_str(if procedure.parallel {
+                    " in parallel"
+                } else {
+                    ""
+                })?;
                 repairs
                     .iter()
                     .try_for_each(|on| write!(f, " to repair {on}"))?;
                 f.write_str(if procedure.fails_with.is_some() {
-                    ", which must fail"
+                    ", expecting failure"
                 } else {
                     ""
                 })

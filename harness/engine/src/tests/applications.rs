@@ -1,4 +1,4 @@
-//! Targets and checks that are about the user's applications.
+//! Tests of selectors and checks that refer to the user's applications.
 
 use quorate_model::event::EventKind;
 use quorate_model::event::Verdict::{Error, Failed, Passed};
@@ -11,14 +11,14 @@ use crate::scenario::Scenario;
 
 const FOREVER: std::ops::Range<f64> = 0.0..f64::MAX;
 
-/// A scenario with these steps, which `;` separates.
+/// Loads a scenario from semicolon-separated steps.
 fn with_steps(steps: &str) -> Scenario {
     scenario(&format!("steps:\n- {}", steps.replace(';', "\n-"))).unwrap()
 }
 
-/// The machines that the faults of some steps have hit or left, in order.
-fn hit(steps: &str) -> String {
-    assert_eq!(refusal(steps), "");
+/// Runs `steps`, and lists the machines on which faults were injected or reverted, in order.
+fn affected_machines(steps: &str) -> String {
+    assert_eq!(plan_errors(steps), "");
     let events = events(&with_steps(steps), &[]).into_iter();
     let machines = events.filter_map(|event| match event.what {
         EventKind::Fault { machine, .. } => Some(machine),
@@ -27,13 +27,13 @@ fn hit(steps: &str) -> String {
     machines.collect::<Vec<_>>().join(" ")
 }
 
-fn refusal(steps: &str) -> String {
+fn plan_errors(steps: &str) -> String {
     let problems = crate::plan::check(&with_steps(steps));
     problems.iter().map(|problem| problem.message()).collect()
 }
 
 #[test]
-fn a_step_acts_on_the_machines_that_run_something_or_on_the_others() {
+fn application_selectors_resolve_to_expected_machines() {
     for (steps, machines) in [
         ("kill: node-of role=primary", "worker2"),
         ("kill: node-of app=web in default", "worker1 worker2"),
@@ -62,12 +62,12 @@ fn a_step_acts_on_the_machines_that_run_something_or_on_the_others() {
             "worker2 worker1 worker1 worker2",
         ),
     ] {
-        assert_eq!(hit(steps), machines, "{steps}");
+        assert_eq!(affected_machines(steps), machines, "{steps}");
     }
 }
 
 #[test]
-fn a_choice_waits_for_its_pods_and_breaks_the_run_without_them() {
+fn node_of_retries_then_errors_without_matching_pods() {
     let kill = |target| format!("steps: [{{ hold: 2s }}, {{ kill: {target} }}]");
     let primary = kill("node-of role=primary");
     assert_verdict(&primary, &[(0.0..12.0, ApiDown)], Passed, "");
@@ -88,29 +88,29 @@ fn a_choice_waits_for_its_pods_and_breaks_the_run_without_them() {
         &kill("node-of app=typo"),
         &[],
         Error,
-        "no running pod has these labels",
+        "no running pod matches the labels",
     );
     assert_verdict(
         &kill("workers except node-of app=web"),
         &[],
         Error,
-        "leaves no machine",
+        "matches no machines",
     );
 }
 
 #[test]
-fn after_a_fault_the_holder_of_a_lease_counts_only_if_it_renews_it() {
+fn holder_of_requires_renewal_after_a_fault() {
     let twice = |lease| {
         let kill = format!("{{ kill-service: {{ service: kubelet, on: holder-of {lease} }} }}");
         format!("steps: [{kill}, {kill}]")
     };
     assert_verdict(&twice("lock"), &[], Passed, "");
-    assert_verdict(&twice("abandoned"), &[], Failed, "does not renew it");
+    assert_verdict(&twice("abandoned"), &[], Failed, "is not renewing it");
 }
 
 #[test]
-fn each_side_of_a_partition_is_chosen_once_and_they_do_not_overlap() {
-    // With both orders, luck cannot keep a random choice away from the other side.
+fn partition_selectors_pick_disjoint_sides() {
+    // Test both workers, so that the random selector cannot avoid the other side by chance.
     for (sides, expected) in [
         (
             "on: one-worker, from: node-of $(echo worker1)",
@@ -144,10 +144,13 @@ fn each_side_of_a_partition_is_chosen_once_and_they_do_not_overlap() {
 }
 
 #[test]
-fn steps_that_cannot_work_with_such_a_choice_are_refused() {
+fn planner_rejects_impossible_selectors() {
     for (steps, problem) in [
-        ("pause: workers except chosen", "no earlier step has chosen"),
-        ("start: node-of app=db", "cannot choose machines"),
+        (
+            "pause: workers except chosen",
+            "no earlier step uses a selector",
+        ),
+        ("start: node-of app=db", "cannot use a selector"),
         ("wipe: masters except etcd-leader", "would lose its quorum"),
         (
             "kill: one-worker as a; restore: workers except a",
@@ -158,13 +161,13 @@ fn steps_that_cannot_work_with_such_a_choice_are_refused() {
             "cannot have moved",
         ),
     ] {
-        let refusal = refusal(steps);
-        assert!(refusal.contains(problem), "{steps}: {refusal}");
+        let plan_errors = plan_errors(steps);
+        assert!(plan_errors.contains(problem), "{steps}: {plan_errors}");
     }
 }
 
 #[test]
-fn a_check_can_be_about_the_rest_of_a_group() {
+fn check_accepts_except_target() {
     let text = |on| {
         format!(
             "steps: [{{ kill: holder-of lock as a }}, {{ hold: {{ node: {on}, is: ready, for: 1m }} }}]"
@@ -175,7 +178,7 @@ fn a_check_can_be_about_the_rest_of_a_group() {
 }
 
 #[test]
-fn any_lease_has_moved_if_another_holder_has_it_than_before_the_fault() {
+fn lease_moved_requires_a_new_holder() {
     for (victim, lease, verdict, reason) in [
         ("worker1", "my-lease", Passed, ""),
         (
@@ -195,7 +198,7 @@ fn any_lease_has_moved_if_another_holder_has_it_than_before_the_fault() {
 }
 
 #[test]
-fn an_application_that_does_not_answer_fails_a_check_but_a_client_that_cannot_ask_does_not() {
+fn http_check_distinguishes_outage_from_client_error() {
     let check = "http: { url: 'http://master1:30080/', from: worker1 }";
     let expect = format!("steps: [{{ hold: 1s }}, {{ expect: {{ {check}, within: 30s }} }}]");
     let hold = format!("steps: [{{ hold: {{ {check}, for: 30s }} }}]");
@@ -211,19 +214,19 @@ fn an_application_that_does_not_answer_fails_a_check_but_a_client_that_cannot_as
 }
 
 #[test]
-fn an_invariant_about_an_object_that_a_command_creates_applies_once_it_is_true() {
+fn start_up_exception_ends_when_check_first_passes() {
     let text = "always: [{ object: cluster/db, has: condition=Ready, except: { during: start-up } }]\nsteps: [{ run: { command: sleep 30, within: 1m } }]";
     assert_verdict(text, &[(0.0..15.0, TestsFail)], Passed, "");
     assert_verdict(text, &[(20.0..25.0, TestsFail)], Failed, "at all times");
 }
 
 #[test]
-fn stale_reads_duplicates_and_two_primaries_each_fail_their_own_limit() {
+fn consistency_thresholds_detect_their_anomalies() {
     let text = "
         clients: { db: { redis: 'redis://db.default.svc', from: workers } }
         always: [writes: { of: db, none-lost: true, none-repeated: true, one-primary: true, staleness-below: 8s }]
         steps: [hold: 30s]";
-    for (trouble, verdict, reason) in [
+    for (anomaly, verdict, reason) in [
         ((5.0..11.0, ReplicaStuck), Passed, ""),
         ((5.0..25.0, AppDown), Passed, ""),
         (
@@ -231,14 +234,15 @@ fn stale_reads_duplicates_and_two_primaries_each_fail_their_own_limit() {
             Failed,
             "behind (limit 8s): write 7",
         ),
-        // It reaches the limit only after the last step.
+        // The threshold is reached only after the last step.
         ((29.0..99.0, ReplicaStuck), Failed, "behind (limit 8s)"),
         ((5.0..6.0, TwoPrimaries), Failed, "two primaries of db"),
         ((FOREVER, WriteRepeated), Failed, "more than once"),
     ] {
-        assert_verdict(text, &[trouble], verdict, reason);
+        assert_verdict(text, &[anomaly], verdict, reason);
     }
-    // A replica that stops answering has not caught up. But if it never answers again, no read is stale.
+    // An outage does not reset a replica's lag. If the replica never responds again, however, it
+    // serves no stale read.
     let stuck = (27.0..99.0, ReplicaStuck);
     let silent = [stuck.clone(), (29.0..33.0, AppDown)];
     assert_verdict(text, &silent, Failed, "behind (limit 8s)");

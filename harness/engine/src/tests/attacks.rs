@@ -1,4 +1,4 @@
-//! Scenarios that were written to get a wrong verdict. Each test asserts the right one.
+//! Adversarial scenarios, each designed to provoke a wrong verdict.
 
 use quorate_model::event::Verdict::{Error, Failed, Passed};
 use quorate_model::history::History;
@@ -6,12 +6,12 @@ use quorate_model::history::History;
 use super::fake_cluster::Anomaly::*;
 use super::{assert_verdict, events, play, scenario};
 
-const EVER: f64 = f64::MAX;
-/// A time before the health check.
+const FOREVER: f64 = f64::MAX;
+/// A timeline position before the initial health check.
 const BEFORE: f64 = -1.0;
 
 #[test]
-fn a_watch_has_a_gap_while_the_api_is_frozen() {
+fn watch_outage_includes_frozen_api() {
     let text = "always: [{ watch: { outage-below: 5s } }]\nsteps: [{ hold: 60s }]";
     assert_verdict(
         text,
@@ -23,7 +23,7 @@ fn a_watch_has_a_gap_while_the_api_is_frozen() {
 }
 
 #[test]
-fn a_power_cut_excuses_a_client_only_while_it_lasts() {
+fn power_loss_excuses_client_only_while_off() {
     let text = "
         always: [{ api: { from: worker1, outage-below: 5s } }]
         steps: [{ hold: 2s }, { kill: worker1 }, { hold: 1s }, { start: worker1 }, { hold: 2m }]";
@@ -36,18 +36,18 @@ fn a_power_cut_excuses_a_client_only_while_it_lasts() {
 }
 
 #[test]
-fn a_power_cut_at_the_end_does_not_excuse_the_time_before_it() {
+fn power_loss_does_not_excuse_earlier_gap() {
     let text = "always: [{ api: { from: worker1, outage-below: 5s } }]\nsteps: [{ hold: 2m }, { kill: worker1 }]";
     assert_verdict(
         text,
-        &[(5.0..EVER, ScriptsFail), (30.0..90.0, ApiDown)],
+        &[(5.0..FOREVER, ScriptsFail), (30.0..90.0, ApiDown)],
         Error,
         "nsenter",
     );
 }
 
 #[test]
-fn a_master_is_not_left_out_because_four_requests_went_to_others() {
+fn not_balanced_fails_on_healthy_five_master_cluster() {
     for master in ["master1", "master2", "master3", "master4", "master5"] {
         let text = format!(
             "topology: stacked-5\nsteps: [{{ expect: {{ not: {{ api: {{ is: balanced, on: {master} }} }}, within: 30s }} }}]"
@@ -57,7 +57,7 @@ fn a_master_is_not_left_out_because_four_requests_went_to_others() {
 }
 
 #[test]
-fn a_healthy_balancer_stays_balanced() {
+fn balanced_holds_on_healthy_five_master_cluster() {
     for master in ["master1", "master2", "master3", "master4", "master5"] {
         let text = format!(
             "topology: stacked-5\nsteps: [{{ hold: {{ api: {{ is: balanced, on: {master} }}, for: 5s }} }}]"
@@ -67,15 +67,15 @@ fn a_healthy_balancer_stays_balanced() {
 }
 
 #[test]
-fn a_frozen_api_is_the_fault_of_the_cluster_even_with_a_short_limit() {
+fn expect_blames_cluster_for_frozen_api_despite_short_timeout() {
     for check in ["api: reachable", "writes: acknowledged", "nodes: ready"] {
         let text = format!("steps: [{{ hold: 1s }}, {{ expect: {{ {check}, within: 2s }} }}]");
-        assert_verdict(&text, &[(0.5..EVER, ApiFrozen)], Failed, "");
+        assert_verdict(&text, &[(0.5..FOREVER, ApiFrozen)], Failed, "");
     }
 }
 
 #[test]
-fn no_command_brings_up_the_api_for_pods() {
+fn run_step_does_not_imply_start_up_exception() {
     let text = "
         always: [{ api: { from: worker1, outage-below: 5s } }]
         steps: [{ run: { command: sleep 60, within: 2m } }]";
@@ -87,7 +87,7 @@ fn no_command_brings_up_the_api_for_pods() {
 }
 
 #[test]
-fn a_short_stall_does_not_hide_an_outage() {
+fn short_stall_does_not_hide_outage() {
     let text = "always: [{ api: { outage-below: 2s } }]\nsteps: [{ hold: 20s }]";
     assert_verdict(text, &[(5.0..8.0, ApiFrozen)], Failed, "");
     let summary = play(
@@ -98,7 +98,7 @@ fn a_short_stall_does_not_hide_an_outage() {
 }
 
 #[test]
-fn a_blind_spot_that_is_longer_than_the_limit_is_not_ignored() {
+fn threshold_is_inconclusive_after_longer_unobserved_gap() {
     let text = "always: [{ api: { from: worker1, connection: new, outage-below: 1s } }]\nsteps: [{ hold: 20s }]";
     assert_verdict(
         text,
@@ -109,7 +109,7 @@ fn a_blind_spot_that_is_longer_than_the_limit_is_not_ignored() {
 }
 
 #[test]
-fn a_stall_of_the_host_is_no_gap_of_the_watch() {
+fn host_stall_is_not_a_watch_outage() {
     let text = "always: [{ watch: { outage-below: 5s } }]\nsteps: [{ hold: 30s }]";
     let summary = play(
         &scenario(text).unwrap(),
@@ -119,13 +119,13 @@ fn a_stall_of_the_host_is_no_gap_of_the_watch() {
 }
 
 #[test]
-fn pods_on_a_machine_that_is_seen_to_be_frozen_do_not_run() {
+fn pod_count_excludes_paused_machines() {
     let text = "always: [{ deployment: web, pods: 4 }]\nsteps: [{ pause: workers }, { hold: 15s }, { restore: workers }]";
     assert_verdict(text, &[], Failed, "");
 }
 
 #[test]
-fn containerd_is_the_same_as_a_unit_and_as_a_service() {
+fn stopped_containerd_makes_pod_status_stale() {
     for fault in [
         "stop-service: { service: containerd, on: worker1 }",
         "stop-service: { service: containerd, on: worker1 }",
@@ -138,8 +138,8 @@ fn containerd_is_the_same_as_a_unit_and_as_a_service() {
 }
 
 #[test]
-fn a_stall_does_not_use_up_the_time_of_expect() {
-    // The check is true only while Quorate does not run.
+fn expect_errors_if_stall_consumes_timeout() {
+    // The check is true only while Quorate is stalled.
     let text = "steps: [{ expect: { node: worker1, is: not-ready, within: 30s } }]";
     assert_verdict(
         text,
@@ -150,16 +150,16 @@ fn a_stall_does_not_use_up_the_time_of_expect() {
 }
 
 #[test]
-fn a_client_is_not_waiting_while_its_own_machine_is_paused() {
+fn outage_excludes_time_client_is_paused() {
     let text = "
         always: [{ api: { from: worker1, outage-below: 5s } }]
         steps: [{ hold: 5s }, { pause: worker1 }, { hold: 3s }, { restore: worker1 }, { hold: 10s }]";
-    // Its requests hang for 3 s before the pause, and during the pause.
+    // The client's requests hang for 3 s before the pause and for 3 s during it.
     assert_verdict(text, &[(2.0..8.0, ApiFrozen)], Passed, "");
 }
 
 #[test]
-fn pausing_a_client_does_not_cut_its_outage_in_two() {
+fn outage_continues_across_client_pause() {
     let text = "
         always: [{ tcp: { address: 'master1:80', from: worker1, outage-below: 8s } }]
         steps: [{ hold: 7s }, { pause: worker1 }, { hold: 5s }, { restore: worker1 }, { hold: 9s }]";
@@ -172,7 +172,7 @@ fn pausing_a_client_does_not_cut_its_outage_in_two() {
 }
 
 #[test]
-fn a_silent_kubelet_does_not_prove_that_nothing_has_crashed() {
+fn none_crashed_fails_if_kubelet_stops_reporting() {
     let text = "
         always: [{ containers: { none-crashed: true } }]
         steps: [{ stop-service: { service: kubelet, on: worker1 } }]";
@@ -180,11 +180,11 @@ fn a_silent_kubelet_does_not_prove_that_nothing_has_crashed() {
 }
 
 #[test]
-fn all_times_in_a_verdict_count_from_the_first_step() {
+fn verdict_times_are_relative_to_first_step() {
     let text = "steps: [{ hold: { nodes: ready, for: 1m } }]";
     let summary = assert_verdict(
         text,
-        &[(20.0..EVER, NotReady("worker1"))],
+        &[(20.0..FOREVER, NotReady("worker1"))],
         Failed,
         "NotReady since 20.",
     );
@@ -195,7 +195,7 @@ fn all_times_in_a_verdict_count_from_the_first_step() {
 }
 
 #[test]
-fn a_cable_of_other_machines_is_no_local_fault() {
+fn local_fault_exception_ignores_other_machines() {
     let scenario = |during| {
         format!(
             "always: [{{ api: {{ from: worker1, outage-below: 5s }}, except: {{ during: {during}, plus: 20s }} }}]
@@ -208,7 +208,7 @@ steps: [{{ hold: 2s }}, {{ isolate: [master1, master2] }}, {{ hold: 20s }}, {{ r
 }
 
 #[test]
-fn a_check_does_not_count_the_time_in_which_a_client_was_off() {
+fn check_excludes_time_client_is_off() {
     let text = "
         always: [{ api: { from: workers, is: reachable } }]
         steps: [{ hold: 2s }, { kill: worker1 }, { hold: 1m }, { start: worker1 }, { hold: 10s }]";
@@ -216,7 +216,7 @@ fn a_check_does_not_count_the_time_in_which_a_client_was_off() {
 }
 
 #[test]
-fn a_fault_in_pods_does_not_excuse_a_client_on_their_node() {
+fn local_fault_exception_ignores_pod_faults() {
     let scenario = |fault| {
         format!(
             "always: [{{ api: {{ from: worker1, outage-below: 5s }}, except: {{ during: local-fault, plus: 20s }} }}]
@@ -239,21 +239,21 @@ steps: [{{ hold: 2s }}, {{ {fault} }}, {{ hold: 30s }}]"
 }
 
 #[test]
-fn a_fault_in_pods_does_not_hide_their_worker_from_worker_of() {
+fn worker_of_ignores_pod_faults() {
     let text = "steps: [{ pause: { pods: app=agent, on: workers } }, { drain: worker-of web }]";
     let summary = assert_verdict(text, &[], Passed, "");
     assert_eq!(summary.faults.last().unwrap().machine, "worker1");
 }
 
-/// The machines of all choices in these steps.
+/// Runs `steps`, and returns the machines of each selection.
 fn selections(steps: &str) -> Vec<Vec<String>> {
     let events = events(&scenario(&format!("steps: [{steps}]")).unwrap(), &[]);
     let selections = History::of(&events).selections.into_iter();
-    selections.map(|it| it.machines).collect()
+    selections.map(|selection| selection.machines).collect()
 }
 
 #[test]
-fn the_sides_of_a_partition_do_not_overlap_by_chance() {
+fn random_partition_sides_never_overlap() {
     for sides in [
         "on: minority, from: majority",
         "on: one-worker, from: one-worker",
@@ -266,7 +266,7 @@ fn the_sides_of_a_partition_do_not_overlap_by_chance() {
         assert_eq!(selections.len(), 6, "{sides}");
         for pair in selections.chunks(2) {
             assert!(
-                pair[0].iter().all(|it| !pair[1].contains(it)),
+                pair[0].iter().all(|machine| !pair[1].contains(machine)),
                 "{sides}: {pair:?}"
             );
         }
@@ -274,14 +274,14 @@ fn the_sides_of_a_partition_do_not_overlap_by_chance() {
 }
 
 #[test]
-fn no_master_gets_two_turns_because_another_was_skipped() {
+fn next_master_does_not_repeat_after_skipping() {
     let steps =
         "{ slow: { on: master1, rate: 1mbit } }, { reboot: next-master }, { reboot: next-master }";
     assert_eq!(selections(steps), [["master2"], ["master3"]]);
 }
 
 #[test]
-fn a_client_on_a_worker_gets_time_for_a_request_after_its_power_cut() {
+fn worker_client_gets_time_to_reconnect_after_power_loss() {
     let text = "
         topology: stacked-3-local-balancers
         always: [api: reachable, api: { outage-below: 1m }]
@@ -290,7 +290,7 @@ fn a_client_on_a_worker_gets_time_for_a_request_after_its_power_cut() {
 }
 
 #[test]
-fn the_cluster_is_not_to_blame_if_the_only_client_of_a_check_is_off() {
+fn check_errors_if_its_only_client_is_off() {
     let text = "
         always: [api: { is: reachable, from: worker1 }]
         steps: [{ kill: worker1 }, { hold: 40s }]";
@@ -298,13 +298,13 @@ fn the_cluster_is_not_to_blame_if_the_only_client_of_a_check_is_off() {
 }
 
 #[test]
-fn the_cluster_is_to_blame_if_no_new_primary_can_be_chosen() {
+fn selector_blames_cluster_if_it_matched_before() {
     let text = "steps: [{ kill: node-of role=primary as old }, { pause: node-of role=primary }]";
-    assert_verdict(text, &[], Failed, "cannot choose");
+    assert_verdict(text, &[], Failed, "cannot select");
 }
 
 #[test]
-fn restoring_chosen_pods_spares_the_fault_of_another_choice_on_their_node() {
+fn restore_of_pod_selection_spares_other_selections() {
     let text = "
         steps:
           - slow: { on: node-of role=primary as node, rate: 100mbit }
@@ -316,7 +316,7 @@ fn restoring_chosen_pods_spares_the_fault_of_another_choice_on_their_node() {
 }
 
 #[test]
-fn repairs_ignores_the_faults_of_another_choice_on_the_same_node() {
+fn repairs_ignores_faults_of_other_selections() {
     let text = |repaired| {
         format!(
             "

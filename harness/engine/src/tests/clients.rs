@@ -1,62 +1,67 @@
-//! Verdicts about the clients of an application.
+//! Verdict tests for clients that write to an application.
 
 use quorate_model::event::Verdict::{Error, Failed, Passed};
 
 use super::assert_verdict;
 use super::fake_cluster::Anomaly::{AppDown, ReplicaStuck, ScriptsFail, WriteLost, WritesUnlisted};
 
-const EVER: f64 = f64::MAX;
+const FOREVER: f64 = f64::MAX;
 const CUT: &str = "{ partition: { on: worker1 } }, { hold: 60s }, { restore: worker1 }";
 const KILL: &str = "{ kill: worker1 }, { hold: 60s }, { start: worker1 }";
 
-fn text(from: &str, limit: &str, steps: &str) -> String {
+fn text(from: &str, threshold: &str, steps: &str) -> String {
     format!(
         "clients: {{ db: {{ redis: 'redis://db.default.svc', from: {from} }} }}\n\
-         always: [{{ writes: {{ of: db, {limit} }} }}]\nsteps: [{steps}]"
+         always: [{{ writes: {{ of: db, {threshold} }} }}]\nsteps: [{steps}]"
     )
 }
 
 #[test]
-fn a_lost_write_fails_the_run_and_the_report_says_so() {
+fn none_lost_fails_on_lost_or_unreadable_writes() {
     let none_lost = text("workers", "none-lost: true", CUT);
     assert_verdict(&none_lost, &[], Passed, "");
-    let lost = [(9.0..EVER, WriteLost)];
+    let lost = [(9.0..FOREVER, WriteLost)];
     let summary = assert_verdict(&none_lost, &lost, Failed, "acknowledged writes to db");
     assert_eq!(summary.applications[0].read_back.as_ref().unwrap().lost, 1);
-    let unread = [(9.0..EVER, WritesUnlisted)];
+    let unread = [(9.0..FOREVER, WritesUnlisted)];
     assert_verdict(&none_lost, &unread, Failed, "cannot evaluate");
 }
 
-/// A limit of 20 s on the pauses of clients on the workers.
-fn pauses(except: &str, steps: &str) -> String {
+/// Builds a scenario with a 20 s write outage threshold for clients on the workers.
+fn outage_scenario(except: &str, steps: &str) -> String {
     text("workers", "outage-below: 20s", steps)
         .replace("20s } }", &format!("20s }}, except: {except} }}"))
 }
 
 #[test]
-fn the_pause_of_a_client_that_is_cut_off_counts_unless_the_scenario_leaves_it_out() {
+fn outage_of_partitioned_client_counts_unless_excluded() {
     let reason = "the client of db on worker1 could not write for at least 20";
-    assert_verdict(&pauses("[]", CUT), &[], Failed, reason);
-    assert_verdict(&pauses("{ on: worker2 }", CUT), &[], Failed, reason);
+    assert_verdict(&outage_scenario("[]", CUT), &[], Failed, reason);
+    assert_verdict(
+        &outage_scenario("{ on: worker2 }", CUT),
+        &[],
+        Failed,
+        reason,
+    );
     for except in [
         "{ during: cut-off }",
         "{ during: local-fault }",
         "{ on: worker1 }",
     ] {
-        let summary = assert_verdict(&pauses(except, CUT), &[], Passed, "");
+        let summary = assert_verdict(&outage_scenario(except, CUT), &[], Passed, "");
         let excluded = &summary.always[0].result.excluded[0];
         assert_eq!(excluded.machine.as_deref(), Some("worker1"));
         assert!(excluded.duration.as_secs() >= 60);
         let down = [(10.0..40.0, AppDown)];
         assert_verdict(
-            &pauses(except, CUT),
+            &outage_scenario(except, CUT),
             &down,
             Failed,
             "on worker2 could not write",
         );
     }
     assert_verdict(
-        &pauses("{ on: workers }", CUT),
+        &outage_scenario("{ on: workers }", CUT),
         &[],
         Error,
         "all of its requests are left out",
@@ -64,38 +69,40 @@ fn the_pause_of_a_client_that_is_cut_off_counts_unless_the_scenario_leaves_it_ou
 }
 
 #[test]
-fn a_fault_in_pods_does_not_excuse_the_clients_on_their_machines() {
+fn local_fault_exception_ignores_pod_faults() {
     let steps = "{ isolate: { pods: app=db, on: workers } }, { hold: 1m }, { restore: workers }, { hold: 30s }";
-    let text = pauses("{ during: local-fault }", steps);
+    let text = outage_scenario("{ during: local-fault }", steps);
     assert_verdict(&text, &[], Passed, "");
     assert_verdict(&text, &[(10.0..40.0, AppDown)], Failed, "at least 20");
 }
 
 #[test]
-fn a_client_must_write_again_when_the_time_that_is_left_out_is_over() {
-    let text = pauses("{ during: any-fault, plus: 90s }", CUT);
+fn outage_counts_again_after_excluded_period() {
+    let text = outage_scenario("{ during: any-fault, plus: 90s }", CUT);
     assert_verdict(&text, &[(1.0..165.0, AppDown)], Passed, "");
-    assert_verdict(&text, &[(1.0..EVER, AppDown)], Failed, "at least 20");
+    assert_verdict(&text, &[(1.0..FOREVER, AppDown)], Failed, "at least 20");
 }
 
 #[test]
-fn the_side_with_the_quorum_is_not_cut_off_however_the_partition_is_written() {
+fn cut_off_exception_never_covers_quorum_side() {
     for sides in [
         "on: master1, from: [master2, master3]",
         "on: [master2, master3], from: master1",
     ] {
         let steps = format!("{{ partition: {{ {sides} }} }}, {{ hold: 5s }}");
-        let text = pauses("{ during: cut-off }", &steps).replace("workers", "masters");
-        let summary = assert_verdict(&text, &[(1.0..EVER, AppDown)], Failed, "on master2");
+        let text = outage_scenario("{ during: cut-off }", &steps).replace("workers", "masters");
+        let summary = assert_verdict(&text, &[(1.0..FOREVER, AppDown)], Failed, "on master2");
         let excluded = summary.always[0].result.excluded.iter();
-        let machines: Vec<_> = excluded.filter_map(|it| it.machine.as_deref()).collect();
+        let machines: Vec<_> = excluded
+            .filter_map(|exclusion| exclusion.machine.as_deref())
+            .collect();
         assert_eq!(machines, ["master1"]);
     }
 }
 
 #[test]
-fn a_client_that_is_off_has_no_pause_but_one_client_must_run() {
-    assert_verdict(&pauses("[]", KILL), &[], Passed, "");
+fn outage_threshold_needs_one_running_client() {
+    assert_verdict(&outage_scenario("[]", KILL), &[], Passed, "");
     for steps in [KILL, "{ kill: worker1 }, { hold: 60s }"] {
         assert_verdict(
             &text("worker1", "outage-below: 20s", steps),
@@ -107,15 +114,20 @@ fn a_client_that_is_off_has_no_pause_but_one_client_must_run() {
 }
 
 #[test]
-fn lost_writes_are_found_after_a_failure_and_are_the_worse_news() {
+fn lost_writes_outrank_earlier_violation() {
     let text = text("workers", "outage-below: 20s, none-lost: true", CUT);
-    let summary = assert_verdict(&text, &[(9.0..EVER, WriteLost)], Failed, "1 lost of");
-    assert!(summary.always.iter().all(|it| it.violation.is_some()));
+    let summary = assert_verdict(&text, &[(9.0..FOREVER, WriteLost)], Failed, "1 lost of");
+    assert!(
+        summary
+            .always
+            .iter()
+            .all(|invariant| invariant.violation.is_some())
+    );
     assert_eq!(summary.steps[2].start, None);
 }
 
 #[test]
-fn an_exception_that_cannot_work_is_refused_with_a_fix() {
+fn invalid_exceptions_are_rejected_with_a_fix() {
     for (except, fix) in [
         ("{ plus: 1s }", "during: any-fault"),
         ("{}", "during: any-fault"),
@@ -123,13 +135,13 @@ fn an_exception_that_cannot_work_is_refused_with_a_fix() {
         ("{ on: master1 }", "leaves out nothing"),
         ("{ containers: [etcd] }", "remove `containers`"),
     ] {
-        let problems = super::scenario(&pauses(except, CUT)).unwrap_err();
+        let problems = super::scenario(&outage_scenario(except, CUT)).unwrap_err();
         assert!(problems.contains(fix), "{problems}");
     }
 }
 
 #[test]
-fn a_client_may_be_off_with_its_node_but_not_silent_without_a_fault() {
+fn none_lost_tolerates_powered_off_but_not_silent_client() {
     assert_verdict(&text("worker1", "none-lost: true", KILL), &[], Passed, "");
     let silent = [(5.0..50.0, ScriptsFail)];
     let text = text("workers", "none-lost: true", "{ hold: 60s }");
@@ -137,7 +149,7 @@ fn a_client_may_be_off_with_its_node_but_not_silent_without_a_fault() {
 }
 
 #[test]
-fn writes_are_acknowledged_for_all_clients_or_stopped_for_all() {
+fn writes_check_applies_to_every_client() {
     let expect = |state: &str| {
         let steps = format!(
             "{{ hold: 2s }}, {{ partition: {{ on: worker1 }} }}, {{ expect: {{ writes: {{ of: db, is: {state} }}, within: 30s }} }}"
@@ -158,7 +170,7 @@ fn writes_are_acknowledged_for_all_clients_or_stopped_for_all() {
 }
 
 #[test]
-fn one_client_that_is_left_cannot_vouch_for_one_primary() {
+fn one_primary_needs_two_running_clients() {
     let one_primary = |steps| text("workers", "one-primary: true", steps);
     assert_verdict(&one_primary(KILL), &[], Passed, "");
     assert_verdict(
@@ -170,17 +182,18 @@ fn one_client_that_is_left_cannot_vouch_for_one_primary() {
 }
 
 #[test]
-fn a_replica_must_catch_up_when_the_time_that_is_left_out_is_over() {
+fn staleness_counts_again_after_excluded_period() {
     for before in ["", "{ hold: 5s }, "] {
         let steps = format!("{before}{{ kill: master1 }}, {{ hold: 9s }}, {{ start: master1 }}");
-        let text = pauses("{ during: any-fault, plus: 1m }", &steps).replace("outage", "staleness");
+        let text = outage_scenario("{ during: any-fault, plus: 1m }", &steps)
+            .replace("outage", "staleness");
         assert_verdict(&text, &[(7.0..50.0, ReplicaStuck)], Passed, "");
-        assert_verdict(&text, &[(7.0..EVER, ReplicaStuck)], Failed, "behind");
+        assert_verdict(&text, &[(7.0..FOREVER, ReplicaStuck)], Failed, "behind");
     }
 }
 
 #[test]
-fn an_application_that_answers_no_read_is_to_blame_for_the_lack_of_evidence() {
+fn staleness_blames_application_that_serves_no_reads() {
     let text = text("workers", "staleness-below: 5s", "{ hold: 20s }");
-    assert_verdict(&text, &[(0.0..EVER, AppDown)], Failed, "");
+    assert_verdict(&text, &[(0.0..FOREVER, AppDown)], Failed, "");
 }

@@ -1,4 +1,4 @@
-# The cluster of the scripted world: it has everything that a check can be about.
+# The fake cluster's topology, with enough machines and workloads to exercise every check.
 name: scripted
 extends: stacked-3-vip
 workload: ./workload.yaml

@@ -1,4 +1,4 @@
-//! The steps that application owners use most, and the warnings about their typos.
+//! Tests of the most common application steps, and of warnings about mistyped labels and ports.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ fn check(text: &str, timeline: &Timeline, verdict: Verdict) {
 }
 
 #[test]
-fn mode_one_hits_one_node_of_the_pods() {
+fn mode_one_affects_a_single_node() {
     for fault in ["kill-pod", "delete-pod"] {
         for (mode, expected) in [("one", 1), ("all", 2)] {
             let text = format!("steps: [{{ {fault}: {{ pods: app=web, mode: {mode} }} }}]");
@@ -75,7 +75,7 @@ fn run_accepts_a_plain_command() {
 }
 
 #[test]
-fn deadline_of_a_drain_is_its_own_time_limit() {
+fn drain_deadline_uses_its_own_timeout() {
     for (drain, seconds) in [
         ("worker1", 300),
         ("{ on: worker1, within: 45s }", 45),

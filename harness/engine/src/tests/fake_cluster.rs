@@ -1,7 +1,7 @@
-//! A scripted world: a healthy cluster, to which the faults of the scenario and the troubles of a
-//! timeline happen.
+//! A fake cluster for testing verdicts. It starts healthy, reacts to the scenario's faults, and
+//! exhibits the anomalies of a timeline.
 //!
-//! The tests of `quorate-console` include this file too, so it uses only the engine's public items.
+//! `quorate-console` also includes this file in its tests, so it may use only public engine items.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -33,15 +33,15 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 const TICK: Duration = Duration::from_millis(250);
-/// How many seconds clients wait for an answer.
+/// The clients' request timeout, in seconds.
 const TIMEOUT: f64 = 4.0;
-/// After this long without a report of its kubelet, a node is NotReady.
+/// How long after its kubelet stops a node becomes NotReady.
 const GRACE: Duration = Duration::from_secs(45);
 
-/// What happens besides the faults of the scenario.
+/// A condition of the cluster or host that a test imposes independently of the scenario's faults.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Anomaly {
-    /// All requests to the API fail at once.
+    /// All requests to the API fail immediately.
     ApiDown,
     /// All requests to the API hang.
     ApiFrozen,
@@ -49,9 +49,9 @@ pub(super) enum Anomaly {
     ConnectionsHang(&'static str),
     /// Every third request to the API fails.
     ApiFlaky,
-    /// The API answers after 2.5 s.
+    /// The API responds after 2.5 s.
     ApiSlow,
-    /// The API answers reads, but rejects writes.
+    /// The API serves reads but rejects writes.
     ReadOnly,
     /// All requests to applications fail.
     AppDown,
@@ -61,17 +61,17 @@ pub(super) enum Anomaly {
     Exits(&'static str),
     /// Each controller declares one replica more than it has.
     ReplicaMissing,
-    /// An application has stored a write that it has refused.
+    /// An application has stored a write that it rejected.
     RefusedPresent,
     /// An application has stored a write twice.
     WriteRepeated,
-    /// Readers get no new writes.
+    /// Readers stop seeing new writes.
     ReplicaStuck,
-    /// The client on worker2 has another primary than the rest.
+    /// The client on worker2 writes to a different primary than the others.
     TwoPrimaries,
-    /// The long watch delivers nothing.
+    /// The long-running watch delivers nothing.
     WatchStalls,
-    /// The long watch misses a write, and repeats another one.
+    /// The long-running watch misses one write and repeats another.
     WatchErrs,
     /// An acknowledged write is missing.
     WriteLost,
@@ -83,32 +83,32 @@ pub(super) enum Anomaly {
     Evicted,
     /// The Deployment `late` has no pods.
     Undeployed,
-    /// Checks with a test of their own are false.
+    /// On-demand tests fail.
     TestsFail,
-    /// This part of the health check is not well.
-    Unwell(Inspection),
+    /// This health inspection fails.
+    Unhealthy(Inspection),
     /// Quorate cannot reach etcd, not even over ssh.
     EtcdUnreached,
     /// Quorate's own scripts fail on the machines.
     ScriptsFail,
-    /// The injection of a fault does not end.
+    /// Fault injection hangs.
     FaultsHang,
     /// Injections and reverts take three seconds.
     FaultsSlow,
-    /// The injection of a fault fails.
+    /// Fault injection fails.
     FaultsFail,
     /// No API server lists the writes.
     WritesUnlisted,
-    /// No observer reports anything, and no test ends.
+    /// Observers report nothing, and on-demand tests hang.
     Silent,
-    /// The host does not let Quorate run.
+    /// The host stalls Quorate.
     Stall,
     /// The user presses Ctrl-C.
     Interrupt,
 }
 
-/// Troubles with their times, in seconds since the cluster passed the health check. One that begins before
-/// that is there from the start.
+/// Anomalies with their time ranges, in seconds since the initial health check passed. A range with
+/// a negative start also covers the health check.
 pub(super) type Timeline = [(Range<f64>, Anomaly)];
 
 /// Runs `steps` against the fake cluster on a paused clock, and returns the event log.
@@ -134,7 +134,7 @@ pub(super) fn events_of(
         record_plan(scenario, &recorder);
         let run = async {
             engine.check_health().await?;
-            // What the health check has seen must be older than the first step.
+            // The health check's observations must predate the first step.
             tokio::time::sleep(Duration::from_millis(1)).await;
             backend.begun.set(Some(recorder.now()));
             engine.run(steps(&engine)).await
@@ -149,7 +149,7 @@ pub(super) fn events_of(
     })
 }
 
-/// Somebody who sends requests.
+/// A source of simulated requests.
 #[derive(Clone, Copy, PartialEq)]
 enum Client<'a> {
     Api,
@@ -159,22 +159,22 @@ enum Client<'a> {
 
 struct FakeCluster<'a> {
     scenario: &'a Scenario,
-    /// The clients of its applications.
+    /// The scenario's application clients.
     clients: &'a [App],
     /// When readers last got new writes.
     replicated: Cell<Moment>,
     timeline: &'a Timeline,
     recorder: &'a Recorder,
     cancel: &'a CancellationToken,
-    /// When the timeline begins.
+    /// Time zero of the timeline.
     begun: Cell<Option<Moment>>,
     faults: RefCell<ActiveFaults<MachineName>>,
     /// When each fault was injected, and when each machine booted.
     steps: RefCell<Vec<(MachineName, FaultAction, Moment)>>,
-    /// The applications that have a client.
+    /// The clients that have been started.
     apps: RefCell<BTreeSet<&'a App>>,
     rebooting: RefCell<Vec<MachineName>>,
-    /// The fault that `restore` is ending.
+    /// The fault that `restore` is currently reverting.
     restoring: RefCell<Option<FaultAction>>,
     /// The machines that have been off or cut off.
     disconnected: RefCell<BTreeSet<MachineName>>,
@@ -200,12 +200,12 @@ impl<'a> FakeCluster<'a> {
             if scenario
                 .always
                 .iter()
-                .any(|it| it.invariant.needs_readers(&spec.name))
+                .any(|always| always.invariant.needs_readers(&spec.name))
             {
                 clients.extend(
                     spec.places()
                         .into_iter()
-                        .map(|it| App::Reader(spec.name.clone(), it)),
+                        .map(|place| App::Reader(spec.name.clone(), place)),
                 );
             }
         }
@@ -232,30 +232,30 @@ impl<'a> FakeCluster<'a> {
         }
     }
 
-    /// The time on the timeline.
+    /// Returns the current position on the timeline, in seconds.
     fn elapsed(&self) -> f64 {
         self.begun.get().map_or(-f64::MIN_POSITIVE, |begun| {
             self.recorder.now().offset_from(begun)
         })
     }
 
-    /// When a trouble ends, in seconds from now, if it is under way.
-    fn rest_of(&self, trouble: Anomaly) -> Option<f64> {
+    /// Returns the seconds until `anomaly` ends, or `None` if it is not active.
+    fn remaining(&self, anomaly: Anomaly) -> Option<f64> {
         self.timeline
             .iter()
-            .find(|(time, it)| *it == trouble && time.contains(&self.elapsed()))
+            .find(|(time, candidate)| *candidate == anomaly && time.contains(&self.elapsed()))
             .map(|(time, _)| time.end - self.elapsed())
     }
 
-    fn has(&self, trouble: Anomaly) -> bool {
-        self.rest_of(trouble).is_some()
+    fn has(&self, anomaly: Anomaly) -> bool {
+        self.remaining(anomaly).is_some()
     }
 
     fn is_off(&self, machine: &MachineName) -> bool {
         self.faults.borrow().on(machine).any(FaultAction::halts)
     }
 
-    /// Whether a fault of one machine drops its packets to or from another.
+    /// Returns true if a fault on the machine `on` drops traffic to or from `other`.
     fn drops(&self, on: &MachineName, other: &MachineName) -> bool {
         let role = self.scenario.cluster.machines[other].role;
         self.faults.borrow().on(on).any(|fault| {
@@ -265,11 +265,14 @@ impl<'a> FakeCluster<'a> {
         })
     }
 
-    /// Whether a machine cannot reach the primary of applications, or no quorum of etcd.
+    /// Returns true if `machine` cannot reach the applications' primary or an etcd quorum.
     fn is_cut_off(&self, machine: &MachineName) -> bool {
         let is_apart = |other| self.drops(machine, other) || self.drops(other, machine);
         let cluster = &self.scenario.cluster;
-        let lost = cluster.members().filter(|it| is_apart(&it.name)).count();
+        let lost = cluster
+            .members()
+            .filter(|member| is_apart(&member.name))
+            .count();
         2 * lost >= cluster.members().count() || self.workers().last().is_some_and(is_apart)
     }
 
@@ -278,7 +281,7 @@ impl<'a> FakeCluster<'a> {
             && (self.has(Anomaly::ClientsStuck) || self.is_cut_off(machine)))
     }
 
-    /// Ends a container, which has run since its machine last booted.
+    /// Queues the exit of a container that has been running since its machine last booted.
     fn exit(&self, node: &str, container: &str) {
         let steps = self.steps.borrow();
         let boot = steps
@@ -299,10 +302,10 @@ impl<'a> FakeCluster<'a> {
         });
     }
 
-    /// Ends the containers whose time has come after `since`, and records what the API shows.
+    /// Triggers the exits scheduled after `since`, and records queued exits if the API is up.
     fn report_exits(&self, since: f64) {
-        for (time, trouble) in self.timeline {
-            if let Anomaly::Exits(node) = trouble
+        for (time, anomaly) in self.timeline {
+            if let Anomaly::Exits(node) = anomaly
                 && since < time.start
                 && time.start <= self.elapsed()
             {
@@ -316,7 +319,7 @@ impl<'a> FakeCluster<'a> {
         }
     }
 
-    /// A number that grows whenever a state may have changed.
+    /// Returns a counter that increases whenever any state may have changed.
     fn changes(&self) -> usize {
         let (now, elapsed) = (self.recorder.now(), self.elapsed());
         let edges = self
@@ -326,7 +329,7 @@ impl<'a> FakeCluster<'a> {
         let steps = self.steps.borrow();
         let noticed = steps.iter().filter(|(.., at)| now - *at > GRACE).count();
         let renewals = (now.since_start() / 10.0) as usize;
-        edges.filter(|it| *it <= elapsed).count() + steps.len() + noticed + renewals
+        edges.filter(|edge| *edge <= elapsed).count() + steps.len() + noticed + renewals
     }
 
     fn runs(&self, service: Service, machine: &MachineName) -> bool {
@@ -338,16 +341,16 @@ impl<'a> FakeCluster<'a> {
                 .any(|fault| fault.has(&Effect::ServiceStopped(service)))
     }
 
-    /// When a step last did this to a machine.
+    /// Returns the time of the last action on `machine` that matches `predicate`.
     fn last(
         &self,
         machine: &MachineName,
-        is_meant: impl Fn(&FaultAction) -> bool,
+        predicate: impl Fn(&FaultAction) -> bool,
     ) -> Option<Moment> {
         self.steps
             .borrow()
             .iter()
-            .rfind(|(on, verb, _)| on == machine && is_meant(verb))
+            .rfind(|(on, verb, _)| on == machine && predicate(verb))
             .map(|(.., at)| *at)
     }
 
@@ -363,7 +366,7 @@ impl<'a> FakeCluster<'a> {
         let mut balancers = self.scenario.cluster.balancers();
         !self.has(Anomaly::ApiDown)
             && self.leader().is_some()
-            && balancers.any(|it| self.runs(Service::Haproxy, &it.name))
+            && balancers.any(|balancer| self.runs(Service::Haproxy, &balancer.name))
     }
 
     /// Records what the observers see, four times a second.
@@ -374,7 +377,7 @@ impl<'a> FakeCluster<'a> {
         let mut tick = 0;
         let mut observed = f64::MIN;
         loop {
-            if let Some(rest) = self.rest_of(Anomaly::Stall) {
+            if let Some(rest) = self.remaining(Anomaly::Stall) {
                 tokio::time::advance(Duration::from_secs_f64(rest + 0.001)).await;
             }
             if self.has(Anomaly::Interrupt) {
@@ -394,7 +397,7 @@ impl<'a> FakeCluster<'a> {
         }
     }
 
-    /// Lets each client send a request, and ends those that are answered or have waited too long.
+    /// Sends a request from each client, and records the requests that completed or timed out.
     fn send(&self, tick: usize, waiting: &mut Vec<(Client<'a>, Moment, usize)>) {
         let now = self.recorder.now();
         let apps = self
@@ -442,7 +445,7 @@ impl<'a> FakeCluster<'a> {
         });
     }
 
-    /// How a request ends that has waited so many seconds, if it ends now.
+    /// Returns the outcome of a request after `waited` seconds, or `None` if it is still pending.
     fn answer(
         &self,
         client: Client<'_>,
@@ -455,9 +458,9 @@ impl<'a> FakeCluster<'a> {
         let is_stalled = self
             .timeline
             .iter()
-            .any(|(_, trouble)| match (trouble, client) {
+            .any(|(_, anomaly)| match (anomaly, client) {
                 (Anomaly::ConnectionsHang(master), Client::App(App::ReusedApi(_, to))) => {
-                    to.as_str() == *master && self.has(*trouble)
+                    to.as_str() == *master && self.has(*anomaly)
                 }
                 _ => false,
             });
@@ -519,14 +522,14 @@ impl<'a> FakeCluster<'a> {
                     .scenario
                     .cluster
                     .masters()
-                    .filter(|it| self.runs(Service::KubeApiserver, &it.name));
+                    .filter(|master| self.runs(Service::KubeApiserver, &master.name));
                 let masters: Vec<_> = masters.collect();
                 let server = masters
                     .iter()
                     .cycle()
                     .nth(number % 6)
                     .filter(|_| ok)
-                    .map(|it| it.name.to_string());
+                    .map(|master| master.name.to_string());
                 EventKind::ApiSample {
                     ok,
                     status: None,
@@ -555,11 +558,11 @@ impl<'a> FakeCluster<'a> {
                 } else {
                     WriteOutcome::Unknown
                 },
-                // A write without any latency stands for one whose start is unknown.
+                // Zero latency would mean that the write's start time is unknown.
                 latency_ms: latency_ms.max(0.1),
                 server: ok.then(|| {
                     let is_split = self.has(Anomaly::TwoPrimaries)
-                        && from.as_ref().is_some_and(|it| it.as_str() == "worker2");
+                        && from.as_ref().is_some_and(|node| node.as_str() == "worker2");
                     format!("db-{}", u8::from(is_split))
                 }),
                 error,
@@ -573,7 +576,7 @@ impl<'a> FakeCluster<'a> {
         });
     }
 
-    /// Records when the long watch stops or resumes. `gap` says since when it has stopped.
+    /// Records when the long-running watch stalls or resumes. `gap` holds the start of a stall.
     fn stream(&self, tick: usize, gap: &mut Option<Moment>) {
         let now = self.recorder.now();
         let delivers = self.is_api_up() && !self.has(Anomaly::WatchStalls);
@@ -596,7 +599,7 @@ impl<'a> FakeCluster<'a> {
         let errors = u64::from(
             self.timeline
                 .iter()
-                .any(|(time, it)| *it == Anomaly::WatchErrs && time.start <= now),
+                .any(|(time, anomaly)| *anomaly == Anomaly::WatchErrs && time.start <= now),
         );
         let stream = EventKind::Stream {
             state,
@@ -611,8 +614,7 @@ impl<'a> FakeCluster<'a> {
         self.recorder.record(stream);
     }
 
-    /// Records the states that have changed, and all of them every five seconds and after a
-    /// refresh.
+    /// Records changed states. All states are recorded every five seconds and after a refresh.
     fn report(&self, tick: usize, reported: &mut Vec<EventKind>) {
         let is_due = self.is_refreshed.take() || tick.is_multiple_of(20);
         let changes = self.changes();
@@ -621,7 +623,7 @@ impl<'a> FakeCluster<'a> {
             return;
         }
         let states = [self.servers(), self.objects()].concat();
-        // Watches say that they are up to date, but do not repeat their objects.
+        // Watches confirm that they are up to date, but do not resend unchanged objects.
         let is_repeated = |state: &EventKind| {
             !matches!(
                 state,
@@ -636,7 +638,7 @@ impl<'a> FakeCluster<'a> {
         *reported = states;
     }
 
-    /// What Quorate sees without the API.
+    /// Returns the observations that do not depend on watches: etcd, `/readyz` and the virtual IP.
     fn servers(&self) -> Vec<EventKind> {
         let cluster = &self.scenario.cluster;
         let mut states = Vec::new();
@@ -675,9 +677,9 @@ impl<'a> FakeCluster<'a> {
         }
         states.push(EventKind::EtcdHash(hash));
         states.extend(cluster.masters().map(|machine| {
-            let is_stopping = self.timeline.iter().any(|(_, trouble)| {
-                matches!(trouble, Anomaly::Unready(name) if *name == machine.name.as_str())
-                    && self.has(*trouble)
+            let is_stopping = self.timeline.iter().any(|(_, anomaly)| {
+                matches!(anomaly, Anomaly::Unready(name) if *name == machine.name.as_str())
+                    && self.has(*anomaly)
             });
             let ready = self.runs(Service::KubeApiserver, &machine.name)
                 && self.leader().is_some()
@@ -691,15 +693,19 @@ impl<'a> FakeCluster<'a> {
         }));
         let running = cluster
             .address_candidates()
-            .filter(|it| cluster.virtual_ip.is_some() && !self.is_off(&it.name));
-        states.extend((0..).zip(running).map(|(index, it)| EventKind::VirtualIp {
-            machine: it.name.to_string(),
-            held: index == 0,
-        }));
+            .filter(|machine| cluster.virtual_ip.is_some() && !self.is_off(&machine.name));
+        states.extend(
+            (0..)
+                .zip(running)
+                .map(|(index, node)| EventKind::VirtualIp {
+                    machine: node.name.to_string(),
+                    held: index == 0,
+                }),
+        );
         states
     }
 
-    /// What the watches see.
+    /// Returns the observations from API watches.
     fn objects(&self) -> Vec<EventKind> {
         let watches = [
             names::NODES,
@@ -745,13 +751,14 @@ impl<'a> FakeCluster<'a> {
             let stopped = self
                 .last(name, stops)
                 .filter(|_| !self.runs(Service::Kubelet, name));
-            let is_reported = |(_, it): &(_, Anomaly)| {
-                matches!(it, Anomaly::NotReady(node) if *node == name.as_str()) && self.has(*it)
+            let is_reported = |(_, anomaly): &(_, Anomaly)| {
+                matches!(anomaly, Anomaly::NotReady(node) if *node == name.as_str())
+                    && self.has(*anomaly)
             };
             let is_lost =
                 stopped.is_some_and(|at| now - at > GRACE) || self.timeline.iter().any(is_reported);
             let ready = if is_lost { Ready::Unknown } else { Ready::True };
-            // Every ten seconds.
+            // Kubelets renew their Lease every ten seconds.
             let age = now
                 - Moment::from_secs((stopped.unwrap_or(now).since_start() / 10.0).floor() * 10.0);
             [
@@ -788,17 +795,17 @@ impl<'a> FakeCluster<'a> {
         each.into_iter().chain([own]).collect()
     }
 
-    /// The two components begin at different ends, so that nobody can confuse them.
+    /// The two components prefer different masters, so that tests notice if they are mixed up.
     fn leader_of(&self, service: Service) -> Option<&MachineName> {
-        let masters = self.scenario.cluster.masters().map(|it| &it.name);
-        let mut running = masters.filter(|it| self.runs(service, it));
+        let masters = self.scenario.cluster.masters().map(|master| &master.name);
+        let mut running = masters.filter(|master| self.runs(service, master));
         match service {
             Service::KubeScheduler => running.last(),
             _ => running.next(),
         }
     }
 
-    /// The first worker that runs holds the Lease of an operator.
+    /// Returns the holder of the operator's Lease, which is the first running worker.
     fn lease_holder(&self) -> Option<&MachineName> {
         self.workers().find(|worker| !self.is_off(worker))
     }
@@ -843,7 +850,7 @@ impl<'a> FakeCluster<'a> {
             cluster
                 .masters()
                 .enumerate()
-                .map(|(index, it)| pod("sh-cgi", index, &it.name, "Running")),
+                .map(|(index, master)| pod("sh-cgi", index, &master.name, "Running")),
         );
         for (index, worker) in self.workers().enumerate() {
             pods.push(pod(
@@ -877,20 +884,20 @@ impl<'a> FakeCluster<'a> {
         pods
     }
 
-    /// The workers of four pods. The first has three of them.
+    /// Returns the worker of each of four pods: three on the first worker and one on the second.
     fn workers(&self) -> impl Iterator<Item = &MachineName> {
         let workers: Vec<_> = self
             .scenario
             .cluster
             .of_role(quorate_model::Role::Worker)
-            .map(|it| &it.name)
+            .map(|worker| &worker.name)
             .collect();
         [0, 0, 0, 1]
             .into_iter()
             .filter_map(move |index| workers.get(index).copied())
     }
 
-    /// Waits while no observer works.
+    /// Waits until any `Silent` anomaly has ended.
     async fn unless_silent(&self) {
         while self.has(Anomaly::Silent) {
             sleep(TICK).await;
@@ -908,7 +915,7 @@ impl ClusterBackend for FakeCluster<'_> {
         Ok(())
     }
 
-    /// Requests end in the order in which they were sent.
+    /// Nothing to wait for: fake requests complete in the order in which they were sent.
     async fn await_requests(&self, _: &[App]) {}
 
     fn refresh(&self) {
@@ -928,7 +935,7 @@ impl ClusterBackend for FakeCluster<'_> {
         let begun = self.recorder.wall();
         // Steps end between two ticks of the observers.
         sleep(Duration::from_millis(10)).await;
-        if let Some(rest) = self.rest_of(Anomaly::FaultsHang) {
+        if let Some(rest) = self.remaining(Anomaly::FaultsHang) {
             sleep(Duration::from_secs_f64(rest)).await;
         }
         if self.has(Anomaly::FaultsFail) {
@@ -941,7 +948,7 @@ impl ClusterBackend for FakeCluster<'_> {
             sleep(Duration::from_secs(3)).await;
             self.rebooting.take();
         } else if verb.has(&Effect::Rebooted) {
-            // No pod can start again sooner.
+            // Pods need at least this long to restart.
             sleep(Duration::from_secs(1)).await;
         }
         let verb = &verb.with_named_peers(self.scenario.cluster.machines.values(), on);
@@ -987,7 +994,8 @@ impl ClusterBackend for FakeCluster<'_> {
             });
         }
         let machines = self.scenario.cluster.machines.keys();
-        let disconnected = machines.filter(|it| self.is_off(it) || self.is_cut_off(it));
+        let disconnected =
+            machines.filter(|machine| self.is_off(machine) || self.is_cut_off(machine));
         self.disconnected.borrow_mut().extend(disconnected.cloned());
         Ok(())
     }
@@ -1031,7 +1039,7 @@ impl ClusterBackend for FakeCluster<'_> {
         self.faults.take();
     }
 
-    /// `sleep SECONDS` takes this long, `false` fails, and an upgrade takes a minute.
+    /// Simulates commands: `sleep SECONDS` waits, `false` fails, and an upgrade takes a minute.
     async fn run(
         &self,
         _: usize,
@@ -1093,7 +1101,7 @@ impl ClusterBackend for FakeCluster<'_> {
                 .scenario
                 .cluster
                 .masters()
-                .map(|it| &it.name)
+                .map(|master| &master.name)
                 .skip(1)
                 .take(1)
                 .collect(),
@@ -1112,7 +1120,7 @@ impl ClusterBackend for FakeCluster<'_> {
         Ok(pods.collect())
     }
 
-    /// Every command is `echo`.
+    /// Treats every command as `echo NODE...`.
     async fn named_by(&self, command: &str) -> Result<Vec<NodeOrPod>, Unknown> {
         let nodes = command.split(' ').skip(1).map(str::to_owned);
         Ok(nodes.map(NodeOrPod::Node).collect())
@@ -1144,10 +1152,10 @@ impl ClusterBackend for FakeCluster<'_> {
     }
 
     async fn inspect(&self, inspection: Inspection) -> Result<()> {
-        if self.has(Anomaly::Unwell(inspection)) {
+        if self.has(Anomaly::Unhealthy(inspection)) {
             Err(failed(
                 SymptomKind::NodeNotReady,
-                format!("{inspection:?} is unwell"),
+                format!("{inspection:?} is unhealthy"),
             ))
         } else {
             Ok(())

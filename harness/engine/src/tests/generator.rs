@@ -1,5 +1,5 @@
-//! Random scenarios and timelines that combine the features of the language. Times are short, so
-//! that a case takes milliseconds.
+//! Generates random scenarios and timelines that combine the features of the scenario format.
+//! Durations are short, so that each case runs in milliseconds.
 
 use std::fmt;
 use std::ops::Range;
@@ -12,7 +12,7 @@ use crate::Inspection;
 
 const KNOWN: &str = ", known-failure: 'https://example.com/1'";
 
-/// `#` stands for the number of the limit.
+/// Threshold templates. `#` is replaced with a number.
 pub(super) const THRESHOLDS: [&str; 28] = [
     "api: { outage-below: #s }",
     "api: { outage-below: #s, connection: reused }",
@@ -68,7 +68,7 @@ const FALSE_CHECKS: [&str; 5] = [
     "not: { controllers: working }",
 ];
 
-const TROUBLES: [Anomaly; 26] = [
+const ANOMALIES: [Anomaly; 26] = [
     Anomaly::ApiDown,
     Anomaly::ApiDown,
     Anomaly::ApiFrozen,
@@ -91,7 +91,7 @@ const TROUBLES: [Anomaly; 26] = [
     Anomaly::Exits("master2"),
     Anomaly::NotReady("master3"),
     Anomaly::TestsFail,
-    Anomaly::Unwell(Inspection::Workload),
+    Anomaly::Unhealthy(Inspection::Workload),
     Anomaly::ScriptsFail,
     Anomaly::Silent,
     Anomaly::Stall,
@@ -128,7 +128,7 @@ pub(super) struct Case {
     pub(super) timeline: Vec<(Range<f64>, Anomaly)>,
 }
 
-/// The text of its scenario.
+/// Formats the case as a scenario file.
 impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut lines = vec!["always:".to_owned()];
@@ -142,7 +142,7 @@ impl fmt::Display for Case {
             Step::Other(text) => format!("- {{ {text} }}"),
         }));
         writeln!(f, "name: generated\ntopology: ./cluster.yaml")?;
-        if lines.iter().any(|it| it.contains("of: db")) {
+        if lines.iter().any(|line| line.contains("of: db")) {
             let from = self.clients;
             writeln!(
                 f,
@@ -168,7 +168,7 @@ impl Generator {
         self.0.random_ratio(1, cases)
     }
 
-    /// The next case. Its scenario may be invalid.
+    /// Generates the next case, whose scenario may be invalid.
     pub(super) fn case(&mut self) -> Case {
         let mut case = Case {
             clients: self.pick(&["workers", "workers", "worker1", "[master2, worker1]"]),
@@ -179,7 +179,7 @@ impl Generator {
                 .flat_map(|_| self.steps())
                 .collect(),
             timeline: (0..self.pick(&[0, 1, 2, 2, 3]))
-                .map(|_| self.trouble())
+                .map(|_| self.anomaly())
                 .collect(),
         };
         for lasting in [Anomaly::FaultsSlow, Anomaly::ClientsStuck] {
@@ -228,7 +228,7 @@ impl Generator {
         }
     }
 
-    /// A step that takes time, within any number of faults. Most are reverted.
+    /// Generates a waiting step nested inside any number of faults, most of which are reverted.
     fn steps(&mut self) -> Vec<Step> {
         if self.one_in(2) {
             return vec![Step::Other(self.waiting_step())];
@@ -285,19 +285,19 @@ impl Generator {
         }
     }
 
-    fn trouble(&mut self) -> (Range<f64>, Anomaly) {
-        let trouble = self.pick(&TROUBLES);
+    fn anomaly(&mut self) -> (Range<f64>, Anomaly) {
+        let anomaly = self.pick(&ANOMALIES);
         let start = f64::from(self.0.random_range(0..24)) / 2.0 + 0.1;
-        let seconds = match trouble {
+        let seconds = match anomaly {
             Anomaly::WriteLost | Anomaly::RefusedPresent | Anomaly::WriteRepeated => 1000.0,
             _ if self.one_in(80) => 1000.0,
             _ if self.one_in(20) => 36.0,
             _ => self.pick(&[0.25, 1.25, 2.5, 3.75, 5.25, 7.5, 12.0]),
         };
-        let is_from_the_start = trouble == Anomaly::AppDown && self.one_in(8);
+        let is_from_the_start = anomaly == Anomaly::AppDown && self.one_in(8);
         (
             if is_from_the_start { -1.0 } else { start }..start + seconds,
-            trouble,
+            anomaly,
         )
     }
 }

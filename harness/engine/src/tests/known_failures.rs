@@ -1,4 +1,4 @@
-//! What a run counts as if its scenario has a known failure.
+//! Tests of how `known-failure` determines the effective verdict of a run.
 
 use quorate_model::event::Verdict;
 use quorate_model::event::Verdict::{Error, Failed, Passed};
@@ -10,7 +10,7 @@ const LINK: &str = "known-failure: 'https://example.com/1'";
 const TRUE: &str = "expect: { nodes: ready, within: 1m }";
 const FALSE: &str = "expect: { node: master1, is: not-ready, within: 1m }";
 
-/// Asserts the verdict of a scenario, and what it counts as. The API is down from 5 s to 15 s.
+/// Asserts a scenario's verdict and effective verdict, with an API outage from 5 s to 15 s.
 #[track_caller]
 fn assert_result(text: &str, verdict: Verdict, effective_verdict: Verdict) {
     let summary = play(&scenario(text).unwrap(), &[(5.0..15.0, ApiDown)]);
@@ -23,7 +23,7 @@ fn assert_result(text: &str, verdict: Verdict, effective_verdict: Verdict) {
 }
 
 #[test]
-fn a_step_must_fail_and_no_other() {
+fn known_failure_passes_only_if_marked_step_fails() {
     for (steps, verdict, effective_verdict) in [
         (
             format!("{{ {TRUE} }}, {{ {FALSE}, {LINK} }}"),
@@ -47,7 +47,7 @@ fn a_step_must_fail_and_no_other() {
 }
 
 #[test]
-fn an_invariant_must_be_violated_and_no_other() {
+fn known_failure_passes_only_if_marked_invariants_are_violated() {
     let outage = |limit| format!("api: {{ outage-below: {limit} }}");
     let errors = "api: { error-rate-below: 1% }";
     let more_errors = "api: { error-rate-below: 2% }";
@@ -77,14 +77,14 @@ fn an_invariant_must_be_violated_and_no_other() {
 }
 
 #[test]
-fn a_violation_is_not_the_failure_of_the_step_that_it_ends() {
+fn known_failure_on_step_does_not_cover_violation() {
     let text =
         format!("always: [{{ api: {{ outage-below: 5s }} }}]\nsteps: [{{ {FALSE}, {LINK} }}]");
     assert_result(&text, Failed, Failed);
 }
 
 #[test]
-fn an_invariant_that_nobody_could_judge_has_not_shown_the_bug() {
+fn known_failure_does_not_cover_inconclusive_invariant() {
     let text = format!(
         "always: [{{ nodes: ready, {LINK} }}]\nsteps: [{{ kill: masters }}, {{ hold: 90s }}]"
     );
@@ -92,21 +92,24 @@ fn an_invariant_that_nobody_could_judge_has_not_shown_the_bug() {
 }
 
 #[test]
-fn a_broken_run_stays_broken() {
+fn known_failure_does_not_cover_error() {
     let text = format!("steps: [{{ hold: {{ nodes: ready, for: 1m }}, {LINK} }}]");
     let summary = play(&scenario(&text).unwrap(), &[(15.0..f64::MAX, Silent)]);
     assert_eq!(summary.effective_verdict(), Error);
 }
 
 #[test]
-fn mistakes_are_refused_with_a_fix() {
-    let limits = "api: { outage-below: 5s, error-rate-below: 1% }";
+fn invalid_known_failures_are_rejected_with_a_fix() {
+    let thresholds = "api: { outage-below: 5s, error-rate-below: 1% }";
     for (text, fix) in [
         (
             format!("steps: [{{ {TRUE}, known-failure: soon }}]"),
             "address of the bug report",
         ),
-        (format!("steps: [{{ hold: 1s, {LINK} }}]"), "move it to"),
+        (
+            format!("steps: [{{ hold: 1s, {LINK} }}]"),
+            "to the invariant that is violated",
+        ),
         (
             format!("steps: [{{ {TRUE} }}, {{ {LINK} }}]"),
             "below the step",
@@ -117,7 +120,7 @@ fn mistakes_are_refused_with_a_fix() {
             "below the step",
         ),
         (
-            format!("always: [{{ {limits}, {LINK} }}]\nsteps: [{{ {TRUE} }}]"),
+            format!("always: [{{ {thresholds}, {LINK} }}]\nsteps: [{{ {TRUE} }}]"),
             "an entry of its own",
         ),
     ] {
@@ -127,14 +130,14 @@ fn mistakes_are_refused_with_a_fix() {
 }
 
 #[test]
-fn a_check_that_is_false_before_the_first_step_has_reproduced_nothing() {
+fn known_failure_errors_if_check_is_false_from_the_start() {
     let always = format!("{{ node: master1, is: not-ready, {LINK} }}");
     let text = format!("always: [{always}]\nsteps: [{{ hold: 1s }}]");
     assert_result(&text, Error, Error);
 }
 
 #[test]
-fn the_steps_go_on_after_a_known_violation() {
+fn steps_continue_after_known_violation() {
     let always = format!("always: [{{ api: {{ outage-below: 5s }}, {LINK} }}]");
     assert_result(
         &format!("{always}\nsteps: [{{ hold: 30s }}, {{ {FALSE} }}]"),
@@ -144,7 +147,7 @@ fn the_steps_go_on_after_a_known_violation() {
 }
 
 #[test]
-fn a_known_failure_counts_only_if_the_writes_are_seen_to_be_there() {
+fn known_failure_does_not_cover_lost_or_unreadable_writes() {
     let none_lost = "{ writes: { none-lost: true } }";
     for text in [
         format!("always: [{none_lost}]\nsteps: [{{ {FALSE}, {LINK} }}]"),
@@ -153,10 +156,10 @@ fn a_known_failure_counts_only_if_the_writes_are_seen_to_be_there() {
         ),
     ] {
         assert_result(&text, Failed, Passed);
-        for trouble in [WriteLost, WritesUnlisted] {
-            let timeline = [(5.0..15.0, ApiDown), (9.0..f64::MAX, trouble)];
+        for anomaly in [WriteLost, WritesUnlisted] {
+            let timeline = [(5.0..15.0, ApiDown), (9.0..f64::MAX, anomaly)];
             let summary = play(&scenario(&text).unwrap(), &timeline);
-            assert_eq!(summary.effective_verdict(), Failed, "{text} {trouble:?}");
+            assert_eq!(summary.effective_verdict(), Failed, "{text} {anomaly:?}");
         }
     }
 }

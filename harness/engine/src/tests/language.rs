@@ -1,10 +1,10 @@
-//! What Quorate says about checks and limits before a run: their words, and the mistakes in them.
+//! Tests of the titles and validation errors of checks and thresholds.
 
 use quorate_syntax::Rendering;
 
 use super::{loaded, scenario};
 
-/// The errors or the warnings about a scenario.
+/// Renders a scenario's errors, or its warnings if it is valid.
 fn problems(text: &str) -> String {
     loaded(text).map_or_else(
         |errors| errors,
@@ -12,24 +12,24 @@ fn problems(text: &str) -> String {
     )
 }
 
-/// Why the steps of a scenario cannot work. Empty if they can.
-fn refusal(text: &str) -> String {
+/// Returns the planner's error messages, or an empty string if the steps are valid.
+fn plan_errors(text: &str) -> String {
     let problems = crate::plan::check(&scenario(text).unwrap());
     problems.iter().map(|problem| problem.message()).collect()
 }
 
 #[test]
-fn invariants_have_plain_words() {
+fn invariants_have_readable_titles() {
     let text =
         "always: [{ watch: { none-missed: true, none-repeated: true } }]\nsteps: [{ hold: 1s }]";
-    let words: Vec<_> = scenario(text)
+    let titles: Vec<_> = scenario(text)
         .unwrap()
         .always
         .iter()
         .map(|always| always.invariant.to_string())
         .collect();
     assert_eq!(
-        words,
+        titles,
         [
             "a watch misses no acknowledged write to the API",
             "a watch repeats no write to the API"
@@ -38,8 +38,8 @@ fn invariants_have_plain_words() {
 }
 
 #[test]
-fn checks_have_plain_words() {
-    for (check, words) in [
+fn checks_have_readable_titles() {
+    for (check, title) in [
         (
             "not: { api: unreachable }",
             "the API reachable through the balancer",
@@ -64,14 +64,14 @@ fn checks_have_plain_words() {
             scenario(&format!("steps: [{{ expect: {{ {check}, within: 1m }} }}]")).unwrap();
         assert_eq!(
             scenario.steps[0].to_string(),
-            format!("expect {words} within 1m")
+            format!("expect {title} within 1m")
         );
     }
 }
 
 #[test]
-fn a_check_of_chosen_machines_needs_machines_of_the_right_kind() {
-    for (target, check, is_refused) in [
+fn check_on_chosen_requires_matching_role() {
+    for (target, check, is_rejected) in [
         ("one-master", "api: { is: reachable, on: chosen }", false),
         ("one-worker", "api: { is: reachable, on: chosen }", true),
         ("one-worker", "node: chosen, is: ready", false),
@@ -80,12 +80,12 @@ fn a_check_of_chosen_machines_needs_machines_of_the_right_kind() {
     ] {
         let text =
             format!("steps: [{{ reboot: {target} }}, {{ expect: {{ {check}, within: 1m }} }}]");
-        assert_eq!(!refusal(&text).is_empty(), is_refused, "{text}");
+        assert_eq!(!plan_errors(&text).is_empty(), is_rejected, "{text}");
     }
 }
 
 #[test]
-fn mistakes_in_invariants_are_explained() {
+fn invalid_invariants_are_explained() {
     for (invariant, problem) in [
         ("api: balanced", "cannot be an invariant"),
         ("writes: stopped", "cannot be an invariant"),
@@ -125,7 +125,7 @@ fn mistakes_in_invariants_are_explained() {
 }
 
 #[test]
-fn correct_invariants_get_no_warning() {
+fn valid_invariants_have_no_warnings() {
     let text = "
         always:
           - etcd: healthy

@@ -1,5 +1,5 @@
-//! Tests of verdicts, without machines: the text of a scenario and a timeline of troubles go in,
-//! and the report comes out. The clock is paused, so minutes pass in milliseconds.
+//! Verdict tests against the fake cluster. Each takes a scenario and a timeline of anomalies, and
+//! asserts on the report. Tokio's clock is paused, so minutes pass in milliseconds.
 
 mod applications;
 mod attacks;
@@ -24,12 +24,12 @@ use quorate_syntax::Rendering;
 
 use crate::scenario::{LoadedScenario, Scenario, load};
 
-/// Reads a scenario without `name`. Without `topology`, it gets `cluster.yaml`.
+/// Loads a scenario, adding `name`. The topology defaults to `cluster.yaml`.
 fn scenario(text: &str) -> Result<Scenario, String> {
     loaded(text).map(|loaded| loaded.scenario)
 }
 
-/// The same with its warnings.
+/// Like [`scenario`], but also returns the warnings.
 fn loaded(text: &str) -> Result<LoadedScenario, String> {
     let directory = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(directory.path().join(name), text).unwrap();
@@ -51,19 +51,19 @@ fn loaded(text: &str) -> Result<LoadedScenario, String> {
     loaded.map_err(|problems| problems.render(Rendering::Plain))
 }
 
-/// Runs a scenario in the scripted world, and returns its report.
+/// Runs a scenario against the fake cluster, and returns its report.
 fn play(scenario: &Scenario, timeline: &Timeline) -> Summary {
     Summary::of(&events(scenario, timeline))
 }
 
-/// Runs a scenario in the scripted world, and returns its event log.
+/// Runs a scenario against the fake cluster, and returns its event log.
 fn events(scenario: &Scenario, timeline: &Timeline) -> Vec<Event> {
     events_of(scenario, timeline, None, async |engine| {
         engine.take_all().await
     })
 }
 
-/// Asserts the verdict of a scenario, and a part of its reason.
+/// Runs a scenario, and asserts its verdict and a substring of the reason.
 #[track_caller]
 fn assert_verdict(text: &str, timeline: &Timeline, verdict: Verdict, reason: &str) -> Summary {
     let summary = play(

@@ -1,4 +1,4 @@
-//! What the event log says while a run waits.
+//! Tests of the progress events that a waiting run records.
 
 use quorate_model::Moment;
 use quorate_model::event::{Event, EventKind, Verdict};
@@ -12,31 +12,31 @@ fn log(text: &str, timeline: &Timeline) -> Vec<Event> {
     events(&scenario(text).unwrap(), timeline)
 }
 
-/// When the run reported progress with these words.
-fn reports(log: &[Event], words: &str) -> Vec<Moment> {
-    let says = |event: &&Event| matches!(&event.what, EventKind::Progress { message, .. } if message.contains(words));
-    log.iter().filter(says).map(|event| event.at).collect()
+/// Returns the times of the progress events that contain `text`.
+fn reports(log: &[Event], text: &str) -> Vec<Moment> {
+    let is_match = |event: &&Event| matches!(&event.what, EventKind::Progress { message, .. } if message.contains(text));
+    log.iter().filter(is_match).map(|event| event.at).collect()
 }
 
 #[test]
-fn a_reason_to_wait_is_reported_once() {
+fn unchanged_progress_is_reported_once() {
     let timeline = [
         (0.0..2.0, NotReady("worker1")),
-        (0.0..5.0, Unwell(Inspection::Workload)),
+        (0.0..5.0, Unhealthy(Inspection::Workload)),
     ];
     let log = log(
         "steps: [{ expect: { nodes: ready, within: 10s } }]",
         &timeline,
     );
     assert_eq!(reports(&log, "worker1 has been NotReady").len(), 1);
-    assert_eq!(reports(&log, "Workload is unwell").len(), 1);
+    assert_eq!(reports(&log, "Workload is unhealthy").len(), 1);
     assert!(log.iter().any(
-        |it| matches!(&it.what, EventKind::SpanStarted { title, .. } if title == "check the workload")
+        |event| matches!(&event.what, EventKind::SpanStarted { title, .. } if title == "check the workload")
     ));
 }
 
 #[test]
-fn a_wait_for_more_requests_is_reported_once_after_a_second() {
+fn final_wait_is_reported_once_after_one_second() {
     let log = log(
         "always: [{ api: { error-rate-below: 1% } }]\nsteps: [{ hold: 3s }, { isolate: worker1 }]",
         &[],
@@ -54,7 +54,7 @@ fn a_wait_for_more_requests_is_reported_once_after_a_second() {
 }
 
 #[test]
-fn a_stall_is_recorded_if_it_lasts_more_than_a_second() {
+fn stall_is_recorded_only_above_one_second() {
     for (end, expected) in [(2.6, 0), (3.6, 1)] {
         let log = log("steps: [{ hold: 5s }]", &[(2.0..end, Stall)]);
         assert_eq!(
@@ -68,7 +68,7 @@ fn a_stall_is_recorded_if_it_lasts_more_than_a_second() {
 }
 
 #[test]
-fn a_fault_that_is_injected_despite_an_interrupt_is_recorded_as_done() {
+fn fault_step_passes_if_injection_completes_after_interrupt() {
     let log = log(
         "steps: [{ kill: master1 }]",
         &[(0.0..2.0, FaultsHang), (1.0..f64::MAX, Interrupt)],

@@ -1,5 +1,5 @@
-//! What must hold for every check and limit. They come from the tables of the language, so a new
-//! one is covered without a change here.
+//! Properties of every check and threshold. Cases are derived from the syntax tables, so new checks
+//! and thresholds are covered automatically.
 
 use proptest::prelude::*;
 use quorate_model::event::Verdict;
@@ -11,8 +11,8 @@ use quorate_syntax::table::Field;
 use super::fake_cluster::{Anomaly, Timeline};
 use super::{play, scenario};
 
-/// The places in which a check can stand. A harmless fault comes first, because some checks refer
-/// to one.
+/// Scenario templates for each position in which a check can appear. Each starts with a harmless
+/// fault, because some checks require an earlier one.
 const PLACES: [(&str, &str); 3] = [
     (
         "expect",
@@ -24,13 +24,12 @@ const PLACES: [(&str, &str); 3] = [
         "always: [{ CHECK }]\nsteps: [FAULT, { hold: TIME }]",
     ),
 ];
-/// It stays active, so that the health check is not repeated: the health check would notice what the check has
-/// missed.
+/// This fault stays active to skip the final health check, which would mask a check's mistakes.
 const FAULT: &str = "{ stop-service: { on: master1, service: cron } }";
 
-/// All ways to write a key: with each of its words or else with its example, and not at all if it
-/// is optional.
-fn spellings(field: &Field) -> Vec<String> {
+/// Returns the variants of a field: one per keyword (or else its example), and an empty one if the
+/// field is optional.
+fn variants(field: &Field) -> Vec<String> {
     let schema = (field.schema)();
     let words = schema["enum"]
         .as_array()
@@ -38,17 +37,17 @@ fn spellings(field: &Field) -> Vec<String> {
         .into_iter()
         .flatten()
         .filter_map(|word| word.as_str());
-    let mut spellings: Vec<String> = words
+    let mut variants: Vec<String> = words
         .map(|word| format!("{}: {word}, ", field.name))
         .collect();
-    if spellings.is_empty() {
-        spellings.push(format!("{}, ", field.example));
+    if variants.is_empty() {
+        variants.push(format!("{}, ", field.example));
     }
-    spellings.extend((!field.required).then(String::new));
-    spellings
+    variants.extend((!field.required).then(String::new));
+    variants
 }
 
-/// All checks as scenarios write them, each with its negation.
+/// Returns every valid check as YAML, paired with its negation.
 fn checks() -> Vec<[String; 2]> {
     let mut all = Vec::new();
     for table in syntax::INVARIANT
@@ -60,7 +59,7 @@ fn checks() -> Vec<[String; 2]> {
             .fields
             .iter()
             .fold(vec![String::new()], |starts, field| {
-                let ends = spellings(field);
+                let ends = variants(field);
                 starts
                     .iter()
                     .flat_map(|start| ends.iter().map(move |end| format!("{start}{end}")))
@@ -91,7 +90,7 @@ fn text(place: &str, check: &str, time: &str) -> String {
         .replace("TIME", time)
 }
 
-/// The verdict, unless the check cannot stand in this place.
+/// Returns the verdict and reason, or `None` if the check is not allowed in this position.
 fn verdict(place: &str, check: &str, time: &str, timeline: &Timeline) -> Option<(Verdict, String)> {
     let scenario = match scenario(&text(place, check, time)) {
         Err(problem) if problem.contains("cannot be an invariant") || problem.contains("`for`") => {
@@ -103,7 +102,7 @@ fn verdict(place: &str, check: &str, time: &str, timeline: &Timeline) -> Option<
     Some((summary.verdict, summary.reason))
 }
 
-/// Each check or its negation, whichever is true of a healthy cluster, and then the other one.
+/// Orders each check and its negation as `[true, false]` for a healthy cluster.
 fn true_and_false() -> impl Iterator<Item = [String; 2]> {
     checks().into_iter().map(
         |[check, negation]| match verdict(PLACES[0].1, &check, "", &[]) {
@@ -114,7 +113,7 @@ fn true_and_false() -> impl Iterator<Item = [String; 2]> {
 }
 
 #[test]
-fn on_a_healthy_cluster_a_check_passes_everywhere_and_its_negation_fails_everywhere() {
+fn checks_and_negations_are_opposite_on_healthy_cluster() {
     let mut are_true = String::new();
     for [right, wrong] in true_and_false() {
         for (name, place) in PLACES {
@@ -131,7 +130,7 @@ fn on_a_healthy_cluster_a_check_passes_everywhere_and_its_negation_fails_everywh
 }
 
 #[test]
-fn without_observers_neither_a_check_nor_its_negation_gets_a_verdict() {
+fn checks_error_without_observers() {
     for check in checks().into_iter().flatten() {
         for (name, place) in PLACES {
             let Some((verdict, reason)) =
@@ -145,10 +144,10 @@ fn without_observers_neither_a_check_nor_its_negation_gets_a_verdict() {
 }
 
 #[test]
-fn a_check_that_must_stay_true_never_passes_if_its_observers_fall_silent() {
+fn held_checks_error_if_observers_go_silent() {
     for [check, _] in true_and_false() {
         for (name, place) in &PLACES[1..] {
-            // Until the end, and for a while only.
+            // One silence lasts until the end of the run, and one is temporary.
             for (time, silence) in [("3s", 22.0..f64::MAX), ("45s", 22.0..60.0)] {
                 let place = place.replace("FAULT, ", "FAULT, { hold: 21s }, ");
                 let Some((verdict, reason)) =
@@ -166,16 +165,16 @@ fn a_check_that_must_stay_true_never_passes_if_its_observers_fall_silent() {
 }
 
 #[test]
-fn every_limit_passes_on_a_healthy_cluster_however_short_the_scenario() {
-    for limit in invariant::examples() {
-        let (verdict, reason) = verdict(PLACES[2].1, &limit, "1ms", &[]).unwrap();
-        assert_eq!(verdict, Passed, "{limit}: {reason}");
+fn thresholds_pass_on_healthy_cluster_in_short_scenario() {
+    for threshold in invariant::examples() {
+        let (verdict, reason) = verdict(PLACES[2].1, &threshold, "1ms", &[]).unwrap();
+        assert_eq!(verdict, Passed, "{threshold}: {reason}");
     }
 }
 
 #[test]
-fn no_limit_passes_if_its_client_falls_silent() {
-    for limit in invariant::examples() {
+fn thresholds_error_if_client_goes_silent() {
+    for threshold in invariant::examples() {
         for (time, silence) in [
             ("1s", -1e-9..f64::MAX),
             ("1s", 0.0..f64::MAX),
@@ -184,24 +183,24 @@ fn no_limit_passes_if_its_client_falls_silent() {
         ] {
             let (verdict, reason) = verdict(
                 PLACES[2].1,
-                &limit,
+                &threshold,
                 time,
                 &[(silence.clone(), Anomaly::Silent)],
             )
             .unwrap();
-            // A pod remembers its last crash, so the list at the end covers a gap before it.
-            let has_caught_up = limit.contains("none-crashed") && silence.end < f64::MAX;
+            // Pod status includes the last crash, so the final listing covers an earlier gap.
+            let has_caught_up = threshold.contains("none-crashed") && silence.end < f64::MAX;
             let expected = if has_caught_up { Passed } else { Error };
             assert_eq!(
                 verdict, expected,
-                "{limit}, silent at {silence:?}: {reason}"
+                "{threshold}, silent at {silence:?}: {reason}"
             );
         }
     }
 }
 
-/// Whether the numbers of a report exceed a limit.
-fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
+/// Returns true if the metrics in a report exceed `threshold`.
+fn is_exceeded(threshold: &Invariant, summary: &Summary) -> bool {
     let of_client = |client: &Traffic| {
         let Traffic::App(client) = client else {
             return summary.api.clone();
@@ -216,13 +215,14 @@ fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
         |on: &Traffic| Vec::from_iter(on.clients().iter().filter_map(of_client)).into_iter();
     let writes = summary.observed.writes.clone().unwrap_or_default();
     let watch = summary.observed.watch.clone().unwrap_or_default();
-    match limit {
+    match threshold {
         Invariant::OutageBelow(Traffic::Writes, bound) => writes.longest_gap >= *bound,
         Invariant::OutageBelow(Traffic::Watch, bound) => watch.longest_gap >= *bound,
-        Invariant::OutageBelow(on, bound) => requests(on).any(|it| it.longest_outage >= *bound),
-        Invariant::ErrorRateBelow(on, bound) => {
-            requests(on).any(|it| 100.0 * it.failed as f64 / it.samples as f64 >= bound.0)
+        Invariant::OutageBelow(on, bound) => {
+            requests(on).any(|client| client.longest_outage >= *bound)
         }
+        Invariant::ErrorRateBelow(on, bound) => requests(on)
+            .any(|client| 100.0 * client.failed as f64 / client.samples as f64 >= bound.0),
         Invariant::LatencyBelow(on, bound) => {
             let latencies = if *on == Traffic::Writes {
                 vec![writes.latency_ms]
@@ -247,9 +247,9 @@ fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
     }
 }
 
-fn troubles() -> impl Strategy<Value = Vec<(std::ops::Range<f64>, Anomaly)>> {
+fn anomalies() -> impl Strategy<Value = Vec<(std::ops::Range<f64>, Anomaly)>> {
     use Anomaly::*;
-    let trouble = prop::sample::select(
+    let anomaly = prop::sample::select(
         &[
             ApiDown,
             ApiFrozen,
@@ -264,8 +264,8 @@ fn troubles() -> impl Strategy<Value = Vec<(std::ops::Range<f64>, Anomaly)>> {
         ][..],
     );
     prop::collection::vec(
-        (1.0..15.0, 0.1..35.0, trouble)
-            .prop_map(|(at, lasts, it): (f64, f64, _)| (at..at + lasts, it)),
+        (1.0..15.0, 0.1..35.0, anomaly)
+            .prop_map(|(at, lasts, anomaly): (f64, f64, _)| (at..at + lasts, anomaly)),
         1..4,
     )
 }
@@ -274,17 +274,18 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(8))]
 
     #[test]
-    fn no_number_of_a_report_contradicts_its_verdict(timeline in troubles()) {
-        for limit in invariant::examples() {
-            let scenario = scenario(&text(PLACES[2].1, &limit, "20s")).unwrap();
+    fn report_metrics_agree_with_verdict(timeline in anomalies()) {
+        for threshold in invariant::examples() {
+            let scenario = scenario(&text(PLACES[2].1, &threshold, "20s")).unwrap();
             let summary = play(&scenario, &timeline);
             let expected = if is_exceeded(&scenario.always[0].invariant, &summary) { Failed } else { Passed };
-            // A run that fails for lack of evidence has no number to compare, and no violation.
-            // Neither has one whose outage ends so close to the limit that its client is too slow to tell.
+            // An inconclusive threshold has neither a metric to compare nor a violation. That
+            // includes an outage too close to the threshold for the client's request rate to
+            // resolve.
             let lacks_evidence = summary.verdict == Failed || summary.reason.contains("`rate` is low");
             let is_evaluated = !(lacks_evidence && summary.reason.starts_with("cannot evaluate"));
             if is_evaluated {
-                prop_assert_eq!(summary.verdict, expected, "{}: {}", limit, summary.reason);
+                prop_assert_eq!(summary.verdict, expected, "{}: {}", threshold, summary.reason);
             }
             prop_assert_eq!(summary.always[0].violation.is_some(), is_evaluated && summary.verdict == Failed);
         }
@@ -295,12 +296,12 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn an_outage_is_measured_to_half_a_second_whenever_it_happens(at in 1.0..12.0_f64, lasts in 0.0..12.0_f64, hangs: bool) {
+    fn outage_is_measured_within_half_a_second(at in 1.0..12.0_f64, lasts in 0.0..12.0_f64, hangs: bool) {
         prop_assume!((lasts - 5.0).abs() > 0.5);
         let timeline = [(at..at + lasts, if hangs { Anomaly::ApiFrozen } else { Anomaly::ApiDown })];
-        for limit in ["api: { connection: new, outage-below: 5s }", "writes: { outage-below: 5s }"] {
-            let (verdict, reason) = verdict(PLACES[2].1, limit, "12s", &timeline).unwrap();
-            prop_assert_eq!(verdict, if lasts > 5.0 { Failed } else { Passed }, "{}: {}", limit, reason);
+        for threshold in ["api: { connection: new, outage-below: 5s }", "writes: { outage-below: 5s }"] {
+            let (verdict, reason) = verdict(PLACES[2].1, threshold, "12s", &timeline).unwrap();
+            prop_assert_eq!(verdict, if lasts > 5.0 { Failed } else { Passed }, "{}: {}", threshold, reason);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The verdicts of tests that are written in Rust, and ask for their steps one by one.
+//! Verdict tests for Rust tests, which submit their steps to the `StepServer` one at a time.
 
 use std::panic::Location;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::{CustomStep, Line, PassedStep, StepServer, TestRequest};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// The end of the link that the library has.
+/// The test's end of the request channel, which the `quorate` library normally holds.
 struct Code(mpsc::UnboundedSender<TestRequest>);
 
 impl Code {
@@ -46,8 +46,13 @@ impl Code {
         .await
     }
 
-    /// A step of the test's own with a limit of one minute. It ends after `time` with `result`.
-    async fn own(&self, time: Duration, result: Option<Result<(), String>>) -> Option<PassedStep> {
+    /// Runs a custom step with a one-minute timeout. After `time`, the step ends with `result`, or
+    /// is dropped if `result` is `None`.
+    async fn custom(
+        &self,
+        time: Duration,
+        result: Option<Result<(), String>>,
+    ) -> Option<PassedStep> {
         let (end, ended) = oneshot::channel();
         let (report, progress) = watch::channel(String::new());
         report.send_replace("no widget yet".to_owned());
@@ -89,7 +94,7 @@ fn declaration() -> TestDeclaration {
     }
 }
 
-/// Asserts the verdict of a test that says it has passed when its code ends, whatever has happened.
+/// Runs `code`, sends `Pass` regardless of what happened, and asserts the verdict.
 #[track_caller]
 fn assert_verdict<T>(
     code: impl AsyncFnOnce(&Code) -> T,
@@ -122,7 +127,7 @@ fn assert_verdict<T>(
 }
 
 #[test]
-fn a_step_can_be_a_known_failure() {
+fn step_supports_known_failure() {
     for (check, verdict, effective_verdict) in [
         (Check::node_not_ready("master1"), Failed, Passed),
         (Check::node_ready("master1"), Passed, Failed),
@@ -134,7 +139,7 @@ fn a_step_can_be_a_known_failure() {
 }
 
 #[test]
-fn each_step_is_reported_with_its_line_of_code() {
+fn steps_are_reported_with_source_lines() {
     let first = line!();
     let code = async |test: &Code| {
         let fault = test
@@ -163,7 +168,7 @@ fn each_step_is_reported_with_its_line_of_code() {
 }
 
 #[test]
-fn a_failed_step_fails_the_test_even_if_its_code_ignores_that() {
+fn failed_step_fails_test_even_if_ignored() {
     let code = async |test: &Code| {
         test.take(Written::expect(Check::api_unreachable(), MINUTE))
             .await
@@ -172,7 +177,7 @@ fn a_failed_step_fails_the_test_even_if_its_code_ignores_that() {
 }
 
 #[test]
-fn a_step_counts_even_if_the_code_does_not_wait_for_it() {
+fn step_counts_even_if_not_awaited() {
     let code = async |test: &Code| {
         let step = test.take(Written::expect(Check::api_unreachable(), MINUTE));
         tokio::time::timeout(Duration::from_secs(1), step).await
@@ -181,7 +186,7 @@ fn a_step_counts_even_if_the_code_does_not_wait_for_it() {
 }
 
 #[test]
-fn invariants_are_watched_between_the_steps() {
+fn invariants_are_monitored_between_steps() {
     let code = async |_: &Code| tokio::time::sleep(MINUTE).await;
     assert_verdict(code, &[(5.0..10.0, ApiDown)], Passed, "");
     assert_verdict(code, &[(5.0..30.0, ApiDown)], Failed, "(limit 15s)");
@@ -189,7 +194,7 @@ fn invariants_are_watched_between_the_steps() {
 }
 
 #[test]
-fn a_check_that_is_held_sees_a_fault_that_is_injected_meanwhile() {
+fn hold_detects_concurrent_fault() {
     let code = async |test: &Code| {
         let hold = test.take(Written::hold(Check::node_ready("master2"), 2 * MINUTE));
         let kill = async {
@@ -202,7 +207,7 @@ fn a_check_that_is_held_sees_a_fault_that_is_injected_meanwhile() {
 }
 
 #[test]
-fn a_step_that_cannot_work_breaks_the_test_and_injects_nothing() {
+fn invalid_step_errors_without_injecting() {
     let twice = async |test: &Code| {
         test.take(Written::here(Fault::kill(Target::OneMaster)))
             .await?;
@@ -219,7 +224,7 @@ fn a_step_that_cannot_work_breaks_the_test_and_injects_nothing() {
 }
 
 #[test]
-fn a_loop_can_repeat_its_faults_and_their_names() {
+fn selection_names_can_be_reused_in_a_loop() {
     let code = async |test: &Code| {
         for _ in 0..3 {
             test.take(Written::here(Fault::kill(
@@ -243,34 +248,34 @@ fn a_loop_can_repeat_its_faults_and_their_names() {
 }
 
 #[test]
-fn a_step_of_the_tests_own_must_succeed_in_time() {
-    let own = |time, result: Option<Result<(), &'static str>>| {
+fn custom_step_must_succeed_before_timeout() {
+    let custom = |time, result: Option<Result<(), &'static str>>| {
         async move |test: &Code| {
-            test.own(time, result.map(|it| it.map_err(str::to_owned)))
+            test.custom(time, result.map(|result| result.map_err(str::to_owned)))
                 .await
         }
     };
     let soon = MINUTE / 2;
-    assert_verdict(own(soon, Some(Ok(()))), &[], Passed, "");
+    assert_verdict(custom(soon, Some(Ok(()))), &[], Passed, "");
     assert_verdict(
-        own(soon, Some(Err("no"))),
+        custom(soon, Some(Err("no"))),
         &[],
         Failed,
         "step 1 (line 7, a widget): no",
     );
-    assert_verdict(own(soon, None), &[], Error, "the test dropped this step");
-    let late = || own(2 * MINUTE, Some(Ok(())));
+    assert_verdict(custom(soon, None), &[], Error, "the test dropped this step");
+    let late = || custom(2 * MINUTE, Some(Ok(())));
     assert_verdict(late(), &[], Failed, "not done within 1m: no widget yet");
     assert_verdict(
         late(),
         &[(10.0..50.0, Stall)],
         Error,
-        "did not let Quorate run",
+        "Quorate was stalled on the host",
     );
 }
 
 #[test]
-fn a_failure_between_the_steps_gets_a_step_with_its_line() {
+fn failure_between_steps_is_reported_as_a_step() {
     let code = async |test: &Code| {
         test.0.send(TestRequest::Fail {
             reason: "panicked".to_owned(),
@@ -287,7 +292,7 @@ fn a_failure_between_the_steps_gets_a_step_with_its_line() {
 }
 
 #[test]
-fn an_invalid_test_is_refused_with_its_line_of_code() {
+fn invalid_declaration_is_rejected_with_source_line() {
     let invalid = TestDeclaration {
         topology: Written::here("stacked-33"),
         ..declaration()
@@ -298,12 +303,12 @@ fn an_invalid_test_is_refused_with_its_line_of_code() {
     assert!(text.contains("`stacked-3`"), "{text}");
 }
 
-/// What the library sends if the code panics, or `try_join!` returns an error, while a step of the
-/// test's own is under way: unwinding drops the step, and then `drive` reports the failure.
+/// If the test panics or `try_join!` fails during a custom step, the library first drops the step
+/// and then reports the failure.
 #[test]
-fn a_panic_next_to_a_step_of_the_tests_own_fails_the_test() {
+fn panic_outranks_dropped_custom_step() {
     let code = async |test: &Code| {
-        let step = test.own(MINUTE / 2, Some(Ok(())));
+        let step = test.custom(MINUTE / 2, Some(Ok(())));
         let _ = tokio::time::timeout(Duration::from_secs(5), step).await;
         test.0.send(TestRequest::Fail {
             reason: "panicked".to_owned(),
@@ -313,9 +318,9 @@ fn a_panic_next_to_a_step_of_the_tests_own_fails_the_test() {
     assert_verdict(code, &[], Failed, "(line 9, the test's own code): panicked");
 }
 
-/// `chosen` means the machines that were chosen when the step began.
+/// `chosen` is bound when the step starts.
 #[test]
-fn a_held_check_keeps_its_machines_when_another_step_chooses() {
+fn hold_keeps_passing_after_concurrent_selection() {
     let code = async |test: &Code| {
         test.take(Written::here(Fault::kill(Target::OneMaster)))
             .await?;
@@ -331,9 +336,9 @@ fn a_held_check_keeps_its_machines_when_another_step_chooses() {
     assert_verdict(code, &[], Passed, "");
 }
 
-/// The reverse: master1 is lost while it must stay Ready, but the check has moved to master2.
+/// If `chosen` moved on to master2, the `hold` would miss that master1 became NotReady.
 #[test]
-fn a_held_check_does_not_pass_by_looking_at_another_machine() {
+fn hold_still_fails_after_concurrent_selection() {
     let code = async |test: &Code| {
         let choose = || Procedure::command("true").on(Target::NextMaster);
         test.take(Written::here(choose())).await?;
@@ -349,7 +354,7 @@ fn a_held_check_does_not_pass_by_looking_at_another_machine() {
 }
 
 #[test]
-fn always_and_finally_can_use_a_name_that_an_announced_step_gives() {
+fn finally_can_use_name_from_announced_step() {
     let collect = Procedure::command("true").on("victim");
     let with_finally = TestDeclaration {
         finally: vec![Written::here(collect)],
@@ -359,11 +364,16 @@ fn always_and_finally_can_use_a_name_that_an_announced_step_gives() {
         ..declaration()
     };
     let loaded = with_finally.load("rust", &LoadOptions::default());
-    assert_eq!(loaded.err().map(|it| it.render(Rendering::Plain)), None);
+    assert_eq!(
+        loaded
+            .err()
+            .map(|problems| problems.render(Rendering::Plain)),
+        None
+    );
 }
 
 #[test]
-fn two_faults_with_the_same_labels_are_reverted_one_by_one() {
+fn faults_with_same_labels_are_reverted_separately() {
     let code = async |test: &Code| {
         let pause = || Written::here(Fault::pause(Pods::with("k8s-app=kube-dns")));
         let first = test.take(pause()).await?;
@@ -375,7 +385,7 @@ fn two_faults_with_the_same_labels_are_reverted_one_by_one() {
 }
 
 #[test]
-fn restoring_a_choice_spares_the_pods_of_another_choice_on_the_same_node() {
+fn restore_spares_pods_of_other_selection_on_same_node() {
     let code = async |test: &Code| {
         let dns = "k8s-app=kube-dns";
         let pods = |name| Pods::with(dns).on(Target::node_of(dns).named(name));
@@ -390,7 +400,7 @@ fn restoring_a_choice_spares_the_pods_of_another_choice_on_the_same_node() {
 }
 
 #[test]
-fn a_hold_that_begins_with_a_fault_sees_it() {
+fn hold_detects_fault_submitted_simultaneously() {
     let code = async |test: &Code| {
         let hold = test.take(Written::hold(Check::api_reachable_on("master2"), MINUTE));
         let outage = async {
@@ -404,7 +414,7 @@ fn a_hold_that_begins_with_a_fault_sees_it() {
 }
 
 #[test]
-fn a_step_in_another_file_names_that_file() {
+fn step_title_includes_location_in_other_file() {
     let at = Line {
         file: "tests/common.rs".to_owned(),
         number: 9999,
@@ -420,7 +430,7 @@ fn a_step_in_another_file_names_that_file() {
 }
 
 #[test]
-fn a_second_snapshot_of_a_procedure_does_not_replace_the_first() {
+fn procedure_rejects_two_snapshot_settings() {
     let twice = Procedure::command("true")
         .restores_snapshot()
         .saves_snapshot();

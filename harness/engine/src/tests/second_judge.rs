@@ -1,7 +1,9 @@
-//! Compares the engine with the second judge in `tests/judge`, and with itself, on generated cases.
+//! Runs generated cases, and compares the engine's verdicts with those of the independent evaluator
+//! in `tests/judge` (the second judge). Metamorphic tests check that certain changes to a case
+//! preserve its verdict.
 //!
-//! `QUORATE_TEST_CASES` sets the number of cases, and `QUORATE_TEST_SEED` the seed of the first.
-//! `QUORATE_TEST_EVENTS` names a file for the event log of the last one.
+//! `QUORATE_TEST_CASES` sets the number of cases, and `QUORATE_TEST_SEED` sets the first seed.
+//! `QUORATE_TEST_EVENTS` names a file to which the last case's event log is written.
 
 #![allow(clippy::print_stderr)]
 
@@ -25,7 +27,7 @@ fn variable(name: &str) -> Option<u64> {
     Some(std::env::var(name).ok()?.parse().unwrap())
 }
 
-/// Plays cases. Its directory has their topology.
+/// Loads generated cases from a temporary directory that contains their topology.
 struct Player(TempDir);
 
 impl Player {
@@ -40,7 +42,7 @@ impl Player {
         Self(directory)
     }
 
-    /// None if the scenario is invalid.
+    /// Returns `None` if the scenario is invalid.
     fn load(&self, case: &Case) -> Option<Scenario> {
         let loaded = load_text(
             &case.to_string(),
@@ -52,7 +54,7 @@ impl Player {
         (!crate::plan::check(&scenario).has_errors()).then_some(scenario)
     }
 
-    /// The first valid case of each seed, for one in so many seeds.
+    /// Returns the first valid case of every `one_in`-th seed.
     fn cases(&self, one_in: usize) -> impl Iterator<Item = (u64, Case, Scenario)> {
         let first = variable("QUORATE_TEST_SEED").unwrap_or(0);
         let seeds = first..first + variable("QUORATE_TEST_CASES").unwrap_or(400);
@@ -68,26 +70,31 @@ impl Player {
     }
 }
 
-/// The event log as a real run writes it, without the frequent events that the second judge ignores.
+/// Serializes events in the format of a real run, omitting frequent ones that the judge ignores.
 fn log(scenario: &Scenario, events: &[Event]) -> String {
     let machines = scenario.cluster.machines.values();
     let settings: BTreeMap<_, _> = machines
-        .map(|it| (format!("machines.{}", it.name), it.role.to_string()))
+        .map(|machine| {
+            (
+                format!("machines.{}", machine.name),
+                machine.role.to_string(),
+            )
+        })
         .collect();
     let mut lines = vec![
         json!({ "kind": "run-started", "text": scenario.text }).to_string(),
         json!({ "kind": "settings", "settings": settings }).to_string(),
     ];
-    let needed = events.iter().filter(|it| {
+    let needed = events.iter().filter(|event| {
         !matches!(
-            it.what,
+            event.what,
             EventKind::Pod(_)
                 | EventKind::Progress { .. }
                 | EventKind::ComponentLease { .. }
                 | EventKind::VirtualIp { .. }
         )
     });
-    lines.extend(needed.map(|it| serde_json::to_string(it).unwrap()));
+    lines.extend(needed.map(|event| serde_json::to_string(event).unwrap()));
     lines.join("\n")
 }
 
@@ -98,15 +105,16 @@ fn review(case: &Case, scenario: &Scenario) -> Review {
         std::fs::write(path, &log).unwrap();
     }
     let mut review = quorate_judge::review(&log, Clock::Simulated);
-    // What is right on a simulated clock is also right with the tolerances for a real one.
+    // The looser tolerances for a real clock must accept whatever the simulated ones accept.
     if events.len().is_multiple_of(4) {
         let real = quorate_judge::review(&log, Clock::Real).disagreements;
-        review
-            .disagreements
-            .extend(real.iter().map(|it| format!("on a real clock: {it}")));
+        review.disagreements.extend(
+            real.iter()
+                .map(|message| format!("on a real clock: {message}")),
+        );
     }
     let code = Summary::of(&events).effective_verdict().exit_code();
-    if review.exit_code.is_some_and(|it| it != code) {
+    if review.exit_code.is_some_and(|expected| expected != code) {
         review
             .disagreements
             .push(format!("the exit code is {code}"));
@@ -134,12 +142,15 @@ fn both_judges_agree() {
     }
     eprintln!("{decided} results decided, {undecided} undecided; exit codes: {exit_codes:?}");
     assert!(disputed.is_empty(), "the judges disagree on {disputed:?}");
-    assert!(undecided <= 10 + decided * 2 / 5, "too much is undecided");
+    assert!(
+        undecided <= 10 + decided * 2 / 5,
+        "the second judge left too many results undecided"
+    );
 }
 
-/// Each of these seeds has shown a bug of the engine, or a rule that the reference lacked.
+/// Each of these seeds once exposed an engine bug or an undocumented rule.
 #[test]
-fn old_disputes_stay_settled() {
+fn regression_seeds_match_second_judge() {
     let player = Player::new();
     for seed in [736, 14862, 19557, 21497, 50159, 52057, 73405, 88197] {
         let (_, case, scenario) = player.case(seed);
@@ -147,7 +158,8 @@ fn old_disputes_stay_settled() {
     }
 }
 
-/// Prepares each case, changes it, and compares the reports from before and after the change.
+/// For each case, applies `prepare`, and asserts that `holds` is true for the reports from before
+/// and after `change`.
 fn assert_relation(
     prepare: impl Fn(&mut Case),
     change: impl Fn(&mut Case),
@@ -187,9 +199,10 @@ fn is_no_better(before: &Summary, after: &Summary) -> bool {
 }
 
 #[test]
-fn a_step_that_does_nothing_changes_no_verdict() {
+fn no_op_step_preserves_verdict() {
     let nothing = Step::Other("run: { command: sleep 0, within: 1m }".to_owned());
-    // Kubelets must report again after a command. The `hold` keeps that from moving the end of the run.
+    // Kubelets must report again after a command. The final `hold` keeps that wait from extending
+    // the run.
     assert_relation(
         |case| case.steps.push(Step::Other("hold: 25s".to_owned())),
         |case| case.steps.insert(case.steps.len() - 1, nothing.clone()),
@@ -198,7 +211,7 @@ fn a_step_that_does_nothing_changes_no_verdict() {
 }
 
 #[test]
-fn a_partition_from_its_other_side_changes_no_verdict() {
+fn swapping_partition_sides_preserves_verdict() {
     assert_relation(
         |_| (),
         |case| {
@@ -218,25 +231,25 @@ fn a_partition_from_its_other_side_changes_no_verdict() {
 }
 
 #[test]
-fn the_order_of_the_invariants_changes_no_verdict() {
+fn reordering_invariants_preserves_verdict() {
     assert_relation(|_| (), |case| case.always.reverse(), is_same);
 }
 
 #[test]
-fn a_stricter_limit_never_makes_a_run_pass() {
+fn stricter_threshold_never_turns_failure_into_pass() {
     assert_relation(
         |_| (),
         |case| {
             case.always
                 .iter_mut()
-                .for_each(|it| it.limit -= it.limit / 3);
+                .for_each(|entry| entry.limit -= entry.limit / 3);
         },
         is_no_better,
     );
 }
 
 #[test]
-fn a_longer_outage_never_makes_a_run_pass() {
+fn longer_outage_never_turns_failure_into_pass() {
     let outages = [
         Anomaly::ApiDown,
         Anomaly::AppDown,
@@ -245,27 +258,38 @@ fn a_longer_outage_never_makes_a_run_pass() {
     ];
     assert_relation(
         |case| {
-            // An outage may hide another trouble. A check may ask for it, or wait for its end.
+            // Remove everything that a longer outage could affect: other anomalies that it could
+            // mask, and checks that expect an outage or wait for its end.
             case.timeline
-                .retain(|it| outages.contains(&it.1) && it.0.start > 0.0);
-            case.steps.retain(|step| !matches!(step, Step::Other(it) if ["expect:", "for:", "-pod:"].iter().any(|word| it.contains(word))));
+                .retain(|entry| outages.contains(&entry.1) && entry.0.start > 0.0);
+            case.steps.retain(|step| !matches!(step, Step::Other(text) if ["expect:", "for:", "-pod:"].iter().any(|word| text.contains(word))));
             case.steps.push(Step::Other("hold: 25s".to_owned()));
         },
-        |case| case.timeline.iter_mut().for_each(|it| it.0.end += 3.0),
+        |case| {
+            case.timeline
+                .iter_mut()
+                .for_each(|entry| entry.0.end += 3.0)
+        },
         is_no_better,
     );
 }
 
 #[test]
-fn the_second_judge_knows_every_check() {
-    for field in syntax::INVARIANT.tables.iter().map(|it| &it.fields[0]) {
-        let known = quorate_judge::CHECKS.iter().find(|it| it.0 == field.name);
+fn second_judge_covers_every_check() {
+    for field in syntax::INVARIANT
+        .tables
+        .iter()
+        .map(|table| &table.fields[0])
+    {
+        let known = quorate_judge::CHECKS
+            .iter()
+            .find(|check| check.0 == field.name);
         let (name, words) = known.unwrap_or_else(|| panic!("add `{}` to tests/judge", field.name));
         let schema = (field.schema)();
         let short = schema["anyOf"].get(0).unwrap_or(&schema);
         for word in short["enum"].as_array().into_iter().flatten() {
             assert!(
-                words.iter().any(|it| word == it),
+                words.iter().any(|known| word == known),
                 "add `{name}: {word}` to tests/judge"
             );
         }
@@ -273,9 +297,9 @@ fn the_second_judge_knows_every_check() {
 }
 
 #[test]
-fn the_second_judge_and_the_generator_know_every_limit() {
+fn second_judge_and_generator_cover_every_threshold() {
     let schema = crate::scenario::SCENARIO.schema();
-    let mut limits = BTreeSet::new();
+    let mut thresholds = BTreeSet::new();
     for entry in schema["properties"]["always"]["items"]["anyOf"]
         .as_array()
         .unwrap()
@@ -287,16 +311,20 @@ fn the_second_judge_and_the_generator_know_every_limit() {
             .as_object()
             .unwrap()
             .keys();
-        limits.extend(keys.map(|key| (subject, key.as_str())));
+        thresholds.extend(keys.map(|key| (subject, key.as_str())));
     }
-    limits.retain(|(_, key)| !quorate_judge::CLIENT_KEYS.contains(key));
+    thresholds.retain(|(_, key)| !quorate_judge::CLIENT_KEYS.contains(key));
     let known = quorate_judge::THRESHOLDS
         .iter()
         .flat_map(|(subject, keys)| keys.iter().map(|key| (*subject, *key)));
-    assert_eq!(limits, known.collect(), "add the limit to tests/judge");
-    for (_, key) in limits {
+    assert_eq!(
+        thresholds,
+        known.collect(),
+        "add the threshold to tests/judge"
+    );
+    for (_, key) in thresholds {
         assert!(
-            THRESHOLDS.iter().any(|it| it.contains(key)),
+            THRESHOLDS.iter().any(|template| template.contains(key)),
             "add `{key}` to generator.rs"
         );
     }

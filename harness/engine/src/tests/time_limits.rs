@@ -1,4 +1,4 @@
-//! How long the engine waits, and what it says when the time is up.
+//! Tests of the engine's timeouts and the messages that they produce.
 
 use quorate_model::event::EventKind;
 use quorate_model::event::Verdict::{Error, Failed, Interrupted, Passed};
@@ -9,22 +9,22 @@ use super::fake_cluster::Timeline;
 use super::{assert_verdict, events, play, scenario};
 use crate::Inspection;
 
-const EVER: f64 = f64::MAX;
-/// A fault that stays active, so that the health check is not repeated.
+const FOREVER: f64 = f64::MAX;
+/// A fault that stays active, so that the final health check is skipped.
 const FAULT: &str = "{ stop-service: { on: master1, service: cron } }";
 
 #[test]
-fn a_fault_that_fails_or_hangs_breaks_the_run_unless_the_user_has_stopped_it() {
+fn failed_or_hung_injection_errors_unless_interrupted() {
     let text = "steps: [{ kill: master1 }]";
     assert_verdict(
         text,
-        &[(0.0..EVER, FaultsFail)],
+        &[(0.0..FOREVER, FaultsFail)],
         Error,
         "the fault had no effect",
     );
     assert_verdict(
         text,
-        &[(0.0..400.0, FaultsHang), (0.0..EVER, Silent)],
+        &[(0.0..400.0, FaultsHang), (0.0..FOREVER, Silent)],
         Error,
         "not done within 6m",
     );
@@ -32,8 +32,8 @@ fn a_fault_that_fails_or_hangs_breaks_the_run_unless_the_user_has_stopped_it() {
         text,
         &[
             (0.0..2.0, FaultsHang),
-            (1.0..EVER, Interrupt),
-            (0.0..EVER, FaultsFail),
+            (1.0..FOREVER, Interrupt),
+            (0.0..FOREVER, FaultsFail),
         ],
         Interrupted,
         "",
@@ -41,7 +41,7 @@ fn a_fault_that_fails_or_hangs_breaks_the_run_unless_the_user_has_stopped_it() {
 }
 
 #[test]
-fn writes_are_read_back_again_for_45_seconds() {
+fn write_audit_retries_for_45_seconds() {
     let text = format!("always: [{{ writes: {{ none-lost: true }} }}]\nsteps: [{FAULT}]");
     assert_verdict(&text, &[(0.0..45.0, WritesUnlisted)], Passed, "");
     assert_verdict(
@@ -53,7 +53,7 @@ fn writes_are_read_back_again_for_45_seconds() {
 }
 
 #[test]
-fn expect_waits_for_evidence_for_all_its_time() {
+fn expect_waits_for_observations_until_timeout() {
     assert_verdict(
         "steps: [{ expect: { api: reachable, within: 1m } }]",
         &[(0.0..50.0, Silent)],
@@ -63,7 +63,7 @@ fn expect_waits_for_evidence_for_all_its_time() {
 }
 
 #[test]
-fn a_check_that_is_first_seen_to_be_true_after_a_stall_may_have_been_too_late() {
+fn expect_errors_if_stall_spans_deadline() {
     let text = format!(
         "steps: [{FAULT}, {{ expect: {{ api: {{ is: reachable, on: master1 }}, within: 3s }} }}]"
     );
@@ -71,27 +71,27 @@ fn a_check_that_is_first_seen_to_be_true_after_a_stall_may_have_been_too_late() 
         &text,
         &[(1.0..7.0, Stall)],
         Error,
-        "did not let Quorate run",
+        "Quorate was stalled on the host",
     );
 }
 
 #[test]
-fn a_cluster_that_somebody_else_built_gets_less_time_only_before_the_first_step() {
+fn existing_cluster_has_shorter_initial_health_timeout() {
     let mut scenario = scenario("steps: [{ hold: 1s }]").unwrap();
     scenario.cluster.disposable = false;
-    let unwell = Unwell(Inspection::Workload);
-    assert_eq!(play(&scenario, &[(0.0..70.0, unwell)]).verdict, Passed);
-    let reason = play(&scenario, &[(-1.0..EVER, unwell)]).reason;
+    let unhealthy = Unhealthy(Inspection::Workload);
+    assert_eq!(play(&scenario, &[(0.0..70.0, unhealthy)]).verdict, Passed);
+    let reason = play(&scenario, &[(-1.0..FOREVER, unhealthy)]).reason;
     assert!(reason.contains("still failing after 1m:"), "{reason}");
 }
 
 #[test]
-fn a_slow_host_gets_more_time_for_everything() {
-    // A process reads its slowness once, so this test runs again in one of its own.
+fn timeout_multiplier_scales_all_timeouts() {
+    // The multiplier is read once per process, so rerun this test in a child process.
     if slowness() != 3 {
         let output = duct::cmd!(
             std::env::current_exe().unwrap(),
-            "a_slow_host_gets_more_time"
+            "timeout_multiplier_scales_all_timeouts"
         )
         .env("QUORATE_TIMEOUT_MULTIPLIER", "3")
         .unchecked()
@@ -113,7 +113,7 @@ fn a_slow_host_gets_more_time_for_everything() {
             "",
         );
     };
-    let share = "{ api: { error-rate-below: 1% } }";
+    let error_rate = "{ api: { error-rate-below: 1% } }";
     passes(
         "",
         "{ expect: { api: reachable, within: 2s } }",
@@ -128,7 +128,7 @@ fn a_slow_host_gets_more_time_for_everything() {
     passes(
         "",
         "{ hold: 1s }",
-        &[(0.0..400.0, FaultsHang), (0.0..EVER, Silent)],
+        &[(0.0..400.0, FaultsHang), (0.0..FOREVER, Silent)],
     );
     passes("{ api: reachable }", "{ hold: 1s }", &[(0.0..80.0, Silent)]);
     passes("{ api: reachable }", "{ hold: 1s }", &[(1.0..80.0, Silent)]);
@@ -137,7 +137,7 @@ fn a_slow_host_gets_more_time_for_everything() {
         "{ hold: 1s }",
         &[(0.0..50.0, WritesUnlisted)],
     );
-    passes(share, "{ hold: 1s }", &[(1.0..80.0, Silent)]);
+    passes(error_rate, "{ hold: 1s }", &[(1.0..80.0, Silent)]);
 
     let log = events(
         &scenario("steps: [{ hold: 5s }]").unwrap(),
@@ -147,29 +147,34 @@ fn a_slow_host_gets_more_time_for_everything() {
         !log.iter()
             .any(|event| matches!(event.what, EventKind::Stall { .. }))
     );
-    let silent = &[(1.0..EVER, Silent)];
+    let silent = &[(1.0..FOREVER, Silent)];
     assert_verdict(
         "steps: [{ hold: { api: reachable, for: 2m } }]",
         silent,
         Error,
-        "nobody could tell for 1m30s",
+        "the result was unknown for 1m30s",
     );
     assert_verdict(
         "always: [{ api: reachable }]\nsteps: [{ hold: 2m }]",
         silent,
         Error,
-        "nobody could tell for 1m30s",
+        "the result was unknown for 1m30s",
     );
-    let unwell = &[
-        (0.0..EVER, Unwell(Inspection::Workload)),
-        (8.0..EVER, Silent),
+    let unhealthy = &[
+        (0.0..FOREVER, Unhealthy(Inspection::Workload)),
+        (8.0..FOREVER, Silent),
     ];
     assert_verdict(
         "steps: [{ hold: 1s }]",
-        unwell,
+        unhealthy,
         Failed,
         "still failing after 18m",
     );
     let too_early = "steps: [{ hold: 5s }, { run: { command: sleep 1, within: 1m } }, { expect: { nodes: ready, within: 1s } }]";
-    assert_verdict(too_early, &[], Error, "the time was too short to tell");
+    assert_verdict(
+        too_early,
+        &[],
+        Error,
+        "timed out before the check could be evaluated",
+    );
 }

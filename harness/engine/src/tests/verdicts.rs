@@ -1,4 +1,4 @@
-//! Scenarios with the verdict that they must get.
+//! Tests of the core verdict rules.
 
 use std::time::Duration;
 
@@ -8,12 +8,12 @@ use super::fake_cluster::Anomaly::*;
 use super::{assert_verdict, play, scenario};
 use crate::Inspection;
 
-const EVER: f64 = f64::MAX;
-/// A time before the health check.
+const FOREVER: f64 = f64::MAX;
+/// A timeline position before the initial health check.
 const BEFORE: f64 = -1.0;
 
 #[test]
-fn invariants_hold_from_the_first_step() {
+fn violation_ends_run_immediately() {
     let text = "
         topology: stacked-3
         always: [{ api: { outage-below: 5s } }]
@@ -27,12 +27,12 @@ fn invariants_hold_from_the_first_step() {
     assert_eq!(summary.reason, reason);
     assert!(
         summary.run.duration.as_secs() < 10,
-        "the run must end as soon as the limit is reached"
+        "the run must end as soon as the threshold is reached"
     );
 }
 
 #[test]
-fn a_fault_waits_until_the_invariants_are_watched() {
+fn first_step_waits_for_initial_observations() {
     let text = "
         always: [{ controllers: working }]
         steps: [{ kill: master2 }, { start: master2 }]";
@@ -41,13 +41,13 @@ fn a_fault_waits_until_the_invariants_are_watched() {
 }
 
 #[test]
-fn what_the_cluster_hides_for_too_long_has_failed() {
+fn check_fails_if_cluster_prevents_observation_too_long() {
     let text = |time| {
         format!(
             "always: [{{ nodes: ready }}]\nsteps: [{{ kill: masters }}, {{ hold: {time} }}, {{ start: masters }}]"
         )
     };
-    let reason = "cannot evaluate `all nodes Ready`: nobody could tell for 30s: the API has not reported nodes since";
+    let reason = "cannot evaluate `all nodes Ready`: the result was unknown for 30s: the API has not reported nodes since";
     let summary = assert_verdict(&text("90s"), &[], Failed, reason);
     assert_eq!(summary.always[0].violation, None);
     assert_eq!(
@@ -60,7 +60,7 @@ fn what_the_cluster_hides_for_too_long_has_failed() {
         text,
         &[(5.0..40.0, ApiDown)],
         Failed,
-        "nobody could tell for 30s: the API could not be asked",
+        "the result was unknown for 30s: the API could not be asked",
     );
     assert_verdict(
         text,
@@ -71,38 +71,38 @@ fn what_the_cluster_hides_for_too_long_has_failed() {
 }
 
 #[test]
-fn a_watch_that_hangs_is_blamed_on_the_cluster_if_clients_get_no_answer_either() {
+fn hung_watch_blames_cluster_only_if_requests_fail_too() {
     let text = "steps: [{ hold: 1s }, { expect: { nodes: ready, within: 10s } }]";
     assert_verdict(
         text,
-        &[(0.0..EVER, ApiFrozen)],
+        &[(0.0..FOREVER, ApiFrozen)],
         Failed,
-        "nobody could tell: the API has not listed nodes",
+        "the result was unknown: the API has not listed nodes",
     );
     let text = "steps: [{ hold: { nodes: ready, for: 1m } }]";
     assert_verdict(
         text,
-        &[(5.0..EVER, ApiFrozen)],
+        &[(5.0..FOREVER, ApiFrozen)],
         Failed,
         "the API has not reported nodes since",
     );
-    // Requests that failed long ago explain nothing.
+    // Requests that failed long before the silence do not make it the cluster's fault.
     assert_verdict(
         text,
-        &[(1.0..3.0, ApiDown), (15.0..EVER, Silent)],
+        &[(1.0..3.0, ApiDown), (15.0..FOREVER, Silent)],
         Error,
-        "nobody could tell for 30s",
+        "the result was unknown for 30s",
     );
 }
 
 #[test]
-fn an_invariant_needs_new_evidence_at_the_end() {
+fn invariant_needs_fresh_final_observation() {
     let text = "always: [{ nodes: ready }]\nsteps: [{ hold: 5s }, { kill: masters }]";
-    assert_verdict(text, &[], Failed, "nobody could tell for 30s");
+    assert_verdict(text, &[], Failed, "the result was unknown for 30s");
 }
 
 #[test]
-fn a_dead_node_does_not_count_as_ready_while_the_api_says_so() {
+fn nodes_ready_ignores_stale_status_of_dead_node() {
     let text =
         "always: [{ nodes: ready }]\nsteps: [{ kill: worker1 }, { hold: 40s }, { start: worker1 }]";
     assert_verdict(text, &[], Failed, "nobody has heard from worker1 since");
@@ -138,7 +138,7 @@ fn none_crashed_is_inconclusive_if_a_node_loses_power_during_another_fault() {
 }
 
 #[test]
-fn commands_that_follow_each_other_do_not_make_a_healthy_cluster_fail() {
+fn consecutive_commands_pass_on_healthy_cluster() {
     let steps = "{ run: { command: sleep 4, within: 1m } }, ".repeat(15);
     assert_verdict(
         &format!("always: [{{ nodes: ready }}, {{ deployment: web, pods: 4 }}]\nsteps: [{steps}]"),
@@ -149,24 +149,24 @@ fn commands_that_follow_each_other_do_not_make_a_healthy_cluster_fail() {
 }
 
 #[test]
-fn a_time_limit_that_is_too_short_for_evidence_does_not_blame_the_cluster() {
+fn expect_errors_if_timeout_is_too_short_to_evaluate() {
     let text = "steps: [{ run: { command: sleep 1, within: 1m } }, { expect: { nodes: ready, within: 2s } }]";
     assert_verdict(
         text,
         &[],
         Error,
-        "the time was too short to tell: nobody has heard from master1",
+        "timed out before the check could be evaluated: nobody has heard from master1",
     );
     assert_verdict(
         "steps: [{ expect: { writes: stopped, within: 1s } }]",
-        &[(0.0..EVER, ReadOnly)],
+        &[(0.0..FOREVER, ReadOnly)],
         Error,
         "at least 30s",
     );
 }
 
 #[test]
-fn etcd_is_neither_leaderless_nor_unhealthy_because_quorate_cannot_reach_it() {
+fn etcd_checks_error_if_quorate_cannot_reach_etcd() {
     for check in [
         "etcd: leaderless",
         "not: { etcd: healthy }",
@@ -176,7 +176,7 @@ fn etcd_is_neither_leaderless_nor_unhealthy_because_quorate_cannot_reach_it() {
         let text = format!("steps: [{{ expect: {{ {check}, within: 30s }} }}]");
         assert_verdict(
             &text,
-            &[(0.0..EVER, EtcdUnreached)],
+            &[(0.0..FOREVER, EtcdUnreached)],
             Error,
             "cannot reach the etcd member on master1",
         );
@@ -184,7 +184,7 @@ fn etcd_is_neither_leaderless_nor_unhealthy_because_quorate_cannot_reach_it() {
 }
 
 #[test]
-fn a_machine_or_process_that_is_seen_to_be_down_is_evidence() {
+fn etcd_checks_accept_members_known_to_be_down() {
     for fault in [
         "kill: [master1, master2]",
         "stop-service: { service: etcd, on: masters }",
@@ -203,7 +203,7 @@ fn a_machine_or_process_that_is_seen_to_be_down_is_evidence() {
 }
 
 #[test]
-fn an_error_of_quorate_proves_nothing_either_way() {
+fn probe_errors_are_inconclusive() {
     for check in [
         "pods: connected, of: sh-cgi",
         "not: { pods: connected, of: sh-cgi }",
@@ -211,9 +211,9 @@ fn an_error_of_quorate_proves_nothing_either_way() {
         let text = format!("steps: [{{ expect: {{ {check}, within: 30s }} }}]");
         assert_verdict(
             &text,
-            &[(0.0..EVER, ScriptsFail)],
+            &[(0.0..FOREVER, ScriptsFail)],
             Error,
-            "nobody could tell: nsenter: command not found",
+            "the result was unknown: nsenter: command not found",
         );
     }
     let text = "always: [{ dns: resolves }]\nsteps: [{ hold: 1m }]";
@@ -221,7 +221,7 @@ fn an_error_of_quorate_proves_nothing_either_way() {
         text,
         &[(5.0..50.0, ScriptsFail)],
         Error,
-        "nobody could tell for 30s: nsenter",
+        "the result was unknown for 30s: nsenter",
     );
     assert_eq!(summary.always[0].violation, None);
     let text = "always: [{ api: { from: worker1, outage-below: 5s } }]\nsteps: [{ hold: 20s }]";
@@ -234,14 +234,14 @@ fn an_error_of_quorate_proves_nothing_either_way() {
     assert_verdict(text, &[(5.0..8.0, ScriptsFail)], Passed, "");
     assert_verdict(
         text,
-        &[(0.0..EVER, ScriptsFail)],
+        &[(0.0..FOREVER, ScriptsFail)],
         Error,
         "nsenter: command not found",
     );
 }
 
 #[test]
-fn requests_that_hang_are_an_outage_even_if_none_fails() {
+fn hung_requests_count_as_outage() {
     let text = "always: [{ api: { connection: new, outage-below: 1s } }]\nsteps: [{ hold: 5s }, { run: { command: sleep 3, within: 30s } }, { hold: 5s }]";
     let summary = assert_verdict(
         text,
@@ -256,7 +256,7 @@ fn requests_that_hang_are_an_outage_even_if_none_fails() {
 }
 
 #[test]
-fn a_share_of_errors_is_no_outage() {
+fn intermittent_errors_are_not_an_outage() {
     let timeline = [(2.0..12.0, ApiFlaky)];
     let summary = assert_verdict(
         "always: [{ api: { connection: new, outage-below: 1s } }]\nsteps: [{ hold: 20s }]",
@@ -279,18 +279,18 @@ fn a_share_of_errors_is_no_outage() {
 }
 
 #[test]
-fn an_outage_that_is_under_way_at_the_end_must_end_in_time() {
-    for limit in [
+fn ongoing_outage_is_measured_past_last_step() {
+    for threshold in [
         "api: { outage-below: 90s }",
         "writes: { outage-below: 90s }",
         "watch: { outage-below: 90s }",
     ] {
         let text = format!(
-            "always: [{{ {limit} }}]\nsteps: [{{ stop-service: {{ on: master1, service: cron }} }}, {{ hold: 5s }}]"
+            "always: [{{ {threshold} }}]\nsteps: [{{ stop-service: {{ on: master1, service: cron }} }}, {{ hold: 5s }}]"
         );
         assert_verdict(
             &text,
-            &[(4.0..EVER, ApiDown)],
+            &[(4.0..FOREVER, ApiDown)],
             Failed,
             "for at least 90.0 s (limit 1m30s)",
         );
@@ -299,7 +299,7 @@ fn an_outage_that_is_under_way_at_the_end_must_end_in_time() {
 }
 
 #[test]
-fn a_run_that_needs_more_samples_waits_for_them() {
+fn latency_threshold_waits_for_enough_samples() {
     let text = "always: [{ writes: { latency-p99-below: 3s } }]\nsteps: [{ expect: { nodes: ready, within: 5m } }]";
     assert_eq!(
         assert_verdict(text, &[], Passed, "")
@@ -319,85 +319,90 @@ fn a_run_that_needs_more_samples_waits_for_them() {
 }
 
 #[test]
-fn writes_that_nobody_can_read_back_are_not_known_to_be_there() {
+fn none_lost_requires_successful_read_back() {
     let text = "always: [{ writes: { none-lost: true } }]\nsteps: [{ kill: masters }]";
     assert_verdict(text, &[], Failed, "no API server lists the writes");
     let text = "always: [{ writes: { none-lost: true } }]\nsteps: [{ hold: 1s }]";
-    assert_verdict(text, &[(0.0..EVER, WriteLost)], Failed, "1 lost of ");
+    assert_verdict(text, &[(0.0..FOREVER, WriteLost)], Failed, "1 lost of ");
     assert!(
         assert_verdict("steps: [{ kill: masters }]", &[], Passed, "")
             .run
             .duration
             .as_secs()
             < 5,
-        "nothing needs the writes"
+        "the run must not wait for an audit that no invariant needs"
     );
 }
 
 #[test]
-fn the_gate_includes_every_api_server() {
+fn health_check_covers_every_api_server() {
     let text = "steps: [{ isolate: master1 }, { restore: master1 }]";
     let reason = "the API server on master3 has not been ready";
-    assert_verdict(text, &[(BEFORE..EVER, Unready("master3"))], Error, reason);
-    assert_verdict(text, &[(0.0..EVER, Unready("master3"))], Failed, reason);
+    assert_verdict(
+        text,
+        &[(BEFORE..FOREVER, Unready("master3"))],
+        Error,
+        reason,
+    );
+    assert_verdict(text, &[(0.0..FOREVER, Unready("master3"))], Failed, reason);
     assert_verdict(text, &[(0.0..40.0, Unready("master3"))], Passed, "");
 }
 
 #[test]
-fn the_gate_includes_the_workload() {
+fn health_check_covers_workload_nodes_and_clocks() {
     let text = "steps: [{ kill: one-master }, { start: chosen }]";
-    let unwell = Unwell(Inspection::Workload);
+    let unhealthy = Unhealthy(Inspection::Workload);
     let summary = assert_verdict(
         text,
-        &[(BEFORE..EVER, unwell)],
+        &[(BEFORE..FOREVER, unhealthy)],
         Error,
         "the cluster is unhealthy: still failing after 3m: Workload",
     );
     assert!(summary.faults.is_empty());
     assert_verdict(
         text,
-        &[(0.0..EVER, unwell)],
+        &[(0.0..FOREVER, unhealthy)],
         Failed,
         "after the last step: still failing after 6m",
     );
-    // kubelet waits up to five minutes before it starts a container again.
-    assert_verdict(text, &[(0.0..310.0, unwell)], Passed, "");
+    // The kubelet backs off for up to five minutes before restarting a container.
+    assert_verdict(text, &[(0.0..310.0, unhealthy)], Passed, "");
     assert_verdict(
         text,
-        &[(BEFORE..EVER, NotReady("worker2"))],
+        &[(BEFORE..FOREVER, NotReady("worker2"))],
         Error,
         "expected all nodes Ready: worker2 has been NotReady",
     );
     assert_verdict(
         text,
-        &[(0.0..EVER, TestsFail)],
+        &[(0.0..FOREVER, TestsFail)],
         Failed,
         "after the last step: expected controllers working",
     );
     let clocks = assert_verdict(
         text,
-        &[(BEFORE..EVER, Unwell(Inspection::Clocks))],
+        &[(BEFORE..FOREVER, Unhealthy(Inspection::Clocks))],
         Error,
-        "Clocks is unwell",
+        "Clocks is unhealthy",
     );
     assert!(
         clocks.run.duration.as_secs() < 5,
-        "waiting does not correct a clock"
+        "the clock inspection must not be retried"
     );
 }
 
 #[test]
-fn a_pod_that_has_ended_is_no_replica() {
+fn pod_count_excludes_evicted_pods() {
     assert_verdict(
         "steps: [{ expect: { deployment: web, pods: 4, within: 1m } }]",
-        &[(0.0..EVER, Evicted)],
+        &[(0.0..FOREVER, Evicted)],
         Passed,
         "",
     );
 }
 
 #[test]
-fn an_application_that_a_step_brings_up_is_watched_from_its_first_answer() {
+fn start_up_exception_lasts_until_first_success() {
     for (invariant, missing) in [
         (
             "http: { url: 'http://master1/', outage-below: 5s, error-rate-below: 1% }",
@@ -411,7 +416,7 @@ fn an_application_that_a_step_brings_up_is_watched_from_its_first_answer() {
         let summary = assert_verdict(&text, &[(BEFORE..50.0, missing)], Passed, "");
         assert!(
             summary.faults[0].begun.since_start() > 50.0,
-            "the fault must wait for it"
+            "the fault must wait for the application to start"
         );
         assert!(summary.apps.iter().all(|app| app.requests.failed == 0));
         assert_verdict(
@@ -422,30 +427,34 @@ fn an_application_that_a_step_brings_up_is_watched_from_its_first_answer() {
         );
         let never = assert_verdict(
             &text,
-            &[(BEFORE..EVER, missing)],
+            &[(BEFORE..FOREVER, missing)],
             Error,
-            "step 2 (line 4, kill master2): cannot watch `",
+            "step 2 (line 4, kill master2): cannot monitor `",
         );
         assert!(never.faults.is_empty());
-        // If it is there already, a command must not break it.
+        // If the application is already up, an outage during the command counts.
         assert_verdict(&text, &[(10.0..20.0, missing)], Failed, "");
-        // Only the scenario can ask for that. The command alone changes nothing.
-        let unasked = scenario(&text.replace(", except: { during: start-up }", "")).unwrap();
-        assert_ne!(play(&unasked, &[(BEFORE..50.0, missing)]).verdict, Passed);
+        // The exception must be explicit; a `run` step does not imply it.
+        let without_exception =
+            scenario(&text.replace(", except: { during: start-up }", "")).unwrap();
+        assert_ne!(
+            play(&without_exception, &[(BEFORE..50.0, missing)]).verdict,
+            Passed
+        );
         let without_fault = format!(
             "always: [{{ {invariant}, except: {{ during: start-up }} }}]\nsteps: [{{ run: {{ command: sleep 1, within: 1m }} }}]"
         );
         assert_verdict(
             &without_fault,
-            &[(BEFORE..EVER, missing)],
+            &[(BEFORE..FOREVER, missing)],
             Error,
-            "cannot watch `",
+            "cannot monitor `",
         );
     }
 }
 
 #[test]
-fn an_application_that_no_step_brings_up_must_work_before_the_first_step() {
+fn invariant_without_exception_must_hold_before_first_step() {
     let text =
         "always: [{ tcp: { address: 'master1:80', outage-below: 5s } }]\nsteps: [{ hold: 1m }]";
     let summary = assert_verdict(
@@ -465,7 +474,7 @@ fn an_application_that_no_step_brings_up_must_work_before_the_first_step() {
 }
 
 #[test]
-fn a_client_without_power_has_no_outage() {
+fn powered_off_client_has_no_outage() {
     let text = |steps| {
         format!(
             "always: [{{ api: {{ from: worker1, outage-below: 5s }} }}]\nsteps: [{{ hold: 2s }}, {steps}]"
@@ -478,7 +487,7 @@ fn a_client_without_power_has_no_outage() {
         "",
     );
     assert_verdict(&text("{ kill: worker1 }"), &[], Passed, "");
-    // Neither the fault of another machine nor one at another time is an excuse.
+    // A gap is excused only while the client's own machine is off.
     let fails = [(10.0..20.0, ScriptsFail)];
     assert_verdict(
         &text("{ kill: worker2 }, { hold: 30s }"),
@@ -507,19 +516,19 @@ fn a_client_without_power_has_no_outage() {
 }
 
 #[test]
-fn a_host_that_does_not_let_quorate_run_is_not_blamed_on_the_cluster() {
-    let text = |limit| {
+fn host_stall_is_not_blamed_on_cluster() {
+    let text = |threshold| {
         format!(
-            "always: [{{ api: {{ outage-below: {limit}, error-rate-below: 1% }} }}]\nsteps: [{{ hold: 30s }}]"
+            "always: [{{ api: {{ outage-below: {threshold}, error-rate-below: 1% }} }}]\nsteps: [{{ hold: 30s }}]"
         )
     };
-    // Requests are under way when it begins, and have run into their time limit when it ends.
+    // Requests are in flight when the stall begins, and have timed out when it ends.
     let timeline = [(4.8..5.1, ApiFrozen), (5.0..11.0, Stall)];
     assert_verdict(
         &text("5s"),
         &timeline,
         Error,
-        "the host did not let Quorate run",
+        "Quorate was stalled on the host",
     );
     assert_eq!(
         assert_verdict(&text("15s"), &timeline, Passed, "")
@@ -531,15 +540,15 @@ fn a_host_that_does_not_let_quorate_run_is_not_blamed_on_the_cluster() {
     let text = "steps: [{ expect: { node: worker1, is: not-ready, within: 10s } }]";
     assert_verdict(
         text,
-        &[(5.0..12.0, Stall), (8.0..EVER, NotReady("worker1"))],
+        &[(5.0..12.0, Stall), (8.0..FOREVER, NotReady("worker1"))],
         Error,
-        "for a part of this time",
+        "for part of this step",
     );
     assert_verdict(text, &[(2.0..3.5, Stall)], Failed, "worker1 is still Ready");
 }
 
 #[test]
-fn hold_notices_a_single_moment_in_which_its_check_is_false() {
+fn hold_detects_momentary_failure() {
     let text = "steps: [{ hold: { api: reachable, for: 20s } }]";
     assert_verdict(
         text,
@@ -557,7 +566,7 @@ fn hold_notices_a_single_moment_in_which_its_check_is_false() {
 }
 
 #[test]
-fn hold_waits_for_its_first_evidence_but_never_passes_over_a_false_answer() {
+fn hold_tolerates_unknown_but_not_false_results() {
     let text = "steps: [{ hold: { dns: resolves, for: 10s } }]";
     let summary = assert_verdict(text, &[(0.0..20.0, ScriptsFail)], Passed, "");
     assert!(summary.steps[0].duration > Some(Duration::from_secs(30)));
@@ -571,19 +580,19 @@ fn hold_waits_for_its_first_evidence_but_never_passes_over_a_false_answer() {
 }
 
 #[test]
-fn expect_gives_a_check_exactly_its_time() {
+fn expect_enforces_exact_timeout() {
     let text = "steps: [{ expect: { node: worker1, is: not-ready, within: 10s } }]";
     assert_verdict(text, &[(9.5..9.75, NotReady("worker1"))], Passed, "");
     assert_verdict(
         text,
-        &[(10.5..EVER, NotReady("worker1"))],
+        &[(10.5..FOREVER, NotReady("worker1"))],
         Failed,
         "step 1 (line 3, expect worker1 NotReady within 10s): worker1 is still Ready (since ",
     );
 }
 
 #[test]
-fn an_invariant_about_chosen_machines_applies_from_the_choice() {
+fn invariant_on_chosen_applies_after_selection() {
     let text =
         |steps| format!("always: [{{ node: chosen, is: ready }}]\nsteps: [{{ hold: 1m }}{steps}]");
     assert_verdict(
@@ -602,7 +611,7 @@ fn an_invariant_about_chosen_machines_applies_from_the_choice() {
 }
 
 #[test]
-fn a_violation_stops_an_upgrade_and_further_faults_but_not_a_command() {
+fn violation_cancels_upgrade_but_not_command() {
     let text = |step| {
         format!("always: [{{ api: {{ outage-below: 5s }} }}]\nsteps: [{step}, {{ kill: master2 }}]")
     };
@@ -612,7 +621,9 @@ fn a_violation_stops_an_upgrade_and_further_faults_but_not_a_command() {
     ] {
         let summary = assert_verdict(&text(step), &[(5.0..15.0, ApiDown)], Failed, "(limit 5s)");
         assert_eq!(
-            summary.steps[0].duration.map(|it| it.as_secs_f64().round()),
+            summary.steps[0]
+                .duration
+                .map(|duration| duration.as_secs_f64().round()),
             Some(seconds)
         );
         assert!(
@@ -629,7 +640,7 @@ fn a_violation_stops_an_upgrade_and_further_faults_but_not_a_command() {
 }
 
 #[test]
-fn a_command_can_fail_run_during_a_fault_or_repair_one() {
+fn run_step_fails_on_exit_status_or_unrepaired_fault() {
     assert_verdict(
         "steps: [{ run: { command: 'false', within: 1m } }]",
         &[],
@@ -646,7 +657,7 @@ fn a_command_can_fail_run_during_a_fault_or_repair_one() {
 }
 
 #[test]
-fn an_interrupted_run_has_no_verdict() {
+fn interrupt_stops_waiting_steps() {
     for step in [
         "hold: 1m",
         "expect: { etcd: leaderless, within: 1m }",
@@ -654,7 +665,7 @@ fn an_interrupted_run_has_no_verdict() {
     ] {
         let summary = assert_verdict(
             &format!("steps: [{{ {step} }}]"),
-            &[(5.0..EVER, Interrupt)],
+            &[(5.0..FOREVER, Interrupt)],
             Interrupted,
             "",
         );
@@ -663,8 +674,8 @@ fn an_interrupted_run_has_no_verdict() {
 }
 
 #[test]
-fn targets_are_chosen_when_their_step_runs() {
-    let hit = |steps: &str| {
+fn selectors_resolve_when_their_step_runs() {
+    let affected_machines = |steps: &str| {
         let summary = assert_verdict(&format!("steps: [{steps}]"), &[], Passed, "");
         summary
             .faults
@@ -716,12 +727,12 @@ fn targets_are_chosen_when_their_step_runs() {
             "worker2 master1 worker2",
         ),
     ] {
-        assert_eq!(hit(steps), expected, "{steps}");
+        assert_eq!(affected_machines(steps), expected, "{steps}");
     }
     for (steps, reason) in [
         (
             "{ stop-service: { service: etcd, on: [master1, master2] } }, { kill: etcd-leader }",
-            "`etcd-leader`: Quorate saw none for 30s",
+            "`etcd-leader`: no matching machine was observed within 30s",
         ),
         (
             "{ kill: worker-of sh-cgi }",
@@ -729,7 +740,7 @@ fn targets_are_chosen_when_their_step_runs() {
         ),
         (
             "{ slow: { on: [master2, master3], rate: 1mbit } }, { kill: not-etcd-leader }",
-            "too few machines without an active fault (0 of the 1 needed)",
+            "too few machines without an active fault (found 0, need 1)",
         ),
     ] {
         assert_verdict(&format!("steps: [{steps}]"), &[], Error, reason);
@@ -737,19 +748,19 @@ fn targets_are_chosen_when_their_step_runs() {
 }
 
 #[test]
-fn a_limit_that_nobody_could_measure_is_refused() {
-    for (limit, least) in [
+fn threshold_below_measurement_resolution_is_rejected() {
+    for (threshold, least) in [
         ("api: { connection: new, outage-below: 499ms }", "500ms"),
         ("api: { outage-below: 1s }", "2s"),
         ("api: { connection: reused, outage-below: 1s }", "2s"),
         ("watch: { outage-below: 500ms }", "1s"),
     ] {
-        let text = format!("always: [{{ {limit} }}]\nsteps: [{{ hold: 1s }}]");
+        let text = format!("always: [{{ {threshold} }}]\nsteps: [{{ hold: 1s }}]");
         assert!(
             scenario(&text)
                 .unwrap_err()
                 .contains(&format!("-below: {least}` or more")),
-            "{limit}"
+            "{threshold}"
         );
     }
     let shortest = scenario(

@@ -1,4 +1,5 @@
-//! The messages about bad files. Users read them, so read the snapshots when they change.
+//! Snapshot tests of the errors for invalid files. Users see this text, so review changes
+//! carefully.
 
 use std::fs;
 use std::path::Path;
@@ -15,7 +16,7 @@ fn messages(path: &Path) -> String {
     diagnostics.render(Rendering::Plain)
 }
 
-/// The messages about a file with this name and content.
+/// Validates a temporary file, and renders its errors and warnings.
 fn messages_for(name: &str, content: &[u8]) -> String {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join(name);
@@ -24,7 +25,7 @@ fn messages_for(name: &str, content: &[u8]) -> String {
 }
 
 #[test]
-fn every_bad_file_is_rejected_with_positions_and_fixes() {
+fn validate_rejects_bad_files_with_positions_and_fixes() {
     let mut paths: Vec<_> = Path::new("tests/bad")
         .read_dir()
         .unwrap()
@@ -44,7 +45,7 @@ fn every_bad_file_is_rejected_with_positions_and_fixes() {
 }
 
 #[test]
-fn a_topology_is_not_a_scenario() {
+fn load_rejects_topology_file() {
     let problems = load(
         Path::new("../../scenarios/topologies/stacked-3.yaml"),
         &LoadOptions::default(),
@@ -54,13 +55,13 @@ fn a_topology_is_not_a_scenario() {
 }
 
 #[test]
-fn an_unreadable_file_is_named() {
+fn validate_names_unreadable_file() {
     insta::assert_snapshot!("not_there", messages(Path::new("tests/nowhere.yaml")));
     insta::assert_snapshot!("a_directory", messages(Path::new("tests/bad")));
 }
 
 #[test]
-fn binary_files_are_rejected() {
+fn validate_rejects_binary_files() {
     insta::assert_snapshot!(
         "not_utf8",
         messages_for("latin1.yaml", b"name: x\ndescription: m\xe4ster\n")
@@ -70,7 +71,7 @@ fn binary_files_are_rejected() {
 }
 
 #[test]
-fn a_file_of_ten_megabytes_is_rejected_immediately() {
+fn validate_rejects_oversized_file() {
     insta::assert_snapshot!(
         "ten_megabytes",
         messages_for("large.yaml", &b"- name: x\n".repeat(1 << 20))
@@ -78,7 +79,7 @@ fn a_file_of_ten_megabytes_is_rejected_immediately() {
 }
 
 #[test]
-fn deep_and_wide_yaml_is_rejected_immediately() {
+fn validate_rejects_deep_and_wide_yaml() {
     insta::assert_snapshot!(
         "deep_flow",
         messages_for("deep.yaml", "[".repeat(100_000).as_bytes())
@@ -94,7 +95,7 @@ fn deep_and_wide_yaml_is_rejected_immediately() {
 }
 
 #[test]
-fn a_long_line_is_named_but_not_shown() {
+fn errors_omit_overlong_source_line() {
     let content = format!(
         "name: {}\ntopology: stacked-3\nsteps: [{{hold: 1s}}]\n",
         "X".repeat(10_000)
@@ -103,7 +104,7 @@ fn a_long_line_is_named_but_not_shown() {
 }
 
 #[test]
-fn positions_count_characters() {
+fn error_columns_count_characters() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("x.yaml");
     fs::write(

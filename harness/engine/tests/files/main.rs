@@ -1,6 +1,6 @@
-//! Tests that read whole scenario files.
+//! Integration tests that load complete scenario files.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+#![allow(clippy::unwrap_used, reason = "test helpers may panic")]
 
 mod bad_files;
 mod overrides;

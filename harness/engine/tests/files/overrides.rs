@@ -1,4 +1,4 @@
-//! Tests what the command line changes in a scenario.
+//! Tests of the `--set` and `--topology` overrides.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +10,8 @@ use quorate_syntax::Rendering;
 
 const GRACE: &str = "kubernetes.kubeadm.controllerManager.extraArgs.node-monitor-grace-period=20s";
 
-/// Loads a scenario with these keys, beside a chart and configurations of kubeadm and HAProxy.
+/// Loads a scenario with `keys` from a directory that has a chart, `kubeadm.yaml` and
+/// `haproxy.cfg`.
 fn load(keys: &str, topology: Option<&str>, set: &[&str]) -> Result<Scenario, String> {
     let directory = tempfile::tempdir().unwrap();
     let kubeadm = "controllerManager: { extraArgs: { node-monitor-grace-period: 50s, concurrent-gc-syncs: \"7\" } }";
@@ -21,13 +22,13 @@ fn load(keys: &str, topology: Option<&str>, set: &[&str]) -> Result<Scenario, St
     fs::write(directory.path().join("shop/Chart.yaml"), "name: shop").unwrap();
     let options = LoadOptions {
         topology: topology.map(Into::into),
-        overrides: set.iter().map(|it| it.parse().unwrap()).collect(),
+        overrides: set.iter().map(|setting| setting.parse().unwrap()).collect(),
         ..LoadOptions::default()
     };
     let text = format!("name: shop\n{keys}\nsteps: [{{ hold: 1s }}]");
     let loaded = load_text(&text, Path::new("shop.yaml"), directory.path(), &options);
     loaded
-        .map(|it| it.scenario)
+        .map(|loaded| loaded.scenario)
         .map_err(|problems| problems.render(Rendering::Plain))
 }
 
@@ -36,7 +37,7 @@ fn recipe(scenario: &Scenario) -> &Recipe {
 }
 
 #[test]
-fn a_value_is_added_to_the_users_own_kubeadm_file() {
+fn set_merges_into_kubeadm_file() {
     let keys = "topology: { extends: stacked-3, kubernetes: { kubeadm: kubeadm.yaml } }";
     let scenario = load(keys, None, &[GRACE]).unwrap();
     let cluster = &recipe(&scenario).kubernetes.kubeadm.cluster;
@@ -46,7 +47,7 @@ fn a_value_is_added_to_the_users_own_kubeadm_file() {
 }
 
 #[test]
-fn a_flag_of_the_control_plane_stays_out_of_the_document_for_kubelet() {
+fn set_keeps_control_plane_flags_out_of_kubelet_config() {
     let keys = "topology: { extends: stacked-3, kubernetes: { kubeadm: { kind: KubeletConfiguration, maxPods: 50 } } }";
     let scenario = load(keys, None, &[GRACE]).unwrap();
     load(keys, None, &["kubernetes.kubeadm.shutdownGracePeriod=30s"]).unwrap();
@@ -56,7 +57,7 @@ fn a_flag_of_the_control_plane_stays_out_of_the_document_for_kubelet() {
 }
 
 #[test]
-fn a_setting_that_the_balancer_ignores_is_refused() {
+fn set_rejects_unused_load_balancer_setting() {
     let own = "topology: { extends: stacked-3, load-balancer: { haproxy: haproxy.cfg } }";
     load(own, None, &["load-balancer.fall=1"]).unwrap();
     for keys in [own, "topology: stacked-3-local-balancers"] {
@@ -90,7 +91,7 @@ fn shutdown_sessions_follows_the_health_check_unless_it_is_set() {
 }
 
 #[test]
-fn a_value_reaches_the_chart_of_the_scenario() {
+fn set_passes_values_to_chart() {
     let keys = "topology: stacked-3\nworkload: [{ chart: ./shop, set: { hosts: \"a,b\" } }]";
     let scenario = load(keys, None, &["workload.0.set.db.replicas=3"]).unwrap();
     let chart = format!("{:?}", scenario.workload.parts[0].source);
@@ -101,18 +102,18 @@ fn a_value_reaches_the_chart_of_the_scenario() {
 }
 
 #[test]
-fn another_topology_gets_the_values_and_must_be_large_enough() {
+fn topology_override_applies_set_and_checks_size() {
     let keys = "topology: stacked-3";
     let scenario = load(keys, Some("stacked-5"), &["machines.master5.cpus=4"]).unwrap();
     assert_eq!(scenario.cluster.masters().last().unwrap().cpus, 4);
-    // Its owner should see a cluster with too few masters fail.
+    // Allowed, so that users can see a cluster with too few masters fail.
     assert!(load(keys, Some("single"), &[]).is_ok());
     let error = load("topology: stacked-5", Some("single"), &[]).unwrap_err();
     assert!(error.contains("needs 5 masters"), "{error}");
 }
 
 #[test]
-fn mistakes_are_shown_in_the_command_line() {
+fn set_errors_point_to_command_line() {
     for (set, expected) in [
         ("load-balancer.chek=readyz", "<command line>:1:15"),
         ("load-balancer.check=redy", "<command line>:1:21"),

@@ -1,4 +1,4 @@
-//! A cluster is what the user's files say, or a message says why it is not.
+//! Tests of topologies that reference the user's own configuration files and manifests.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -11,7 +11,7 @@ use quorate_engine::scenario::LoadedScenario;
 use quorate_model::{Cluster, Service};
 use quorate_syntax::{Problems, Rendering};
 
-/// A directory with the files of a user.
+/// A temporary directory of user files.
 struct Directory(tempfile::TempDir);
 
 impl Directory {
@@ -26,7 +26,7 @@ impl Directory {
         self
     }
 
-    /// Loads a scenario with these keys in its topology.
+    /// Loads a scenario whose topology extends `stacked-3-vip-on-masters` with `keys`.
     fn load(&self, keys: &str, step: &str) -> Result<LoadedScenario, Problems> {
         let path = self.0.path().join("scenario.yaml");
         let topology = format!("{{ extends: stacked-3-vip-on-masters, {keys} }}");
@@ -43,7 +43,7 @@ impl Directory {
         Recipe::of(&self.cluster(keys)).unwrap().clone()
     }
 
-    /// The cluster of a topology that has no errors and no warnings.
+    /// Returns the cluster for `keys`, asserting that there are no errors or warnings.
     fn cluster(&self, keys: &str) -> Cluster {
         let loaded = self.load(keys, STEP).unwrap();
         assert!(loaded.warnings.is_empty(), "{:?}", loaded.warnings);
@@ -77,7 +77,7 @@ fn keepalived(check: &str) -> Directory {
 const ALONE: &str = "load-balancer: { keepalived: k.conf }";
 
 #[test]
-fn keepalived_on_the_masters_has_a_proxy_only_if_the_user_names_one() {
+fn custom_keepalived_has_proxy_only_if_configured() {
     let haproxy = "listen api\n mode tcp\n bind :8443\n{% for m in masters %}  server {{ m.name }} {{ m.ip }}:6443 check\n{% endfor %}";
     let directory = keepalived("curl -k https://localhost:6443").with("h.cfg", haproxy);
     for (keys, process, port) in [
@@ -97,7 +97,7 @@ fn keepalived_on_the_masters_has_a_proxy_only_if_the_user_names_one() {
 }
 
 #[test]
-fn what_needs_a_proxy_is_refused_without_one() {
+fn proxy_settings_and_faults_are_rejected_without_proxy() {
     let directory = keepalived("pgrep kube-apiserver");
     assert_one(
         &directory.errors("load-balancer: { keepalived: k.conf, fall: 1 }"),
@@ -113,13 +113,14 @@ fn what_needs_a_proxy_is_refused_without_one() {
             "without a proxy",
         ),
     ] {
-        let (Ok(problems) | Err(problems)) = directory.load(ALONE, step).map(|it| it.warnings);
+        let (Ok(problems) | Err(problems)) =
+            directory.load(ALONE, step).map(|loaded| loaded.warnings);
         assert_one(&problems, message);
     }
 }
 
 #[test]
-fn a_cluster_starts_with_the_version_of_the_kubeadm_file() {
+fn kubernetes_version_defaults_to_kubeadm_file() {
     for (written, other, expected) in [
         ("v1.33.4", "", "1.33.4"),
         ("1.33.4+vendor.1", "", "1.33.4"),
@@ -135,7 +136,7 @@ fn a_cluster_starts_with_the_version_of_the_kubeadm_file() {
 }
 
 #[test]
-fn an_unsupported_kubernetes_version_is_rejected() {
+fn unsupported_kubernetes_version_is_rejected() {
     for (written, message) in [
         ("v1.28.2", "does not support"),
         ("$VERSION", "not a version"),
@@ -150,7 +151,7 @@ fn object(name: &str) -> String {
 }
 
 #[test]
-fn the_manifests_of_a_directory_are_installed_in_order() {
+fn workload_directory_is_installed_in_name_order() {
     let directory = Directory::new()
         .with("app/b.yml", object("b"))
         .with("app/a.yaml", object("a"))
@@ -165,7 +166,7 @@ fn the_manifests_of_a_directory_are_installed_in_order() {
 }
 
 #[test]
-fn kube_vip_is_a_file_in_the_repository() {
+fn kube_vip_must_be_a_file_in_the_repository() {
     const KEYS: &str = "load-balancer: { kube-vip: program }";
     let inside = Directory::new().with("program", "");
     assert_eq!(inside.recipe(KEYS).load_balancer.process, None);

@@ -1,4 +1,4 @@
-//! Tests how files are read: the files that ship with Quorate, and random text.
+//! Tests of loading the built-in scenarios and topologies, handwritten files, and random input.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ fn shipped_files() -> Vec<PathBuf> {
         .collect()
 }
 
-/// Validates a file with this content. Every problem must have a message of one line and a fix.
+/// Validates `content`, and asserts that every problem has a one-line message and a fix.
 fn check(content: &[u8]) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("x.yaml");
@@ -51,7 +51,7 @@ fn check(content: &[u8]) {
 }
 
 #[test]
-fn every_shipped_file_is_valid_and_names_its_schema() {
+fn shipped_files_are_valid_and_reference_their_schema() {
     for path in shipped_files() {
         let (_, warnings) = validate(&path, &LoadOptions::default())
             .unwrap_or_else(|e| panic!("{}", e.render(Rendering::Plain)));
@@ -72,7 +72,7 @@ fn every_shipped_file_is_valid_and_names_its_schema() {
 }
 
 #[test]
-fn a_network_that_is_asked_for_moves_every_machine() {
+fn network_option_moves_every_machine() {
     let options = LoadOptions {
         network: Some("10.9.8.0/24".parse().unwrap()),
         kubernetes_version: Some("v1.31.2".parse().unwrap()),
@@ -107,7 +107,7 @@ fn a_network_that_is_asked_for_moves_every_machine() {
 }
 
 #[test]
-fn machines_stay_on_their_network_if_the_user_chose_it_or_wrote_an_address() {
+fn explicit_network_or_literal_address_pins_network() {
     let directory = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| fs::write(directory.path().join(name), text).unwrap();
     write("repair.sh", "ssh 172.27.11.20 reboot\n");
@@ -168,8 +168,8 @@ fn machines_stay_on_their_network_if_the_user_chose_it_or_wrote_an_address() {
     }
 }
 
-/// Adds machines to a topology. Returns the machines with an etcd member, and those that the target
-/// `etcd` means.
+/// Extends `stacked-3` with `etcd_machines`. Returns the etcd members, and the machines that the
+/// target `etcd` resolves to.
 fn etcd_members_and_targets(etcd_machines: &str) -> (Vec<String>, Vec<String>) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("x.yaml");
@@ -201,7 +201,7 @@ fn etcd_members_and_targets(etcd_machines: &str) -> (Vec<String>, Vec<String>) {
 }
 
 #[test]
-fn etcd_runs_on_etcd_machines_or_else_on_masters() {
+fn etcd_target_prefers_dedicated_machines() {
     let names = |names: [&str; 3]| {
         (
             names.map(str::to_owned).to_vec(),
@@ -222,18 +222,18 @@ fn etcd_runs_on_etcd_machines_or_else_on_masters() {
 }
 
 #[test]
-fn an_inherited_virtual_ip_moves_to_another_network_with_the_machines() {
+fn inherited_virtual_ip_moves_with_network() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("moved.yaml");
     fs::write(&path, "extends: stacked-3-vip\nnetwork: 10.9.8.0/24\n").unwrap();
-    // A virtual address outside of the network is an error.
+    // Loading fails if the virtual IP is outside the network.
     if let Err(problems) = load_topology(Some(&path), &LoadOptions::default()) {
         panic!("{}", problems.render(Rendering::Plain));
     }
 }
 
 #[test]
-fn a_topology_says_only_what_differs_from_the_one_that_it_extends() {
+fn extends_merges_with_base_topology() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("wider.yaml");
     let text = "extends: stacked-3\nmachines:\n  master2: { memory: 4GiB }\n  \
@@ -260,7 +260,7 @@ fn a_topology_says_only_what_differs_from_the_one_that_it_extends() {
 }
 
 #[test]
-fn every_step_is_read_with_its_line() {
+fn load_decodes_every_step_with_its_line() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("all.yaml");
     fs::write(&path, include_str!("../good/every-step.yaml")).unwrap();
@@ -275,10 +275,10 @@ fn every_step_is_read_with_its_line() {
 }
 
 #[test]
-fn limits_on_the_api_can_be_about_another_client() {
+fn api_thresholds_accept_client_options() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("x.yaml");
-    for (limit, expected) in [
+    for (threshold, expected) in [
         ("outage-below: 30s", "API outages stay below 30s"),
         (
             "outage-below: 30s, connection: new",
@@ -296,12 +296,14 @@ fn limits_on_the_api_can_be_about_another_client() {
         let steps = "steps: [{ expect: { nodes: ready, within: 5m } }]";
         fs::write(
             &path,
-            format!("name: x\ntopology: stacked-3\nalways: [{{ api: {{ {limit} }} }}]\n{steps}\n"),
+            format!(
+                "name: x\ntopology: stacked-3\nalways: [{{ api: {{ {threshold} }} }}]\n{steps}\n"
+            ),
         )
         .unwrap();
         let scenario = load(&path, &LoadOptions::default()).unwrap().scenario;
         assert_eq!(scenario.invariants()[0].to_string(), expected);
-        assert!(!scenario.needs_dns(), "{limit}");
+        assert!(!scenario.needs_dns(), "{threshold}");
     }
 }
 
@@ -319,7 +321,7 @@ proptest! {
     }
 
     #[test]
-    fn random_changes_of_shipped_files_do_not_panic(
+    fn mutated_shipped_files_do_not_panic(
         file in any::<prop::sample::Index>(),
         changes in proptest::collection::vec((any::<prop::sample::Index>(), 0usize..12, "\\PC{0,3}|[\n\t:{}\\[\\]&*-]"), 1..6),
     ) {
@@ -335,7 +337,7 @@ proptest! {
 }
 
 #[test]
-fn a_cluster_is_reused_only_with_the_same_files_of_its_balancer() {
+fn cluster_reuse_requires_identical_load_balancer_files() {
     let directory = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(directory.path().join(name), text).unwrap();
     let topology = "{ extends: stacked-3-vip, load-balancer: { keepalived: keepalived.conf } }";
@@ -359,7 +361,7 @@ fn a_cluster_is_reused_only_with_the_same_files_of_its_balancer() {
 }
 
 #[test]
-fn a_machine_with_only_a_role_gets_an_address_that_nobody_has() {
+fn machine_with_only_a_role_gets_free_address() {
     let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
     let text = "extends: stacked-3-vip\nvirtual-ip: 172.27.11.2\n\
         machines: { a: { role: worker }, b: { role: worker, ip: 172.27.11.3 }, c: { role: worker } }";
@@ -369,14 +371,14 @@ fn a_machine_with_only_a_role_gets_an_address_that_nobody_has() {
             .unwrap();
     let workers = topology.of_role(quorate_model::Role::Worker);
     let found: Vec<_> = workers
-        .map(|it| (it.ip.octets()[3], it.memory >> 30, it.cpus))
+        .map(|worker| (worker.ip.octets()[3], worker.memory >> 30, worker.cpus))
         .collect();
     assert_eq!(found, [(4, 2, 2), (3, 2, 2), (5, 2, 2)]);
 }
 
-/// `quorate explore` keeps its schedules far from the scripts that they use.
+/// `quorate explore` writes its scenarios outside the directory of the scripts that they use.
 #[test]
-fn commands_run_in_the_directory_that_the_other_paths_start_from() {
+fn commands_run_in_base_directory() {
     let [scripts, elsewhere] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let text = "name: far\ntopology: single\nsteps: [expect: { nodes: ready, within: 1m }]";
     let file = elsewhere.path().join("far.yaml");
