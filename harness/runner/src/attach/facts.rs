@@ -35,7 +35,7 @@ pub(super) async fn of_all(fleet: &Fleet) -> Result<IndexMap<MachineName, Machin
     });
     let facts = futures::future::try_join_all(each).await.map_err(|error| {
         let fix = "start the machine and check that you can log in to it. Quorate needs root or \
-             passwordless `sudo`";
+                   passwordless `sudo`";
         Problem::new(error, fix)
     });
     Ok(facts?.into_iter().collect())

@@ -63,8 +63,7 @@ pub(super) async fn report(testbed: &Testbed, in_containers: bool) {
                  applies, but does not list refused connections"
             )),
             None => caveat(format!(
-                "the egress firewall on {machine} was removed, so its packets could leave the \
-                 cluster"
+                "the egress firewall on {machine} was removed, so packets could leave the cluster"
             )),
         }
     }

@@ -40,12 +40,10 @@ pub(super) async fn supports(testbed: &Testbed, step: &Step) -> Result<()> {
             (StepSource::Test, true) => "pass the same fault to `prepare_for`, before `run`",
             (StepSource::Test, false) => "pass the same upgrade to `prepare_upgrade`, before `run`",
             (_, true) => {
-                "start from a scenario that includes this step, for example `quorate console \
-                 full-disk`"
+                "start from a scenario that has this step, such as `quorate console full-disk`"
             }
             (_, false) => {
-                "start from a scenario that includes this step, for example `quorate console \
-                 upgrade`"
+                "start from a scenario that has this step, such as `quorate console upgrade`"
             }
         };
         return Err(run_error(Problem::new(

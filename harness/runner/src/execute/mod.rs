@@ -128,8 +128,7 @@ impl<'a> Execution<'a> {
         clients::clean_up(testbed, self.applications).await;
         let finished = finally::run(testbed).boxed_local().await;
         if let Err(error) = secrets::remask(&testbed.directory.path().join("logs")) {
-            tracing::warn!(%error, "failed to mask command output, which may contain Secrets that the commands \
-                 created");
+            tracing::warn!(%error, "failed to mask Secrets in command output");
         }
         finished.and(test_namespace::clean_up(testbed).await)
     }

@@ -37,10 +37,8 @@ pub(super) async fn verify(
     inject.await?;
     let fault = verb.describe(machine);
     if before.is_empty() {
-        let notice = format!(
-            "cannot verify `{fault}` between pods, because they were not connected before the \
-             fault"
-        );
+        let notice =
+            format!("cannot verify `{fault}` between pods: they were already disconnected");
         testbed.recorder.notice(notice);
     }
     let Some(PodPath { from, to }) = open_paths(testbed, verb, before).await?.into_iter().next()

@@ -14,8 +14,8 @@ pub(super) fn host_risk<'a>(parts: impl IntoIterator<Item = &'a RenderedPart>) -
             let Placed { value, place } = manifest.privileged.first()?;
             Some(format!(
                 "{}: the container `{value}` is privileged, and these machines share the host's \
-             kernel. Quorate does not undo its changes, such as sysctls or BPF programs. Virtual \
-             machines are safer",
+                 kernel. Quorate does not undo its changes, such as sysctls or BPF programs. Virtual \
+                 machines are safer",
                 part.locate(place)
             ))
         })
@@ -81,8 +81,8 @@ pub(super) fn images(
             }
             // Even if another pod pulls this image, it may not reach every node.
             if !is_pulled {
-                let fix = "set `imagePullPolicy: IfNotPresent`. Nodes must pull every image, including \
-                     those listed in `images`";
+                let fix = "set `imagePullPolicy: IfNotPresent`. Nodes must pull every image, \
+                           including those listed in `images`";
                 return Err(refuse("but its pull policy is `Never`", fix));
             }
             if names.iter().all(|known| known.value != name) {

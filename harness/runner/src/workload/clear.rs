@@ -43,8 +43,8 @@ pub(crate) async fn clear_until_done(
         if let Some(kube::Error::Api(status)) = error.downcast_ref()
             && (status.code == 401 || status.message.contains("system:anonymous"))
         {
-            let fix = "check whether its certificate has expired, or set `kubeconfig` in the cluster \
-                 file to an admin kubeconfig";
+            let fix = "check whether its certificate has expired, or set `kubeconfig` in the \
+                       cluster file to an admin kubeconfig";
             return Err(Problem::new(
                 format!("the API rejects this kubeconfig: {}", status.message),
                 fix,
