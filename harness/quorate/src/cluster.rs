@@ -1,4 +1,5 @@
-//! The cluster as a test sees it. Each method asks the engine for one step.
+//! [`Cluster`], the handle through which a test runs steps. Each step is sent as a request to the
+//! engine, which runs on another thread.
 
 use std::net::Ipv4Addr;
 use std::panic::Location;
@@ -19,20 +20,20 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::error::{Error, Result};
 use crate::panic;
 
-/// The time limit for one attempt of [`Cluster::eventually`]. A request to a dead master hangs.
+/// The timeout of one attempt in [`Cluster::eventually`]. Requests to a dead master can hang.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The pause between two attempts.
+/// The delay between attempts in [`Cluster::eventually`].
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A healthy cluster that Quorate observes. [`Test::run`](crate::Test::run) gives it to your code.
+/// A handle to the cluster under test, which [`Test::run`](crate::Test::run) passes to your code.
 ///
-/// Each method that returns a future is one step, with its line in the report. If a step does not
-/// pass, your code stops there, and `Test::run` returns the verdict that is named under "Errors".
+/// Each method that returns a future runs one step, which appears in the report. If a step does not
+/// pass, your code is stopped and `Test::run` returns the verdict listed under "Errors".
 ///
-/// You can await several steps at once. Checks and your own steps run side by side, and faults and
-/// procedures take turns.
+/// You can await several steps concurrently. Checks and custom steps run in parallel, while faults
+/// and procedures run one at a time.
 ///
-/// Clones are cheap, and can go to other tasks: see [`spawn`](Self::spawn).
+/// The handle is cheap to clone and can be sent to other tasks. See [`spawn`](Self::spawn).
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -50,7 +51,7 @@ pub struct Cluster {
     client: Client,
     ready: Arc<Ready>,
     requests: mpsc::UnboundedSender<TestRequest>,
-    /// The link to the open bug that makes its steps fail.
+    /// The URL of an open bug that is expected to fail the steps run through this handle.
     known_failure: Option<String>,
 }
 
@@ -75,37 +76,38 @@ impl Cluster {
         })
     }
 
-    /// An administrator's client, with the defaults of kube-rs. Its default namespace is
+    /// Returns a kube-rs client with administrator credentials, whose default namespace is
     /// [`namespace`](Self::namespace).
     ///
-    /// It goes through the load balancer, so it feels every fault, like any other client. Expect
-    /// some requests to fail while a master is down.
+    /// The client connects through the load balancer and is affected by faults like any other
+    /// client. Expect some requests to fail while a master is down.
     pub fn client(&self) -> Client {
         self.client.clone()
     }
 
-    /// The namespace that Quorate has created for this test, and deletes afterwards.
+    /// Returns the namespace that Quorate created for this test. It is deleted when the test ends.
     ///
-    /// Objects in other namespaces, and those without one, stay for the next test.
+    /// Cluster-scoped objects and objects in other namespaces remain for the next test.
     pub fn namespace(&self) -> &str {
         &self.ready.namespace
     }
 
-    /// The administrator's kubeconfig, for programs such as `kubectl`, `helm` or your operator.
+    /// Returns the path of the administrator's kubeconfig, for `kubectl`, `helm` or your operator.
     pub fn kubeconfig(&self) -> &Path {
         &self.ready.kubeconfig
     }
 
-    /// The address of a machine, such as `master1`, or `None` if there is no such machine.
+    /// Returns the IP address of a machine such as `master1`, or `None` if there is no such
+    /// machine.
     pub fn address(&self, machine: &str) -> Option<Ipv4Addr> {
         let mut machines = self.ready.cluster.machines.values();
         machines
-            .find(|it| it.name.as_str() == machine)
-            .map(|it| it.ip)
+            .find(|candidate| candidate.name.as_str() == machine)
+            .map(|found| found.ip)
     }
 
-    /// Says that the step that you take on the result fails because of the open bug at this link.
-    /// The test then passes if it fails just there, and fails if the step passes.
+    /// Returns a handle whose steps are expected to fail because of the open bug at `link`. The
+    /// test passes if such a step is its only failure, and fails if the step passes.
     ///
     /// For an invariant, use [`Invariant::known_failure`](quorate_steps::constructors::Invariant::known_failure).
     ///
@@ -118,7 +120,7 @@ impl Cluster {
     ///     .await
     /// # }
     /// ```
-    #[must_use = "this marks only the steps that you take on the result"]
+    #[must_use = "only steps run through the returned handle are marked"]
     pub fn known_failure(&self, link: &str) -> Self {
         Self {
             known_failure: Some(link.to_owned()),
@@ -126,7 +128,7 @@ impl Cluster {
         }
     }
 
-    /// Injects a fault, and confirms that it has taken effect.
+    /// Injects a fault and verifies that it has taken effect.
     ///
     /// The fault lasts until you [revert](Injected::revert) it, or until the test ends.
     ///
@@ -134,7 +136,7 @@ impl Cluster {
     /// [`Verdict::Error`] if the fault is invalid, conflicts with an active one, or has no effect.
     #[track_caller]
     pub fn inject(&self, fault: Fault) -> impl Future<Output = Result<Injected>> + Send + 'static {
-        let taken = self.take(Written::here(fault));
+        let taken = self.run_step(Written::here(fault));
         let cluster = self.clone();
         async move {
             let PassedStep { index, machines } = taken.await?;
@@ -147,64 +149,66 @@ impl Cluster {
         }
     }
 
-    /// Waits until a check is true. In a scenario file, this is `expect`.
+    /// Waits until `check` is true. In a scenario file, this is `expect`.
     ///
     /// # Errors
-    /// [`Verdict::Failed`] if the check is not true `within` this time. [`Verdict::Error`] if
-    /// Quorate could not look.
+    /// [`Verdict::Failed`] if the check does not become true `within` the timeout.
+    /// [`Verdict::Error`] if Quorate could not evaluate the check.
     #[track_caller]
     pub fn expect(
         &self,
         check: Check,
         within: Duration,
     ) -> impl Future<Output = Result> + Send + 'static {
-        passed(self.take(Written::expect(check, within)))
+        passed(self.run_step(Written::expect(check, within)))
     }
 
-    /// Confirms that a check stays true for some time. In a scenario file, this is `hold`.
+    /// Verifies that `check` stays true for `time`. In a scenario file, this is `hold`.
     ///
-    /// The first answer must be true already: to wait, call [`expect`](Self::expect) first. The
-    /// time starts with that answer, and so do concurrent faults.
+    /// The check must already be true, so call [`expect`](Self::expect) first if you need to wait.
+    /// The duration starts at the first result, and concurrent faults are delayed until then.
     ///
     /// # Errors
-    /// [`Verdict::Failed`] if the check is false during the time. [`Verdict::Error`] if Quorate
-    /// could not look.
+    /// [`Verdict::Failed`] if the check is false at any point. [`Verdict::Error`] if Quorate could
+    /// not evaluate the check.
     #[track_caller]
     pub fn hold(
         &self,
         check: Check,
         time: Duration,
     ) -> impl Future<Output = Result> + Send + 'static {
-        passed(self.take(Written::hold(check, time)))
+        passed(self.run_step(Written::hold(check, time)))
     }
 
-    /// Lets time pass. In a scenario file, this is `hold` without a check.
+    /// Waits for `time` while invariants are monitored. In a scenario file, this is `hold` without
+    /// a check.
     ///
     /// # Errors
-    /// [`Verdict::Failed`] if an invariant is violated meanwhile.
+    /// [`Verdict::Failed`] if an invariant is violated during the wait.
     #[track_caller]
     pub fn wait(&self, time: Duration) -> impl Future<Output = Result> + Send + 'static {
-        passed(self.take(Written::wait(time)))
+        passed(self.run_step(Written::wait(time)))
     }
 
-    /// Runs a command on this host or on machines, or upgrades Kubernetes. In a scenario file, this
+    /// Runs a command on the host or on machines, or upgrades Kubernetes. In a scenario file, this
     /// is `run` or `upgrade`.
     ///
     /// # Errors
-    /// [`Verdict::Failed`] if the command fails or exceeds its time limit. [`Verdict::Error`] if it
-    /// cannot be started.
+    /// [`Verdict::Failed`] if the command fails or times out. [`Verdict::Error`] if it cannot be
+    /// started.
     #[track_caller]
     pub fn run<K: 'static>(
         &self,
         procedure: Procedure<K>,
     ) -> impl Future<Output = Result> + Send + 'static {
-        passed(self.take(Written::here(procedure)))
+        passed(self.run_step(Written::here(procedure)))
     }
 
-    /// Runs your own code as a step: with a title in the report, and with a time limit.
+    /// Runs `code` as a custom step, with a timeout and a title for the report.
     ///
-    /// Use this or [`eventually`](Self::eventually) for everything that waits. Otherwise, a test
-    /// that waits in vain runs until nextest ends it, and the report cannot say what it waited for.
+    /// Use this method or [`eventually`](Self::eventually) for anything that waits. Otherwise, a
+    /// stuck test runs until nextest terminates it, and the report cannot show what it was waiting
+    /// for.
     ///
     /// ```no_run
     /// # use std::time::Duration;
@@ -221,8 +225,8 @@ impl Cluster {
     /// ```
     ///
     /// # Errors
-    /// [`Verdict::Failed`] if the code returns an error, panics, or has not ended `within` this
-    /// time. [`Verdict::Error`] if you drop the step before it has ended.
+    /// [`Verdict::Failed`] if `code` returns an error, panics, or does not finish `within` the
+    /// timeout. [`Verdict::Error`] if the future is dropped before the step finishes.
     #[track_caller]
     pub fn step<T, C>(
         &self,
@@ -236,10 +240,10 @@ impl Cluster {
         self.custom_step(title, within, watch::channel(String::new()).1, code)
     }
 
-    /// Repeats your own code until it succeeds, as a [`step`](Self::step).
+    /// Retries `code` until it succeeds, as a custom [`step`](Self::step).
     ///
-    /// During a fault, requests fail or hang, and watches break. So this tries again half a second
-    /// after any error, and gives up an attempt after 10 seconds. A panic ends the test at once.
+    /// Faults cause failed requests, hung requests and broken watches. Each attempt therefore times
+    /// out after 10 s, and any error is retried after 500 ms. A panic fails the test immediately.
     ///
     /// ```no_run
     /// # use std::time::Duration;
@@ -255,7 +259,7 @@ impl Cluster {
     /// ```
     ///
     /// # Errors
-    /// [`Verdict::Failed`] with the last error, if the code has not succeeded `within` this time.
+    /// [`Verdict::Failed`] with the last error if `code` does not succeed `within` the timeout.
     #[track_caller]
     pub fn eventually<T, C>(
         &self,
@@ -269,11 +273,11 @@ impl Cluster {
         let (report, progress) = watch::channel(String::new());
         let attempts = async move {
             loop {
-                let limit = ATTEMPT_TIMEOUT * slowness();
-                let error = match tokio::time::timeout(limit, code()).await {
+                let timeout = ATTEMPT_TIMEOUT * slowness();
+                let error = match tokio::time::timeout(timeout, code()).await {
                     Ok(Ok(value)) => return Ok(value),
                     Ok(Err(error)) => error.reason().to_owned(),
-                    Err(_) => format!("the last attempt did not end within {} s", limit.as_secs()),
+                    Err(_) => format!("the last attempt timed out after {} s", timeout.as_secs()),
                 };
                 if *report.borrow() != error {
                     report.send_replace(error);
@@ -284,10 +288,9 @@ impl Cluster {
         self.custom_step(title, within, progress, attempts)
     }
 
-    /// Runs your code in the background until the test ends, for example your controller.
+    /// Runs `code` in the background until the test ends, for example to run your controller.
     ///
-    /// If it returns an error or panics, the test fails. With `tokio::spawn`, Quorate would not
-    /// notice that.
+    /// Unlike with `tokio::spawn`, an error or a panic in `code` fails the test.
     ///
     /// ```no_run
     /// # async fn run_operator(client: kube::Client) -> quorate::Result { Ok(()) }
@@ -304,14 +307,15 @@ impl Cluster {
                 biased;
                 () = requests.closed() => {}
                 Err(error) = panic::catch(code) => {
-                    // If the run has just ended, its verdict stands.
+                    // The send fails if the run has just ended, in which case its verdict stands.
                     let _ = requests.send(error.into_request(at));
                 }
             }
         });
     }
 
-    /// Runs the test's own code while the engine follows it. `progress` says what is still missing.
+    /// Runs `code` as a step that the engine tracks. `progress` carries the latest error, for
+    /// status output and timeout messages.
     #[track_caller]
     fn custom_step<T, C>(
         &self,
@@ -350,7 +354,7 @@ impl Cluster {
         }
     }
 
-    fn take(&self, step: Written) -> impl Future<Output = Result<PassedStep>> + Send + use<> {
+    fn run_step(&self, step: Written) -> impl Future<Output = Result<PassedStep>> + Send + use<> {
         let step = match &self.known_failure {
             Some(link) => step.known_failure(link),
             None => step,
@@ -358,7 +362,7 @@ impl Cluster {
         self.send_request(move |reply| TestRequest::Take { step, reply })
     }
 
-    /// Sends a request when the future is first polled, and waits until its step has passed.
+    /// Sends a request when the future is first polled, and resolves once its step has passed.
     fn send_request<R>(
         &self,
         request: R,
@@ -374,7 +378,7 @@ impl Cluster {
             let over = |_| {
                 Error::new(
                     Verdict::Interrupted,
-                    "the run has ended; its report says why",
+                    "the run has already ended; see its report for the reason",
                 )
             };
             taken.await.map_err(over)
@@ -394,9 +398,9 @@ async fn passed(step: impl Future<Output = Result<PassedStep>>) -> Result {
     step.await.map(drop)
 }
 
-/// A fault that [`Cluster::inject`] has injected.
+/// A handle to a fault injected by [`Cluster::inject`].
 ///
-/// Dropping it changes nothing: Quorate reverts all faults when the test ends.
+/// Dropping the handle leaves the fault active. Quorate reverts all faults when the test ends.
 ///
 /// ```no_run
 /// # use quorate::{Fault, Target};
@@ -414,14 +418,14 @@ pub struct Injected {
 }
 
 impl Injected {
-    /// The names of the machines that have the fault.
+    /// Returns the names of the affected machines.
     pub fn machines(&self) -> &[String] {
         &self.machines
     }
 
-    /// Reverts the fault, and confirms that. It does not wait until the cluster has recovered.
+    /// Reverts the fault and verifies the revert, without waiting for the cluster to recover.
     ///
-    /// For a fault that ends by itself, such as `reboot`, this does nothing.
+    /// Does nothing for a transient fault such as `reboot`.
     ///
     /// # Errors
     /// [`Verdict::Error`] if the fault has already ended, or cannot be reverted.

@@ -5,7 +5,7 @@ use quorate_model::problem::Problem;
 use quorate_observers::client::{Driver, Kind};
 use quorate_syntax::Problems;
 
-/// Passes the scenario through, unless one of its clients has no driver in `drivers`.
+/// Returns the scenario unchanged if `drivers` supports all of its database clients.
 pub(crate) fn check(
     loaded: LoadedScenario,
     drivers: &[Driver],
@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn check_names_the_line_and_the_feature_of_a_missing_driver() {
+    fn check_reports_line_and_feature_of_missing_driver() {
         let problems = check(redis_scenario(), &[]).unwrap_err();
         let message = problems.render(Rendering::Plain);
         assert!(message.contains("cache.yaml:3:"), "{message}");
@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn check_accepts_a_driver_exactly_if_its_feature_is_enabled() {
+    fn check_accepts_driver_only_if_feature_is_enabled() {
         let checked = check(redis_scenario(), quorate_databases::DRIVERS);
         assert_eq!(checked.is_ok(), cfg!(feature = "redis"));
     }

@@ -1,4 +1,4 @@
-//! The environment variables that choose how tests run. The command reads most of them too.
+//! Reads test settings from environment variables, most of which the `quorate` command shares.
 
 use std::fmt::Display;
 use std::num::NonZeroUsize;
@@ -12,12 +12,12 @@ use quorate_runner::state::retention::Retention;
 
 use crate::error::{Error, Result};
 
-/// What the environment says.
+/// The settings from the environment.
 #[derive(Debug)]
 pub(crate) struct Environment {
     pub(crate) load: LoadOptions,
     pub(crate) options: Options,
-    /// How many tests may run at a time. By default, that depends on the host.
+    /// The maximum number of concurrent tests. `None` derives it from the host's resources.
     pub(crate) jobs: Option<NonZeroUsize>,
     pub(crate) retention: Retention,
 }
@@ -48,12 +48,13 @@ impl Environment {
     }
 }
 
-/// The value of a variable, unless it is empty or not set.
+/// Parses an environment variable. Returns `None` if it is unset or empty.
 fn variable<T: FromStr<Err: Display>>(name: &str) -> Result<Option<T>> {
     let Some(text) = std::env::var_os(name).filter(|text| !text.is_empty()) else {
         return Ok(None);
     };
     let text = text.to_string_lossy();
-    let invalid = |error: T::Err| Error::run_error(format!("{name} is `{text}`: {error}"));
+    let invalid =
+        |error: T::Err| Error::run_error(format!("invalid value `{text}` for {name}: {error}"));
     text.parse().map(Some).map_err(invalid)
 }

@@ -1,4 +1,4 @@
-//! Why a test did not pass.
+//! The error type of tests and steps.
 
 use std::fmt;
 use std::panic::Location;
@@ -7,13 +7,14 @@ use std::path::{Path, PathBuf};
 use quorate_engine::{Line, TestRequest};
 use quorate_model::event::Verdict;
 
-/// The result of a test, or of a part of it.
+/// The result of a test or a step.
 pub type Result<T = (), E = Error> = std::result::Result<T, E>;
 
-/// Why a test did not pass.
+/// The verdict and reason of a test that did not pass.
 ///
-/// `?` turns any other error into this one, and notes the line for the report. Like
-/// `anyhow::Error`, it therefore cannot implement [`std::error::Error`] itself.
+/// The `?` operator converts any other error into this type, and records the source line for the
+/// report. As with `anyhow::Error`, that conversion prevents this type from implementing
+/// [`std::error::Error`].
 ///
 /// ```
 /// fn replicas(text: &str) -> quorate::Result<u32> {
@@ -27,25 +28,26 @@ pub struct Error(Box<Details>);
 struct Details {
     verdict: Verdict,
     reason: String,
-    /// Where the test's code has failed.
+    /// The source line at which the test's code failed.
     at: Option<Line>,
     report: Option<PathBuf>,
 }
 
 impl Error {
-    /// The verdict. It is never [`Verdict::Passed`].
+    /// Returns the verdict, which is never [`Verdict::Passed`].
     ///
-    /// An error or a panic of the test's own code counts as [`Verdict::Failed`].
+    /// An error or a panic in the test's own code results in [`Verdict::Failed`].
     pub fn verdict(&self) -> Verdict {
         self.0.verdict
     }
 
-    /// What went wrong, and in which step.
+    /// Returns a description of the failure, including the step in which it occurred.
     pub fn reason(&self) -> &str {
         &self.0.reason
     }
 
-    /// The report for browsers, if the run has begun. Its directory has the events and the logs.
+    /// Returns the path of the HTML report, if one was written. The same directory contains the
+    /// run's events and logs.
     pub fn report(&self) -> Option<&Path> {
         self.0.report.as_deref()
     }
@@ -59,7 +61,7 @@ impl Error {
         }))
     }
 
-    /// Quorate or its host could not do its job.
+    /// Creates an error for a problem with Quorate or its host, as opposed to the cluster.
     pub(crate) fn run_error(reason: impl fmt::Display) -> Self {
         Self::new(Verdict::Error, reason)
     }
@@ -74,7 +76,8 @@ impl Error {
         self
     }
 
-    /// What the engine must know about this error of the test's code. `code` is where that begins.
+    /// Converts the error into a request that fails the run. `code` is the fallback source
+    /// location.
     pub(crate) fn into_request(self, code: &Location<'_>) -> TestRequest {
         TestRequest::Fail {
             reason: self.0.reason,
@@ -96,7 +99,7 @@ impl<E: Into<Box<dyn std::error::Error + Send + Sync>>> From<E> for Error {
         let mut reason = format!("error at {at}: {error}");
         let mut source = error.source();
         while let Some(cause) = source {
-            // Many errors repeat their source.
+            // Many errors already include their source in their message.
             if !reason.contains(&cause.to_string()) {
                 reason = format!("{reason}: {cause}");
             }
@@ -116,7 +119,7 @@ impl fmt::Display for Error {
     }
 }
 
-/// The same as `Display`, because this is what a test prints when it returns the error.
+/// Delegates to `Display`, because a test that returns an error prints it with `Debug`.
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -128,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_question_mark_notes_its_line() {
+    fn question_mark_records_source_line() {
         let parse = || -> Result<u32> { Ok("two".parse()?) };
         let line = line!() - 1;
         let error = parse().unwrap_err();

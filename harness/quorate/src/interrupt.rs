@@ -1,6 +1,6 @@
-//! Delays the end of the process after a signal, until all tests have reverted their faults.
+//! Handles signals by delaying process exit until all tests have reverted their faults.
 //!
-//! nextest sends SIGTERM to a test that takes too long, and passes on Ctrl-C.
+//! nextest sends SIGTERM to a test that times out, and forwards Ctrl-C.
 
 use std::io;
 use std::sync::{LazyLock, Mutex, PoisonError};
@@ -11,13 +11,13 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-/// Cancelled by the first signal.
+/// Canceled by the first signal.
 static INTERRUPTED: LazyLock<CancellationToken> = LazyLock::new(CancellationToken::new);
-/// The tests of this process that have yet to clean up.
+/// Tracks the tests in this process that have not finished cleaning up.
 static RUNNING: LazyLock<TaskTracker> = LazyLock::new(TaskTracker::new);
 
-/// Registers a test. Returns what a signal cancels, and a token that keeps the process alive until
-/// it is dropped.
+/// Registers a test. Returns a token that is canceled by a signal, and a guard that delays process
+/// exit until it is dropped.
 pub(crate) fn register() -> io::Result<(CancellationToken, TaskTrackerToken)> {
     static IS_LISTENING: Mutex<bool> = Mutex::new(false);
     let token = RUNNING.token();
@@ -29,7 +29,7 @@ pub(crate) fn register() -> io::Result<(CancellationToken, TaskTrackerToken)> {
     Ok((INTERRUPTED.child_token(), token))
 }
 
-/// Handles signals from now on, on a thread that outlives the runtime of any test.
+/// Starts the signal handler on a dedicated thread, which outlives each test's runtime.
 fn listen() -> io::Result<()> {
     let (started, has_started) = std::sync::mpsc::channel();
     let handle = move || {
@@ -53,18 +53,18 @@ fn listen() -> io::Result<()> {
     }
 }
 
-/// Interrupts all tests at the first signal. Exits when they have ended, or at the third signal.
+/// Interrupts all tests on the first signal. Exits once they have finished, or on the third signal.
 async fn exit_after(mut signals: Signals) -> ! {
     signals.next().await;
     INTERRUPTED.cancel();
     RUNNING.close();
-    let impatient = async {
+    let third_signal = async {
         signals.next().await;
         signals.next().await;
     };
     tokio::select! {
         () = RUNNING.wait() => {}
-        () = impatient => {}
+        () = third_signal => {}
     }
     std::process::exit(i32::from(Verdict::Interrupted.exit_code()))
 }

@@ -1,7 +1,7 @@
-//! A test from its turn to its report. This is the same for a Rust test and a scenario file.
+//! Runs a Rust test or a scenario file: waits for a cluster, runs the scenario, and cleans up.
 //!
-//! It runs on a thread of its own. So the cluster is observed while the test's code blocks, and
-//! faults are reverted after its runtime is gone.
+//! Each job has a dedicated thread. This keeps the observers running while the test's code blocks,
+//! and allows faults to be reverted after the test's runtime has shut down.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -31,7 +31,7 @@ tokio::task_local! {
     static IN_TEST: ();
 }
 
-/// Awaits the code of a test. If that starts another test, it fails instead of waiting forever.
+/// Awaits the code of a test, marking it so that a nested test fails instead of deadlocking.
 pub(crate) async fn as_test_code(code: impl Future<Output = Result>) -> Result {
     IN_TEST.scope((), code).await
 }
@@ -42,16 +42,16 @@ pub(crate) struct Job {
     name: String,
     scenario: Scenario,
     environment: Environment,
-    /// The link to its code, if it is written in Rust.
+    /// The channels to the test's code, if the test is written in Rust.
     pub(crate) link: Option<Link>,
-    /// Whether it needs a cluster of its own.
+    /// Whether the test needs a new, dedicated cluster.
     pub(crate) is_fresh: bool,
-    /// The baseline to compare it with.
+    /// The baseline file to compare the results with.
     pub(crate) baseline: Option<PathBuf>,
 }
 
 impl Job {
-    /// Fails if the test is invalid, before anything is touched.
+    /// Creates a job. Fails if the test is invalid, without touching any cluster.
     pub(crate) fn new(
         name: &str,
         loaded: Result<LoadedScenario, Problems>,
@@ -81,11 +81,12 @@ impl Job {
         })
     }
 
-    /// Starts its thread.
+    /// Starts the job on a new thread.
     pub(crate) fn start(self) -> Result<TestThread> {
         if IN_TEST.try_with(|()| ()).is_ok() {
             return Err(Error::run_error(
-                "a test cannot run within another one, because tests take turns",
+                "tests cannot be nested, because the inner test would wait for the outer one to \
+                 finish",
             ));
         }
         let (cancel, delays_exit) = interrupt::register().map_err(Error::run_error)?;
@@ -115,10 +116,14 @@ impl Job {
         let turn = turn.map_err(|error| {
             Error::run_error(format!("cannot lock {}: {error}", paths::state().display()))
         })?;
-        let turn =
-            turn.ok_or_else(|| Error::new(Verdict::Interrupted, "before it was the test's turn"))?;
+        let turn = turn.ok_or_else(|| {
+            Error::new(
+                Verdict::Interrupted,
+                "interrupted while waiting for another test to finish",
+            )
+        })?;
 
-        // Its faults may still be active. If this fails, `quorate clean` can try again.
+        // A killed test may have left faults active. If this fails, `quorate clean` can retry.
         if let Err(error) =
             clean_up(Owner::Orphaned, "cleaning up after a test that was killed").await
         {
@@ -127,7 +132,7 @@ impl Job {
         if self.ending() == Ending::Remove {
             clean_up(
                 Owner::Left,
-                "this test needs a new cluster, so removing the old one",
+                "removing the previous cluster because this test needs a new one",
             )
             .await?;
         }
@@ -139,18 +144,18 @@ impl Job {
         } else {
             clean_up(
                 Owner::Left,
-                "no other test is waiting, so removing the cluster",
+                "removing the cluster because no other test is waiting",
             )
             .await
         };
-        let own = Vec::from_iter(runs.into_iter().map(|run| run.directory));
-        if let Err(error) = self.environment.retention.apply(&own) {
+        let directories = Vec::from_iter(runs.into_iter().map(|run| run.directory));
+        if let Err(error) = self.environment.retention.apply(&directories) {
             print_message(&format!("warning: cannot delete old runs: {error}"));
         }
         ended.and(removed)
     }
 
-    /// Runs the scenario once, or as often as its baseline needs, and adds each run to `runs`.
+    /// Runs the scenario once, or as many times as its baseline requires, appending to `runs`.
     async fn repeat(
         &mut self,
         runs: &mut Vec<Finished>,
@@ -187,11 +192,11 @@ impl Job {
         self.conclude(runs, &baselines)
     }
 
-    /// What happens to the cluster of a run.
+    /// Decides what happens to the cluster after a run.
     fn ending(&self) -> Ending {
         match self.scenario.cluster.attachment() {
             Some(_) => Ending::Restore,
-            // A baseline never mixes new and reused clusters.
+            // Results from new and reused clusters are not comparable.
             None if self.is_fresh || self.baseline.is_some() => Ending::Remove,
             None => Ending::Leave,
         }
@@ -212,8 +217,7 @@ impl Job {
             .linked_to(self.link.take()))
     }
 
-    /// Compares the runs with the baseline, and turns the worst run into
-    /// the result of the test.
+    /// Compares the runs with the baseline, and derives the test's result from the worst run.
     fn conclude(&self, runs: &mut [Finished], baselines: &Baselines) -> Result {
         let comparisons = baselines
             .compare(runs.iter_mut())
@@ -225,7 +229,7 @@ impl Job {
             Conclusion::Passed => Ok(()),
             Conclusion::Regressed => Err(Error::new(
                 Verdict::Failed,
-                "worse than the baseline allows",
+                "the results regressed against the baseline",
             )),
             Conclusion::NotPassed {
                 verdict,
@@ -236,7 +240,7 @@ impl Job {
     }
 }
 
-/// Removes what earlier tests with this owner have left: machines, faults and objects.
+/// Removes the machines, faults and objects left by earlier tests with this owner.
 async fn clean_up(owner: Owner, message: &str) -> Result {
     clean_up_runs(RunDirectory::is_test, owner, message)
         .await
@@ -247,7 +251,7 @@ fn print_message(line: &str) {
     let _ = writeln!(output::stderr(), "{line}");
 }
 
-/// The thread of a test. Dropping this interrupts the test, and blocks until it has cleaned up.
+/// The thread that runs a test. Dropping it interrupts the test and blocks until cleanup is done.
 #[derive(Debug)]
 pub(crate) struct TestThread {
     cancel: CancellationToken,
@@ -259,7 +263,7 @@ impl TestThread {
     /// Waits for the result of the test.
     pub(crate) async fn end(mut self) -> Result {
         let ended = (&mut self.ended).await;
-        ended.unwrap_or_else(|_| Err(Error::run_error("bug in Quorate: its thread has panicked")))
+        ended.unwrap_or_else(|_| Err(Error::run_error("bug in Quorate: the test thread panicked")))
     }
 }
 

@@ -1,10 +1,10 @@
-//! Does failover still work? Break a real, highly available Kubernetes cluster from a Rust test,
-//! and assert with [kube-rs](kube) what must hold.
+//! Failover tests for highly available Kubernetes, written in Rust. Quorate builds a real cluster
+//! and injects faults, and your test makes assertions with [kube-rs](kube).
 //!
-//! Start with [`test()`]. It gives your code a [`Cluster`], on which you inject a [`Fault`] and
-//! wait for a [`Check`], or for an assertion of your own. Meanwhile, Quorate watches every
-//! [`Invariant`]. At the end, it reverts all faults and writes a report. [`scenario`] runs a
-//! scenario file in the same way.
+//! Start with [`test()`], which passes a [`Cluster`] to your code. Inject a [`Fault`], then wait
+//! for a built-in [`Check`] or a custom assertion. Quorate monitors every [`Invariant`] in the
+//! background, and finally reverts all faults and writes a report. To run a YAML scenario as a
+//! test, use [`scenario`].
 //!
 //! # Example
 //!
@@ -12,10 +12,11 @@
 #![doc = include_str!("../example.rs")]
 //! ```
 //!
-//! # What you need
+//! # Setup
 //!
-//! A Linux host with Vagrant, and Docker, libvirt or VirtualBox. If something is missing, a test
-//! fails and says what to install. In `Cargo.toml`:
+//! Tests require a Linux host with Vagrant and one of Docker, libvirt or VirtualBox. If a
+//! prerequisite is missing, the test fails with installation instructions. Add these dependencies
+//! to `Cargo.toml`:
 //!
 //! ```toml
 //! [dev-dependencies]
@@ -25,7 +26,7 @@
 //! tokio = { version = "1", features = ["macros", "rt"] }
 //! ```
 //!
-//! In `.config/nextest.toml`, give a test that is ended the time to revert its faults:
+//! In `.config/nextest.toml`, set a grace period so that a terminated test can revert its faults:
 //!
 //! ```toml
 //! [profile.default]
@@ -36,33 +37,34 @@
 //!
 //! All features are disabled by default.
 //!
-//! - `postgres` and `redis` compile the drivers of the built-in database [`Clients`]. A test that
-//!   needs a missing driver fails before it touches a cluster.
-//! - `scenarios` adds the function `scenarios`, which runs each file in a directory as a test.
+//! - `postgres` and `redis` enable the built-in database [`Clients`]. A test that needs a disabled
+//!   driver fails before it touches a cluster.
+//! - `scenarios` enables the `scenarios` function, which runs each file in a directory as a test.
 //!
-//! # Who has the cluster, and who removes it
+//! # Cluster lifecycle
 //!
-//! - Tests take turns, also if each has a process of its own. The first one builds the cluster,
-//!   which takes about two minutes. The next ones reuse it if they name the same topology.
-//! - On a host with enough cores and memory, several tests run at a time, each on a separate
-//!   cluster. Tests with a baseline, or on an existing or persistent cluster, always run alone.
-//! - When a test ends and no other test is waiting, it removes the cluster. The next test is
-//!   already waiting unless you run tests with one thread.
-//! - A cluster that has failed a check or an invariant, or whose test was interrupted, is removed.
-//!   If only your own code has failed, the next test gets it.
-//! - After `quorate up TOPOLOGY`, all tests with that topology use its cluster, and none removes it.
-//! - After `kill -9`, the next test or `quorate clean` cleans up.
-//! - [Your own cluster](Test::on_cluster) is never removed. Quorate reverts its faults there.
+//! - Tests queue for a cluster, even across processes. The first test builds it, which takes about
+//!   two minutes, and later tests with the same topology reuse it.
+//! - On a host with enough cores and memory, several tests run in parallel on separate clusters.
+//!   Tests that use a baseline, an existing cluster or a persistent cluster always run alone.
+//! - A test removes the cluster when it finishes, unless another test is waiting. With a single
+//!   test thread no test is ever waiting, so each test builds a new cluster.
+//! - The cluster is also removed after a failed check or invariant, or an interruption. If only the
+//!   test's own code failed, the next test reuses the cluster.
+//! - After `quorate up TOPOLOGY`, tests with that topology use the persistent cluster and never
+//!   remove it.
+//! - If a test is killed with SIGKILL, the next test or `quorate clean` cleans up after it.
+//! - An [existing cluster](Test::on_cluster) is never removed. Quorate only reverts its changes.
 //!
 //! # Environment variables
 //!
 //! | Variable | Meaning |
 //! |---|---|
-//! | `QUORATE_CLUSTER` | the file of your own cluster, to run all tests there |
-//! | `QUORATE_JOBS` | the maximum number of tests that run at a time, as in `quorate run --jobs` |
-//! | `QUORATE_SEED` | repeats the random choices of an earlier run |
+//! | `QUORATE_CLUSTER` | Path of a cluster file. Runs all tests on that existing cluster |
+//! | `QUORATE_JOBS` | Maximum number of concurrent tests, as in `quorate run --jobs` |
+//! | `QUORATE_SEED` | Random seed, to reproduce the machine selections of an earlier run |
 //!
-//! The variables of the command work too, such as `QUORATE_PROVIDER` and
+//! Variables of the `quorate` command also apply, such as `QUORATE_PROVIDER` and
 //! `QUORATE_KUBERNETES_VERSION`.
 
 #![allow(

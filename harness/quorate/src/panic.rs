@@ -1,4 +1,4 @@
-//! Turns a panic of the test's code into an error that knows its line.
+//! Converts a panic in the test's code into an [`Error`] with its source location.
 
 use std::cell::Cell;
 use std::panic;
@@ -12,7 +12,7 @@ use quorate_model::event::Verdict;
 use crate::error::{Error, Result};
 
 thread_local! {
-    /// The file, line and column of this thread's latest panic. Only a hook can learn them.
+    /// The file, line and column of this thread's latest panic, which only a panic hook can see.
     static LOCATION: Cell<Option<(String, u32, u32)>> = const { Cell::new(None) };
 }
 
@@ -39,14 +39,14 @@ pub(crate) async fn catch<T>(code: impl Future<Output = Result<T>>) -> Result<T>
 fn record_panic_locations() {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
-        let usual = panic::take_hook();
+        let previous_hook = panic::take_hook();
         panic::set_hook(Box::new(move |panic| {
             let location = panic
                 .location()
                 .map(|at| (at.file().to_owned(), at.line(), at.column()));
-            // The thread may be ending.
+            // The thread-local may already have been destroyed.
             let _ = LOCATION.try_with(|latest| latest.set(location));
-            usual(panic);
+            previous_hook(panic);
         }));
     });
 }
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_panic_becomes_an_error_with_its_line() {
+    async fn catch_converts_panic_to_error_with_line() {
         let line = line!() + 1;
         let error = catch::<()>(async { panic!("no widgets") }).await;
         let error = error.unwrap_err();

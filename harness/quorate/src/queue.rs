@@ -1,7 +1,8 @@
-//! Limits how many tests run at a time, also across processes, and tells the last test to remove
-//! the clusters.
+//! Limits the number of concurrent tests across processes, and lets the last test detect that it
+//! should remove the clusters.
 //!
-//! Both use lock files in the state directory. The kernel releases them even if a test is killed.
+//! Both rely on file locks in the state directory, which the kernel releases even if a test is
+//! killed.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -11,20 +12,21 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-/// How often a test looks whether it is its turn.
-const POLL: Duration = Duration::from_millis(100);
+/// How often a waiting test retries the locks.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The right to use a cluster, until this is dropped.
+/// A permit to use a cluster, which is released on drop.
 #[derive(Debug)]
 pub(crate) struct Turn {
     _locks: Vec<File>,
-    /// All tests that wait share a lock on it.
+    /// The file on which every waiting test holds a shared lock.
     waiting: File,
 }
 
 impl Turn {
-    /// Waits until fewer than `jobs` tests run. With one job, no other test starts during the turn.
-    /// Calls `on_wait` first, if the test has to wait. Returns `None` if it is cancelled meanwhile.
+    /// Waits until fewer than `jobs` tests are running. If `jobs` is 1, the permit is exclusive.
+    ///
+    /// Calls `on_wait` once if the test has to wait, and returns `None` if it is canceled first.
     pub(crate) async fn take(
         state: &Path,
         jobs: usize,
@@ -49,11 +51,11 @@ impl Turn {
             if let Some(on_wait) = on_wait.take() {
                 on_wait();
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Whether another test is waiting for its turn.
+    /// Returns true if another test is waiting for its turn.
     pub(crate) fn is_awaited(&self) -> io::Result<bool> {
         let is_last = is_acquired(self.waiting.try_lock())?;
         self.waiting.unlock()?;
@@ -61,7 +63,8 @@ impl Turn {
     }
 }
 
-/// A test that runs alone locks `turn.lock` exclusively. Others share it, and lock one slot each.
+/// Tries to acquire the locks for a test. A test that must run alone locks `turn.lock` exclusively.
+/// Other tests share that lock, and each also locks one slot.
 fn try_start(state: &Path, jobs: usize) -> io::Result<Option<Vec<File>>> {
     let turn = open(state, "turn.lock")?;
     if jobs == 1 {
@@ -102,7 +105,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn tests_take_turns_and_the_last_one_knows_it() {
+    async fn take_serializes_tests_and_detects_waiters() {
         let state = tempfile::tempdir().unwrap();
         let cancel = CancellationToken::new();
         let take = || Turn::take(state.path(), 1, &cancel, || {});
@@ -123,19 +126,22 @@ mod tests {
         let _second = start(2).unwrap();
         assert!(start(2).is_none());
         drop(first);
-        assert!(start(1).is_none(), "a test that must run alone has company");
+        assert!(
+            start(1).is_none(),
+            "an exclusive test started next to another test"
+        );
         assert!(start(2).is_some());
     }
 
     #[test]
-    fn try_start_admits_nobody_next_to_a_test_that_runs_alone() {
+    fn try_start_blocks_while_exclusive_test_runs() {
         let state = tempfile::tempdir().unwrap();
         let _alone = try_start(state.path(), 1).unwrap().unwrap();
         assert!(try_start(state.path(), 4).unwrap().is_none());
     }
 
     #[tokio::test]
-    async fn a_cancelled_test_no_longer_waits() {
+    async fn take_stops_waiting_when_canceled() {
         let state = tempfile::tempdir().unwrap();
         let cancel = CancellationToken::new();
         let first = Turn::take(state.path(), 1, &cancel, || {})

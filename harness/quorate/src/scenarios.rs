@@ -1,4 +1,4 @@
-//! Scenario files as tests.
+//! Runs YAML scenario files as Rust tests.
 
 use std::path::Path;
 
@@ -8,11 +8,11 @@ use crate::environment::Environment;
 use crate::error::Result;
 use crate::job::Job;
 
-/// Runs a scenario file as a test, in turn with all other tests.
+/// Runs a scenario file as a test. It shares clusters with the other tests.
 ///
-/// `file` is a path relative to your package, or the name of a scenario that ships with Quorate.
-/// If your package has the file `baselines/NAME.yaml`, the scenario runs several times on new
-/// clusters, and the test also fails if failover has got slower.
+/// `file` is a path relative to your package, or the name of a built-in scenario. If your package
+/// contains `baselines/NAME.yaml`, the scenario runs several times on new clusters, and the test
+/// also fails if the results regress against that baseline.
 ///
 /// ```no_run
 /// # async fn test() -> quorate::Result {
@@ -21,7 +21,7 @@ use crate::job::Job;
 /// ```
 ///
 /// # Errors
-/// The verdict and its reason, unless the scenario has passed.
+/// Returns the verdict and its reason if the scenario does not pass.
 pub async fn scenario(file: impl AsRef<Path>) -> Result {
     let file = file.as_ref();
     let environment = Environment::read()?;
@@ -36,11 +36,11 @@ fn name_of(file: &Path) -> String {
     file.file_stem().unwrap_or_default().display().to_string()
 }
 
-/// Runs every `*.yaml` in a directory as a test of its own, with [`scenario`]. Needs the feature
-/// `scenarios`.
+/// Runs each YAML file in `directory` as a separate test, using [`scenario`]. Requires the Cargo
+/// feature `scenarios`.
 ///
-/// It is the whole `main` of a test with `harness = false` in `Cargo.toml`. `directory` is relative to
-/// your package. If it has no scenario, a test fails.
+/// Call this from the `main` function of a test target that has `harness = false` in `Cargo.toml`.
+/// `directory` is relative to your package. A directory without scenarios produces a failing test.
 ///
 /// ```no_run
 /// fn main() -> std::process::ExitCode {
@@ -56,7 +56,7 @@ pub fn scenarios(directory: impl AsRef<Path>) -> std::process::ExitCode {
     let mut files: Vec<_> = entries.map(|entry| entry.path()).collect();
     files.retain(|file| {
         file.extension()
-            .is_some_and(|it| it == "yaml" || it == "yml")
+            .is_some_and(|extension| extension == "yaml" || extension == "yml")
     });
     files.sort();
 
@@ -68,7 +68,7 @@ pub fn scenarios(directory: impl AsRef<Path>) -> std::process::ExitCode {
         }));
     }
     if trials.is_empty() {
-        let problem = format!("there is no scenario in {}", directory.display());
+        let problem = format!("no scenarios found in {}", directory.display());
         trials.push(Trial::test("scenarios", || Err(problem.into())));
     }
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()

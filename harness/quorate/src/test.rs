@@ -1,4 +1,4 @@
-//! A failover test in Rust: what it declares, and how its code runs next to the engine.
+//! [`Test`], the builder for a failover test, and the code that connects a test to the engine.
 
 use std::panic::Location;
 use std::path::PathBuf;
@@ -15,12 +15,12 @@ use crate::error::Result;
 use crate::job::Job;
 use crate::{job, panic};
 
-/// Begins a failover test on a cluster with this topology.
+/// Creates a failover test for a cluster with the given topology.
 ///
-/// `topology` is the name of one that ships with Quorate, such as `stacked-3` or
-/// `stacked-3-workers`, or the path of your own file, relative to your package.
+/// `topology` is the name of a built-in topology, such as `stacked-3` or `stacked-3-workers`, or
+/// the path of a topology file relative to your package.
 ///
-/// The [front page](crate) has an example.
+/// See the [crate documentation](crate) for an example.
 #[track_caller]
 pub fn test(topology: &str) -> Test {
     let declaration = TestDeclaration {
@@ -40,7 +40,7 @@ pub fn test(topology: &str) -> Test {
     }
 }
 
-/// A failover test that has not run yet. [`test()`] creates one.
+/// A builder for a failover test, created by [`test()`].
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -66,10 +66,10 @@ pub struct Test {
 }
 
 impl Test {
-    /// Adds a limit or a check that must hold from the first step to the end.
+    /// Adds an invariant: a threshold or a check that must hold from the first step to the end.
     ///
-    /// If it is about an application that the test creates, leave out its
-    /// [start-up](crate::Except::start_up).
+    /// If the invariant covers an application that the test itself creates, exclude the
+    /// application's [start-up](crate::Except::start_up).
     #[track_caller]
     pub fn always(mut self, invariant: impl Into<Invariant>) -> Self {
         self.declaration
@@ -78,25 +78,26 @@ impl Test {
         self
     }
 
-    /// Installs a manifest, a Kustomize directory or a Helm chart before the test begins, and waits until
-    /// it is ready. Quorate removes it at the end, from your own cluster too.
+    /// Installs a manifest, a Kustomize directory or a Helm chart before the test begins, and waits
+    /// until it is ready. Quorate removes the workload at the end, even on an existing cluster.
     ///
-    /// `path` is relative to your package. Several calls install their parts in order.
+    /// `path` is relative to your package. Multiple workloads are installed in the order of the
+    /// calls.
     #[track_caller]
     pub fn workload(mut self, path: &str) -> Self {
         self.declaration.workload.push(Written::here(path));
         self
     }
 
-    /// Gives the machines an image that no registry has: its name in Docker on this host, or the
-    /// path of an archive, relative to your package.
+    /// Loads a local image into the machines. `image` is the name of an image in the host's Docker
+    /// daemon, or the path of an archive relative to your package.
     #[track_caller]
     pub fn image(mut self, image: &str) -> Self {
         self.declaration.images.push(Written::here(image));
         self
     }
 
-    /// Adds clients that write to an application during the whole test. They start when the
+    /// Adds clients that write to an application throughout the test. They start once the
     /// [workload](Self::workload) is ready. Invariants and checks refer to them by `name`.
     ///
     /// ```no_run
@@ -115,10 +116,10 @@ impl Test {
         self
     }
 
-    /// Announces a fault that you inject later. Disk faults such as [`Fault::fill_disk`] need this,
-    /// because etcd must get its own disk when the cluster is built.
+    /// Declares a fault that the test injects later. Disk faults such as [`Fault::fill_disk`]
+    /// require this, because etcd must be given a separate disk when the cluster is built.
     ///
-    /// Other faults need this only if they [name a choice](quorate_steps::constructors::Target::named) that
+    /// Other faults require this only if they [name a selection](crate::Target::named) that
     /// [`always`](Self::always) or [`finally`](Self::finally) refers to.
     #[track_caller]
     pub fn prepare_for(mut self, fault: Fault) -> Self {
@@ -126,57 +127,57 @@ impl Test {
         self
     }
 
-    /// Announces an [upgrade](Procedure::upgrade) that you run later, so that the cluster starts
-    /// with the older version.
+    /// Declares an [upgrade](Procedure::upgrade) that the test runs later, so that the cluster is
+    /// built with the older version.
     #[track_caller]
     pub fn prepare_upgrade(mut self, upgrade: Procedure<kind::Upgrade>) -> Self {
         self.declaration.announced.push(Written::here(upgrade));
         self
     }
 
-    /// Adds a command that runs at the end, after all faults were reverted. It runs even if the
-    /// test has failed or was interrupted.
+    /// Adds a cleanup command, which runs after all faults have been reverted, even if the test
+    /// failed or was interrupted.
     #[track_caller]
     pub fn finally(mut self, command: Procedure<kind::Command>) -> Self {
         self.declaration.finally.push(Written::here(command));
         self
     }
 
-    /// Keeps the cluster busy while the test runs.
+    /// Generates background load while the test runs.
     #[track_caller]
     pub fn load(mut self, load: Load) -> Self {
         self.declaration.load = Some(Written::here(load));
         self
     }
 
-    /// Builds a cluster for this test alone, and removes it afterwards. On your own cluster, this
-    /// has no effect.
+    /// Builds a dedicated cluster for this test, and removes it afterward. Has no effect on an
+    /// existing cluster.
     pub fn fresh(mut self) -> Self {
         self.is_fresh = true;
         self
     }
 
-    /// Runs on your own cluster, described in the file that `quorate attach` has written. The
-    /// topology then says only how many machines the test needs.
+    /// Runs the test on an existing cluster, described by a cluster file from `quorate attach`. The
+    /// topology then only specifies how many machines the test needs.
     ///
-    /// `QUORATE_CLUSTER` does the same for all other tests.
+    /// For tests that do not call this method, set `QUORATE_CLUSTER` instead.
     pub fn on_cluster(mut self, file: impl Into<PathBuf>) -> Self {
         self.cluster_file = Some(file.into());
         self
     }
 
-    /// Waits for its turn, gets a healthy cluster, and runs your code on it. Needs a tokio runtime.
+    /// Waits for a healthy cluster, then runs `code` against it. Requires a Tokio runtime.
     ///
-    /// The test passes if the code returns `Ok`, all its steps have passed, and all invariants have
-    /// held. If no fault is active at the end, the cluster must also be healthy again.
+    /// The test passes if `code` returns `Ok`, all steps pass, and all invariants hold. If no fault
+    /// is active at the end, the cluster must also become healthy again.
     ///
-    /// Quorate stops your code as soon as the verdict is clear. Then it reverts all faults and
-    /// writes the report. It does the same after a panic, after SIGINT or SIGTERM, and if you drop
-    /// this future, which then blocks until that is done.
+    /// As soon as the verdict is known, Quorate stops `code`, reverts all faults and writes the
+    /// report. The same cleanup runs after a panic, SIGINT or SIGTERM. Dropping this future also
+    /// triggers the cleanup, and blocks until it is done.
     ///
     /// # Errors
-    /// The verdict and its reason, unless the test has passed. A panic of your code is returned as
-    /// an error too.
+    /// Returns the verdict and its reason if the test does not pass. A panic in `code` is also
+    /// returned as an error.
     pub async fn run<C: AsyncFnOnce(Cluster) -> Result>(self, code: C) -> Result {
         let mut environment = Environment::read()?;
         environment.load.cluster = self.cluster_file.or(environment.load.cluster);
@@ -199,7 +200,7 @@ impl Test {
     }
 }
 
-/// Runs the code of the test that begins `at`, and tells the engine how it has ended.
+/// Runs the test's code and reports its outcome to the engine. `at` is where the test is declared.
 async fn drive(
     code: impl AsyncFnOnce(Cluster) -> Result,
     ready: Ready,
@@ -212,7 +213,7 @@ async fn drive(
         () = requests.closed() => return Ok(()),
         ended = panic::catch(job::as_test_code(async { code(cluster).await })) => ended,
     };
-    // If the run has just ended, its verdict stands.
+    // The send fails if the run has just ended, in which case its verdict stands.
     let _ = requests.send(match ended {
         Ok(()) => TestRequest::Pass,
         Err(error) => error.into_request(at),
@@ -220,7 +221,7 @@ async fn drive(
     Ok(())
 }
 
-/// The name of the test that runs the closure `C`.
+/// Returns the name of the test function that contains the closure `C`.
 fn name_of_test<C>() -> String {
     // The test runner names a thread after its test, unless it uses the main thread.
     if let Some(name) = std::thread::current().name().filter(|name| *name != "main") {

@@ -1,4 +1,5 @@
-//! `clients`: who writes to the user's applications while the steps run.
+//! The `clients` section of a scenario, which declares clients that write to the user's
+//! applications throughout the run. The clients themselves are in `quorate_observers::client`.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -22,7 +23,8 @@ use crate::check::clients::decode_from;
 use crate::constructors;
 
 const MAX_APPLICATIONS: usize = 10;
-/// The longest name that fits into the name of a table, with the id of the run.
+/// The maximum length of an application name. It must fit into a table name together with the run
+/// ID.
 const MAX_NAME_LENGTH: usize = 30;
 const SENTINEL_PORT: u16 = 26379;
 const MAX_WRITES: u32 = 1000;
@@ -31,33 +33,34 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
 const ADDRESS: Field = Field::optional(
     "address: kv.default.svc:7000",
-    "Host and port of the application. The client finds them in `$HOST` and `$PORT`",
+    "Host and port of the application, passed to the client as `$HOST` and `$PORT`",
     text_schema,
 );
 const COMMON: [Field; 5] = [
     Field::optional(
         "read-address: db-ro.default.svc:5432",
-        "Host and port of the reads for `staleness-below`. Default: those of the writes",
+        "Host and port to read from for `staleness-below`. Default: the address used for writes",
         text_schema,
     ),
     Field::optional(
         "from: workers",
-        "Nodes that have a client each. Default: this host has one",
+        "Nodes that each run a client. Default: one client on the host",
         target::schema,
     ),
     Field::optional(
         "password: { secret: db-app }",
-        "Secret with the password. Your own client finds it in `$PASSWORD`",
+        "Secret that contains the password. A custom client receives it as `$PASSWORD`",
         || PASSWORD.schema(),
     ),
     Field::optional(
         "rate: 200",
-        "The most writes that each client sends in a second. Default: 4",
+        "Maximum writes per second for each client. Default: 4",
         || number_schema(1, MAX_WRITES),
     ),
     Field::optional(
         "timeout: 30s",
-        "Time after which a write counts as unknown, and the client starts again. Default: 10s",
+        "Write timeout. When it expires, the outcome of the write is unknown and the client \
+         restarts. Default: 10s",
         duration::schema,
     ),
 ];
@@ -67,12 +70,12 @@ static PASSWORD: Table = Table {
     fields: &[
         Field::required(
             "secret: db-app",
-            "Name of the Secret, after its namespace and a slash unless that is `default`",
+            "Name of the Secret. Outside the `default` namespace, write `NAMESPACE/NAME`",
             name::object_schema,
         ),
         Field::optional(
             "key: redis-password",
-            "Its key with the password. Default: password",
+            "Key of the password within the Secret. Default: `password`",
             text_schema,
         ),
     ],
@@ -86,17 +89,17 @@ static CLIENTS: LazyLock<TableUnion> = LazyLock::new(|| {
     );
     let redis = Field::required(
         "redis: redis://cache.default.svc",
-        "URL of a Redis or Valkey",
+        "URL of a Redis or Valkey server",
         text_schema,
     );
     let sentinel = Field::optional(
         "sentinel: mymaster",
-        "Name of the primary, if the URL is that of Sentinel",
+        "Name of the primary to look up, if the URL points to Redis Sentinel",
         text_schema,
     );
     let command = Field::required(
         "command: ./client.py",
-        "Your own client, which runs on this host in the directory of the scenario",
+        "Command that starts a custom client. It runs on the host, in the scenario's directory",
         text_schema,
     );
     let kinds: [&[Field]; 3] = [&[postgres], &[redis, sentinel], &[command, ADDRESS]];
@@ -111,7 +114,7 @@ static CLIENTS: LazyLock<TableUnion> = LazyLock::new(|| {
     }
 });
 
-/// The schema of `clients`.
+/// Returns the JSON Schema of `clients`.
 pub fn schema() -> Json {
     json!({
         "type": "object",
@@ -120,7 +123,7 @@ pub fn schema() -> Json {
     })
 }
 
-/// Reads the clients of all applications, and tells `scope` about them.
+/// Decodes `clients`, and registers each application's clients in `scope`.
 pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option<Vec<ClientSpec>> {
     let Some(entries) = node.entries() else {
         let fix = format!("for example, write `db: {}`", CLIENTS.example);
@@ -133,11 +136,11 @@ pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option
         if entry.key.len() > MAX_NAME_LENGTH {
             let fix = format!("use at most {MAX_NAME_LENGTH} characters");
             problems
-                .error(&entry.place, "this name is too long")
+                .error(&entry.place, "the application name is too long")
                 .fix(fix);
         }
         if scope.clients.contains_key(&entry.key) {
-            let problem = format!("{} has clients already", quoted(&entry.key));
+            let problem = format!("clients are already defined for {}", quoted(&entry.key));
             problems
                 .error(&entry.place, problem)
                 .fix("choose another name");
@@ -160,9 +163,13 @@ fn decode_one(
     problems: &mut Problems,
 ) -> Option<ClientSpec> {
     let (key, fields) = CLIENTS.open(node, problems)?;
-    let from = fields.read("from", problems, |n, p| decode_from(n, scope, p));
+    let from = fields.read("from", problems, |node, problems| {
+        decode_from(node, scope, problems)
+    });
     let password = fields.read("password", problems, decode_password);
-    let rate = fields.read("rate", problems, |n, p| number(n, 1, MAX_WRITES, p));
+    let rate = fields.read("rate", problems, |node, problems| {
+        number(node, 1, MAX_WRITES, problems)
+    });
     let timeout = fields.read("timeout", problems, duration::decode);
     let (kind, address) = decode_kind(key, &fields, problems)?;
     let spec = ClientSpec {
@@ -226,7 +233,7 @@ fn decode_kind(
     let Some((mut database, address)) = Database::parse(protocol, value) else {
         let fix = format!("write `{example}`, with one host and no other settings");
         problems
-            .error(&node.place, "Quorate cannot use this URL")
+            .error(&node.place, "invalid or unsupported database URL")
             .fix(fix);
         return None;
     };
@@ -242,7 +249,7 @@ fn decode_address(node: &Node, problems: &mut Problems) -> Option<Address> {
         let uri = text
             .parse::<Uri>()
             .ok()
-            .filter(|it| it.scheme().is_none())?;
+            .filter(|uri| uri.scheme().is_none())?;
         Some(Address {
             host: uri.host()?.to_owned(),
             port: uri.port_u16()?,
@@ -259,8 +266,8 @@ fn decode_password(node: &Node, problems: &mut Problems) -> Option<SecretKey> {
             key.chars().all(is_allowed).then_some(key)
         })
     });
-    let secret = fields.read("secret", problems, |n, p| {
-        name::decode_object(n, "Secret", p)
+    let secret = fields.read("secret", problems, |node, problems| {
+        name::decode_object(node, "Secret", problems)
     })?;
     let (namespace, name) = secret
         .split_once('/')
@@ -272,19 +279,19 @@ fn decode_password(node: &Node, problems: &mut Problems) -> Option<SecretKey> {
     })
 }
 
-/// Why the clients cannot reach their application, and the fix.
+/// Returns an error message and a fix if the clients cannot reach their application.
 fn cannot_reach(
     spec: &ClientSpec,
     has_from: bool,
     scope: &Scope,
 ) -> Option<(String, &'static str)> {
     let Some(address) = &spec.address else {
-        let problem = "Quorate must know the address to connect from a node".to_owned();
+        let problem = "a custom client with `from` requires `address`".to_owned();
         let fix = "add `address: NAME.NAMESPACE.svc:PORT`, and connect to `$HOST` and `$PORT`";
         return has_from.then_some((problem, fix));
     };
     let host = quoted(&address.host);
-    let asks_sentinel = match &spec.kind {
+    let uses_sentinel = match &spec.kind {
         Kind::Database(database) if database.protocol == Protocol::Redis => {
             Some(database.sentinel.is_some())
         }
@@ -301,18 +308,18 @@ fn cannot_reach(
             format!("only nodes can reach {host}"),
             "add `from: workers`",
         ))
-    } else if asks_sentinel == Some(true) && !has_from {
+    } else if uses_sentinel == Some(true) && !has_from {
         Some((
-            "only nodes can reach the servers that Sentinel names".to_owned(),
+            "only nodes can reach the servers that Sentinel returns".to_owned(),
             "add `from: workers`",
         ))
-    } else if asks_sentinel == Some(false) && address.port == SENTINEL_PORT {
+    } else if uses_sentinel == Some(false) && address.port == SENTINEL_PORT {
         Some((
-            "this is the port of Sentinel, which takes no writes".to_owned(),
+            "this is the Sentinel port, which does not accept writes".to_owned(),
             "add the name of the primary, such as `sentinel: mymaster`",
         ))
     } else if scope.complete && !scope.is_existing_cluster && !is_inside {
-        // It could be the user's real database.
+        // Never write to what could be the user's production database.
         let fix = "write `NAME.NAMESPACE.svc` for a Service, or the name of a machine";
         Some((format!("{host} is not in the test cluster"), fix))
     } else {
@@ -320,9 +327,9 @@ fn cannot_reach(
     }
 }
 
-/// Reports a Service or a port that the workload does not have.
+/// Reports an address whose Service or port is missing from the workload.
 fn check_service(address: &Address, place: &Place, scope: &Scope, problems: &mut Problems) {
-    // A pod has ports that its Service does not list.
+    // A pod can listen on ports that its Service does not list.
     if let Some((namespace, name)) = address.service_of_pod() {
         let service = Object::core("Service", namespace, name);
         return check_exists(&service, place, scope, problems);
@@ -332,10 +339,10 @@ fn check_service(address: &Address, place: &Place, scope: &Scope, problems: &mut
     };
     let service = Object::core("Service", namespace, name);
     check_exists(&service, place, scope, problems);
-    let parts = scope.workload.iter().flat_map(|it| &it.parts);
+    let parts = scope.workload.iter().flat_map(|workload| &workload.parts);
     let all = parts
         .filter_map(WorkloadPart::manifest)
-        .flat_map(|it| &it.ports);
+        .flat_map(|manifest| &manifest.ports);
     let ports = Vec::from_iter(
         all.filter(|(of, _)| *of == service)
             .map(|(_, port)| port.to_string()),
@@ -350,12 +357,12 @@ fn check_service(address: &Address, place: &Place, scope: &Scope, problems: &mut
     }
 }
 
-/// Reports an object that will be missing when the clients start, as far as the manifests tell.
+/// Reports an object that the workload's manifests do not create.
 fn check_exists(object: &Object, place: &Place, scope: &Scope, problems: &mut Problems) {
     let Some(workload) = scope
         .workload
         .as_ref()
-        .filter(|it| !it.has_unknown_objects() && !scope.is_existing_cluster)
+        .filter(|workload| !workload.has_unknown_objects() && !scope.is_existing_cluster)
     else {
         return;
     };
@@ -366,17 +373,17 @@ fn check_exists(object: &Object, place: &Place, scope: &Scope, problems: &mut Pr
     }
     let problem = format!("the workload has no {} {}", object.kind, quoted(&name));
     let fix = did_you_mean(&name, known.iter().map(String::as_str));
-    // A pod with permissions may create it, and so may a person who uses the console.
+    // The object could still be created by a command, a pod with permissions, or a console user.
     let may_appear = scope.runs
         || workload
             .objects()
-            .any(|it| it.kind.ends_with("RoleBinding"));
+            .any(|object| object.kind.ends_with("RoleBinding"));
     if may_appear {
         problems.warning(place, problem)
     } else {
         problems.error(place, problem)
     }
-    .fix(fix.unwrap_or_else(|| "add a manifest that has it to `workload`".to_owned()));
+    .fix(fix.unwrap_or_else(|| "add a manifest that creates it to `workload`".to_owned()));
 }
 
 impl constructors::Clients {
@@ -392,79 +399,80 @@ impl constructors::Clients {
         self
     }
 
-    /// Clients of a PostgreSQL database in which the user may create a table. Needs the Cargo feature
-    /// `postgres`.
+    /// Creates clients for a PostgreSQL database. The database user must be allowed to create a
+    /// table. Requires the Cargo feature `postgres`.
     ///
     /// YAML: `postgres: postgres://app@master1:30432/app`
     pub fn postgres(url: &str) -> Self {
         Self::of(json!({ "postgres": url }))
     }
 
-    /// Clients of a Redis or Valkey. Needs the Cargo feature `redis`.
+    /// Creates clients for a Redis or Valkey server. Requires the Cargo feature `redis`.
     ///
     /// YAML: `redis: redis://master1:30379`
     pub fn redis(url: &str) -> Self {
         Self::of(json!({ "redis": url }))
     }
 
-    /// Clients on these nodes that ask the Sentinel at `url` for the primary with this name. Needs the
-    /// Cargo feature `redis`.
+    /// Creates a client on each of `nodes` that looks up `primary` through the Redis Sentinel at
+    /// `url`. Requires the Cargo feature `redis`.
     ///
     /// YAML: `{ redis: "redis://master1:26379", sentinel: mymaster, from: workers }`
     pub fn sentinel(url: &str, primary: &str, nodes: impl Into<constructors::Target>) -> Self {
         Self::redis(url).with("sentinel", primary).from(nodes)
     }
 
-    /// Your own program, which runs on this host and finds the application at `HOST:PORT`.
+    /// Creates clients that run a custom command on the host. `address` is the application's
+    /// `HOST:PORT`, and the command must connect to `$HOST` and `$PORT`.
     ///
     /// YAML: `{ command: cat, address: "master1:30700" }`
     pub fn command(command: &str, address: &str) -> Self {
         Self::of(json!({ "command": command, "address": address }))
     }
 
-    /// Your own [`Client`], for the application at `HOST:PORT`. It must connect to the endpoint that
-    /// it gets.
+    /// Creates clients from a custom [`Client`] implementation. `address` is the application's
+    /// `HOST:PORT`. Each client must connect to the [`Endpoint`] that is passed to `create`.
     pub fn new<C: Client>(
         address: &str,
         create: impl Fn(Endpoint) -> C + Send + Sync + 'static,
     ) -> Self {
-        // The factory takes the place of this command when the settings have been read.
+        // The command is a placeholder, which the factory replaces after decoding.
         Self {
             factory: Some(Factory::new(create)),
             ..Self::command("true", address)
         }
     }
 
-    /// Gives each of these nodes a client. By default, this host has one.
+    /// Runs one client on each of these nodes. The default is a single client on the host.
     ///
     /// YAML: `{ redis: "redis://cache.default.svc", from: workers }`
     pub fn from(self, nodes: impl Into<constructors::Target>) -> Self {
         self.with("from", nodes.into())
     }
 
-    /// Reads from this `HOST:PORT` during the steps, for a limit on staleness.
+    /// Sets the `HOST:PORT` to read from for a staleness threshold, such as a read replica.
     ///
     /// YAML: `{ redis: "redis://master1", read-address: "master2:6379" }`
     pub fn read_address(self, address: &str) -> Self {
         self.with("read-address", address)
     }
 
-    /// Takes the password from a key of a Secret. Write `NAMESPACE/NAME` for one outside the
-    /// `default` namespace.
+    /// Reads the password from `key` in a Secret. Outside the `default` namespace, write the
+    /// Secret's name as `NAMESPACE/NAME`.
     ///
     /// YAML: `{ redis: "redis://master1", password: { secret: cache, key: password } }`
     pub fn password_from(self, secret: &str, key: &str) -> Self {
         self.with("password", json!({ "secret": secret, "key": key }))
     }
 
-    /// Lets each client send up to this many writes a second, from 1 to 1000. The default is 4.
+    /// Sets the maximum write rate of each client, from 1 to 1000 per second. The default is 4.
     ///
     /// YAML: `{ redis: "redis://master1", rate: 200 }`
     pub fn rate(self, rate: constructors::Rate) -> Self {
         self.with("rate", rate)
     }
 
-    /// After this time, a write counts as unknown. The default is 10 s.
+    /// Sets the write timeout, after which the outcome of a write is unknown. The default is 10 s.
     ///
     /// YAML: `{ redis: "redis://master1", timeout: 30s }`
     pub fn timeout(self, timeout: Duration) -> Self {

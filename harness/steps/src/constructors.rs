@@ -1,13 +1,11 @@
-//! The scenario language as Rust values.
+//! The scenario language as typed Rust values, which the `quorate` library re-exports.
 //!
-//! A Rust test writes the same language as a scenario file, one step at a time. Each type here
-//! serializes as what the file would say, and the decoders of files validate it. So a value that is
-//! out of range is an error when a test uses it, not when it is created.
+//! Each type serializes to the YAML that a scenario file would contain, and is validated by the
+//! same decoders. An out-of-range value is therefore reported when a test uses it, not when it is
+//! constructed.
 //!
-//! A type has only the methods that make sense for it. The constructors are beside the decoders,
-//! in the file of each fault, check and step.
-//!
-//! The library exports all public types of this module, and `Service`.
+//! This module defines the types. Their constructors are next to the corresponding decoders, in the
+//! module of each fault, check and step.
 
 mod clients;
 pub mod kind;
@@ -27,10 +25,10 @@ use serde::{Serialize, Serializer};
 use serde_json::{Value as Json, json};
 pub use units::{Bandwidth, Percentage, Rate, Size};
 
-/// The machines that a fault, a check or a procedure is about: names, a group, or a choice.
+/// The machines that a fault, check or procedure applies to: names, a group, or a selector.
 ///
-/// Strings and lists of strings convert into it. Choices are made when the step runs, among
-/// machines without active faults.
+/// Strings and lists of strings convert into a `Target`. A selector such as [`Target::OneMaster`]
+/// is resolved when its step runs, among the machines without active faults.
 ///
 /// ```
 /// # use quorate_steps::constructors as quorate;
@@ -39,13 +37,13 @@ pub use units::{Bandwidth, Percentage, Rate, Size};
 /// let one = Fault::reboot("master2");
 /// let two = Fault::reboot(["master1", "master2"]);
 /// let group = Fault::reboot(Target::Workers);
-/// let choice = Fault::kill(Target::EtcdLeader.named("old-leader"));
+/// let selected = Fault::kill(Target::EtcdLeader.named("old-leader"));
 /// let same_machine = Fault::start("old-leader");
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Target {
-    /// A machine, or an earlier choice that was [named](Self::named): `master2`.
+    /// One machine, or an earlier [named](Self::named) selection: `master2`.
     Name(String),
     /// These machines: `[master1, master2]`.
     List(Vec<String>),
@@ -57,14 +55,13 @@ pub enum Target {
     Nodes,
     /// All machines with an etcd member: `etcd`.
     Etcd,
-    /// All machines, including the balancer: `machines`.
+    /// All machines, including load balancers: `machines`.
     Machines,
-    /// The balancer, whatever its name is: `balancer`.
+    /// The load balancer, regardless of its name: `balancer`.
     Balancer,
     /// A random master: `one-master`.
     OneMaster,
-    /// The masters in turn. The first step gets the first one, the next step the second:
-    /// `next-master`.
+    /// The masters in rotation, advancing by one with each step: `next-master`.
     NextMaster,
     /// A random worker: `one-worker`.
     OneWorker,
@@ -78,68 +75,69 @@ pub enum Target {
     EtcdLeader,
     /// A random machine with an etcd member that is not the leader: `not-etcd-leader`.
     NotEtcdLeader,
-    /// The master whose controller manager holds the lease: `controller-manager-leader`.
+    /// The master whose controller manager is the leader: `controller-manager-leader`.
     ControllerManagerLeader,
-    /// The master whose scheduler holds the lease: `scheduler-leader`.
+    /// The master whose scheduler is the leader: `scheduler-leader`.
     SchedulerLeader,
-    /// The node with the most pods of the cluster's DNS, usually a master: `dns-master`.
+    /// The node with the most cluster DNS pods, usually a master: `dns-master`.
     DnsMaster,
-    /// The balancer or master that has the virtual address: `vip-holder`.
+    /// The load balancer or master that holds the virtual IP: `vip-holder`.
     VipHolder,
-    /// The nodes of the running pods with some labels: `node-of app=db`. See [`Self::node_of`].
+    /// The nodes that run matching pods: `node-of app=db`. See [`Self::node_of`].
     NodeOf(String),
-    /// The node of the holder of a Lease: `holder-of my-lease`. See [`Self::holder_of`].
+    /// The node that runs a Lease's holder: `holder-of my-lease`. See [`Self::holder_of`].
     HolderOf(String),
-    /// The nodes of a group that have some labels: `workers with zone=a`. See [`Self::with`].
+    /// The nodes of a group that have the given labels: `workers with zone=a`. See [`Self::with`].
     With(Box<Target>, String),
-    /// A group without a machine or a choice: `workers except primary`. See [`Self::except`].
+    /// A group minus a machine or selection: `workers except primary`. See [`Self::except`].
     Except(Box<Target>, Box<Target>),
-    /// The machines of the latest choice: `chosen`.
+    /// The machines of the latest selection: `chosen`.
     Chosen,
-    /// A choice with a name for later steps: `one-master as first`. See [`Self::named`].
+    /// A selector whose result is named: `one-master as first`. See [`Self::named`].
     As(Box<Target>, String),
 }
 
 impl Target {
-    /// The worker with the most pods of a Deployment, StatefulSet or DaemonSet. Write
-    /// `NAMESPACE/NAME` for one outside the `default` namespace.
+    /// Selects the worker with the most pods of a Deployment, StatefulSet or DaemonSet. Outside the
+    /// `default` namespace, write the name as `NAMESPACE/NAME`.
     ///
     /// YAML: `worker-of web`
     pub fn worker_of(workload: impl Into<String>) -> Self {
         Self::WorkerOf(workload.into())
     }
 
-    /// The nodes of all running pods that a label selector matches. Add ` in NAMESPACE` if pods in
-    /// several namespaces have these labels.
+    /// Selects the nodes of all running pods that match a label selector. Append ` in NAMESPACE` if
+    /// pods in several namespaces match.
     ///
     /// YAML: `node-of app=db`
     pub fn node_of(selector: impl Into<String>) -> Self {
         Self::NodeOf(selector.into())
     }
 
-    /// The node of the holder of a Lease. Write `NAMESPACE/NAME` for one outside the `default`
-    /// namespace.
+    /// Selects the node that runs the holder of a Lease. Outside the `default` namespace, write the
+    /// name as `NAMESPACE/NAME`.
     ///
     /// YAML: `holder-of operators/my-lease`
     pub fn holder_of(lease: impl Into<String>) -> Self {
         Self::HolderOf(lease.into())
     }
 
-    /// The nodes of what a Bash command on this host prints: names or addresses of pods or nodes.
+    /// Selects nodes from the output of a Bash command that runs on the host. The command must
+    /// print the names or addresses of pods or nodes.
     ///
     /// YAML: `node-of $(echo db-0)`
     pub fn node_of_output(command: &str) -> Self {
         Self::NodeOf(format!("$({command})"))
     }
 
-    /// The nodes of this group that have these labels in the topology or the cluster file, as in
+    /// Restricts this group to the nodes that have `labels` in the topology or cluster file, as in
     /// `workers with zone=a`.
     #[must_use]
     pub fn with(self, labels: impl Into<String>) -> Self {
         Self::With(Box::new(self), labels.into())
     }
 
-    /// This group without a machine or a choice.
+    /// Removes a machine or a selection from this group.
     ///
     /// YAML: `workers except primary`
     #[must_use]
@@ -147,7 +145,7 @@ impl Target {
         Self::Except(Box::new(self), Box::new(without.into()))
     }
 
-    /// Gives a choice a name. Later steps use the name to refer to the same machines.
+    /// Names the result of this selector, so that later steps can refer to the same machines.
     ///
     /// YAML: `one-master as first`
     #[must_use]
@@ -156,7 +154,7 @@ impl Target {
     }
 }
 
-/// Writes the target as a scenario file does.
+/// Formats the target in the syntax of scenario files.
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -185,7 +183,7 @@ impl fmt::Display for Target {
             Self::Except(group, without) => return write!(f, "{group} except {without}"),
             Self::With(group, labels) => return write!(f, "{group} with {labels}"),
             Self::Chosen => "chosen",
-            Self::As(choice, name) => return write!(f, "{choice} as {name}"),
+            Self::As(selector, name) => return write!(f, "{selector} as {name}"),
         })
     }
 }
@@ -194,7 +192,7 @@ impl Serialize for Target {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Self::List(names) => names.serialize(serializer),
-            word => serializer.collect_str(word),
+            keyword => serializer.collect_str(keyword),
         }
     }
 }
@@ -241,7 +239,7 @@ impl<T: AsRef<str>> From<&Vec<T>> for Target {
     }
 }
 
-/// Pods for a fault that spares the rest of their nodes.
+/// A set of pods, for a fault that affects only those pods instead of their whole nodes.
 ///
 /// ```
 /// # use quorate_steps::constructors as quorate;
@@ -258,8 +256,8 @@ pub struct Pods {
 }
 
 impl Pods {
-    /// The running pods that a label selector matches. Add ` in NAMESPACE` if pods in several
-    /// namespaces have these labels.
+    /// Selects the running pods that match a label selector. Append ` in NAMESPACE` if pods in
+    /// several namespaces match.
     pub fn with(selector: impl Into<String>) -> Self {
         Self {
             pods: selector.into(),
@@ -267,7 +265,7 @@ impl Pods {
         }
     }
 
-    /// Only those on these nodes.
+    /// Restricts the selection to the pods on these nodes.
     #[must_use]
     pub fn on(self, nodes: impl Into<Target>) -> Self {
         Self {
@@ -277,18 +275,18 @@ impl Pods {
     }
 }
 
-/// What a pause or a network fault acts on. [`Pods`] and every [`Target`] convert into it.
+/// The target of a pause or a network fault. [`Pods`] and every [`Target`] convert into this type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum MachinesOrPods {
     /// Whole machines.
     Machines(Target),
-    /// Only some pods.
+    /// Individual pods.
     Pods(Pods),
 }
 
 impl MachinesOrPods {
-    /// Adds its keys to the parameters of a step.
+    /// Merges this target into the parameters of a step.
     pub(crate) fn with(self, parameters: Json) -> Json {
         match self {
             Self::Machines(on) => merged(json!({ "on": on }), parameters),
@@ -309,8 +307,8 @@ impl From<Pods> for MachinesOrPods {
     }
 }
 
-/// The other side of a [partition](Fault::partition). Every [`Target`] converts
-/// into it. See [`Fault`] for an example.
+/// The other side of a [partition](Fault::partition). Every [`Target`] converts into this type. See
+/// [`Fault`] for an example.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -330,7 +328,7 @@ impl<T: Into<Target>> From<T> for Peers {
     }
 }
 
-/// Something that breaks on machines, or a step that reverts it.
+/// A fault to inject into machines or pods, or a step that reverts one.
 ///
 /// ```
 /// # mod quorate { pub use quorate_steps::constructors::*; pub use quorate_model::Service; }
@@ -348,31 +346,34 @@ impl<T: Into<Target>> From<T> for Peers {
 #[must_use = "a fault does nothing until it is injected"]
 pub struct Fault(pub(crate) Json);
 
-/// How [`Fault::slow`] slows down a network: a bandwidth limit, a delay, lost packets, or several
-/// of these. See [`Fault`] for an example.
+/// The network degradation for [`Fault::slow`]: a bandwidth limit, a delay, packet loss, or a
+/// combination. See [`Fault`] for an example.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[must_use]
 pub struct Slowdown(pub(crate) Json);
 
 named! {
-    /// A certificate of the control plane, by its file name. See [`Fault::expire`].
+    /// A control plane certificate, named after its file. See [`Fault::expire`].
     pub enum Certificate {
-        /// Of the API server for its clients.
+        /// The API server's serving certificate.
         Apiserver = "apiserver",
-        /// Of the API server for etcd.
+        /// The API server's client certificate for etcd.
         ApiserverEtcdClient = "apiserver-etcd-client",
-        /// Of the API server for kubelets.
+        /// The API server's client certificate for kubelets.
         ApiserverKubeletClient = "apiserver-kubelet-client",
-        /// Of etcd for its clients.
+        /// etcd's serving certificate.
         EtcdServer = "etcd-server",
-        /// Of etcd for other members.
+        /// etcd's certificate for peer connections.
         EtcdPeer = "etcd-peer",
     }
 }
 
-/// A statement about the cluster. It is true or false, or nobody can tell.
+/// A statement about the cluster that evaluates to true, false or unknown.
 ///
-/// `!check` is true if the check is false. If nobody can tell, neither is true.
+/// The result is unknown if Quorate has no current observations, for example of node status while
+/// the API is down.
+///
+/// `!check` negates a check. The negation of an unknown result is also unknown.
 ///
 /// ```
 /// # use quorate_steps::constructors as quorate;
@@ -392,7 +393,7 @@ impl Not for Check {
     type Output = Self;
 
     fn not(mut self) -> Self {
-        // The language has no `not` within `not`.
+        // The scenario language does not allow nested `not`.
         match self.0.get_mut("not") {
             Some(check) => Self(check.take()),
             None => Self(json!({ "not": self.0 })),
@@ -400,15 +401,15 @@ impl Not for Check {
     }
 }
 
-/// Something that must hold from the first step to the end. Every [`Threshold`] and [`Check`] converts
-/// into it.
+/// A condition that must hold from the first step to the end of the test. Every [`Threshold`] and
+/// [`Check`] converts into this type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[must_use = "an invariant does nothing until it is added to a test"]
 pub struct Invariant(pub(crate) Json);
 
 impl Invariant {
-    /// Says that the invariant is violated because of the open bug at this link. The test then
-    /// passes if it fails just here, and fails if the invariant holds.
+    /// Marks the invariant as expected to fail because of the open bug at `link`. The test then
+    /// passes if this is its only failure, and fails if the invariant holds.
     ///
     /// In a scenario file, this is `known-failure`.
     pub fn known_failure(mut self, link: &str) -> Self {
@@ -417,8 +418,8 @@ impl Invariant {
     }
 }
 
-/// A limit that must hold from the first step to the end. [`Requests`], [`Writes`], [`Watch`] and
-/// [`Containers`] create one.
+/// A threshold or guarantee that must hold from the first step to the end of the test. Create one
+/// with [`Requests`], [`Writes`], [`Watch`] or [`Containers`].
 ///
 /// ```
 /// # use quorate_steps::constructors as quorate;
@@ -428,23 +429,23 @@ impl Invariant {
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(transparent, bound = "")]
-#[must_use = "a limit does nothing until it is added to a test"]
+#[must_use = "a threshold does nothing until it is added to a test"]
 pub struct Threshold<K = kind::Clients>(pub(crate) Json, PhantomData<K>);
 
 impl<K> Threshold<K> {
-    /// The same as [`Invariant::known_failure`].
+    /// Marks the threshold as expected to fail. See [`Invariant::known_failure`].
     pub fn known_failure(self, link: &str) -> Self {
         Self(Invariant::from(self).known_failure(link).0, PhantomData)
     }
 }
 
 impl<K> From<Threshold<K>> for Invariant {
-    fn from(limit: Threshold<K>) -> Self {
-        Self(limit.0)
+    fn from(threshold: Threshold<K>) -> Self {
+        Self(threshold.0)
     }
 }
 
-/// The check must be true all the time. Checks that refer to a step, such as
+/// Requires the check to be true throughout the test. Checks that refer to a step, such as
 /// [`Check::api_balanced`], cannot be invariants.
 impl From<Check> for Invariant {
     fn from(check: Check) -> Self {
@@ -452,7 +453,7 @@ impl From<Check> for Invariant {
     }
 }
 
-/// The clients or the time that a limit leaves out. In a scenario file, this is `except`.
+/// Clients or periods to exclude from a [`Threshold`]. In a scenario file, this is `except`.
 ///
 /// ```
 /// # use quorate_steps::constructors as quorate;
@@ -468,7 +469,7 @@ impl From<Check> for Invariant {
 #[must_use]
 pub struct Except(pub(crate) Json);
 
-/// A command of yours or an upgrade of Kubernetes. It runs while Quorate observes the cluster.
+/// A command or a Kubernetes upgrade, which runs as a step while Quorate observes the cluster.
 ///
 /// ```
 /// # use quorate_steps::constructors as quorate;
@@ -486,7 +487,7 @@ pub struct Except(pub(crate) Json);
 #[serde(transparent, bound = "")]
 pub struct Procedure<K>(pub(crate) Json, pub(crate) PhantomData<K>);
 
-/// What keeps the cluster busy during a test. By default, a cluster is almost idle.
+/// Background load for a test. Without it, the cluster is almost idle.
 ///
 /// ```
 /// # use quorate_steps::constructors as quorate;
@@ -498,7 +499,7 @@ pub struct Procedure<K>(pub(crate) Json, pub(crate) PhantomData<K>);
 #[must_use]
 pub struct Load(pub(crate) Json);
 
-/// The clients of one application. They write numbers to it during the whole test, and read them
+/// The clients of one application. They write numbered values throughout the test, and read them
 /// back at the end.
 ///
 /// ```
@@ -515,22 +516,23 @@ pub struct Load(pub(crate) Json);
 #[must_use = "clients do nothing until they are added to a test"]
 pub struct Clients {
     pub(crate) settings: Json,
-    /// Present if they are written in Rust.
+    /// Creates the clients, if they are implemented in Rust.
     #[serde(skip)]
     pub(crate) factory: Option<Factory>,
 }
 
-/// What a scenario file would say for a check.
+/// Returns a check in the form that a scenario file would contain.
 pub fn json_of(check: Check) -> Json {
     check.0
 }
 
-/// What creates these clients, if they are written in Rust. A method would be part of the library.
+/// Returns the factory of clients that are implemented in Rust. This is a free function so that it
+/// stays out of the library's public API.
 pub fn factory_of(clients: Clients) -> Option<Factory> {
     clients.factory
 }
 
-/// Adds the keys of the second mapping to the first. It replaces keys that both have.
+/// Merges `more` into `mapping`, overwriting keys that exist in both.
 pub fn merged(mut mapping: Json, more: Json) -> Json {
     if let (Json::Object(mapping), Json::Object(more)) = (&mut mapping, more) {
         mapping.extend(more);
@@ -538,9 +540,12 @@ pub fn merged(mut mapping: Json, more: Json) -> Json {
     mapping
 }
 
-/// Sets a parameter in a mapping with one key, such as `within` in `run: { command: make }`.
+/// Sets a parameter of a single-key mapping, such as `within` in `run: { command: make }`.
 pub(crate) fn with_parameter(mut step: Json, key: &str, value: impl Serialize) -> Json {
-    if let Some(parameters) = step.as_object_mut().and_then(|it| it.values_mut().next()) {
+    if let Some(parameters) = step
+        .as_object_mut()
+        .and_then(|mapping| mapping.values_mut().next())
+    {
         parameters[key] = json!(value);
     }
     step

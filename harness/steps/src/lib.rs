@@ -1,8 +1,10 @@
-//! What a scenario can do and ask: each [`fault`], each [`check`], commands, upgrades and load.
+//! The building blocks of scenarios: [`fault`]s, [`check`]s, commands, upgrades, clients and load.
 //!
-//! Each of them keeps its syntax, its constructors for Rust and its behavior in one file.
+//! Each one lives in a single module with its YAML syntax, its Rust constructors and its behavior.
+//! The engine decodes and runs steps through the registries in [`fault`] and [`check`].
 //!
-//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
+//! This crate is internal to Quorate and has no stable API. To write tests, use the `quorate`
+//! crate.
 
 #![allow(
     rustdoc::private_intra_doc_links,

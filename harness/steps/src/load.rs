@@ -1,4 +1,4 @@
-//! `load`: what keeps the cluster busy while the steps run.
+//! The `load` section of a scenario, which generates background load while the steps run.
 
 use std::fmt;
 
@@ -7,10 +7,10 @@ use serde_json::json;
 
 use crate::constructors;
 
-/// What keeps a cluster busy while the steps run.
+/// The background load of a scenario.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Load {
-    /// Writes per second through the balancer.
+    /// Writes per second to the API, through the load balancer.
     pub writes: Option<u32>,
 }
 
@@ -23,30 +23,31 @@ impl fmt::Display for Load {
     }
 }
 
-/// The keys of `load`.
+/// The fields of `load`.
 pub static LOAD: Table = Table {
     what: "`load`",
     fields: &[Field::optional(
         "writes: 200",
-        "Writes to the API per second, through the balancer, besides the four that Quorate checks. At most 100 on your own cluster",
+        "Background writes per second to the API, through the load balancer, in addition to the \
+         four that Quorate verifies. At most 100 on an existing cluster",
         || number_schema(1, 2000),
     )],
 };
 
-/// Reads `load`.
+/// Decodes `load`.
 pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Load> {
     let fields = LOAD.open(node, problems)?;
-    // etcd keeps the earlier values for some minutes, so many writes make its database grow.
-    let most = if scope.is_existing_cluster { 100 } else { 2000 };
+    // etcd keeps old revisions for several minutes, so a high write rate grows its database.
+    let max = if scope.is_existing_cluster { 100 } else { 2000 };
     let writes = fields.read("writes", problems, |node, problems| {
-        number(node, 1, most, problems)
+        number(node, 1, max, problems)
     });
     Some(Load { writes })
 }
 
 impl constructors::Load {
-    /// Sends 1 to 2000 writes a second to the API, besides the four that Quorate checks. On your
-    /// own cluster, the limit is 100.
+    /// Sends background writes to the API, in addition to the four per second that Quorate
+    /// verifies. The rate is 1 to 2000 per second, or at most 100 on an existing cluster.
     ///
     /// YAML: `writes: 200`
     pub fn writes(rate: constructors::Rate) -> Self {

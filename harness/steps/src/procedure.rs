@@ -1,4 +1,5 @@
-//! `run`: a procedure of the user's, such as a script that replaces a machine.
+//! The `run` step, which executes a user's procedure, such as a script that replaces a machine.
+//! This module decodes the step, and the engine executes it.
 
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -16,48 +17,48 @@ use serde_json::json;
 use crate::constructors;
 use crate::constructors::kind;
 
-/// The time limit of a step without `within`.
-const DEFAULT_LIMIT: Duration = Duration::from_secs(600);
+/// The timeout of a step that has no `within`.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// A command of the user's that runs while the cluster is observed.
+/// A command that runs as a step while Quorate observes the cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Procedure {
-    /// The command, for a shell.
+    /// The Bash script.
     pub command: String,
-    /// The machines that it runs on, or `None` for this host.
+    /// The machines to run on. `None` means the host.
     pub on: Option<Target>,
-    /// Whether it runs on all of them at the same time.
+    /// Whether to run on all machines concurrently.
     pub parallel: bool,
-    /// The text of the error that it must end with.
+    /// If set, the command must fail with this text in its output.
     pub fails_with: Option<String>,
-    /// The time limit.
+    /// The timeout.
     pub within: Duration,
-    /// The machines that have no fault any more once it has succeeded.
+    /// The machines whose faults the command reverts.
     pub repairs: Option<Target>,
-    /// The earlier choice that `repairs` names. It is kept separately, because the console and the Rust
-    /// API replace `repairs` with machines.
+    /// The earlier selection that `repairs` refers to. It is stored separately because the console
+    /// and the Rust API replace `repairs` with machine names.
     pub repairs_selection: Option<Target>,
-    /// What it does with a snapshot of etcd.
+    /// Whether the command saves or restores an etcd snapshot.
     pub snapshot: Option<Snapshot>,
-    /// Whether it is a step of `finally`.
+    /// Whether this is a `finally` step.
     pub cleans_up: bool,
-    /// Present if this is the step `upgrade`, whose command is Quorate's own.
+    /// Set for an `upgrade` step, whose command is supplied by Quorate.
     pub upgrade: Option<Box<UpgradeStep>>,
 }
 
-/// What only the step `upgrade` has.
+/// The settings specific to an `upgrade` step.
 #[derive(Debug, Clone)]
 pub struct UpgradeStep {
-    /// The new version, if the step names it.
+    /// The target version, if the step specifies one.
     pub to: Option<KubernetesVersion>,
 }
 
-/// What has happened to a snapshot of etcd once a command has succeeded.
+/// The etcd snapshot operation that a command performs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Snapshot {
-    /// It was saved.
+    /// The command saves a snapshot.
     Saved,
-    /// The latest saved one was restored.
+    /// The command restores the most recently saved snapshot.
     Restored,
 }
 
@@ -67,35 +68,40 @@ static SNAPSHOTS: Keywords<Snapshot> = Keywords {
 };
 
 impl Procedure {
-    /// The first line of the command after `#!` and `set`. If that is a comment, its text.
+    /// Returns the command's title: its first line, ignoring `#!` and `set` lines and a leading `#
+    /// `.
     pub fn title(&self) -> &str {
         command::title(&self.command)
     }
 }
 
-/// The keys of `run`.
+/// The fields of `run`.
 pub static PROCEDURE: Table = Table {
     what: "`run`",
     fields: &[
         Field::required(
             "command: ./replace-master.sh",
-            "Commands for `bash -euo pipefail`. On `host`, it runs in the directory of this file. `./NAME` is a file in that directory, also for commands on machines",
+            "Script for `bash -euo pipefail`. On the host, it runs in the scenario's directory. \
+             `./NAME` refers to a file in that directory, even when the script runs on machines",
             text_schema,
         ),
-        Field::optional("within: 2m", "Time limit. Default: 10m", duration::schema),
+        Field::optional("within: 2m", "Timeout. Default: 10m", duration::schema),
         Field::optional(
             "on: master1",
-            "Machines to run it on as root, one after the other. Default: `host`, the one that Quorate runs on",
+            "Machines on which to run the script as root, one at a time. Default: `host`, the \
+             computer that runs Quorate",
             || json!({ "anyOf": [{ "const": HOST }, target::schema()] }),
         ),
         Field::optional(
             "repairs: master2",
-            "Machines whose faults the command ends. The step fails if one is still active afterwards",
+            "Machines whose faults the command reverts. The step fails if a fault is still active \
+             afterward",
             target::schema,
         ),
         Field::optional(
             "snapshot: restored",
-            "`saved`: the command saves a snapshot of etcd. `restored`: it restores the latest one, so writes to the API from between the two must be gone",
+            "`saved`: the command saves an etcd snapshot. `restored`: the command restores the \
+             latest snapshot, so API writes made between the two steps must be gone",
             || SNAPSHOTS.schema(),
         ),
         PARALLEL,
@@ -105,16 +111,17 @@ pub static PROCEDURE: Table = Table {
 
 pub(super) const PARALLEL: Field = Field::optional(
     "parallel: true",
-    "Begin on all machines at the same time. Default: false",
+    "Run on all machines concurrently. Default: false",
     boolean_schema,
 );
 pub(super) const FAILS_WITH: Field = Field::optional(
     "fails-with: no space left",
-    "Expect an error with this text in the last lines of the output, and go on with the next step",
+    "Expect the command to fail with this text in the last lines of its output, then continue \
+     with the next step",
     text_schema,
 );
 
-/// Reads the value of `run`: a mapping, or only the command.
+/// Decodes the value of `run`, which is either a mapping or just the command.
 pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Procedure> {
     let node = node.or_value_of("command");
     let fields = PROCEDURE.open(&node, problems)?;
@@ -125,16 +132,20 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Pro
     let command = fields.read("command", problems, |node, problems| {
         command::decode(node, runs, problems)
     });
-    let repairs = fields.read("repairs", problems, |n, p| target::decode(n, scope, p));
+    let repairs = fields.read("repairs", problems, |node, problems| {
+        target::decode(node, scope, problems)
+    });
     let repairs_selection = fields
         .get("repairs")
         .and_then(|node| target::earlier_selection(node.scalar()?, scope));
-    let snapshot = fields.read("snapshot", problems, |n, p| SNAPSHOTS.decode(n, p));
+    let snapshot = fields.read("snapshot", problems, |node, problems| {
+        SNAPSHOTS.decode(node, problems)
+    });
     let common = decode_common(&fields, problems);
     Some(Procedure {
         command: command?,
         on,
-        within: within.unwrap_or(DEFAULT_LIMIT),
+        within: within.unwrap_or(DEFAULT_TIMEOUT),
         repairs,
         repairs_selection,
         snapshot,
@@ -142,83 +153,86 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Pro
     })
 }
 
-/// Reads the keys that `run` and `upgrade` have in common.
+/// Decodes the fields that `run` and `upgrade` share.
 pub(super) fn decode_common(fields: &Fields<'_>, problems: &mut Problems) -> Procedure {
     Procedure {
         parallel: fields
             .read("parallel", problems, boolean)
             .unwrap_or_default(),
-        fails_with: fields.read("fails-with", problems, |n, p| text(n, p).map(str::to_owned)),
+        fails_with: fields.read("fails-with", problems, |node, problems| {
+            text(node, problems).map(str::to_owned)
+        }),
         ..Procedure::default()
     }
 }
 
 impl constructors::Procedure<kind::Command> {
-    /// Runs Bash commands on this host, and fails if they fail. They stop at the first error, and
-    /// have ten minutes unless you set [`within`](Self::within). `KUBECONFIG` gives them access to
-    /// the cluster.
+    /// Runs a Bash script on the host, with `KUBECONFIG` set for the cluster.
+    ///
+    /// The step fails at the script's first error, or after a timeout of ten minutes. Use
+    /// [`within`](Self::within) to change the timeout.
     ///
     /// YAML: `run: { command: make }`
     pub fn command(command: impl Into<String>) -> Self {
         Self(json!({ "run": { "command": command.into() } }), PhantomData)
     }
 
-    /// Sets the time limit, from 1 ms to 24 h.
+    /// Sets the timeout, from 1 ms to 24 h.
     ///
     /// YAML: `run: { command: make, within: 2m }`
-    pub fn within(self, limit: Duration) -> Self {
-        self.with("within", format_duration(limit))
+    pub fn within(self, timeout: Duration) -> Self {
+        self.with("within", format_duration(timeout))
     }
 
-    /// Runs it as root on these machines, one after the other.
+    /// Runs the script as root on these machines, one at a time.
     ///
     /// YAML: `run: { command: make, on: master1 }`
     pub fn on(self, machines: impl Into<constructors::Target>) -> Self {
         self.with("on", machines.into())
     }
 
-    /// Says that the command ends the faults on these machines. It fails if one is still active
-    /// afterwards.
+    /// Declares that the command reverts the faults on these machines. The step fails if a fault is
+    /// still active afterward.
     ///
     /// YAML: `run: { command: make, repairs: master2 }`
     pub fn repairs(self, machines: impl Into<constructors::Target>) -> Self {
-        self.with_only("repairs", machines.into())
+        self.with_appended("repairs", machines.into())
     }
 
-    /// Says that the command saves a snapshot of etcd.
+    /// Declares that the command saves an etcd snapshot.
     ///
     /// YAML: `run: { command: make, snapshot: saved }`
     pub fn saves_snapshot(self) -> Self {
-        self.with_only("snapshot", "saved")
+        self.with_appended("snapshot", "saved")
     }
 
-    /// Says that the command restores the latest snapshot of etcd, so that writes to the API since
-    /// that snapshot must be gone.
+    /// Declares that the command restores the latest etcd snapshot. API writes made since that
+    /// snapshot must then be gone.
     ///
     /// YAML: `run: { command: make, snapshot: restored }`
     pub fn restores_snapshot(self) -> Self {
-        self.with_only("snapshot", "restored")
+        self.with_appended("snapshot", "restored")
     }
 }
 
 impl<K> constructors::Procedure<K> {
-    /// Begins on all machines at the same time.
+    /// Runs on all machines concurrently.
     ///
     /// YAML: `run: { command: make, parallel: true }`
     pub fn parallel(self) -> Self {
         self.with("parallel", true)
     }
 
-    /// Expects an error with this text in the last lines of the output.
+    /// Expects the procedure to fail with `text` in the last lines of its output.
     ///
     /// YAML: `run: { command: make, fails-with: no space left }`
     pub fn fails_with(self, text: impl Into<String>) -> Self {
         self.with("fails-with", text.into())
     }
 
-    /// Sets a parameter that must not replace an earlier one, because the test would be weaker. Two
-    /// values become a list, which the decoder refuses unless it is one of machines.
-    fn with_only(self, key: &str, value: impl serde::Serialize) -> Self {
+    /// Sets a parameter without overwriting an earlier value, which would silently weaken the test.
+    /// Two values become a list, which the decoder accepts only if it is a list of machines.
+    fn with_appended(self, key: &str, value: impl serde::Serialize) -> Self {
         match self
             .0
             .as_object()

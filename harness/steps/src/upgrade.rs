@@ -1,4 +1,4 @@
-//! `upgrade`: upgrades Kubernetes on some machines.
+//! The `upgrade` step, which upgrades Kubernetes by running `upgrade.sh` as a [`Procedure`].
 
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -9,22 +9,22 @@ use serde_json::{Value as Json, json};
 use crate::constructors;
 use crate::procedure::{FAILS_WITH, PARALLEL, Procedure, UpgradeStep, decode_common};
 
-/// The time limit for one machine. kubeadm waits for five minutes before it rolls back, and is run
-/// a second time.
-const LIMIT: Duration = Duration::from_secs(15 * 60);
+/// The timeout per machine. kubeadm waits five minutes before rolling back, and may run twice.
+const TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
-/// The keys of `upgrade`.
+/// The fields of `upgrade`.
 pub static UPGRADE: Table = Table {
     what: "`upgrade`",
     fields: &[
         Field::required(
             "on: master1",
-            "Masters or workers to upgrade, one after the other",
+            "Masters or workers to upgrade, one at a time",
             target::schema,
         ),
         Field::optional(
             "to: 1.34",
-            "New version, the same in all steps. Default: `kubernetes.version` of the topology, or else Quorate's default",
+            "Target version, which must be the same in all `upgrade` steps. Default: the \
+             topology's `kubernetes.version`, or Quorate's default version",
             version::schema,
         ),
         PARALLEL,
@@ -32,12 +32,12 @@ pub static UPGRADE: Table = Table {
     ],
 };
 
-/// The schema of `upgrade`.
+/// Returns the JSON Schema of `upgrade`.
 pub fn schema() -> Json {
     json!({ "anyOf": [target::schema(), UPGRADE.schema()] })
 }
 
-/// Reads a target, or a mapping with more.
+/// Decodes the value of `upgrade`, which is either a mapping or just the target.
 pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Procedure> {
     let (on, to, common) = match node.entries() {
         None => (node, None, Procedure::default()),
@@ -53,23 +53,23 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Pro
     Some(Procedure {
         command,
         on,
-        within: LIMIT,
+        within: TIMEOUT,
         upgrade: Some(Box::new(UpgradeStep { to })),
         ..common
     })
 }
 
 impl constructors::Procedure<constructors::kind::Upgrade> {
-    /// Upgrades Kubernetes on masters or workers with kubeadm, one after the other. Upgrade the
-    /// first master alone: it also changes the configuration of the whole cluster.
+    /// Upgrades Kubernetes with kubeadm on these masters or workers, one at a time. Upgrade the
+    /// first master in a separate step, because that also updates the cluster-wide configuration.
     ///
     /// YAML: `upgrade: { on: master1 }`
     pub fn upgrade(on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "upgrade": { "on": on.into() } }), PhantomData)
     }
 
-    /// Sets the new version of Kubernetes, such as `1.36`. It must be the same in all upgrades of a
-    /// test.
+    /// Sets the target Kubernetes version, such as `1.36`. All upgrades in a test must use the same
+    /// version.
     ///
     /// YAML: `upgrade: { on: master1, to: "1.34" }`
     pub fn to(self, version: impl Into<String>) -> Self {

@@ -1,18 +1,20 @@
 #!/usr/bin/env bash
 # upgrade Kubernetes
 #
-# Follows the documentation of kubeadm, with the programs and images that `stage.sh` has brought to this machine. There is no registry,
-# so kubeadm cannot pull images. The DNS stays as it is. The argument says how often to try kubeadm.
+# Upgrades this node as described in the kubeadm documentation, using the binaries and images that
+# `stage.sh` has staged. No registry is available, so kubeadm cannot pull images, and CoreDNS is not
+# upgraded. The only argument is the maximum number of kubeadm attempts.
 set -euo pipefail
 attempts=$1
 etcd=$(cat /var/lib/quorate/next/etcd-version)
-programs=/var/lib/quorate/next/files/usr/bin
-version=$("$programs/kubeadm" version --output short)
+binaries=/var/lib/quorate/next/files/usr/bin
+version=$("$binaries/kubeadm" version --output short)
 options=('--ignore-preflight-errors=ImagePull,SystemVerification,CoreDNSMigration,CoreDNSUnsupportedPlugins')
 node=$(hostname --short)
 
-# Asks the API with the rights of this node. Requests can fail just after another master was upgraded.
-ask() {
+# Runs kubectl with the node's credentials. Requests can fail right after another master was
+# upgraded, so they are retried.
+node_kubectl() {
   for _ in $(seq 30); do
     kubectl --kubeconfig /etc/kubernetes/kubelet.conf "$@" && return
     sleep 1
@@ -20,13 +22,14 @@ ask() {
   return 1
 }
 
-# Only some releases of kubeadm know this phase.
+# Skips the CoreDNS phase, in the kubeadm releases that have one.
 skip_dns() {
   if [[ $(kubeadm upgrade "$1" --help) == *' /coredns '* ]]; then options+=(--skip-phases=addon/coredns); fi
 }
 
-# kubeadm gives up after a single failed request or a slow answer. Its documentation says to run it again then.
-# After a rollback, a second attempt would hide the failure, or replace its cause with a complaint about the state of the master.
+# kubeadm gives up after one failed or slow request, and its documentation recommends a retry. Do
+# not retry after a rollback: a second attempt would hide the failure, or report an unrelated error
+# about the state of the master.
 kubeadm_upgrade() {
   local log=/var/lib/quorate/next/kubeadm.log
   until kubeadm upgrade "$@" "${options[@]}" 2>&1 | tee "$log"; do
@@ -36,15 +39,16 @@ kubeadm_upgrade() {
   done
 }
 
-# kubeadm takes the version of etcd from the configuration of the cluster, where Quorate has pinned it.
-choose_etcd() {
+# kubeadm reads the etcd version from the ClusterConfiguration, where Quorate has pinned it.
+set_etcd_version() {
   local changed patch
   changed=$(sed "/^etcd:/,/^[a-z]/ s/imageTag: .*/imageTag: $etcd/" <<< "$configuration")
   patch=$(jq --null-input --arg text "$changed" '{ data: { ClusterConfiguration: $text } }')
-  ask --kubeconfig /etc/kubernetes/admin.conf --namespace kube-system patch configmap kubeadm-config --patch "$patch"
+  node_kubectl --kubeconfig /etc/kubernetes/admin.conf --namespace kube-system patch configmap kubeadm-config --patch "$patch"
 }
 
-# kubeadm skips some parts with only a warning: require NAME VERSION COMMAND...
+# Usage: require NAME VERSION COMMAND... Fails unless the output of COMMAND contains VERSION,
+# because kubeadm skips some components with only a warning.
 require() {
   local answer
   answer=$("${@:3}")
@@ -55,9 +59,10 @@ require() {
   echo "$1 runs $2"
 }
 
-# Whether the static pods that run are those that kubelet wants. It may compute other hashes than the old one, and then replaces them.
+# Succeeds if the running static pods are the ones that the kubelet wants. A new kubelet may compute
+# different pod hashes and replace them.
 has_current_static_pods() {
-  local admin=(ask --kubeconfig /etc/kubernetes/admin.conf) wanted running
+  local admin=(node_kubectl --kubeconfig /etc/kubernetes/admin.conf) wanted running
   local hashes='map(.metadata.annotations["kubernetes.io/config.hash"] // empty) | sort | join(" ")'
   wanted=$("${admin[@]}" get --raw "/api/v1/nodes/$node/proxy/pods" | jq --raw-output ".items // [] | $hashes")
   running=$("${admin[@]}" get pods --all-namespaces --field-selector "spec.nodeName=$node,status.phase=Running" --output json |
@@ -66,13 +71,13 @@ has_current_static_pods() {
 }
 
 echo "upgrading $node to $version"
-configuration=$(ask --namespace kube-system get configmap kubeadm-config --output 'jsonpath={.data.ClusterConfiguration}')
-install -m 755 "$programs/kubeadm" /usr/bin/
+configuration=$(node_kubectl --namespace kube-system get configmap kubeadm-config --output 'jsonpath={.data.ClusterConfiguration}')
+install -m 755 "$binaries/kubeadm" /usr/bin/
 if grep -q "^kubernetesVersion: $version\$" <<< "$configuration"; then
   skip_dns node
   kubeadm_upgrade node
 elif [[ -e /etc/kubernetes/manifests/kube-apiserver.yaml ]]; then
-  choose_etcd
+  set_etcd_version
   skip_dns apply
   kubeadm_upgrade apply "$version" --yes --allow-release-candidate-upgrades
 else
@@ -85,14 +90,14 @@ if [[ -e /etc/kubernetes/manifests/etcd.yaml ]]; then require etcd "$etcd" "${ge
 if [[ -e /etc/kubernetes/manifests/kube-apiserver.yaml ]]; then require 'the API server' "$version" "${get[@]}" https://127.0.0.1:6443/version; fi
 
 echo 'restarting kubelet'
-install -m 755 "$programs"/{kubelet,kubectl} /usr/bin/
-if [[ -e $programs/etcdctl ]]; then install -m 755 "$programs"/etcd[cu]tl /usr/bin/; fi
-# As a package manager does, so that a power cut leaves no empty programs.
+install -m 755 "$binaries"/{kubelet,kubectl} /usr/bin/
+if [[ -e $binaries/etcdctl ]]; then install -m 755 "$binaries"/etcd[cu]tl /usr/bin/; fi
+# Flush to disk like a package manager, so that a power cut cannot leave empty binaries.
 sync /usr/bin/{kubeadm,kubelet,kubectl}
 systemctl restart kubelet
-# The status of a node stays as it was until its kubelet reports again.
+# The node status is stale until the new kubelet reports.
 status='jsonpath={.status.nodeInfo.kubeletVersion} {.status.conditions[?(@.type=="Ready")].status}'
-until [[ $(ask get node "$node" --output "$status") == "$version True" ]]; do sleep 1; done
+until [[ $(node_kubectl get node "$node" --output "$status") == "$version True" ]]; do sleep 1; done
 if [[ -e /etc/kubernetes/manifests/kube-apiserver.yaml ]]; then
   until has_current_static_pods; do sleep 1; done
   "${get[@]}" --output /dev/null https://127.0.0.1:6443/readyz

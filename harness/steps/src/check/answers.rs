@@ -1,4 +1,5 @@
-//! Whether the requests of clients get answers. They are the same clients that limits use.
+//! The `http`, `tcp` and `lookup` checks, which test whether a client's requests succeed. They use
+//! the same clients as the thresholds in `always`.
 
 use quorate_model::history::{History, Request};
 use quorate_model::{
@@ -13,14 +14,14 @@ use super::key::{CheckYaml, Key, NODES};
 use super::statement::Check;
 use super::{app, clients, observations};
 
-/// A server counts as unreachable after this many failed requests in a row, all sent since the step
-/// began.
+/// The number of consecutive failed requests, all sent since the step began, after which a server
+/// is considered unreachable.
 const UNREACHABLE: usize = 8;
 
 pub(super) static HTTP: Key = Key {
     fields: &[Field::required(
         "http: \"http://master1:30080/\"",
-        "The latest request to this URL got a status below 400",
+        "The latest request to this URL returned a status below 400",
         || clients::HTTP.schema(),
     )],
     doc: "",
@@ -30,7 +31,7 @@ pub(super) static HTTP: Key = Key {
 pub(super) static TCP: Key = Key {
     fields: &[Field::required(
         "tcp: \"master1:30080\"",
-        "The latest attempt to connect to this host and port succeeded",
+        "The latest TCP connection attempt to this host and port succeeded",
         || clients::TCP.schema(),
     )],
     doc: "",
@@ -40,24 +41,24 @@ pub(super) static TCP: Key = Key {
 pub(super) static LOOKUP: Key = Key {
     fields: &[Field::required(
         "lookup: shop.example.com",
-        "The latest DNS lookup of this name found an address",
+        "The latest DNS lookup of this name returned an address",
         || clients::LOOKUP.schema(),
     )],
     doc: "",
     decode,
 };
 
-fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
-    let shape = Shape::of(given.key)?;
-    shape.read(given, problems, |given, problems| {
-        let probe = app::decode(&shape.check, &given.fields, given.scope, problems)?;
-        Some(check_of(probe, given, problems))
+fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
+    let shape = Shape::of(yaml.key)?;
+    shape.read(yaml, problems, |yaml, problems| {
+        let probe = app::decode(&shape.check, &yaml.fields, yaml.scope, problems)?;
+        Some(check_of(probe, yaml, problems))
     })
 }
 
-/// The check of a probe, with the keys `from` and `is`.
-pub(super) fn check_of(probe: Probe, given: &CheckYaml<'_>, problems: &mut Problems) -> Check {
-    let from = given.machines("from", NODES, problems);
+/// Builds the check for `probe`, applying the `from` and `is` keys.
+pub(super) fn check_of(probe: Probe, yaml: &CheckYaml<'_>, problems: &mut Problems) -> Check {
+    let from = yaml.machines("from", NODES, problems);
     let (name, clients) = match &from {
         None => (probe.to_string(), vec![App::Probe(probe)]),
         Some(from) => {
@@ -65,15 +66,15 @@ pub(super) fn check_of(probe: Probe, given: &CheckYaml<'_>, problems: &mut Probl
                 Target::Machines(machines) | Target::Except(Except { machines, .. }) => {
                     machines.clone()
                 }
-                Target::Chosen(_) | Target::Selector { .. } => given.scope.of(NODES),
+                Target::Chosen(_) | Target::Selector { .. } => yaml.scope.of(NODES),
             };
             (
                 app::describe(&probe, from),
-                nodes.into_iter().map(|it| probe.on(it)).collect(),
+                nodes.into_iter().map(|node| probe.on(node)).collect(),
             )
         }
     };
-    let is_reachable = given.word("is", &IS_REACHABLE, problems).unwrap_or(true);
+    let is_reachable = yaml.word("is", &IS_REACHABLE, problems).unwrap_or(true);
     Check::new(Answers {
         name,
         clients,
@@ -82,11 +83,11 @@ pub(super) fn check_of(probe: Probe, given: &CheckYaml<'_>, problems: &mut Probl
     })
 }
 
-/// All clients get answers, or none of them does.
+/// Asserts that a server is reachable from all clients, or unreachable from all of them.
 #[derive(Debug)]
 struct Answers {
     name: String,
-    /// One for each node that `from` can mean, or else the one on this host.
+    /// One client per node that `from` can select, or a single client on the host.
     clients: Vec<App>,
     from: Option<Target>,
     is_reachable: bool,
@@ -94,7 +95,7 @@ struct Answers {
 
 impl Definition for Answers {
     fn spec(&self) -> CheckSpec<'_> {
-        let (how_many, symptom) = match self.is_reachable {
+        let (article, symptom) = match self.is_reachable {
             true if self.clients.iter().any(App::is_api) => ("an", SymptomKind::ApiUnavailable),
             true => ("an", SymptomKind::RequestsFailed),
             false => ("no", SymptomKind::NotDisrupted),
@@ -103,7 +104,7 @@ impl Definition for Answers {
             apps: &self.clients,
             on: self.from.as_ref(),
             roles: NODES,
-            ..CheckSpec::new(symptom, format!("{how_many} answer from {}", self.name))
+            ..CheckSpec::new(symptom, format!("{article} answer from {}", self.name))
         }
     }
 
@@ -114,22 +115,29 @@ impl Definition for Answers {
         since: Moment,
     ) -> Result<Evaluation, Unknown> {
         let nodes = targeted(self.from.as_ref(), cluster, history);
-        let is_meant = |client: &&App| {
+        let is_selected = |client: &&App| {
             client
                 .machine()
-                .is_none_or(|it| nodes.contains(&it.as_str()))
+                .is_none_or(|node| nodes.contains(&node.as_str()))
         };
-        let each = self.clients.iter().filter(is_meant).filter_map(|client| {
-            let since = observations::running_since(client, history, since)?;
-            Some(
-                self.evaluate_one(client, history, since)
-                    .unwrap_or_else(Evaluation::Unknown)
-                    .with(app::symptom_of(client)),
-            )
-        });
+        let each = self
+            .clients
+            .iter()
+            .filter(is_selected)
+            .filter_map(|client| {
+                let since = observations::running_since(client, history, since)?;
+                Some(
+                    self.evaluate_one(client, history, since)
+                        .unwrap_or_else(Evaluation::Unknown)
+                        .with(app::symptom_of(client)),
+                )
+            });
         let each: Vec<Evaluation> = each.collect();
         if each.is_empty() {
-            let reason = format!("{} is down, so its pods send no requests", nodes.join(", "));
+            let reason = format!(
+                "{} is down, so no requests can be sent from there",
+                nodes.join(", ")
+            );
             return Err(Unknown::new(Obstacle::Quorate, reason));
         }
         Ok(Evaluation::all(each))
@@ -143,42 +151,46 @@ impl Answers {
         history: &History,
         since: Moment,
     ) -> Result<Evaluation, Unknown> {
-        let what = format!("attempt to use {app}");
+        let what = format!("request to {app}");
         let (last, sent) = observations::requests(&what, history.app(app), history, since)
             .map_err(|unknown| explain(app, unknown, history, since))?;
         Ok(match self.is_reachable {
-            true => Evaluation::unless(
-                (!last.ok).then(|| format!("{app} does not work: {}", last.why())),
-            ),
+            true => {
+                Evaluation::unless((!last.ok).then(|| format!("{app} is failing: {}", last.why())))
+            }
             false => unreachable(&app.to_string(), "", sent),
         })
     }
 }
 
-/// Whether a server does not answer these requests. `way` says how they get there.
+/// Evaluates whether `server` is unreachable, given the requests sent to it. `route` is inserted
+/// into the failure message, as in ` through the load balancer`.
 pub(super) fn unreachable<'a>(
     server: &str,
-    way: &str,
+    route: &str,
     sent: impl DoubleEndedIterator<Item = &'a Request>,
 ) -> Evaluation {
     let latest: Vec<_> = sent.rev().take(UNREACHABLE).collect();
     let failed = latest.iter().take_while(|request| !request.ok).count();
     let too_few = format!(
-        "only the last {failed} requests to {server} failed; unreachable means {UNREACHABLE} in a row"
+        "only the last {failed} requests to {server} failed, but `unreachable` requires \
+         {UNREACHABLE} in a row"
     );
     match failed {
         UNREACHABLE => Evaluation::True,
-        0 => Evaluation::fails(format!("{server} answers{way}: the last request succeeded")),
+        0 => Evaluation::fails(format!(
+            "{server} is reachable{route}: the last request succeeded"
+        )),
         _ if failed == latest.len() => Evaluation::unknown(Obstacle::TooEarly, too_few),
         _ => Evaluation::fails(too_few),
     }
 }
 
-/// Why a client has sent no requests, if it has said so.
+/// Replaces `unknown` with the client's own reason for not sending requests, if it recorded one.
 fn explain(app: &App, unknown: Unknown, history: &History, since: Moment) -> Unknown {
     let unsent = history.unsent.get(app);
     let latest = unsent.and_then(|all| all.last());
-    match latest.filter(|it| it.at >= unknown.since.unwrap_or(since)) {
+    match latest.filter(|cause| cause.at >= unknown.since.unwrap_or(since)) {
         Some(latest) => Unknown {
             since: unknown.since,
             ..Unknown::clone(latest)

@@ -1,4 +1,5 @@
-//! Whether the API answers, through the balancer and directly.
+//! The `api` check, which tests the Kubernetes API through the load balancer or on individual
+//! masters.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,19 +19,20 @@ use super::statement::Check;
 use super::{answers, app, clients, key, observations};
 use crate::constructors;
 
-/// After this many answers per master, one without any answer counts as left out. Other clients
-/// take turns at the balancer too, but by chance that happens less than once in 10,000 times.
-const TURNS: usize = 10;
+/// The number of responses per master after which `balanced` fails if one master has served none.
+/// Other clients share the load balancer's rotation, but the probability of skipping a master by
+/// chance is below 1 in 10,000.
+const RESPONSES_PER_MASTER: usize = 10;
 
-/// For this long after a fault, the last answer of an API server may be out of date. For 3
-/// s, it can repeat that it is ready: it asks etcd once per second and waits 2 s for the answer.
-/// Quorate asks it every half second, and also waits for 2 s.
-const REPEATED: Duration = Duration::from_millis(5500);
+/// How long after a fault an API server's readiness may be stale. The server can keep reporting
+/// ready for 3 s, because it polls etcd every second with a 2 s timeout. Quorate's own polling adds
+/// a 0.5 s interval and another 2 s timeout.
+const STALE_READINESS: Duration = Duration::from_millis(5500);
 
-const BALANCER: &str = "the balancer";
+const BALANCER: &str = "the load balancer";
 const REQUEST: &str = "request to the API";
 
-/// The states, given the masters to ask.
+/// Maps each keyword to a state, given the masters in `on`.
 static STATES: Keywords<fn(Option<Target>, &Scope) -> ApiIs> = Keywords {
     what: "an API state",
     keywords: &[
@@ -53,57 +55,57 @@ pub(super) static KEY: Key = Key {
         || clients::API.schema(),
     )],
     doc: "",
-    decode: |given, problems| clients::API.read(given, problems, decode),
+    decode: |yaml, problems| clients::API.read(yaml, problems, decode),
 };
 
-fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
-    let probe = app::decode(&clients::API.check, &given.fields, given.scope, problems)?;
-    if probe != Probe::to(Destination::Api) || given.get("from").is_some() {
-        if let Some(on) = given.get("on") {
+fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
+    let probe = app::decode(&clients::API.check, &yaml.fields, yaml.scope, problems)?;
+    if probe != Probe::to(Destination::Api) || yaml.get("from").is_some() {
+        if let Some(on) = yaml.get("on") {
             problems
                 .error(
                     &on.place,
-                    "`on` asks the API servers directly, so it takes no keys of a client",
+                    "`on` queries API servers directly and cannot be combined with client settings",
                 )
                 .fix("remove `on`, or remove `from`, `rate` and `connection`");
         }
-        return Some(answers::check_of(probe, given, problems));
+        return Some(answers::check_of(probe, yaml, problems));
     }
-    let state = given
+    let state = yaml
         .word("is", &STATES, problems)
         .or(STATES.get("reachable"))?;
-    let on = given.machines("on", key::MASTERS, problems);
-    Some(Check::new(state(on, given.scope)))
+    let on = yaml.machines("on", key::MASTERS, problems);
+    Some(Check::new(state(on, yaml.scope)))
 }
 
-/// The state of the API.
+/// The expected state of the API.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ApiIs {
-    /// It answers through the balancer.
+    /// The latest request through the load balancer succeeded.
     Reachable,
-    /// It does not answer through the balancer.
+    /// Requests through the load balancer fail consistently.
     Unreachable,
-    /// Each of these masters has answered a request through the balancer.
+    /// Each of these masters has served a request through the load balancer.
     Balanced {
-        /// The masters that must answer.
+        /// The masters that must serve a request.
         on: Target,
     },
-    /// The API servers of these masters are ready or not, when queried directly.
+    /// The API servers on these masters report the given readiness when queried directly.
     Ready {
-        /// The masters to ask.
+        /// The masters to query.
         on: Target,
-        /// Whether they are ready.
+        /// The expected readiness.
         ready: bool,
     },
 }
 
 impl Definition for ApiIs {
     fn spec(&self) -> CheckSpec<'_> {
-        const REACHABLE: &str = "the API reachable through the balancer";
-        let direct = |on, symptom: SymptomKind, words: String| CheckSpec {
+        const REACHABLE: &str = "the API reachable through the load balancer";
+        let direct = |on, symptom: SymptomKind, description: String| CheckSpec {
             on: Some(on),
             roles: key::MASTERS,
-            ..CheckSpec::new(symptom, words)
+            ..CheckSpec::new(symptom, description)
         };
         match self {
             Self::Reachable => CheckSpec {
@@ -114,7 +116,7 @@ impl Definition for ApiIs {
                 negated: Some(REACHABLE),
                 ..CheckSpec::new(
                     SymptomKind::NotDisrupted,
-                    "the API unreachable through the balancer",
+                    "the API unreachable through the load balancer",
                 )
             },
             Self::Balanced { on } => CheckSpec {
@@ -182,10 +184,10 @@ impl Definition for ApiIs {
     }
 }
 
-/// Judges the requests of a client. Its first argument is the balancer that they go through.
+/// Evaluates one client's requests. The first argument names the load balancer that they use.
 type Evaluator = fn(&str, &[Request], &History, Moment) -> Result<Evaluation, Unknown>;
 
-/// Judges the requests through the balancer of each worker that runs.
+/// Evaluates the requests through the local load balancer of each running worker.
 fn from_workers(
     cluster: &Cluster,
     history: &History,
@@ -206,7 +208,7 @@ fn from_workers(
     })
 }
 
-/// Whether the API answers.
+/// True if the latest request succeeded.
 fn reachable(
     balancer: &str,
     requests: &[Request],
@@ -215,11 +217,11 @@ fn reachable(
 ) -> Result<Evaluation, Unknown> {
     let (last, _) = observations::requests(REQUEST, requests, history, since)?;
     Ok(Evaluation::unless((!last.ok).then(|| {
-        format!("the API does not answer through {balancer}: {}", last.why())
+        format!("the API is unreachable through {balancer}: {}", last.why())
     })))
 }
 
-/// Whether the API does not answer.
+/// True if enough consecutive requests have failed.
 fn unreachable(
     balancer: &str,
     requests: &[Request],
@@ -234,16 +236,16 @@ fn unreachable(
     ))
 }
 
-/// The number of failed requests by server, for example `2 at master3, 1 reached no server`.
+/// Summarizes failed requests by server, for example `2 at master3, 1 reached no server`.
 pub(super) fn failures<'a>(requests: impl Iterator<Item = &'a Request>) -> Option<String> {
-    let said = by_server(requests, false)
+    let counts = by_server(requests, false)
         .into_iter()
         .map(|(server, count)| match server {
             Some(server) => format!("{count} at {server}"),
             None => format!("{count} reached no server"),
         });
-    let said: Vec<String> = said.collect();
-    (!said.is_empty()).then(|| said.join(", "))
+    let counts: Vec<String> = counts.collect();
+    (!counts.is_empty()).then(|| counts.join(", "))
 }
 
 fn by_server<'a>(
@@ -257,7 +259,7 @@ fn by_server<'a>(
     by
 }
 
-/// Whether every one of these masters has answered a request through the balancer.
+/// True if each of these masters has served a request through the load balancer since `since`.
 fn balanced(
     names: &[&str],
     cluster: &Cluster,
@@ -266,25 +268,25 @@ fn balanced(
 ) -> Result<Evaluation, Unknown> {
     let (_, mut sent) = observations::requests(REQUEST, &history.requests, history, since)?;
     let answers = by_server(sent_since(history, since), true);
-    let silent = names
+    let unused = names
         .iter()
         .filter(|name| !answers.contains_key(&Some(**name)));
-    let silent: Vec<_> = silent
-        .map(|name| format!("{name} has answered no request through the balancer"))
+    let unused: Vec<_> = unused
+        .map(|name| format!("{name} has served no request through the load balancer"))
         .collect();
-    if silent.is_empty() {
+    if unused.is_empty() {
         return Ok(Evaluation::True);
     }
-    let silent = silent.join("; ");
-    // An answer may have come from a master whose certificate is unknown.
+    let unused = unused.join("; ");
+    // An unattributed response may have come from a master whose certificate is not known yet.
     if answers.contains_key(&None) && !names.iter().all(|name| is_recognizable(name, history)) {
         return Err(Unknown::new(
             Obstacle::Quorate,
-            "it is unknown which API server answered since the step began",
+            "cannot identify the API server behind some responses since the step began",
         ));
     }
     let all: usize = answers.values().sum();
-    if all < TURNS * cluster.masters().count() {
+    if all < RESPONSES_PER_MASTER * cluster.masters().count() {
         let obstacle = if sent.all(|request| request.ok) {
             Obstacle::TooEarly
         } else {
@@ -292,13 +294,13 @@ fn balanced(
         };
         return Err(Unknown::new(
             obstacle,
-            format!("{silent} of {all} since the step began"),
+            format!("{unused} ({all} responses since the step began)"),
         ));
     }
-    Ok(Evaluation::fails(silent))
+    Ok(Evaluation::fails(unused))
 }
 
-/// Whether Quorate has ever seen that a request reached the API server of this master.
+/// Returns true if any request has ever been attributed to this master's API server.
 fn is_recognizable(name: &str, history: &History) -> bool {
     history
         .requests
@@ -306,7 +308,7 @@ fn is_recognizable(name: &str, history: &History) -> bool {
         .any(|request| request.server.as_deref() == Some(name))
 }
 
-/// Whether the API server of a master reports that it is ready, or that it is not.
+/// True if the readiness of a master's API server equals `ready`.
 fn server(
     name: &str,
     ready: bool,
@@ -317,18 +319,19 @@ fn server(
     let server = observations::latest(
         &what,
         history.servers.get(name),
-        observations::ANSWER,
+        observations::MAX_RESPONSE_AGE,
         history,
         since,
     )?;
-    // Answers are recorded only when they change, and every few seconds, so their own time does not
-    // matter.
+    // An unchanged response is recorded only every few seconds, so compare the fault with the
+    // current time instead of the response's timestamp.
     let recent = history
         .faults
         .last()
-        .filter(|fault| history.now < fault.confirmed + REPEATED);
+        .filter(|fault| history.now < fault.confirmed + STALE_READINESS);
     if let Some(fault) = recent.filter(|_| server.ready) {
-        let reason = format!("{what} may repeat what it knew before the last fault");
+        let reason =
+            format!("{what} may still be reporting its readiness from before the last fault");
         return Err(Unknown::new(Obstacle::TooEarly, reason).since(fault.confirmed));
     }
     Ok(Evaluation::unless(if ready {
@@ -339,7 +342,7 @@ fn server(
     .with(Subject::machine(name)))
 }
 
-/// Since when and why the API server of a master has not been ready, if it is not.
+/// Describes since when and why a master's API server has been unready, or returns `None`.
 pub(super) fn unready(name: &str, history: &History) -> Option<String> {
     let server = history.servers.get(name).filter(|server| !server.ready)?;
     let error = server.error.as_deref().unwrap_or("no reason given");
@@ -349,7 +352,7 @@ pub(super) fn unready(name: &str, history: &History) -> Option<String> {
     ))
 }
 
-/// The requests that were sent since then.
+/// Returns the API requests sent since `since`.
 fn sent_since(
     history: &History,
     since: Moment,
@@ -358,43 +361,44 @@ fn sent_since(
 }
 
 impl constructors::Check {
-    /// The API answers through the balancer.
+    /// The latest request to the API through the load balancer succeeded.
     ///
     /// YAML: `api: reachable`
     pub fn api_reachable() -> Self {
         Self(json!({ "api": "reachable" }))
     }
 
-    /// The API servers of these masters are ready. Quorate asks them directly, at `/readyz`.
+    /// The API servers on these masters are ready, according to a direct request to `/readyz`.
     ///
     /// YAML: `api: { is: reachable, on: master2 }`
     pub fn api_reachable_on(masters: impl Into<constructors::Target>) -> Self {
         Self(json!({ "api": { "is": "reachable", "on": masters.into() } }))
     }
 
-    /// Eight requests in a row through the balancer have failed.
+    /// The last eight requests to the API through the load balancer failed.
     ///
     /// YAML: `api: unreachable`
     pub fn api_unreachable() -> Self {
         Self(json!({ "api": "unreachable" }))
     }
 
-    /// The API servers of these masters are not ready. Quorate asks them directly, at `/readyz`.
+    /// The API servers on these masters are unreachable or not ready, according to a direct request
+    /// to `/readyz`.
     ///
     /// YAML: `api: { is: unreachable, on: master2 }`
     pub fn api_unreachable_on(masters: impl Into<constructors::Target>) -> Self {
         Self(json!({ "api": { "is": "unreachable", "on": masters.into() } }))
     }
 
-    /// Every master has answered a request through the balancer since the step began. This cannot
-    /// be an invariant.
+    /// Every master has served a request through the load balancer since the step began. This check
+    /// cannot be an invariant.
     ///
     /// YAML: `api: balanced`
     pub fn api_balanced() -> Self {
         Self(json!({ "api": "balanced" }))
     }
 
-    /// Like [`api_balanced`](Self::api_balanced), but only these masters must have answered.
+    /// Like [`api_balanced`](Self::api_balanced), but only for these masters.
     ///
     /// YAML: `api: { is: balanced, on: master2 }`
     pub fn api_balanced_on(masters: impl Into<constructors::Target>) -> Self {

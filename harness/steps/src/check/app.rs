@@ -1,4 +1,4 @@
-//! Reads the client of a limit or a check.
+//! Decodes the client settings of an `api`, `http`, `tcp` or `lookup` check or threshold.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,24 +14,28 @@ use quorate_syntax::{Node, Problems, Scope};
 use super::clients::{IS_REUSED, MAX_REQUESTS};
 
 const MAX_HEADERS: usize = 10;
-/// The default range of node ports in Kubernetes.
+/// Kubernetes' default NodePort range.
 const NODE_PORTS: RangeInclusive<u16> = 30000..=32767;
 
-/// Reads all about a client but the nodes that it runs on.
+/// Decodes all settings of a client except `from`.
 pub(super) fn decode(
     table: &Table,
     fields: &Fields<'_>,
     scope: &Scope,
     problems: &mut Problems,
 ) -> Option<Probe> {
-    let mut probe = Probe::to(match table.fields.iter().find(|it| it.required) {
+    let mut probe = Probe::to(match table.fields.iter().find(|field| field.required) {
         Some(subject) => decode_address(subject, fields, scope, problems)?,
         None => Destination::Api,
     });
-    probe.rate = fields.read("rate", problems, |n, p| number(n, 1, MAX_REQUESTS, p));
+    probe.rate = fields.read("rate", problems, |node, problems| {
+        number(node, 1, MAX_REQUESTS, problems)
+    });
     if table.has("connection") {
         probe.is_reused = fields
-            .read("connection", problems, |n, p| IS_REUSED.decode(n, p))
+            .read("connection", problems, |node, problems| {
+                IS_REUSED.decode(node, problems)
+            })
             .unwrap_or_default();
     }
     if table.has("headers") {
@@ -48,7 +52,7 @@ pub(super) fn decode(
         problems
             .error(
                 &rate.place,
-                "the clients of the balancers on the workers have a fixed rate",
+                "`rate` is not supported for the clients of load balancers on workers",
             )
             .fix("remove `rate`");
     }
@@ -67,7 +71,7 @@ fn decode_headers(node: &Node, problems: &mut Problems) -> Option<BTreeMap<Strin
         let value = text(&entry.value, problems)?;
         if entry.key.parse::<HeaderName>().is_err() || value.parse::<HeaderValue>().is_err() {
             problems
-                .error(&entry.place, "this is not a valid HTTP header")
+                .error(&entry.place, "invalid HTTP header name or value")
                 .fix(FIX);
         }
         headers.insert(entry.key.clone(), value.to_owned());
@@ -75,7 +79,7 @@ fn decode_headers(node: &Node, problems: &mut Problems) -> Option<BTreeMap<Strin
     Some(headers)
 }
 
-/// What to call the clients of a probe on these nodes.
+/// Returns the display name of the clients that send `probe` from these nodes.
 pub(super) fn describe(probe: &Probe, from: &Target) -> String {
     match from {
         Target::Machines(nodes) if nodes.len() == 1 => probe.on(nodes[0].clone()).to_string(),
@@ -83,7 +87,7 @@ pub(super) fn describe(probe: &Probe, from: &Target) -> String {
     }
 }
 
-/// Reads the key `subject`, which says where an application is.
+/// Decodes the destination from the `url`, `address` or `name` field given as `subject`.
 fn decode_address(
     subject: &Field,
     fields: &Fields<'_>,
@@ -129,13 +133,16 @@ fn decode_address(
                 "set `nodePort: {port}` in a Service of the `workload`, or correct the port"
             ));
     }
-    if uri.authority().is_some_and(|it| it.as_str().contains('@')) {
+    if uri
+        .authority()
+        .is_some_and(|authority| authority.as_str().contains('@'))
+    {
         problems
             .error(&node.place, format!("this {what} contains a user name"))
-            .fix("remove it. To log in over HTTP, add `Authorization` to `headers`");
+            .fix("remove the user name; for HTTP authentication, add `Authorization` to `headers`");
         return None;
     }
-    // Pods also know the names of Services.
+    // Clients in pods can also resolve Service names.
     let is_service = fields.get("from").is_some() && host.contains(".svc");
     let is_inside = scope.has_machine(host)
         || host == "one-master"
@@ -152,13 +159,13 @@ fn decode_address(
                 ),
             )
             .fix(format!(
-                "name one of {machines}, or test your own cluster with the option `--cluster`"
+                "name one of {machines}, or test an existing cluster with `--cluster`"
             ));
     }
     Some(destination)
 }
 
-/// The subjects of a failure of this client: the client, and the machines at its two ends.
+/// Returns the subjects of a client's failure: the client, and the machines at both ends.
 pub(super) fn symptom_of(client: &App) -> Symptom {
     let server = match client {
         App::ReusedApi(_, master) => Some(master),

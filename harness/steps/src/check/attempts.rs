@@ -1,4 +1,5 @@
-//! Tests that send requests from pods. A machine or a pod that was stopped meanwhile has not failed.
+//! Shared logic of the active checks that send requests from pods (`dns` and `pods`). A failed
+//! request is ignored if one of its machines or pods was stopped during the test.
 
 use std::ops::Range;
 
@@ -9,10 +10,10 @@ use serde_json::json;
 
 use super::definition::{CheckSpec, TestOutcome, latest_test};
 
-/// Requests from one pod.
+/// The result of the requests from one pod to one destination.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Attempt {
-    /// The machines that must run for it to succeed.
+    /// The machines that must be running for the requests to succeed.
     pub(super) machines: Vec<String>,
     /// The pods that must not be paused.
     pub(super) pods: Vec<String>,
@@ -24,27 +25,27 @@ impl Attempt {
         let is_off = |machine: &String| {
             history.is_halting(machine) || history.off(machine).overlaps(time.start, time.end)
         };
-        let is_paused = history.injected().any(|it| {
-            it.verb.has(&Effect::PodsFrozen)
-                && it.pods.keys().any(|pod| self.pods.contains(pod))
-                && it.begun <= time.end
-                && time.start <= it.confirmed
+        let is_paused = history.injected().any(|fault| {
+            fault.verb.has(&Effect::PodsFrozen)
+                && fault.pods.keys().any(|pod| self.pods.contains(pod))
+                && fault.begun <= time.end
+                && time.start <= fault.confirmed
         });
         is_paused || self.machines.iter().any(is_off)
     }
 }
 
-/// What a test on these machines records. Attempts that have succeeded are left out.
+/// Builds the outcome of a test on `machines`. Only unsuccessful attempts are recorded.
 pub(super) fn record(machines: &[&str], mut attempts: Vec<Attempt>) -> TestOutcome {
-    attempts.retain(|it| it.evaluation != Evaluation::True);
-    let evaluation = Evaluation::all(attempts.iter().map(|it| it.evaluation.clone()));
+    attempts.retain(|attempt| attempt.evaluation != Evaluation::True);
+    let evaluation = Evaluation::all(attempts.iter().map(|attempt| attempt.evaluation.clone()));
     (
         evaluation,
         json!({ "machines": machines, "failed": attempts }),
     )
 }
 
-/// Judges the latest test by the attempts whose machines and pods have kept running.
+/// Evaluates the latest test, ignoring attempts whose machines or pods were stopped while it ran.
 pub(super) fn evaluate(
     check: &CheckSpec<'_>,
     history: &History,
@@ -56,11 +57,11 @@ pub(super) fn evaluate(
     };
     let mut failed = Vec::<Attempt>::deserialize(&test.found["failed"]).unwrap_or_default();
     let all = failed.len();
-    failed.retain(|it| !it.was_stopped(&(test.began..test.at), history));
+    failed.retain(|attempt| !attempt.was_stopped(&(test.began..test.at), history));
     Ok(match failed.len() {
         counted if counted == all => tested,
-        _ => match Evaluation::all(failed.into_iter().map(|it| it.evaluation)) {
-            // The other attempts may have been too few to show anything.
+        _ => match Evaluation::all(failed.into_iter().map(|attempt| attempt.evaluation)) {
+            // The remaining attempts may be too few to prove that the check is true.
             Evaluation::True => Evaluation::unknown(
                 Obstacle::TooEarly,
                 "a machine or a pod was stopped during the test",
@@ -78,8 +79,9 @@ mod tests {
     use crate::check::tests::history_builder::HistoryBuilder;
     use crate::fault::testing::action;
 
-    /// master1 has not reached master2, in a test from 20 s to 24 s.
-    fn has_failed(story: HistoryBuilder) -> bool {
+    /// Returns true if the check fails after a test from 20 s to 24 s in which master1 could not
+    /// reach master2.
+    fn has_failed(builder: HistoryBuilder) -> bool {
         let attempt = Attempt {
             machines: vec!["master1".to_owned(), "master2".to_owned()],
             pods: Vec::new(),
@@ -93,7 +95,7 @@ mod tests {
             evaluation,
             found,
         };
-        let history = story.add(24.0, EventKind::Test(test)).0;
+        let history = builder.add(24.0, EventKind::Test(test)).0;
         let spec = CheckSpec {
             test: Some("pods".to_owned()),
             ..CheckSpec::default()
@@ -105,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_request_counts_unless_one_of_its_machines_was_stopped_meanwhile() {
+    fn evaluate_ignores_attempts_on_stopped_machines() {
         for (verb, machine, counts) in [
             (action("pause"), "master2", false),
             (action("pause"), "master3", true),

@@ -1,7 +1,8 @@
-//! Whether all API servers and etcd members serve certificates that stay valid.
+//! The `certificates` check, which verifies the expiry dates of the certificates served by all API
+//! servers and etcd members.
 //!
-//! Only a new connection shows which certificate a server uses. The files on its machine may be
-//! newer.
+//! The check opens new connections instead of reading files, because a server may not have loaded a
+//! renewed certificate yet.
 
 use async_trait::async_trait;
 use futures::future::join_all;
@@ -27,12 +28,12 @@ pub(super) static KEY: Key = Key {
     fields: &[
         Field::required(
             "certificates: valid",
-            "All API servers and etcd members serve certificates that are valid",
+            "All API servers and etcd members serve unexpired certificates",
             || VALID.schema(),
         ),
         Field::optional(
             "valid-for: 300d",
-            "How long they must still be valid, in days. Default: they are valid now",
+            "Minimum remaining validity, in days. Default: valid now",
             duration::days_schema,
         ),
     ],
@@ -41,20 +42,19 @@ pub(super) static KEY: Key = Key {
         date of the certificate that it receives. The files on the machines are ignored. The \
         result is unknown if a server is unreachable, even over ssh. An API server may need a \
         minute to load a renewed certificate, unless you restart it.",
-    decode: |given, problems| {
-        let days = given
+    decode: |yaml, problems| {
+        let days = yaml
             .read("valid-for", problems, duration::decode_days)
             .unwrap_or(0);
-        given
-            .word("certificates", &VALID, problems)
+        yaml.word("certificates", &VALID, problems)
             .map(|()| Check::new(CertificatesValid { days }))
     },
 };
 
-/// All certificates stay valid.
+/// Asserts that no served certificate expires within `days`.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct CertificatesValid {
-    /// For at least this many days. With 0, they must only be valid now.
+    /// The minimum remaining validity. With 0, the certificates only have to be valid now.
     pub days: u32,
 }
 
@@ -101,7 +101,7 @@ impl Definition for CertificatesValid {
     }
 }
 
-/// Whether these servers' certificates stay valid for this many days.
+/// True if each server's certificate is valid for at least `days` after `now`.
 fn valid(
     days: u32,
     now: Timestamp,
@@ -126,7 +126,7 @@ fn valid(
     }))
 }
 
-/// When the certificate that a server uses for new connections expires.
+/// Returns the expiry time of the certificate that a server presents on a new connection.
 async fn expiry(
     service: Service,
     machine: &Machine,
@@ -152,7 +152,7 @@ async fn expiry(
         .map_err(|(silence, reason)| Unknown::new(obstacle(silence), reason))
 }
 
-/// What is to blame if a server shows no certificate.
+/// Attributes a failure to fetch a certificate to either Quorate or the cluster.
 fn obstacle(silence: Silence) -> Obstacle {
     if silence == Silence::Unreachable {
         Obstacle::Quorate
@@ -161,8 +161,8 @@ fn obstacle(silence: Silence) -> Obstacle {
     }
 }
 
-/// Some certificates never expire: they end in the last second of the year 9999, which is later
-/// than any [`Timestamp`].
+/// Converts Unix seconds, saturating at [`Timestamp::MAX`]. Certificates without an expiry date use
+/// the last second of the year 9999, which is out of range.
 fn timestamp(seconds: u64) -> Timestamp {
     i64::try_from(seconds)
         .ok()
@@ -171,14 +171,15 @@ fn timestamp(seconds: u64) -> Timestamp {
 }
 
 impl constructors::Check {
-    /// All API servers and etcd members serve certificates that are valid now.
+    /// All API servers and etcd members serve unexpired certificates.
     ///
     /// YAML: `certificates: valid`
     pub fn certificates_valid() -> Self {
         Self(json!({ "certificates": "valid" }))
     }
 
-    /// All API servers and etcd members serve certificates that stay valid for 1 to 36500 days.
+    /// All API servers and etcd members serve certificates that remain valid for at least `days`
+    /// days (1 to 36500).
     ///
     /// YAML: `{ certificates: valid, valid-for: 300d }`
     pub fn certificates_valid_for_days(days: u32) -> Self {
@@ -195,10 +196,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn certificates_are_valid_when_every_server_serves_one_that_lasts() {
+    fn valid_requires_every_certificate_to_last() {
         let now: Timestamp = "2026-11-23T06:00:00Z".parse().unwrap();
         let in_days = |days| now + SignedDuration::from_hours(24 * days);
-        // Another server has a certificate for a year.
+        // The etcd member's certificate is always valid for a year.
         let evaluated = |days, master2: Result<i64, &str>| {
             let master2 = master2
                 .map(in_days)
@@ -233,12 +234,12 @@ mod tests {
     }
 
     #[test]
-    fn the_cluster_is_not_to_blame_for_a_server_that_quorate_cannot_reach() {
+    fn obstacle_attributes_unreachable_servers_to_quorate() {
         assert_eq!(obstacle(Silence::Unreachable), Obstacle::Quorate);
         assert_eq!(obstacle(Silence::Down), Obstacle::Cluster);
     }
 
-    /// Made with `openssl ca -enddate 20290304050607Z`.
+    /// Created with `openssl ca -enddate 20290304050607Z`.
     const CERTIFICATE: &str = "MIIBcjCCARigAwIBAgIUZK6iesEquLChoAkbvN3cfVk0bnwwCgYIKoZIzj0EAwIwDTELMAkGA1UEAwwCY2EwHhcNMjYwMTAxMDAw\
         MDAwWhcNMjkwMzA0MDUwNjA3WjAQMQ4wDAYDVQQDDAV2YWxpZDBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABCCC6SUipR3bvm6N\
         UtGDEdeRTjHmPrZQJHajJYtEl4pDRpaJGEca1yBIHk7NlRfV+glnrP6Idx3lJkSGM2ooy5qjUzBRMA8GA1UdEQQIMAaHBH8AAE0w\
@@ -246,7 +247,7 @@ mod tests {
         A0gAMEUCIFJN11eTVe+UrM4zGUJqKlOUQ//nFaz2UFYRbv1WAejOAiEA7tgETA964FFfsgcpm5YoiN2m7IjuHKTGdmWXrYLSqkU=";
 
     #[test]
-    fn the_expiry_date_of_a_certificate_is_read() {
+    fn expiry_parses_der_certificates() {
         let certificate = STANDARD.decode(CERTIFICATE).unwrap();
         assert_eq!(
             expiry(&certificate).map(timestamp),
@@ -256,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_that_never_expires_has_the_last_date() {
+    fn timestamp_saturates_for_certificates_without_expiry() {
         assert_eq!(timestamp(253_402_300_799), Timestamp::MAX);
     }
 

@@ -1,5 +1,7 @@
-//! The one shape of `api`, `http`, `tcp`, `lookup` and `writes`: a mapping that says which clients
-//! are meant. With limits, it is an entry of `always`. Without them, it is a check.
+//! The YAML syntax shared by `api`, `http`, `tcp`, `lookup` and `writes`.
+//!
+//! Each of these keys takes a mapping that describes a set of clients. If the mapping contains
+//! thresholds such as `outage-below`, it is an entry of `always`. Otherwise, it is a check.
 
 use quorate_model::text::quoted;
 use quorate_model::{App, MachineName, Role, Target};
@@ -11,79 +13,84 @@ use serde_json::{Value as Json, json};
 
 use super::key::CheckYaml;
 
-/// The most requests that a client sends in a second.
+/// The maximum request rate of a client, per second.
 pub(super) const MAX_REQUESTS: u32 = 20;
 
 pub(super) const OUTAGE: Field = Field::optional(
     "outage-below: 15s",
-    "Every time in which a client has no success is shorter than this",
+    "Every outage (a period in which a client has no success) must be shorter than this",
     duration::schema,
 );
 const ERROR_RATE: Field = Field::optional(
     "error-rate-below: 5%",
-    "The share of failed requests, over the whole scenario, is smaller than this. `0%`: no request fails",
+    "The percentage of failed requests over the whole scenario must be below this. `0%` allows no \
+     failures",
     percentage::schema,
 );
 const LATENCY: Field = Field::optional(
     "latency-p99-below: 2s",
-    "The p99 latency of successful requests, over the whole scenario, is lower than this",
+    "The p99 latency of successful requests over the whole scenario must be below this",
     duration::schema,
 );
 const NONE_LOST: Field = Field::optional(
     "none-lost: true",
-    "All acknowledged writes can be read back. Those to the API are in order too",
+    "All acknowledged writes can be read back. Writes to the API must also be in order",
     true_schema,
 );
 const REFUSED_ABSENT: Field = Field::optional(
     "refused-absent: true",
-    "With `of`: no write that was refused can be read back",
+    "Refused writes are never stored. Requires `of`",
     true_schema,
 );
 
 const NONE_REPEATED: Field = Field::optional(
     "none-repeated: true",
-    "With `of`: no write is stored more than once",
+    "No write is stored more than once. Requires `of`",
     true_schema,
 );
 const ONE_PRIMARY: Field = Field::optional(
     "one-primary: true",
-    "With `of`: two primaries never acknowledge writes at the same time",
+    "Two primaries never acknowledge writes at the same time. Requires `of`",
     true_schema,
 );
 const STALENESS: Field = Field::optional(
     "staleness-below: 5s",
-    "With `of`: no read misses a write that was acknowledged this long before the read began",
+    "Reads see every write that was acknowledged at least this long before they began. Requires \
+     `of`",
     duration::schema,
 );
 const FROM: Field = Field::optional(
     "from: worker1",
-    "Nodes that have a client each, in a pod. A node that is off sends nothing. Default: this host has one",
+    "Nodes that each run a client in a pod. A node sends no requests while it is off. Default: \
+     one client on the host",
     target::schema,
 );
 const RATE: Field = Field::optional(
     "rate: 10",
-    "Requests that each client sends in a second. Default: 4, or 1 over a reused connection",
+    "Requests per second for each client. Default: 4, or 1 over a reused connection",
     || number_schema(1, MAX_REQUESTS),
 );
 const CONNECTION: Field = Field::optional(
     "connection: reused",
-    "`new`: each request opens a connection. `reused`: one [stays open](#connections-that-stay-open) until it ends. Default: both for `api` thresholds, otherwise `new`",
+    "`new` opens a connection for each request. `reused` keeps one connection open for as long as \
+     possible. Default: both for `api` thresholds, otherwise `new`",
     || IS_REUSED.schema(),
 );
 const HEADERS: Field = Field::optional(
     "headers: { Host: shop.example.com }",
-    "Headers to add or replace, such as `Host`",
+    "HTTP headers to add or replace, such as `Host`",
     || json!({ "type": "object", "additionalProperties": text_schema() }),
 );
 const IS: Field = Field::optional(
     "is: unreachable",
-    "`reachable`: the latest request of each client succeeded. `unreachable`: its last eight have failed. Default: reachable",
+    "`reachable`: each client's latest request succeeded. `unreachable`: each client's last eight \
+     requests failed. Default: `reachable`",
     || IS_REACHABLE.schema(),
 );
 
-/// Whether requests reuse a connection.
+/// The keywords of `connection`. `true` means that requests reuse a connection.
 pub(super) static IS_REUSED: Keywords<bool> = Keywords {
-    what: "a kind of connection",
+    what: "a connection mode",
     keywords: &[("new", false), ("reused", true)],
 };
 pub(super) static IS_REACHABLE: Keywords<bool> = Keywords {
@@ -95,11 +102,12 @@ pub(super) fn true_schema() -> Json {
     json!({ "const": true })
 }
 
-/// The keys of one kind of client.
+/// The fields accepted by one kind of client.
 pub(super) struct Shape {
-    /// Those of its check. The first is the one whose value can stand for the whole mapping.
+    /// The fields of a check. The first one is also the short form: `api: reachable` means `api: {
+    /// is: reachable }`.
     pub(super) check: Table,
-    /// Those of its limits.
+    /// The fields of a threshold entry in `always`.
     pub(super) thresholds: Table,
 }
 
@@ -109,13 +117,15 @@ pub(super) static API: Shape = Shape {
         fields: &[
             Field::optional(
                 "is: unreachable",
-                "`reachable`: the latest request succeeded. `unreachable`: the last eight have failed. \
-                 `balanced`: every master has answered a request through the balancer since the step began. Default: reachable",
+                "`reachable`: the latest request succeeded. `unreachable`: the last eight \
+                 requests failed. `balanced`: every master has served a request through the load \
+                 balancer since the step began. Default: `reachable`",
                 || json!({ "enum": ["reachable", "unreachable", "balanced"] }),
             ),
             Field::optional(
                 "on: master2",
-                "Masters whose API servers are asked directly, at `/readyz`. With `balanced`: the masters that must have answered",
+                "Masters whose API servers to query directly at `/readyz`. With `balanced`, the \
+                 masters that must have served a request",
                 target::schema,
             ),
             FROM,
@@ -131,7 +141,7 @@ pub(super) static API: Shape = Shape {
 
 const URL: Field = Field::required(
     "url: http://master1:30080/",
-    "URL that answers with a status below 400. The name of a machine stands for its address",
+    "URL to request. A status below 400 is a success. Machine names resolve to their IP addresses",
     text_schema,
 );
 pub(super) static HTTP: Shape = Shape {
@@ -147,8 +157,11 @@ pub(super) static HTTP: Shape = Shape {
     },
 };
 
-const ADDRESS: Field =
-    Field::required("address: db.example.com:5432", "Host and port", text_schema);
+const ADDRESS: Field = Field::required(
+    "address: db.example.com:5432",
+    "Host and port to connect to",
+    text_schema,
+);
 pub(super) static TCP: Shape = Shape {
     check: Table {
         what: "`tcp`",
@@ -160,7 +173,7 @@ pub(super) static TCP: Shape = Shape {
     },
 };
 
-const NAME: Field = Field::required("name: shop.example.com", "Name to look up", text_schema);
+const NAME: Field = Field::required("name: shop.example.com", "DNS name to look up", text_schema);
 pub(super) static LOOKUP: Shape = Shape {
     check: Table {
         what: "`lookup`",
@@ -174,12 +187,12 @@ pub(super) static LOOKUP: Shape = Shape {
 
 const OF: Field = Field::optional(
     "of: db",
-    "Application in `clients` that the writes go to. Default: the API",
+    "Name of an application in `clients`. Default: the Kubernetes API",
     name::label_schema,
 );
 const WRITERS: Field = Field::optional(
     "from: worker1",
-    "With `of`: only the clients on these nodes. Default: all",
+    "Consider only the clients on these nodes. Requires `of`. Default: all clients",
     target::schema,
 );
 pub(super) static WRITES: Shape = Shape {
@@ -188,8 +201,9 @@ pub(super) static WRITES: Shape = Shape {
         fields: &[
             Field::optional(
                 "is: stopped",
-                "`acknowledged`: the latest write of each client succeeded. `stopped`: none has succeeded since the step began. \
-                 `present`: all acknowledged writes can be read back. Default: acknowledged",
+                "`acknowledged`: each client's latest write succeeded. `stopped`: all writes have \
+                 failed for at least 2 s. `present`: all acknowledged writes can be read back. \
+                 Default: `acknowledged`",
                 || json!({ "enum": ["acknowledged", "stopped", "present"] }),
             ),
             OF,
@@ -221,7 +235,7 @@ static SHAPES: [(&str, &Shape); 5] = [
 ];
 
 impl Shape {
-    /// The shape of the mapping under this key, if that is a client.
+    /// Returns the shape for a key such as `http`, or `None` if the key does not describe clients.
     pub(super) fn of(key: &str) -> Option<&'static Self> {
         SHAPES
             .iter()
@@ -229,72 +243,76 @@ impl Shape {
             .map(|(_, shape)| *shape)
     }
 
-    /// The schema of its check.
+    /// Returns the JSON Schema of the check, in both its short and its long form.
     pub(super) fn schema(&self) -> Json {
         json!({ "anyOf": [(self.check.fields[0].schema)(), self.check.schema()] })
     }
 
-    /// Whether a value has only the keys of a check, or is its short form.
+    /// Returns true if `value` is a check, as opposed to a set of thresholds.
     pub(super) fn is_check(&self, value: &Node) -> bool {
         let short = (self.check.fields[0].schema)();
         match (value.entries(), short["enum"].as_array()) {
             (Some(entries), _) => {
-                !entries.is_empty() && entries.iter().all(|it| self.check.has(&it.key))
+                !entries.is_empty() && entries.iter().all(|entry| self.check.has(&entry.key))
             }
-            (None, Some(words)) => words.contains(&json!(value.scalar())),
+            (None, Some(keywords)) => keywords.contains(&json!(value.scalar())),
             (None, None) => true,
         }
     }
 
-    /// Checks the value of a check, and lets `decode` read its keys.
+    /// Expands the short form, rejects thresholds, and passes the remaining fields to `decode`.
     pub(super) fn read<T>(
         &self,
-        given: &CheckYaml<'_>,
+        yaml: &CheckYaml<'_>,
         problems: &mut Problems,
         decode: impl FnOnce(&CheckYaml<'_>, &mut Problems) -> Option<T>,
     ) -> Option<T> {
-        let node = given.get(given.key)?.or_value_of(self.check.fields[0].name);
+        let node = yaml.get(yaml.key)?.or_value_of(self.check.fields[0].name);
         let mut entries = node.entries()?.iter();
-        if let Some(limit) =
-            entries.find(|it| self.thresholds.has(&it.key) && !self.check.has(&it.key))
+        if let Some(threshold) =
+            entries.find(|entry| self.thresholds.has(&entry.key) && !self.check.has(&entry.key))
         {
             problems
                 .error(
-                    &limit.place,
-                    "a limit applies to the whole scenario, not to a step",
+                    &threshold.place,
+                    "thresholds apply to the whole scenario and cannot be used in a step",
                 )
-                .fix(format!("move `{}` with its limits to `always`", given.key));
+                .fix(format!(
+                    "move `{}` with its thresholds to `always`",
+                    yaml.key
+                ));
             return None;
         }
         let fields = self.check.open(&node, problems)?;
-        decode(&CheckYaml { fields, ..*given }, problems)
+        decode(&CheckYaml { fields, ..*yaml }, problems)
     }
 }
 
-/// Reports keys that stand beside a client instead of within its mapping.
+/// Reports client settings that are written next to the client's key instead of inside its mapping,
+/// as in `{ api: reachable, from: worker1 }`.
 pub(super) fn check_nesting(node: &Node, problems: &mut Problems) -> Option<()> {
     let entries = node.entries().unwrap_or_default();
     let Some((client, shape)) = entries
         .iter()
-        .find_map(|it| Some((it, Shape::of(&it.key)?)))
+        .find_map(|entry| Some((entry, Shape::of(&entry.key)?)))
     else {
         return Some(());
     };
-    let mut beside = entries.to_vec();
-    for entry in beside
+    let mut misplaced = entries.to_vec();
+    for entry in misplaced
         .iter_mut()
-        .filter(|it| it.key == "on" && !shape.check.has("on"))
+        .filter(|entry| entry.key == "on" && !shape.check.has("on"))
     {
         "from".clone_into(&mut entry.key);
     }
-    beside.retain(|it| shape.check.has(&it.key) || shape.thresholds.has(&it.key));
-    let Some(first) = beside.first() else {
+    misplaced.retain(|entry| shape.check.has(&entry.key) || shape.thresholds.has(&entry.key));
+    let Some(first) = misplaced.first() else {
         return Some(());
     };
     let inside = client.value.or_value_of(shape.check.fields[0].name);
-    let mut all = [inside.entries()?, &beside].concat();
-    if all.iter().any(|it| !shape.check.has(&it.key)) {
-        all.retain(|it| it.key != "is");
+    let mut all = [inside.entries()?, &misplaced].concat();
+    if all.iter().any(|entry| !shape.check.has(&entry.key)) {
+        all.retain(|entry| entry.key != "is");
     }
     let all: Vec<String> = all.iter().map(flow::entry).collect();
     problems
@@ -306,7 +324,7 @@ pub(super) fn check_nesting(node: &Node, problems: &mut Problems) -> Option<()> 
     None
 }
 
-/// Reads the nodes of clients that run from the first step on.
+/// Decodes `from` for clients that start before the first step, and so cannot use selectors.
 pub(crate) fn decode_from(
     node: &Node,
     scope: &Scope,
@@ -315,20 +333,20 @@ pub(crate) fn decode_from(
     if let Target::Machines(machines) = target::decode(node, scope, problems)?
         && !machines
             .iter()
-            .any(|it| matches!(scope.role(it), Some(Role::Balancer | Role::Etcd)))
+            .any(|machine| matches!(scope.role(machine), Some(Role::Balancer | Role::Etcd)))
     {
         return Some(machines);
     }
     problems
         .error(
             &node.place,
-            "clients need nodes that are known before the first step",
+            "`from` must name nodes that are known before the first step",
         )
         .fix("name masters or workers, or write `workers` or `nodes`");
     None
 }
 
-/// Reads the name of an application that has clients.
+/// Decodes `of`, and returns the application's name and clients.
 pub(super) fn decode_of<'a>(
     node: &Node,
     scope: &'a Scope,
@@ -341,7 +359,7 @@ pub(super) fn decode_of<'a>(
         problems
             .error(
                 &node.place,
-                format!("there are no clients of {}", quoted(name)),
+                format!("no clients are defined for {}", quoted(name)),
             )
             .fix(fix);
         return None;

@@ -1,5 +1,8 @@
-//! Whether the cluster does its job on all machines that have no fault. The observers see a part of
-//! that, and `trial` tries the rest.
+//! The `cluster: working` check, which verifies the cluster end to end on the *survivors*: the
+//! nodes without an active fault.
+//!
+//! Node, API server and replica status come from the observers. The `smoke_test` module actively
+//! tests everything else, such as scheduling and Service routing.
 
 mod applications;
 mod canary;
@@ -28,7 +31,7 @@ use super::nodes::{NodeState, has_state};
 use super::statement::Check;
 use crate::constructors;
 
-/// A report of a kubelet that is dated this long after a fault was certainly sent after it.
+/// A Lease renewal dated this long after a fault was certainly sent after the fault.
 const LATE_REPORT: Duration = Duration::from_secs(20);
 
 static WORKING: Keywords<ClusterWorking> = Keywords {
@@ -39,14 +42,20 @@ static WORKING: Keywords<ClusterWorking> = Keywords {
 pub(super) static KEY: Key = Key {
     fields: &[Field::required(
         "cluster: working",
-        "[The cluster does its job](#a-working-cluster) on all machines that have no fault",
+        "The cluster works end to end on all nodes that have no active fault",
         || WORKING.schema(),
     )],
-    doc: "See [A working cluster](#a-working-cluster).",
-    decode: |given, problems| given.word("cluster", &WORKING, problems).map(Check::new),
+    doc: "\
+        Verifies, on all nodes without an active fault, that the nodes and API servers are \
+        ready, API requests succeed, Services avoid lost machines, a new pod starts and is \
+        reachable through its Service, and every controller has its replicas. Lost nodes must \
+        be NotReady.\n\n\
+        Kubernetes takes about a minute to detect a dead node, so give an `expect` step two \
+        minutes.",
+    decode: |yaml, problems| yaml.word("cluster", &WORKING, problems).map(Check::new),
 };
 
-/// The cluster does its job on all machines that have no fault.
+/// Asserts that the cluster works end to end on all nodes without an active fault.
 #[derive(Debug, Clone)]
 pub struct ClusterWorking;
 
@@ -77,28 +86,28 @@ impl Definition for ClusterWorking {
         since: Moment,
     ) -> Result<Evaluation, Unknown> {
         let spec = self.spec();
-        let tried = latest_test(&spec, history, since).unwrap_or_else(Evaluation::Unknown);
-        // A trial says nothing about a fault that came after it began.
+        let tested = latest_test(&spec, history, since).unwrap_or_else(Evaluation::Unknown);
+        // A smoke test says nothing about a fault that was injected after the test began.
         let began = spec
             .last_test(history)
-            .map_or(since, |it| it.began.max(since));
-        let tried = match tried {
+            .map_or(since, |test| test.began.max(since));
+        let tested = match tested {
             Evaluation::True | Evaluation::False(_) if began < history.last_change() => {
                 Evaluation::unknown(
                     Obstacle::TooEarly,
-                    "the cluster has not been tried since the last fault",
+                    "the cluster has not been tested since the last fault",
                 )
             }
-            tried => tried,
+            tested => tested,
         };
-        let failed = between(&history.requests, began, Moment::NEVER).rfind(|it| !it.ok);
+        let failed = between(&history.requests, began, Moment::NEVER).rfind(|request| !request.ok);
         let api = Evaluation::unless(
-            failed.map(|it| format!("a request to the API failed: {}", it.why())),
+            failed.map(|request| format!("a request to the API failed: {}", request.why())),
         )
         .with(SymptomKind::ApiUnavailable);
-        let requests = first_false([api, tried]);
+        let requests = first_false([api, tested]);
         let pods = applications::evaluate(cluster, history);
-        // A trial may fail for a moment, and that must not hide a pod that has been failing all along.
+        // Report both, so that a transient smoke test failure cannot hide a pod that keeps failing.
         let applications = Evaluation::all([requests, pods]);
         Ok(first_false([machines_work(cluster, history), applications]))
     }
@@ -108,44 +117,51 @@ impl Definition for ClusterWorking {
             cluster, history, ..
         } = context;
         let survivors = survivors(cluster, history);
-        // A trial would only add load to machines that are still starting.
+        // A smoke test would only add load to machines that are still starting.
         let machines = machines_work(cluster, history);
         if survivors.is_empty() || matches!(machines, Evaluation::False(_)) {
             return (machines, json!({}));
         }
-        let lost = cluster.nodes().filter(|it| is_lost(it, cluster, history));
+        let lost = cluster
+            .nodes()
+            .filter(|node| is_lost(node, cluster, history));
         SmokeTest::new(context, survivors, lost.collect())
             .run()
             .await
     }
 }
 
-/// Joins parts that each need those before them, so only the first that does not work is named.
+/// Combines results that each depend on the previous ones, reporting only the first failure.
 fn first_false<const N: usize>(parts: [Evaluation; N]) -> Evaluation {
-    let first = parts.iter().find(|it| matches!(it, Evaluation::False(_)));
+    let first = parts
+        .iter()
+        .find(|part| matches!(part, Evaluation::False(_)));
     first.cloned().unwrap_or_else(|| Evaluation::all(parts))
 }
 
-/// The nodes that have no fault.
+/// Returns the nodes that have no active fault and are not receiving one.
 fn survivors<'a>(cluster: &'a Cluster, history: &History) -> Vec<&'a Machine> {
-    let is_getting_fault = |it: &Machine| {
+    let is_receiving_fault = |node: &Machine| {
         history
             .new_fault()
-            .is_some_and(|new| new.machines.contains(&it.name.to_string()))
+            .is_some_and(|new| new.machines.contains(&node.name.to_string()))
     };
     let nodes = cluster.nodes();
     nodes
-        .filter(|it| !has_fault(it, history.now, cluster, history) && !is_getting_fault(it))
+        .filter(|node| !has_fault(node, history.now, cluster, history) && !is_receiving_fault(node))
         .collect()
 }
 
-/// Whether a node has a verified fault at this time of the run. A partition belongs to the side that it
-/// cuts off from etcd or from the balancers. If there is no such side, it belongs to the machines that the
-/// step names.
+/// Returns true if `node` has a verified fault at time `at`.
+///
+/// A partition is attributed to the side that is cut off from etcd or from the load balancers. If
+/// neither side is, it is attributed to the machines that the step names.
 pub(super) fn has_fault(node: &Machine, at: Moment, cluster: &Cluster, history: &History) -> bool {
-    let is_cut_off = |it: &Machine| {
-        history.cut_off(it.name.as_str(), cluster).overlaps(at, at)
-            || history.is_separated(it, cluster.of_role(Role::Balancer), at)
+    let is_cut_off = |machine: &Machine| {
+        history
+            .cut_off(machine.name.as_str(), cluster)
+            .overlaps(at, at)
+            || history.is_separated(machine, cluster.of_role(Role::Balancer), at)
     };
     let name = node.name.as_str();
     let has_own_partition = history
@@ -161,8 +177,10 @@ pub(super) fn has_fault(node: &Machine, at: Moment, cluster: &Cluster, history: 
     history.faulty(name, cluster).overlaps(at, at) || is_cut_off(node) || has_own_partition
 }
 
-/// Whether a node is off, or cannot reach the rest of the cluster at all. A partition does not block
-/// traffic to an external balancer, so kubelet may still report through it. Such a node is not lost.
+/// Returns true if `node` is off or completely cut off from the rest of the cluster.
+///
+/// A partition does not block traffic to an external load balancer, so a partitioned node whose
+/// kubelet still renews its Lease is not lost.
 fn is_lost(node: &Machine, cluster: &Cluster, history: &History) -> bool {
     let rest = survivors(cluster, history)
         .into_iter()
@@ -181,14 +199,17 @@ fn machines_work(cluster: &Cluster, history: &History) -> Evaluation {
     ])
 }
 
-/// The survivors are Ready and have reported since the last step, and the cluster has noticed each
-/// node that it has lost.
+/// True if the survivors are Ready, as confirmed since the last step, and no lost node is still
+/// reported as Ready.
 fn nodes_work(cluster: &Cluster, history: &History) -> Evaluation {
     let survivors = survivors(cluster, history);
     if survivors.is_empty() {
         return match history.new_fault() {
-            // It may be over as soon as it is verified.
-            Some(_) => Evaluation::unknown(Obstacle::TooEarly, "every node is getting a fault"),
+            // A transient fault may end as soon as it is verified.
+            Some(_) => Evaluation::unknown(
+                Obstacle::TooEarly,
+                "a fault is being injected on every node",
+            ),
             None => Evaluation::fails("every node has a fault"),
         };
     }
@@ -196,39 +217,40 @@ fn nodes_work(cluster: &Cluster, history: &History) -> Evaluation {
         has_state(node.name.as_str(), NodeState::Ready, cluster, history)
             .with(SymptomKind::NodeNotReady)
     });
-    let noticed = cluster
+    let detected = cluster
         .nodes()
-        .filter(|it| is_lost(it, cluster, history))
+        .filter(|node| is_lost(node, cluster, history))
         .map(|Machine { name, .. }| {
             let is_ready = history
                 .nodes
                 .get(name.as_str())
-                .is_some_and(|it| it.ready == Ready::True);
+                .is_some_and(|status| status.ready == Ready::True);
             Evaluation::unless(
-                is_ready.then(|| format!("the cluster has not noticed the loss of {name}")),
+                is_ready.then(|| format!("the cluster has not detected the loss of {name}")),
             )
             .with(SymptomKind::LossUnnoticed)
             .with(Subject::machine(name))
         });
-    Evaluation::all(ready.chain(noticed))
+    Evaluation::all(ready.chain(detected))
 }
 
-/// The API servers of the survivors are ready. A balancer hides it if one is not.
+/// True if the API servers on the survivors are ready. Requests through the load balancer would not
+/// reveal an unready one.
 fn api_servers_work(cluster: &Cluster, history: &History) -> Evaluation {
     let names = survivors(cluster, history)
         .into_iter()
-        .map(|it| it.name.as_str());
+        .map(|node| node.name.as_str());
     let each = names
-        .filter(|it| history.known_servers.contains(*it))
+        .filter(|name| history.known_servers.contains(*name))
         .filter_map(|name| {
             let reason = api::unready(name, history)?;
             let restored = history
                 .faults_of(name)
-                .map(|it| it.period().end)
+                .map(|fault| fault.period().end)
                 .reduce(Moment::max);
-            // The question may have been asked before the fault was over.
-            let asked = history.servers[name].at - ANSWER_TIMEOUT;
-            Some(match restored.is_some_and(|it| asked < it) {
+            // The failed probe may have been sent before the fault ended.
+            let probed = history.servers[name].at - ANSWER_TIMEOUT;
+            Some(match restored.is_some_and(|end| probed < end) {
                 true => Evaluation::unknown(Obstacle::TooEarly, reason),
                 false => Evaluation::fails(reason)
                     .with(SymptomKind::ApiUnavailable)
@@ -239,8 +261,9 @@ fn api_servers_work(cluster: &Cluster, history: &History) -> Evaluation {
 }
 
 impl constructors::Check {
-    /// The cluster does its job on all machines that have no fault: their nodes are Ready, controllers
-    /// have their replicas, the API answers every request, and each node reaches a new pod by the name of its Service.
+    /// The cluster works end to end on all nodes without an active fault: the nodes are Ready,
+    /// controllers have their replicas, API requests succeed, and each node can reach a new pod
+    /// through its Service.
     ///
     /// YAML: `cluster: working`
     pub fn cluster_working() -> Self {
@@ -258,17 +281,17 @@ mod tests {
     use crate::constructors::tests::assert_documented;
     use crate::fault::testing::action;
 
-    /// master1 was killed at 20 s, and the cluster noticed that at 60 s.
+    /// A history in which master1 was killed at 20 s and became NotReady at 60 s.
     fn survived() -> HistoryBuilder {
-        let story = HistoryBuilder::healthy().fault(20.0, 21.0, action("kill"), "master1");
-        let story = story.node(60.0, "master1", Ready::Unknown).listed(70.0);
-        let story = story
+        let builder = HistoryBuilder::healthy().fault(20.0, 21.0, action("kill"), "master1");
+        let builder = builder.node(60.0, "master1", Ready::Unknown).listed(70.0);
+        let builder = builder
             .lease(70.0, "master2", 70.0)
             .lease(70.0, "master3", 70.0);
-        tried(story, 70.0, Evaluation::True)
+        tested(builder, 70.0, Evaluation::True)
     }
 
-    fn tried(story: HistoryBuilder, began: f64, evaluation: Evaluation) -> HistoryBuilder {
+    fn tested(builder: HistoryBuilder, began: f64, evaluation: Evaluation) -> HistoryBuilder {
         let test = Test {
             id: "cluster".to_owned(),
             check: String::new(),
@@ -276,37 +299,37 @@ mod tests {
             evaluation,
             found: json!({}),
         };
-        story.add(began + 2.0, EventKind::Test(test))
+        builder.add(began + 2.0, EventKind::Test(test))
     }
 
     #[test]
-    fn a_failure_names_the_part_that_does_not_work() {
+    fn cluster_working_reports_the_failing_part() {
         let check = Check::new(ClusterWorking);
         survived().holds(&check, 21.0);
-        for (story, part) in [
+        for (builder, part) in [
             (
                 survived().node(73.0, "master2", Ready::Unknown),
                 "master2 has been NotReady",
             ),
             (
                 survived().node(73.0, "master1", Ready::True),
-                "has not noticed the loss of master1",
+                "has not detected the loss of master1",
             ),
             (
                 survived().sample(72.0, 73.0, false),
                 "a request to the API failed",
             ),
             (
-                tried(survived(), 73.0, Evaluation::fails("not scheduled")),
+                tested(survived(), 73.0, Evaluation::fails("not scheduled")),
                 "not scheduled",
             ),
         ] {
-            story.misses(&check, 21.0, &[part]);
+            builder.misses(&check, 21.0, &[part]);
         }
     }
 
     #[test]
-    fn a_survivor_must_see_its_containers() {
+    fn cluster_working_is_unknown_without_a_container_runtime() {
         let check = Check::new(ClusterWorking);
         survived().runtime(73.0, "master2", false).unknown(
             &check,
@@ -316,14 +339,14 @@ mod tests {
     }
 
     #[test]
-    fn an_api_server_counts_if_it_has_no_fault_and_this_host_has_ever_reached_it() {
+    fn api_servers_work_ignores_faulted_and_never_reached_servers() {
         for (machine, reports, holds) in [
             ("master2", &[true, false][..], false),
             ("master2", &[false, true], true),
             ("master2", &[false], true),
             ("master1", &[true, false], true),
         ] {
-            let mut story = survived();
+            let mut builder = survived();
             for ready in reports {
                 let report = Readyz {
                     machine: machine.to_owned(),
@@ -331,9 +354,9 @@ mod tests {
                     status: None,
                     error: None,
                 };
-                story = story.add(73.0, EventKind::Readyz(report));
+                builder = builder.add(73.0, EventKind::Readyz(report));
             }
-            let evaluation = api_servers_work(&cluster(), &story.0);
+            let evaluation = api_servers_work(&cluster(), &builder.0);
             assert_eq!(
                 evaluation == Evaluation::True,
                 holds,
@@ -343,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_from_the_time_of_a_fault_does_not_count_against_an_api_server() {
+    fn api_servers_work_ignores_probes_sent_during_a_fault() {
         let report = |ready| {
             EventKind::Readyz(Readyz {
                 machine: "master1".to_owned(),
@@ -352,15 +375,15 @@ mod tests {
                 error: None,
             })
         };
-        let story = HistoryBuilder::healthy().add(10.0, report(true)).fault(
+        let builder = HistoryBuilder::healthy().add(10.0, report(true)).fault(
             20.0,
             21.0,
             action("pause"),
             "master1",
         );
-        let story = story.fault(30.0, 31.0, action("restore"), "master1");
+        let builder = builder.fault(30.0, 31.0, action("restore"), "master1");
         for (at, has_failed) in [(32.0, false), (40.0, true)] {
-            let history = story.clone().add(at, report(false)).0;
+            let history = builder.clone().add(at, report(false)).0;
             let evaluation = api_servers_work(&cluster(), &history);
             assert_eq!(
                 matches!(evaluation, Evaluation::False(_)),
@@ -371,9 +394,9 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_has_a_fault_from_the_start_of_its_injection() {
+    fn survivors_excludes_machines_during_injection() {
         let machines = vec!["master1".to_owned()];
-        let story = HistoryBuilder::healthy().add(
+        let builder = HistoryBuilder::healthy().add(
             20.0,
             EventKind::InjectionBegan {
                 machines,
@@ -381,20 +404,20 @@ mod tests {
                 halts: true,
             },
         );
-        assert_eq!(survivors(&cluster(), &story.0).len(), 2);
-        let given_up = story.add(21.0, EventKind::InjectionEnded);
+        assert_eq!(survivors(&cluster(), &builder.0).len(), 2);
+        let given_up = builder.add(21.0, EventKind::InjectionEnded);
         assert_eq!(survivors(&cluster(), &given_up.0).len(), 3);
     }
 
     #[test]
-    fn a_partition_belongs_to_the_side_that_is_cut_off() {
+    fn partition_is_attributed_to_the_cut_off_side() {
         let cluster = cluster();
         for (on, from, is_gone) in [
             ("master1", &["balancer", "master2", "master3"][..], true),
             ("master1", &["master2"], false),
             ("balancer", &["master1"], false),
         ] {
-            let from = Peers::Machines(from.iter().map(|it| name(it)).collect());
+            let from = Peers::Machines(from.iter().map(|peer| name(peer)).collect());
             let history = HistoryBuilder::healthy()
                 .fault(
                     20.0,
@@ -409,7 +432,7 @@ mod tests {
             let names = Vec::from_iter(
                 survivors(&cluster, &history)
                     .iter()
-                    .map(|it| it.name.as_str()),
+                    .map(|node| node.name.as_str()),
             );
             assert_eq!(names, ["master2", "master3"]);
             assert_eq!(
@@ -420,12 +443,12 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_reports_from_behind_a_partition_is_not_lost() {
+    fn is_lost_excludes_partitioned_nodes_that_still_report() {
         let cluster = cluster();
         for (reported, is_gone) in [(22.0, true), (60.0, false)] {
             let partition = action("partition: { from: [balancer, master2, master3] }");
-            let story = HistoryBuilder::healthy().fault(20.0, 21.0, partition, "master1");
-            let history = story.lease(reported, "master1", reported).0;
+            let builder = HistoryBuilder::healthy().fault(20.0, 21.0, partition, "master1");
+            let history = builder.lease(reported, "master1", reported).0;
             let node = &cluster.machines[&name("master1")];
             assert_eq!(is_lost(node, &cluster, &history), is_gone);
         }

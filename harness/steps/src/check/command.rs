@@ -1,4 +1,4 @@
-//! Whether a command of the user's succeeds.
+//! The `command` check, which runs a user's Bash script and maps its exit status to a result.
 
 use std::time::Duration;
 
@@ -18,45 +18,48 @@ use super::key::{CheckYaml, Key};
 use super::statement::Check;
 use crate::constructors;
 
-/// The time limit for one attempt. The result of a test counts for a little longer than that.
-const LIMIT: Duration = Duration::from_secs(20);
+/// The timeout of one attempt. It must be shorter than the maximum age of a test result.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) static KEY: Key = Key {
     fields: &[
         Field::required(
             "command: test -e /run/ready",
-            "[Bash commands](#command) as for `run`, repeated every second. Exit status 0: true. 1: false. Any other: they could not look",
+            "Bash script to run every second. Exit status 0 means true, 1 means false, and any \
+             other status means unknown",
             text_schema,
         ),
         Field::optional(
             "on: master1",
-            "Machines to run them on as root. They must succeed on all. Default: `host`, the one that Quorate runs on",
+            "Machines on which to run the script as root. It must succeed on all of them. \
+             Default: `host`, the computer that runs Quorate",
             || json!({ "anyOf": [{ "const": HOST }, target::schema()] }),
         ),
     ],
     doc: "\
-        The commands run like those of [`run`](steps.md#run), and should change nothing. \
-        Messages show the last line of their output.\n\n\
-        The result is unknown if the commands exit with a status other than 0 or 1, or use an \
-        unset variable. If that persists, the run is `error`. The result is also unknown if \
-        they take more than 20 s or their machine is down, but then the run fails.\n\n\
-        Check which exit statuses your programs use. `curl` reports a failure with 7 or 22, so \
-        add `|| exit 1`. `kubectl` exits with 1 even if the API is down, so add `|| exit 2` \
-        where that proves nothing.",
+        The script runs in the same way as a `run` step. It runs repeatedly, so it should \
+        have no side effects. Failure messages include the last line of its output.\n\n\
+        The result is unknown if the script exits with a status other than 0 or 1, or uses an \
+        unset variable. If that persists, the verdict is `error`. The result is also unknown \
+        if the script takes more than 20 s or its machine is down, and in those cases the \
+        verdict is `failed`.\n\n\
+        Pay attention to the exit statuses of the programs that you call. For example, `curl` \
+        reports failures as 7 or 22, so append `|| exit 1`. `kubectl` exits with 1 even if \
+        the API is down, so append `|| exit 2` if an outage should not make the check false.",
     decode,
 };
 
-fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
-    let machines = given.get("on").filter(|node| node.scalar() != Some(HOST));
-    let on = machines.and_then(|_| given.machines("on", &Role::ALL, problems));
+fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
+    let machines = yaml.get("on").filter(|node| node.scalar() != Some(HOST));
+    let on = machines.and_then(|_| yaml.machines("on", &Role::ALL, problems));
     let runs = machines.map_or(CommandLocation::OnHost, |_| CommandLocation::OnMachines);
-    let command = given.read("command", problems, |node, problems| {
+    let command = yaml.read("command", problems, |node, problems| {
         command::decode(node, runs, problems)
     })?;
     Some(Check::new(Succeeds { command, on }))
 }
 
-/// A command succeeds on this host, or on all of some machines.
+/// Asserts that a command succeeds on the host, or on every machine in `on`.
 #[derive(Debug)]
 struct Succeeds {
     command: String,
@@ -87,12 +90,15 @@ impl Definition for Succeeds {
         };
         let names = targeted(Some(on), context.cluster, &context.history);
         if names.is_empty() {
-            let early = Evaluation::unknown(Obstacle::TooEarly, "no machine had been chosen");
+            let early = Evaluation::unknown(
+                Obstacle::TooEarly,
+                "no machine had been selected when the test began",
+            );
             return (early, Json::Null);
         }
         let machines = context.cluster.machines.keys();
-        let meant = machines.filter(|machine| names.contains(&machine.as_str()));
-        let each = join_all(meant.map(|machine| self.attempt(Some(machine), context))).await;
+        let selected = machines.filter(|machine| names.contains(&machine.as_str()));
+        let each = join_all(selected.map(|machine| self.attempt(Some(machine), context))).await;
         (Evaluation::all(each), json!({ "machines": names }))
     }
 }
@@ -101,12 +107,12 @@ impl Succeeds {
     async fn attempt(&self, on: Option<&MachineName>, context: &TestContext<'_>) -> Evaluation {
         let is_down =
             |name| context.history.halted(name).is_some() || context.history.is_halting(name);
-        if let Some(machine) = on.filter(|it| is_down(it.as_str())) {
+        if let Some(machine) = on.filter(|machine| is_down(machine.as_str())) {
             let reason = format!("{machine} is down, so the command cannot run there");
             return Evaluation::unknown(Obstacle::Cluster, reason);
         }
         let command = match (context.shell)(&self.command, on) {
-            Ok(command) => command.deadline(context.fleet.timeout(LIMIT)),
+            Ok(command) => command.deadline(context.fleet.timeout(TIMEOUT)),
             Err(reason) => return Evaluation::unknown(Obstacle::Quorate, reason),
         };
         let ended = command.on_line(|_| {}).run_async(context.cancel).await;
@@ -116,6 +122,7 @@ impl Succeeds {
     }
 }
 
+/// Maps the outcome of a command to a check result. `what` names the command in messages.
 fn evaluate(what: &str, ended: Result<(), ProcessError>) -> Evaluation {
     let Err(error) = ended else {
         return Evaluation::True;
@@ -134,9 +141,9 @@ fn evaluate(what: &str, ended: Result<(), ProcessError>) -> Evaluation {
         }
         ProcessError::Status { status, .. } => Evaluation::unknown(
             Obstacle::Quorate,
-            format!("{what} could not look ({status}; only 1 means false){last}"),
+            format!("{what} was inconclusive ({status}; only exit status 1 means false){last}"),
         ),
-        // As with `run`, a command that hangs is taken to wait for the cluster.
+        // As with `run`, assume that a hung command is waiting for the cluster.
         ProcessError::Deadline { deadline, .. } => Evaluation::unknown(
             Obstacle::Cluster,
             format!("{what} did not finish within {deadline:?}{last}"),
@@ -146,15 +153,15 @@ fn evaluate(what: &str, ended: Result<(), ProcessError>) -> Evaluation {
 }
 
 impl constructors::Check {
-    /// Bash commands succeed on this host. Quorate repeats them every second. The exit status 1
-    /// means false, and any higher one that they could not look.
+    /// A Bash script succeeds on the host. Quorate runs it every second. Exit status 0 means true,
+    /// 1 means false, and any other status means unknown.
     ///
     /// YAML: `command: test -e /run/ready`
     pub fn command(command: impl Into<String>) -> Self {
         Self(json!({ "command": command.into() }))
     }
 
-    /// Like [`command`](Self::command), as root on all of these machines.
+    /// Like [`command`](Self::command), but runs the script as root on each of these machines.
     ///
     /// YAML: `{ command: test -e /run/ready, on: master1 }`
     pub fn command_on(command: impl Into<String>, on: impl Into<constructors::Target>) -> Self {
@@ -171,7 +178,7 @@ mod tests {
     use crate::constructors::tests::assert_documented;
 
     #[test]
-    fn only_the_exit_status_1_is_false() {
+    fn evaluate_treats_only_exit_status_1_as_false() {
         let evaluated = |text| {
             let shell = Command::new("bash")
                 .args(["-c", &command::strict(text)])
@@ -190,14 +197,14 @@ mod tests {
             "test -n \"$TYPO\"",
         ] {
             let Evaluation::Unknown(unknown) = evaluated(text) else {
-                panic!("`{text}` could not look");
+                panic!("the result of `{text}` should be unknown");
             };
             assert_eq!(unknown.obstacle, Obstacle::Quorate);
         }
     }
 
     #[test]
-    fn commands_with_the_same_title_have_separate_tests() {
+    fn test_id_differs_for_commands_with_the_same_title() {
         let [first, second] = ["# healthy\ntrue", "# healthy\nfalse"].map(|command| Succeeds {
             command: command.to_owned(),
             on: None,

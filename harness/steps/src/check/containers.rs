@@ -1,4 +1,5 @@
-//! Which containers have crashed.
+//! Finds container crashes for the `none-crashed` invariant, and detects situations in which a
+//! crash could have gone unreported.
 
 use std::time::Duration;
 
@@ -11,12 +12,12 @@ use super::except::Exception;
 use super::invariant::Violation;
 use super::observations;
 
-/// Kubernetes rounds the times of a container down to this unit.
+/// Kubernetes truncates container timestamps to this resolution.
 const ROUNDING: Duration = Duration::from_secs(1);
-/// A kubelet reports the end of a container within this time.
+/// The maximum delay before a kubelet reports a container exit.
 const REPORT_DELAY: Duration = Duration::from_secs(4);
 
-/// Fails while a crash before the steps `ended` may not have been reported.
+/// Fails until every kubelet has had the chance to report crashes from before the steps `ended`.
 pub(super) fn are_reported(
     except: &[Exception],
     cluster: &Cluster,
@@ -24,24 +25,25 @@ pub(super) fn are_reported(
     ended: Moment,
 ) -> Result<(), Unknown> {
     observations::watched(names::CONTAINERS, history, ended)?;
-    for node in cluster.nodes().map(|it| it.name.as_str()) {
+    for node in cluster.nodes().map(|node| node.name.as_str()) {
         if !excluded(node, except, cluster, history).is_ongoing() {
             kubelet::confirms_node(node, cluster, history).map_err(|silence| {
                 let since = history.clock.show(silence.since);
-                silence.unknown(format!("nobody has heard from {node} since {since}"))
+                silence.unknown(format!("no confirmed status from {node} since {since}"))
             })?;
         }
     }
     if !history.is_older(ended, REPORT_DELAY) {
         return Err(Unknown::new(
             Obstacle::TooEarly,
-            "kubelets report a crash after a moment",
+            "kubelets may not have reported the latest crashes yet",
         ));
     }
     Ok(())
 }
 
-/// Whether the pod with this qualified name is in the namespace. `None` stands for all namespaces.
+/// Returns true if the pod with this qualified name is in `namespace`. `None` matches all
+/// namespaces.
 fn is_in(namespace: Option<&str>, pod: &str) -> bool {
     let own = pod
         .split_once('/')
@@ -49,7 +51,7 @@ fn is_in(namespace: Option<&str>, pod: &str) -> bool {
     namespace.is_none_or(|namespace| namespace == own)
 }
 
-/// Fails if no pod was seen in the namespace. A misspelled namespace must not pass.
+/// Fails if no pod was observed in `namespace`, so that a misspelled namespace cannot pass.
 pub(super) fn has_pods(namespace: Option<&str>, history: &History) -> Result<(), Unknown> {
     let mut pods = history.pods.values().chain(history.deleted_pods());
     match namespace {
@@ -61,8 +63,8 @@ pub(super) fn has_pods(namespace: Option<&str>, history: &History) -> Result<(),
     }
 }
 
-/// Fails if the scenario may have destroyed the record of a crash before a kubelet could report it:
-/// by deleting a pod without a grace period, or by powering off a node that already had a fault.
+/// Fails if the scenario may have destroyed the record of a crash before a kubelet could report it.
+/// Force-deleting a pod can do that, and so can powering off a node that is already impaired.
 pub(super) fn require_visible_crashes(
     namespace: Option<&str>,
     except: &[Exception],
@@ -92,7 +94,7 @@ pub(super) fn require_visible_crashes(
     Ok(())
 }
 
-/// Whether a node had a fault, was cut off, or lacked its container runtime at this time.
+/// Returns true if the node had a fault, was cut off, or had no container runtime at time `at`.
 fn was_impaired(name: &str, at: Moment, cluster: &Cluster, history: &History) -> bool {
     let Some(node) = cluster.nodes().find(|node| node.name.as_str() == name) else {
         return false;
@@ -101,16 +103,19 @@ fn was_impaired(name: &str, at: Moment, cluster: &Cluster, history: &History) ->
     has_fault(node, at, cluster, history) || outages.any(|outage| outage.contains(&at))
 }
 
-/// When no crash on a node would count.
+/// Returns the periods in which all crashes on `node` are ignored.
 fn excluded(node: &str, except: &[Exception], cluster: &Cluster, history: &History) -> Periods {
     let mut periods = Vec::from_iter(history.off(node).iter());
-    for exception in except.iter().filter(|it| it.containers.is_empty()) {
+    for exception in except
+        .iter()
+        .filter(|exception| exception.containers.is_empty())
+    {
         periods.extend(exception.periods(Some(node), None, cluster, history).iter());
     }
     periods.into_iter().collect()
 }
 
-/// The crashes that no exception leaves out, in the order in which they were reported.
+/// Returns the crashes that no exception excludes, in the order in which they were reported.
 pub(super) fn crashes(
     namespace: Option<&str>,
     except: &[Exception],
@@ -121,26 +126,29 @@ pub(super) fn crashes(
     history
         .exits
         .iter()
-        .filter(|it| it.ended + ROUNDING > window.from && it.ended <= window.to)
+        .filter(|container| {
+            container.ended + ROUNDING > window.from && container.ended <= window.to
+        })
         .filter(|container| is_in(namespace, &container.exit.pod))
-        .filter(|it| !has_ended_with_machine(it, history))
-        .filter(|it| {
+        .filter(|container| !has_ended_with_machine(container, history))
+        .filter(|container| {
             !except
                 .iter()
-                .any(|exception| excludes(exception, it, cluster, history))
+                .any(|exception| excludes(exception, container, cluster, history))
         })
-        .map(|it| Violation {
-            message: it.exit.to_string(),
-            began: Some(it.ended),
+        .map(|container| Violation {
+            message: container.exit.to_string(),
+            began: Some(container.ended),
             symptom: Symptom::from_iter([
-                Subject::Pod(it.exit.pod.clone()),
-                Subject::machine(&it.exit.node),
+                Subject::Pod(container.exit.pod.clone()),
+                Subject::machine(&container.exit.node),
             ]),
         })
         .collect()
 }
 
-/// Whether the container ran when its machine went off. A paused machine keeps its containers.
+/// Returns true if the container was running when its machine was powered off. Pausing a machine
+/// does not end its containers.
 fn has_ended_with_machine(container: &ContainerExit, history: &History) -> bool {
     let started = container.started.unwrap_or(container.ended);
     history.injected().any(|fault| {
@@ -151,8 +159,8 @@ fn has_ended_with_machine(container: &ContainerExit, history: &History) -> bool 
     })
 }
 
-/// Kubernetes rounds the end of a container down, but cannot report it before it has happened.
-/// So it ended just before the earlier of these two times.
+/// Returns the latest time at which the container can have exited. Its timestamp is truncated to
+/// seconds, but the exit also precedes its report.
 fn latest_end(container: &ContainerExit) -> Moment {
     container
         .reported
@@ -192,8 +200,8 @@ mod tests {
         Timestamp::UNIX_EPOCH + SignedDuration::from_secs(1000 + at)
     }
 
-    /// Whether the end of a scheduler on master1 counts. The steps begin at 10.5 s, and the fault
-    /// hits master1 from 20 s to 21 s.
+    /// Returns true if the exit of a scheduler on master1 counts as a crash. The steps begin at
+    /// 10.5 s, and the fault is injected on master1 between 20 s and 21 s.
     fn counts(verb: FaultAction, ran: std::ops::Range<i64>, except: &[Exception]) -> bool {
         let fault = EventKind::Fault {
             step: Some(0),
@@ -231,14 +239,14 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_counts_from_the_second_in_which_the_steps_began() {
+    fn crashes_count_from_the_second_in_which_the_steps_began() {
         assert!(!counts(action("isolate"), 0..9, &[]));
         assert!(counts(action("isolate"), 0..10, &[]));
         assert!(counts(action("isolate"), 0..30, &[]));
     }
 
     #[test]
-    fn only_a_container_that_ran_when_the_power_went_off_has_not_crashed() {
+    fn crashes_exclude_containers_ended_by_power_loss() {
         assert!(!counts(action("crash"), 0..30, &[]));
         assert!(counts(action("crash"), 0..15, &[]));
         assert!(counts(action("crash"), 25..30, &[]));
@@ -246,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exception_leaves_out_only_its_containers_and_its_time() {
+    fn exception_excludes_only_matching_containers_and_periods() {
         for (container, ended, expected) in [
             ("kube-scheduler", 25, false),
             ("kube-scheduler", 27, true),

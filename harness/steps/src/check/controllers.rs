@@ -1,4 +1,5 @@
-//! Whether controllers react to new objects. A renewed lease does not prove that.
+//! The `controllers` check, which verifies that the controller manager reacts to a new Service. A
+//! renewed leader Lease alone does not prove that its controllers are working.
 
 use std::time::{Duration, Instant};
 
@@ -18,13 +19,13 @@ use super::key::Key;
 use super::statement::Check;
 use crate::constructors;
 
-/// How long working controllers may take to react on a busy host.
-const REACTION: Duration = Duration::from_secs(5);
-/// How long the writer may take to create the namespace.
-const NAMESPACE_CREATED: Duration = Duration::from_secs(1);
-/// The time limit for an answer of an API server.
+/// How long healthy controllers may take to react on a busy host.
+const REACTION_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long to retry while the API writer is still creating the namespace.
+const NAMESPACE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The timeout of one API request.
 const TIMEOUT: Duration = Duration::from_secs(4);
-/// The time between two requests. A watch would depend on the same watch caches as the controllers.
+/// The polling interval. A watch would share the watch cache with the controllers under test.
 const INTERVAL: Duration = Duration::from_millis(100);
 
 static WORKING: Keywords<ControllersWorking> = Keywords {
@@ -35,18 +36,16 @@ static WORKING: Keywords<ControllersWorking> = Keywords {
 pub(super) static KEY: Key = Key {
     fields: &[Field::required(
         "controllers: working",
-        "A new Service gets its Endpoints from the controller manager",
+        "The controller manager creates Endpoints for a new Service",
         || WORKING.schema(),
     )],
-    doc: "The Service must get its endpoints within 5 s.",
-    decode: |given, problems| {
-        given
-            .word("controllers", &WORKING, problems)
-            .map(Check::new)
-    },
+    doc: "\
+        Quorate creates a headless Service, and the controller manager must create its \
+        Endpoints object within 5 s.",
+    decode: |yaml, problems| yaml.word("controllers", &WORKING, problems).map(Check::new),
 };
 
-/// The controllers create Endpoints for a new Service.
+/// Asserts that the controller manager creates Endpoints for a new Service.
 #[derive(Debug, Clone)]
 pub struct ControllersWorking;
 
@@ -61,11 +60,14 @@ impl Definition for ControllersWorking {
     }
 
     async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
-        match react(context).await {
+        match creates_endpoints(context).await {
             Ok(true) => (Evaluation::True, Json::Null),
-            Ok(false) => (Evaluation::fails(ignored(&context.history)), Json::Null),
+            Ok(false) => (
+                Evaluation::fails(failure_reason(&context.history)),
+                Json::Null,
+            ),
             Err(error) => {
-                let what = "the API could not be asked whether controllers react to a new Service";
+                let what = "cannot test the controllers because an API request failed";
                 (
                     Evaluation::unknown(error.obstacle(), format!("{what}: {error}")),
                     Json::Null,
@@ -76,7 +78,7 @@ impl Definition for ControllersWorking {
 }
 
 /// Creates a Service, and returns whether it gets Endpoints in time.
-async fn react(context: &TestContext<'_>) -> Result<bool, NoAnswer> {
+async fn creates_endpoints(context: &TestContext<'_>) -> Result<bool, NoAnswer> {
     let balancer = context.observers.balancer();
     let services: Api<KubeService> = Api::namespaced(balancer.clone(), NAMESPACE);
     let endpoints: Api<Endpoints> = Api::namespaced(balancer.clone(), NAMESPACE);
@@ -95,7 +97,7 @@ async fn react(context: &TestContext<'_>) -> Result<bool, NoAnswer> {
         .await
         {
             Ok(created) => break created.name_any(),
-            Err(error) if started.elapsed() >= NAMESPACE_CREATED => return Err(error),
+            Err(error) if started.elapsed() >= NAMESPACE_TIMEOUT => return Err(error),
             Err(_) => tokio::time::sleep(INTERVAL).await,
         }
     };
@@ -103,7 +105,9 @@ async fn react(context: &TestContext<'_>) -> Result<bool, NoAnswer> {
     let has_reacted = loop {
         match within(TIMEOUT, "answer", endpoints.get_opt(&name)).await {
             Ok(Some(_)) => break Ok(true),
-            last if created.elapsed() >= REACTION * slowness() => break last.map(|_| false),
+            last if created.elapsed() >= REACTION_TIMEOUT * slowness() => {
+                break last.map(|_| false);
+            }
             _ => tokio::time::sleep(INTERVAL).await,
         }
     };
@@ -117,22 +121,23 @@ async fn react(context: &TestContext<'_>) -> Result<bool, NoAnswer> {
     has_reacted
 }
 
-fn ignored(history: &History) -> String {
+/// Explains why the Service got no Endpoints, based on the holder of the leader Lease.
+fn failure_reason(history: &History) -> String {
     match history.leaders.get(Service::KubeControllerManager.as_str()) {
         Some(machine) if history.lost(machine).is_ongoing() => {
             format!("no controller manager has taken over from {machine}")
         }
         Some(machine) => format!(
-            "the controller manager on {machine} holds the lease, but ignores a new Service"
+            "the controller manager on {machine} holds the lease, but has not processed a new \
+             Service"
         ),
-        None => {
-            "a new Service is ignored, because no controller manager holds the lease".to_owned()
-        }
+        None => "a new Service has no Endpoints because no controller manager holds the lease"
+            .to_owned(),
     }
 }
 
 impl constructors::Check {
-    /// A new Service gets its Endpoints from the controller manager within 5 s.
+    /// The controller manager creates Endpoints for a new Service within 5 s.
     ///
     /// YAML: `controllers: working`
     pub fn controllers_working() -> Self {
@@ -145,18 +150,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_service_without_endpoints_is_explained() {
+    fn failure_reason_names_the_lease_holder() {
         let mut history = History::default();
         assert_eq!(
-            ignored(&history),
-            "a new Service is ignored, because no controller manager holds the lease"
+            failure_reason(&history),
+            "a new Service has no Endpoints because no controller manager holds the lease"
         );
         history
             .leaders
             .insert("kube-controller-manager".to_owned(), "master2".to_owned());
-        let ignores =
-            "the controller manager on master2 holds the lease, but ignores a new Service";
-        assert_eq!(ignored(&history), ignores);
+        let expected = "the controller manager on master2 holds the lease, but has not processed a new \
+             Service";
+        assert_eq!(failure_reason(&history), expected);
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! Whether a DaemonSet has one Running and Ready pod on each machine where it should, and none
-//! elsewhere.
+//! The `daemonset` check, which requires one Running and Ready pod on each expected machine, and
+//! none elsewhere.
 
 use quorate_model::event::Pod;
 use quorate_model::event::names::{DAEMON_SETS, LEASES, NODES, PODS};
@@ -26,30 +26,31 @@ pub(super) static KEY: Key = Key {
     fields: &[
         Field::required(
             "daemonset: sh-cgi",
-            "Name of a DaemonSet. Write `kube-system/kube-proxy` for one outside the `default` namespace",
+            "Name of a DaemonSet. Outside the `default` namespace, write `NAMESPACE/NAME`",
             name::object_schema,
         ),
         Field::required(
             "pods: one-per-master",
-            "Where its Running and Ready pods are: one on each master or on each node, and none elsewhere",
+            "Expected placement: exactly one Running and Ready pod on each master or on each \
+             node, and none elsewhere",
             || PLACEMENTS.schema(),
         ),
     ],
     doc: "",
-    decode: |given, problems| {
-        let name = given.object("daemonset", "DaemonSet", problems);
-        let pods = given.word("pods", &PLACEMENTS, problems);
+    decode: |yaml, problems| {
+        let name = yaml.object("daemonset", "DaemonSet", problems);
+        let pods = yaml.word("pods", &PLACEMENTS, problems);
         let is_on_workers = name.as_deref() == Some(DEFAULT_WORKLOAD)
-            && given
+            && yaml
                 .scope
                 .workload
                 .as_ref()
                 .is_some_and(Workload::is_default)
-            && !given.scope.of(&[Role::Worker]).is_empty();
+            && !yaml.scope.of(&[Role::Worker]).is_empty();
         if is_on_workers && pods == Some(Placement::OnePerMaster) {
             problems
                 .error(
-                    &given.get("pods")?.place,
+                    &yaml.get("pods")?.place,
                     "`sh-cgi` also runs on the workers of this topology",
                 )
                 .fix("write `pods: one-per-node`");
@@ -61,12 +62,12 @@ pub(super) static KEY: Key = Key {
     },
 };
 
-/// A DaemonSet has its pods where they should be.
+/// Asserts that the pods of a DaemonSet are ready and correctly placed.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DaemonSet {
-    /// The DaemonSet: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+    /// The name of the DaemonSet, as `NAMESPACE/NAME` outside the `default` namespace.
     pub name: String,
-    /// The machines that must have one of its pods.
+    /// The machines that must each run one pod.
     pub pods: Placement,
 }
 
@@ -77,11 +78,11 @@ impl Definition for DaemonSet {
             Placement::OnePerNode => "node",
         };
         let workload = Some(("DaemonSet", self.name.as_str()));
-        let words = format!("one pod of {} on every {kind}", self.name);
+        let description = format!("one pod of {} on every {kind}", self.name);
         CheckSpec {
             workload,
             watches: &[DAEMON_SETS, PODS, NODES, LEASES],
-            ..CheckSpec::new(SymptomKind::PodsMissing, words)
+            ..CheckSpec::new(SymptomKind::PodsMissing, description)
         }
     }
 
@@ -99,50 +100,52 @@ impl Definition for DaemonSet {
             .placed(*pods)
             .map(|machine| machine.name.as_str())
             .collect();
-        let mut mine: Vec<(&String, &Pod)> = history
+        let mut owned: Vec<(&String, &Pod)> = history
             .pods
             .iter()
             .filter(|(_, pod)| pod.owner == *name && !pod.has_ended())
             .collect();
         let has_ready_pod = |machine: &&str| {
-            mine.iter()
+            owned
+                .iter()
                 .any(|(_, pod)| pod.ready && pod.node.as_deref() == Some(machine))
         };
         if machines.iter().all(has_ready_pod) {
-            // With `maxSurge`, new pods are scheduled and started beside the old ones.
+            // With `maxSurge`, a new pod starts next to the old one, which is not a duplicate.
             let is_elsewhere = |pod: &Pod| {
                 pod.node
                     .as_deref()
-                    .is_some_and(|it| !machines.contains(&it))
+                    .is_some_and(|node| !machines.contains(&node))
             };
-            mine.retain(|(_, pod)| pod.ready || is_elsewhere(pod));
+            owned.retain(|(_, pod)| pod.ready || is_elsewhere(pod));
         }
         let on = |machine: &str| {
-            mine.iter()
+            owned
+                .iter()
                 .filter(|(_, pod)| pod.node.as_deref() == Some(machine))
                 .count()
         };
-        let wrong = |machine: &&str| match on(machine) {
-            0 => Some(format!("{machine} has no such pod")),
+        let misplacement = |machine: &&str| match on(machine) {
+            0 => Some(format!("{machine} has no pod of {name}")),
             1 => None,
-            several => Some(format!("{machine} has {several} such pods")),
+            several => Some(format!("{machine} has {several} pods of {name}")),
         };
-        let missing = machines.iter().filter_map(wrong).collect();
-        Ok(pods::run_on(&machines, &mine, missing, cluster, history))
+        let missing = machines.iter().filter_map(misplacement).collect();
+        Ok(pods::run_on(&machines, &owned, missing, cluster, history))
     }
 }
 
 impl constructors::Check {
-    /// A DaemonSet has one Running and Ready pod on each master, and none elsewhere. Write
-    /// `NAMESPACE/NAME` for one outside the `default` namespace.
+    /// A DaemonSet has one Running and Ready pod on each master, and none elsewhere. Outside the
+    /// `default` namespace, write the name as `NAMESPACE/NAME`.
     ///
     /// YAML: `{ daemonset: etcd-backup, pods: one-per-master }`
     pub fn daemonset_on_every_master(name: impl Into<String>) -> Self {
         Self(json!({ "daemonset": name.into(), "pods": Placement::OnePerMaster }))
     }
 
-    /// A DaemonSet has one Running and Ready pod on each node, and none elsewhere. Write
-    /// `NAMESPACE/NAME` for one outside the `default` namespace.
+    /// A DaemonSet has one Running and Ready pod on each node, and none elsewhere. Outside the
+    /// `default` namespace, write the name as `NAMESPACE/NAME`.
     ///
     /// YAML: `{ daemonset: sh-cgi, pods: one-per-node }`
     pub fn daemonset_on_every_node(name: impl Into<String>) -> Self {

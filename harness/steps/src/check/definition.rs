@@ -1,4 +1,8 @@
-//! What the module of a check says about it.
+//! The [`Definition`] trait, which every check implements.
+//!
+//! A passive check evaluates what the observers have recorded. An active check also has a *test*,
+//! such as a DNS lookup from every node, which the engine runs repeatedly and records in the
+//! history.
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -21,17 +25,20 @@ use tokio_util::sync::CancellationToken;
 
 use super::observations;
 
-/// All that is particular to a check.
+/// The behavior of one kind of check.
 #[async_trait(?Send)]
 pub trait Definition: Any + Debug + Send + Sync {
-    /// What it says and needs.
+    /// Returns the check's description and requirements.
     fn spec(&self) -> CheckSpec<'_>;
 
-    /// Judges the check by what the observers have seen. Only what was seen since `since` counts as
-    /// current. Without this, the latest test decides. It is called only when the `watches` in its
-    /// spec are current, and `on` selects a machine.
+    /// Evaluates the check against `history`, ignoring observations made before `since`. The
+    /// default implementation returns the result of the latest test.
     ///
-    /// Get all observations through [`observations`]. It fails with a doubt if they do not count.
+    /// The caller guarantees that the spec's `watches` are current and that `on` selects at least
+    /// one machine.
+    ///
+    /// Implementations should read the history through [`observations`], which returns [`Unknown`]
+    /// for missing or stale data.
     fn evaluate(
         &self,
         _: &Cluster,
@@ -41,8 +48,10 @@ pub trait Definition: Any + Debug + Send + Sync {
         latest_test(&self.spec(), history, since)
     }
 
-    /// Tests the cluster, if its spec has a `test`. This is repeated as long as a step or an
-    /// invariant needs it. An error of the test itself is never [`Evaluation::False`].
+    /// Runs one test against the cluster. If the spec has a `test`, the engine calls this
+    /// repeatedly while a step or an invariant needs the result.
+    ///
+    /// An error in the test itself must be reported as unknown, never as [`Evaluation::False`].
     async fn test(&self, _: &TestContext<'_>) -> TestOutcome {
         (
             Evaluation::unknown(Obstacle::Quorate, "this check has no test"),
@@ -51,62 +60,62 @@ pub trait Definition: Any + Debug + Send + Sync {
     }
 }
 
-/// The result of a test, and what it found, for the event log.
+/// The result of a test, with supporting details for the event log.
 pub type TestOutcome = (Evaluation, Json);
 
-/// What is known about a check without a cluster.
+/// The static properties of a check, which are available before a cluster exists.
 #[derive(Default)]
 pub struct CheckSpec<'a> {
-    /// What it says, for example `all nodes Ready`.
+    /// The expected state as shown to the user, such as `all nodes Ready`.
     pub description: String,
-    /// The problem that exists if the check is false. `workload` and `apps` need not be repeated here.
+    /// The symptom to report if the check is false. `workload` and `apps` are added automatically.
     pub(crate) symptom: Symptom,
-    /// Its opposite, where `not` before these words would be a double negative.
+    /// The description of the negated check, if a `not` prefix would read as a double negative.
     pub(crate) negated: Option<&'static str>,
-    /// The machines that it names. Without them, it is about all machines that matter.
+    /// The machines to check. `None` means all relevant machines.
     pub on: Option<&'a Target>,
     /// The roles that the machines in `on` may have.
     pub roles: &'static [Role],
-    /// Whether it uses the API through the load balancer, so that `hold` must wait for the API
-    /// requests in flight.
+    /// Whether the check uses the API through the load balancer. If so, `hold` waits for API
+    /// requests that are still in flight.
     pub uses_api: bool,
-    /// What it needs to make sense.
+    /// A precondition on the topology or on earlier steps.
     pub requires: Option<Requirement<'a>>,
-    /// The kind and the name of the workload that it is about.
+    /// The kind and name of the workload being checked, such as `("DaemonSet", "sh-cgi")`.
     pub workload: Option<(&'static str, &'a str)>,
-    /// The watches that it relies on. Its result is unknown until each has listed all objects
-    /// since the step began.
+    /// The watches that the check reads. The result is unknown until each of them has listed all
+    /// objects since the step began.
     pub watches: &'static [&'static str],
-    /// What to write instead in `always`, if it makes sense only in a step.
+    /// If set, the check is not allowed in `always`, and this text is the suggested fix.
     pub(crate) instead_of_always: Option<&'static str>,
-    /// The ID of its own test, if the observers do not see enough: its key in scenarios, then a space
-    /// and all its parameters. Checks with the same ID share their results.
+    /// The test ID of an active check: its YAML key, followed by a space and all parameters. Checks
+    /// with the same ID share test results.
     pub test: Option<String>,
-    /// Whether that test must begin again after each fault.
+    /// Whether a fault aborts and restarts a test that is in progress.
     pub is_outdated_by_faults: bool,
-    /// Whether its evidence is writes to an application, which may hang until their timeout.
+    /// Whether the check depends on application writes, which may hang until they time out.
     pub awaits_writes: bool,
-    /// The clients that must be started for it.
+    /// The clients that must be running for this check.
     pub apps: &'a [App],
 }
 
-/// What a check needs of the cluster or of earlier steps.
+/// A precondition of a check on the topology or on earlier steps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Requirement<'a> {
-    /// An earlier fault, which gives this lease a reason to move.
+    /// An earlier fault that could have caused the named Lease to move.
     EarlierFault(&'a str),
     /// At least two nodes.
     TwoNodes,
-    /// A balancer that spreads the requests of this host.
+    /// A load balancer that distributes the host's requests across the masters.
     Balancing,
-    /// A virtual address.
+    /// A virtual IP.
     VirtualIp,
-    /// The cluster's DNS.
+    /// Cluster DNS.
     Dns,
 }
 
 impl CheckSpec<'_> {
-    /// A check with this description, whose failure has this symptom.
+    /// Creates a spec with defaults for all other fields.
     pub(super) fn new(symptom: impl Into<Symptom>, description: impl Into<String>) -> Self {
         Self {
             description: description.into(),
@@ -115,36 +124,38 @@ impl CheckSpec<'_> {
         }
     }
 
-    /// The most recent test of this check, however old it is.
+    /// Returns the most recent test of this check, regardless of its age.
     pub(super) fn last_test<'h>(&self, history: &'h History) -> Option<&'h LastSeen<Test>> {
         history.tests.get(self.test.as_ref()?)
     }
 }
 
-/// Prepares Bash commands of the user's for a machine or for this host, as those of `run`.
+/// Builds a [`Command`] that runs a user's Bash script on a machine, or on the host if the machine
+/// is `None`, in the same way as a `run` step.
 pub(crate) type Shell<'a> = dyn Fn(&str, Option<&MachineName>) -> Result<Command, String> + 'a;
 
-/// What tests can use.
+/// The resources available to the test of an active check.
 pub struct TestContext<'a> {
-    /// The cluster.
+    /// The cluster under test.
     pub cluster: &'a Cluster,
-    /// The machines.
+    /// Provides ssh access to the machines.
     pub fleet: &'a Arc<Fleet>,
-    /// The credentials of the cluster.
+    /// The cluster's credentials.
     pub access: &'a Access,
-    /// Its observers.
+    /// The running observers.
     pub observers: &'a Observers,
     /// The applications that have clients.
     pub applications: &'a [Rc<Application>],
-    /// Runs the user's commands.
+    /// Prepares user commands.
     pub shell: &'a Shell<'a>,
-    /// What was known when the test began.
+    /// A snapshot of the history from the start of the test.
     pub history: History,
-    /// Ends the test early.
+    /// Cancels the test.
     pub cancel: &'a CancellationToken,
 }
 
-/// The result of the latest test of a check, if the test began after `since`.
+/// Returns the result of a check's latest test, or [`Unknown`] if that test is stale or began
+/// before `since`.
 pub(super) fn latest_test(
     check: &CheckSpec<'_>,
     history: &History,
@@ -166,10 +177,10 @@ pub(super) fn latest_test(
     })
 }
 
-/// What to do with an invariant that makes sense only after something has happened.
+/// The suggested fix for a check that refers to a step and therefore cannot be an invariant.
 pub(super) const IN_A_STEP: &str = "move it into a step with `expect` or `hold`";
 
-/// The machines that a target currently selects, or all nodes if there is no target.
+/// Returns the machines that `target` currently selects, or all nodes if `target` is `None`.
 pub(super) fn targeted<'a>(
     target: Option<&'a Target>,
     cluster: &'a Cluster,
@@ -190,7 +201,7 @@ pub(super) fn targeted<'a>(
         Some(Target::Except(except)) => {
             let without = targeted(Some(&except.without), cluster, history);
             if without.is_empty() {
-                // No step has made that choice yet.
+                // No step has resolved the selector yet.
                 return Vec::new();
             }
             except.rest(&without).map(MachineName::as_str).collect()

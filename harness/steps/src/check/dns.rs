@@ -1,4 +1,4 @@
-//! Whether pods can use the cluster's DNS.
+//! The `dns` check, which resolves a Service name from a pod on every running node.
 
 use async_trait::async_trait;
 use futures::future::join_all;
@@ -21,8 +21,8 @@ use crate::constructors;
 const DESCRIPTION: &str = "DNS working on all running nodes";
 /// A Service that every cluster has.
 const SERVICE: &str = "kubernetes.default.svc";
-/// The number of lookups in a test. Each goes to a random server, and a dead one must not go
-/// unnoticed.
+/// The number of lookups per node and test. Each goes to a random DNS server, so it takes several
+/// to hit a dead one.
 const LOOKUPS: usize = 8;
 
 static RESOLVES: Keywords<DnsResolves> = Keywords {
@@ -33,16 +33,17 @@ static RESOLVES: Keywords<DnsResolves> = Keywords {
 pub(super) static KEY: Key = Key {
     fields: &[Field::required(
         "dns: resolves",
-        "Pods on every running node can look up the name of a Service",
+        "Pods on every running node can resolve the name of a Service",
         || RESOLVES.schema(),
     )],
     doc: "\
-        Quorate's pod on each running node looks up `kubernetes.default.svc` eight times, and \
-        must get each answer within 4 s. A single dead DNS server makes the check false.",
-    decode: |given, problems| given.word("dns", &RESOLVES, problems).map(Check::new),
+        Quorate's observer pod on each running node looks up `kubernetes.default.svc` eight \
+        times, with a timeout of 4 s. Every lookup must succeed, so a single dead DNS server \
+        that still receives traffic makes the check false.",
+    decode: |yaml, problems| yaml.word("dns", &RESOLVES, problems).map(Check::new),
 };
 
-/// Pods on every running node can look up the name of a Service.
+/// Pods on every running node can resolve the name of a Service.
 #[derive(Debug, Clone)]
 pub struct DnsResolves;
 
@@ -79,13 +80,13 @@ impl Definition for DnsResolves {
                 json!({ "machines": [] }),
             );
         }
-        let lookups = join_all(running.iter().map(|it| look_up(it, context))).await;
-        let machines: Vec<_> = running.iter().map(|it| it.as_str()).collect();
+        let lookups = join_all(running.iter().map(|machine| look_up(machine, context))).await;
+        let machines: Vec<_> = running.iter().map(|machine| machine.as_str()).collect();
         attempts::record(&machines, lookups)
     }
 }
 
-/// Looks up a Service in Quorate's pod on this machine.
+/// Resolves the Service name from the observer pod on `machine`.
 async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Attempt {
     let pod = Relay::in_observer_pod(context.fleet, machine);
     let evaluation = match failures(
@@ -112,7 +113,7 @@ async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Attempt {
 }
 
 impl constructors::Check {
-    /// Pods on every running node can look up the name of a Service.
+    /// Pods on every running node can resolve the name of a Service.
     ///
     /// YAML: `dns: resolves`
     pub fn dns_resolves() -> Self {

@@ -1,4 +1,4 @@
-//! Whether all etcd members are there, serve and agree with each other.
+//! The `etcd` check, which evaluates the status that each member reports directly.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ use super::observations;
 use super::statement::Check;
 use crate::constructors;
 
-/// The states, given the expected number of members.
+/// Maps each keyword to a state, given the expected number of members.
 static STATES: Keywords<fn(usize) -> EtcdIs> = Keywords {
     what: "an etcd state",
     keywords: &[
@@ -32,31 +32,33 @@ pub(super) static KEY: Key = Key {
     fields: &[
         Field::required(
             "etcd: healthy",
-            "`healthy`: all members serve, raise no alarm, follow the same leader and hold the same data. \
-             `leaderless`: no member has a leader. `alarmed`: a member has raised an alarm, such as `NOSPACE`",
+            "`healthy`: all members respond, have no alarms, follow the same leader and hold the \
+             same data. `leaderless`: no member has a leader. `alarmed`: a member has raised an \
+             alarm, such as `NOSPACE`",
             || STATES.schema(),
         ),
         Field::optional(
             "members: 3",
-            "Expected number of members, with `healthy` only. Default: one on every machine that runs etcd",
+            "Expected number of members. Requires `healthy`. Default: the number of machines that \
+             run etcd",
             || number_schema(1, 1000),
         ),
     ],
     doc: "\
-        Quorate queries every member four times a second, and compares their data every 10 s. If \
-        a member does not answer this host, Quorate queries it over ssh from its own machine, so \
-        `block` and `isolate` do not hide it. A member that does not answer there either is \
-        unhealthy, which takes about 5 s to detect.",
+        Quorate queries every member four times per second, and compares their data every 10 \
+        s. If the host cannot reach a member, Quorate queries it locally over ssh, so `block` \
+        and `isolate` do not hide its state. A member that does not respond locally either is \
+        unhealthy. Detecting that takes about 5 s.",
     decode,
 };
 
-fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
-    let state = given.word("etcd", &STATES, problems);
-    let all = given.scope.members();
-    let members = given.read("members", problems, |node, problems| {
+fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
+    let state = yaml.word("etcd", &STATES, problems);
+    let all = yaml.scope.members();
+    let members = yaml.read("members", problems, |node, problems| {
         number(node, 1, 1000, problems)
     });
-    if let (Some(all), Some(node)) = (all, given.get("members"))
+    if let (Some(all), Some(node)) = (all, yaml.get("members"))
         && members.is_some_and(|members| members > all)
     {
         problems
@@ -67,7 +69,7 @@ fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
             .fix(format!("write at most `members: {all}`"));
     }
     let state = state?(members.or(all).unwrap_or(1));
-    if let (EtcdIs::Leaderless | EtcdIs::Alarmed, Some(node)) = (&state, given.get("members")) {
+    if let (EtcdIs::Leaderless | EtcdIs::Alarmed, Some(node)) = (&state, yaml.get("members")) {
         problems
             .error(&node.place, "`members` works only with `etcd: healthy`")
             .fix("remove `members`");
@@ -75,12 +77,12 @@ fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     Some(Check::new(state))
 }
 
-/// The state of etcd.
+/// The expected state of etcd.
 #[derive(Debug, Clone, PartialEq)]
 pub enum EtcdIs {
     /// All members are healthy, follow the same leader and have the same data.
     Healthy {
-        /// The number of members; by default all of the topology.
+        /// The expected number of members.
         members: usize,
     },
     /// No member follows a leader.
@@ -122,20 +124,21 @@ impl Definition for EtcdIs {
         match self {
             Self::Healthy { members } => healthy(*members, &all, history, since),
             Self::Leaderless => Ok(Evaluation::all(
-                all.iter().map(|(name, it)| leaderless(name, it, history)),
+                all.iter()
+                    .map(|(name, state)| leaderless(name, state, history)),
             )),
             Self::Alarmed => alarmed(&all),
         }
     }
 }
 
-/// What is known about the member on a machine.
+/// The observed state of the etcd member on one machine.
 enum MemberState<'a> {
-    /// It reported this status.
+    /// The member responded with this status.
     Answers(&'a Etcd),
-    /// It runs, but does not answer, for this reason. Nobody knows what it thinks.
+    /// The member is running but failed to respond with this error, so its view is unknown.
     Unresponsive(&'a str),
-    /// Its process or its machine does not run, which this shows.
+    /// The member's process or machine is not running. The string is the evidence.
     Down(String),
     Unknown(Unknown),
 }
@@ -145,7 +148,7 @@ fn member<'a>(name: &str, history: &'a History, since: Moment) -> MemberState<'a
     let status = match observations::latest(
         &what,
         history.etcd.get(name),
-        observations::ANSWER,
+        observations::MAX_RESPONSE_AGE,
         history,
         since,
     ) {
@@ -165,8 +168,8 @@ fn member<'a>(name: &str, history: &'a History, since: Moment) -> MemberState<'a
     }
 }
 
-/// Whether etcd has this many members, and all of them are healthy. Machines whose member was
-/// removed do not matter.
+/// True if etcd has exactly `members` members and all are healthy. Machines whose member has been
+/// removed are ignored.
 fn healthy(
     members: usize,
     all: &[(&str, MemberState<'_>)],
@@ -175,29 +178,30 @@ fn healthy(
 ) -> Result<Evaluation, Unknown> {
     let mut serving = Vec::new();
     let mut leaders = BTreeSet::new();
-    // What is wrong with the other machines, and what is wrong in any case.
-    let mut others = Vec::new();
-    let mut wrong = Vec::new();
+    // `not_serving` matters only if too few members are serving. `mismatches` always fail the
+    // check.
+    let mut not_serving = Vec::new();
+    let mut mismatches = Vec::new();
     for (name, member) in all {
         let unhealthy = |error: &str| {
             Evaluation::fails(format!("the etcd member on {name} is unhealthy: {error}"))
                 .with(Subject::machine(name))
         };
         match member {
-            MemberState::Unknown(unknown) => others.push(unknown.clone().into()),
-            MemberState::Unresponsive(error) => others.push(unhealthy(error)),
-            MemberState::Down(proof) => others.push(unhealthy(proof)),
+            MemberState::Unknown(unknown) => not_serving.push(unknown.clone().into()),
+            MemberState::Unresponsive(error) => not_serving.push(unhealthy(error)),
+            MemberState::Down(proof) => not_serving.push(unhealthy(proof)),
             MemberState::Answers(status) if !status.healthy => {
                 let error = status.error.as_deref().unwrap_or("it has no leader");
-                others.push(unhealthy(&named(error, |id| {
+                not_serving.push(unhealthy(&named(error, |id| {
                     history.members.get(id).cloned()
                 })));
             }
             MemberState::Answers(status) if status.members != Some(members) => {
-                let knows = status.members.unwrap_or_default();
-                wrong.push(
+                let reported = status.members.unwrap_or_default();
+                mismatches.push(
                     Evaluation::fails(format!(
-                        "the etcd member on {name} knows {knows} members, not {members}"
+                        "the etcd member on {name} reports {reported} members, not {members}"
                     ))
                     .with(Subject::machine(name)),
                 );
@@ -208,33 +212,34 @@ fn healthy(
                     status
                         .leader
                         .as_deref()
-                        .map(|leader| called(history, leader)),
+                        .map(|leader| member_name(history, leader)),
                 );
             }
         }
     }
     if serving.len() == members {
-        others.clear();
-    } else if let Some(unknown) = undecided(members - serving.len().min(members), &others) {
-        others = vec![unknown.into()];
+        not_serving.clear();
+    } else if let Some(unknown) = inconclusive(members - serving.len().min(members), &not_serving) {
+        not_serving = vec![unknown.into()];
     }
     if leaders.len() > 1 {
         let leaders = Vec::from_iter(leaders);
-        wrong.push(Evaluation::fails(format!(
+        mismatches.push(Evaluation::fails(format!(
             "the etcd members follow {} leaders: {}",
             leaders.len(),
             leaders.join(", ")
         )));
     }
-    match Evaluation::all(others.into_iter().chain(wrong)) {
-        Evaluation::True => agreed(&serving, history, since),
+    match Evaluation::all(not_serving.into_iter().chain(mismatches)) {
+        Evaluation::True => has_same_data(&serving, history, since),
         other => Ok(other),
     }
 }
 
-/// The doubts about the other machines, if they could be all the members that are `missing`.
-fn undecided(missing: usize, others: &[Evaluation]) -> Option<Unknown> {
-    let unknowns = others.iter().filter_map(|other| {
+/// Combines the unknown results in `not_serving`, provided that they could account for all
+/// `missing` members.
+fn inconclusive(missing: usize, not_serving: &[Evaluation]) -> Option<Unknown> {
+    let unknowns = not_serving.iter().filter_map(|other| {
         if let Evaluation::Unknown(unknown) = other {
             Some(unknown)
         } else {
@@ -249,8 +254,8 @@ fn undecided(missing: usize, others: &[Evaluation]) -> Option<Unknown> {
         .filter(|_| is_possible)
 }
 
-/// Whether these members have the same data.
-fn agreed(names: &[&str], history: &History, since: Moment) -> Result<Evaluation, Unknown> {
+/// True if these members hold the same data at the latest compared revision.
+fn has_same_data(names: &[&str], history: &History, since: Moment) -> Result<Evaluation, Unknown> {
     let hash = observations::latest(
         "the data of the etcd members",
         history.hash.as_ref(),
@@ -287,19 +292,19 @@ fn agreed(names: &[&str], history: &History, since: Moment) -> Result<Evaluation
     })))
 }
 
-fn called(history: &History, id: &str) -> String {
+fn member_name(history: &History, id: &str) -> String {
     history.members.get(id).map_or_else(
         || format!("the unknown member {id}"),
-        |name| format!("the one on {name}"),
+        |name| format!("the member on {name}"),
     )
 }
 
-/// Whether a member follows no leader.
+/// True if the member is down or has no leader.
 fn leaderless(name: &str, member: &MemberState<'_>, history: &History) -> Evaluation {
     match member {
         MemberState::Answers(Etcd { leader: None, .. }) | MemberState::Down(_) => Evaluation::True,
         MemberState::Answers(Etcd { leader, member, .. }) if leader == member => {
-            Evaluation::fails(format!("the etcd member on {name} leads"))
+            Evaluation::fails(format!("the etcd member on {name} is the leader"))
                 .with(Subject::machine(name))
         }
         MemberState::Answers(Etcd {
@@ -307,19 +312,20 @@ fn leaderless(name: &str, member: &MemberState<'_>, history: &History) -> Evalua
             ..
         }) => Evaluation::fails(format!(
             "the etcd member on {name} follows {}",
-            called(history, leader)
+            member_name(history, leader)
         ))
         .with(Subject::machine(name)),
         MemberState::Unresponsive(error) => {
             let reason =
-                format!("the etcd member on {name} does not say whether it has a leader: {error}");
+                format!("cannot determine whether the etcd member on {name} has a leader: {error}");
             Evaluation::unknown(Obstacle::Cluster, reason)
         }
         MemberState::Unknown(unknown) => unknown.clone().into(),
     }
 }
 
-/// Whether a member has raised an alarm. Each member that has a leader knows the alarms of all.
+/// True if any member has raised an alarm. A member that has a leader reports the alarms of the
+/// whole cluster.
 fn alarmed(all: &[(&str, MemberState<'_>)]) -> Result<Evaluation, Unknown> {
     let mut is_known = false;
     let mut unknowns = Vec::new();
@@ -339,7 +345,7 @@ fn alarmed(all: &[(&str, MemberState<'_>)]) -> Result<Evaluation, Unknown> {
     let silent = || {
         Unknown::new(
             Obstacle::Cluster,
-            "no etcd member with a leader answers, so the alarms are unknown",
+            "no etcd member with a leader responds, so the alarms are unknown",
         )
     };
     Err(unknowns
@@ -349,15 +355,15 @@ fn alarmed(all: &[(&str, MemberState<'_>)]) -> Result<Evaluation, Unknown> {
 }
 
 impl constructors::Check {
-    /// All etcd members serve, raise no alarm, follow the same leader and hold the same data.
+    /// All etcd members respond, have no alarms, follow the same leader and hold the same data.
     ///
     /// YAML: `etcd: healthy`
     pub fn etcd_healthy() -> Self {
         Self(json!({ "etcd": "healthy" }))
     }
 
-    /// Like [`etcd_healthy`](Self::etcd_healthy), with this many members instead of one on every
-    /// machine that runs etcd.
+    /// Like [`etcd_healthy`](Self::etcd_healthy), but expects exactly `members` members, for
+    /// example after removing one.
     ///
     /// YAML: `{ etcd: healthy, members: 2 }`
     pub fn etcd_healthy_with_members(members: u32) -> Self {

@@ -1,4 +1,4 @@
-//! `except`: the one way in which a scenario says which clients or which time a limit leaves out.
+//! The `except` key, which excludes clients, containers or periods from a threshold.
 
 use std::time::Duration;
 use std::{fmt, slice};
@@ -13,26 +13,26 @@ use serde_json::{Value as Json, json};
 
 use crate::constructors;
 
-/// The key, which stands beside an invariant.
+/// The key's name. It is written next to the invariant that it modifies.
 pub(super) const KEY: &str = "except";
-/// The most items in its list, and the most containers in one item.
+/// The maximum number of exceptions, and of containers in one exception.
 const MAX_ITEMS: usize = 20;
 
-/// Something that a limit leaves out: whatever matches all fields.
+/// One exclusion from a threshold. An observation is excluded if it matches all fields.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Exception {
-    /// The machines of the clients or containers. Empty for all.
+    /// The machines whose clients or containers are excluded. Empty means all machines.
     pub(super) on: Vec<MachineName>,
-    /// The names of the containers. Empty for all.
+    /// The names of the excluded containers. Empty means all containers.
     pub(super) containers: Vec<String>,
-    /// The time, unless it is the whole run.
+    /// The excluded periods. `None` means the whole run.
     pub(super) during: Option<During>,
-    /// How much longer each of these times lasts.
+    /// The grace period added to the end of each excluded period.
     pub plus: Duration,
 }
 
 named! {
-    /// A time that a limit can leave out.
+    /// A kind of period that a threshold can exclude.
     pub(super) enum During {
         CutOff = "cut-off",
         LocalFault = "local-fault",
@@ -42,7 +42,7 @@ named! {
 }
 
 static DURING: Keywords<During> = Keywords {
-    what: "a time to leave out",
+    what: "a period to exclude",
     keywords: During::KEYWORDS,
 };
 
@@ -51,22 +51,23 @@ static TABLE: Table = Table {
     fields: &[
         Field::optional(
             "during: cut-off",
-            "The time to leave out. Default: the whole run",
+            "Period to exclude. Default: the whole run",
             || DURING.schema(),
         ),
         Field::optional(
             "plus: 30s",
-            "Also leave out this long after each such time",
+            "Grace period to add after each excluded period",
             duration::schema,
         ),
         Field::optional(
             "on: worker1",
-            "Only the clients or containers on these machines: names or a group. Default: all",
+            "Exclude only the clients or containers on these machines (names or a group). \
+             Default: all machines",
             target::schema,
         ),
         Field::optional(
             "containers: [kube-scheduler]",
-            "Only the containers with these names. For `none-crashed`",
+            "Exclude only the containers with these names. Requires `none-crashed`",
             || json!({ "type": "array", "items": name::label_schema(), "minItems": 1 }),
         ),
     ],
@@ -74,12 +75,12 @@ static TABLE: Table = Table {
 
 pub(super) fn schema() -> Json {
     json!({
-        "description": "The clients or the time that these limits leave out",
+        "description": "Clients, containers or periods to exclude from the thresholds of this entry",
         "anyOf": [TABLE.schema(), { "type": "array", "items": TABLE.schema() }],
     })
 }
 
-/// Reads one exception, or a list.
+/// Decodes a single exception or a list of exceptions.
 pub(super) fn decode(
     node: &Node,
     scope: &Scope,
@@ -98,21 +99,28 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Exc
     let needs_time = fields.get("plus").is_some() || node.entries()?.is_empty();
     if needs_time && fields.get("during").is_none() {
         problems
-            .error(&node.place, "`except` does not say which time to leave out")
-            .fix("add for example `during: any-fault`");
+            .error(&node.place, "`except` does not specify a period to exclude")
+            .fix("add `during`, for example `during: any-fault`");
     }
-    if let Some(times) = fields.get("during").filter(|it| it.items().is_some()) {
-        times.expected("one time to leave out", problems).fix(
+    if let Some(times) = fields
+        .get("during")
+        .filter(|during| during.items().is_some())
+    {
+        times.expected("a single period to exclude", problems).fix(
             "write a list of exceptions: `except: [{ during: cut-off }, { during: start-up }]`",
         );
         return None;
     }
-    let on = fields.read("on", problems, |n, p| decode_machines(n, scope, p));
+    let on = fields.read("on", problems, |node, problems| {
+        decode_machines(node, scope, problems)
+    });
     let containers = fields.read("containers", problems, decode_containers);
     Some(Exception {
         on: on.unwrap_or_default(),
         containers: containers.unwrap_or_default(),
-        during: fields.read("during", problems, |n, p| DURING.decode(n, p)),
+        during: fields.read("during", problems, |node, problems| {
+            DURING.decode(node, problems)
+        }),
         plus: fields
             .read("plus", problems, duration::decode)
             .unwrap_or_default(),
@@ -128,7 +136,7 @@ fn decode_machines(
         return Some(machines);
     }
     problems
-        .error(&node.place, "`except` cannot refer to a choice")
+        .error(&node.place, "`except` cannot use a selector")
         .fix("name the machines, or write `during: local-fault` instead of `on`");
     None
 }
@@ -138,25 +146,27 @@ fn decode_containers(node: &Node, problems: &mut Problems) -> Option<Vec<String>
     let names = list(node, problems)?;
     if names.is_empty() {
         problems
-            .error(&node.place, "this list names no container")
-            .fix("write for example `[kube-scheduler]`");
+            .error(&node.place, "the list of containers is empty")
+            .fix("name at least one container, for example `[kube-scheduler]`");
     }
     names
         .iter()
-        .map(|it| name::decode_label(it, "a container", problems))
+        .map(|item| name::decode_label(item, "a container", problems))
         .collect()
 }
 
 impl Exception {
-    /// Whether it leaves out the time before the first success.
+    /// Returns true if this exception excludes the time before the first success.
     pub(crate) fn is_start_up(&self) -> bool {
         self.during == Some(During::StartUp)
     }
 
-    /// Whether it can leave out anything on this machine. `None` is the host of Quorate.
+    /// Returns true if this exception can apply on `machine`. `None` means the host.
     pub(super) fn applies_on(&self, machine: Option<&str>) -> bool {
         match machine {
-            Some(machine) => self.on.is_empty() || self.on.iter().any(|it| it.as_str() == machine),
+            Some(machine) => {
+                self.on.is_empty() || self.on.iter().any(|name| name.as_str() == machine)
+            }
             None => {
                 self.on.is_empty()
                     && !matches!(self.during, Some(During::CutOff | During::LocalFault))
@@ -164,7 +174,8 @@ impl Exception {
         }
     }
 
-    /// The times that it leaves out on a machine, for a client that had its first success then.
+    /// Returns the excluded periods on `machine`. `first_success` marks the end of the start-up
+    /// period.
     pub(super) fn periods(
         &self,
         machine: Option<&str>,
@@ -180,16 +191,19 @@ impl Exception {
             None => Periods::always(),
             Some(During::CutOff) => history.cut_off(machine, cluster),
             Some(During::LocalFault) => history.faulty(machine, cluster),
-            Some(During::AnyFault) => history.injected().map(|it| it.period()).collect(),
+            Some(During::AnyFault) => history.injected().map(|fault| fault.period()).collect(),
             Some(During::StartUp) => {
                 (Moment::DISTANT_PAST..first_success.unwrap_or(Moment::NEVER)).into()
             }
         };
         let plus = self.plus;
-        periods.iter().map(|it| it.start..it.end + plus).collect()
+        periods
+            .iter()
+            .map(|period| period.start..period.end + plus)
+            .collect()
     }
 
-    /// What it leaves out on each of its machines, such as `while cut off, plus 30s`.
+    /// Describes the exception without its machines, for example `while cut off plus 30s`.
     pub fn why(&self) -> String {
         let during = match self.during {
             None => "at any time",
@@ -198,14 +212,14 @@ impl Exception {
             Some(During::AnyFault) => "during any fault",
             Some(During::StartUp) => "during start-up",
         };
-        let mut words = during.to_owned();
+        let mut text = during.to_owned();
         if !self.containers.is_empty() {
-            words = format!("for {} {words}", self.containers.join(" and "));
+            text = format!("for {} {text}", self.containers.join(" and "));
         }
         if !self.plus.is_zero() {
-            words += &format!(" plus {}", format_duration(self.plus));
+            text += &format!(" plus {}", format_duration(self.plus));
         }
-        words
+        text
     }
 }
 
@@ -219,8 +233,10 @@ impl fmt::Display for Exception {
 }
 
 impl constructors::Check {
-    /// The invariant that the check stays true once it has become true, for an application that the
-    /// test installs. In a scenario file, this is `except: { during: start-up }`.
+    /// Converts the check into an invariant that applies only after the check first becomes true.
+    /// Use this for an application that the test itself installs.
+    ///
+    /// In a scenario file, this is `except: { during: start-up }`.
     pub fn after_start_up(mut self) -> constructors::Invariant {
         self.0[KEY] = constructors::Except::start_up().0;
         self.into()
@@ -228,7 +244,7 @@ impl constructors::Check {
 }
 
 impl constructors::Threshold<constructors::Containers> {
-    /// Leaves out the containers with these names, where and when the exception applies.
+    /// Ignores crashes of the named containers wherever and whenever `exception` applies.
     pub fn except_containers(self, names: &[&str], mut exception: constructors::Except) -> Self {
         exception.0["containers"] = json!(names);
         self.except(exception)
@@ -236,8 +252,9 @@ impl constructors::Threshold<constructors::Containers> {
 }
 
 impl<K> constructors::Threshold<K> {
-    /// Leaves out some clients or some time. Call it again to leave out more. It never excuses a
-    /// lost write.
+    /// Excludes clients or periods from this threshold. Repeated calls add further exclusions.
+    ///
+    /// A lost write is always a violation, regardless of exclusions.
     pub fn except(mut self, exception: constructors::Except) -> Self {
         match &mut self.0[KEY] {
             Json::Array(all) => all.push(exception.0),
@@ -248,40 +265,42 @@ impl<K> constructors::Threshold<K> {
 }
 
 impl constructors::Except {
-    /// The time in which a client's machine is off, or separated from at least half of the etcd
-    /// members.
+    /// Excludes the periods in which a client's machine is off, or is separated from at least half
+    /// of the etcd members.
     pub fn cut_off() -> Self {
         Self(json!({ "during": During::CutOff }))
     }
 
-    /// The time in which the machine of a client or a container has a fault.
+    /// Excludes the periods in which the machine of a client or container has a fault.
     pub fn local_fault() -> Self {
         Self(json!({ "during": During::LocalFault }))
     }
 
-    /// The time in which any machine has a fault.
+    /// Excludes the periods in which any machine has a fault.
     pub fn any_fault() -> Self {
         Self(json!({ "during": During::AnyFault }))
     }
 
-    /// The time until the first success, for an application that the test installs.
+    /// Excludes the time before the first success. Use this for an application that the test itself
+    /// installs.
     pub fn start_up() -> Self {
         Self(json!({ "during": During::StartUp }))
     }
 
-    /// The whole run. Narrow it with [`on`](Self::on) or
+    /// Excludes the whole run. Narrow the exclusion with [`on`](Self::on) or
     /// [`except_containers`](constructors::Threshold::except_containers).
     pub fn whole_run() -> Self {
         Self(json!({}))
     }
 
-    /// Also leaves out this long after each such time.
+    /// Extends each excluded period by a grace period.
     pub fn plus(mut self, time: Duration) -> Self {
         self.0["plus"] = json!(format_duration(time));
         self
     }
 
-    /// Leaves out only the clients or containers on these machines. They cannot be a choice.
+    /// Restricts the exclusion to the clients or containers on these machines. Selectors such as
+    /// `one-master` are not allowed.
     pub fn on(mut self, machines: impl Into<constructors::Target>) -> Self {
         self.0["on"] = json!(machines.into());
         self
@@ -295,7 +314,7 @@ mod tests {
     use crate::constructors::{Check, Containers, Except, Writes};
 
     #[test]
-    fn the_constructors_make_valid_exceptions() {
+    fn constructors_build_valid_exceptions() {
         let crashes = Containers::none_crashed()
             .except(Except::cut_off().plus(Duration::from_secs(30)))
             .except(Except::local_fault().on("worker1"))

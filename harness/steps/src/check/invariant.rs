@@ -1,5 +1,7 @@
-//! Invariants: checks and limits that must hold for the whole scenario, and how they are written.
-//! `limit` judges them.
+//! Invariants, which must hold for the whole scenario, and the decoding of the `always` list.
+//!
+//! An invariant is either a check that must stay true or a threshold such as `outage-below`. The
+//! `threshold` module evaluates thresholds.
 
 use std::fmt;
 use std::time::Duration;
@@ -23,27 +25,27 @@ use super::except::Exception;
 use super::statement::Check;
 use super::{app, clients, except, syntax};
 
-/// An invariant with its line in the scenario.
+/// An invariant as declared in `always`, with its source line and modifiers.
 #[derive(Debug, Clone)]
 pub struct Always {
-    /// What must hold.
+    /// The condition that must hold.
     pub invariant: Invariant,
-    /// Its line, from 1.
+    /// The line number in the scenario, starting at 1.
     pub line: u32,
-    /// The link to the open bug that violates it.
+    /// The URL of an open bug that is expected to violate the invariant.
     pub known_failure: Option<String>,
-    /// What it leaves out.
+    /// The excluded clients, containers and periods.
     pub except: Vec<Exception>,
 }
 
 impl Always {
-    /// Whether it applies only from its first success on.
+    /// Returns true if the invariant applies only after its first success.
     pub fn starts_up(&self) -> bool {
         self.except.iter().any(Exception::is_start_up)
     }
 }
 
-/// Its title, which identifies it in events.
+/// Formats the invariant's title, which also identifies it in events.
 impl fmt::Display for Always {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.invariant.fmt(f)?;
@@ -58,42 +60,40 @@ impl fmt::Display for Always {
 /// A statement that must be true for the whole scenario.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Invariant {
-    /// Every interruption is shorter than this.
+    /// Every outage is shorter than the duration.
     OutageBelow(Traffic, Duration),
-    /// The share of failed requests is smaller than this.
+    /// The percentage of failed requests is below the threshold.
     ErrorRateBelow(Traffic, Percentage),
-    /// The p99 latency is lower than this.
+    /// The p99 latency is below the duration.
     LatencyBelow(Traffic, Duration),
-    /// No acknowledged write to this application, or to the API, is missing at the end. Those to
-    /// the API are in order too.
+    /// No acknowledged write is missing at the end. Writes to the API must also be in order.
     WritesNoneLost(Traffic),
-    /// This application has stored no write that it has refused.
+    /// The application has not stored any write that it refused.
     RefusedAbsent(Traffic),
-    /// This application has stored no write more than once.
+    /// The application has not stored any write more than once.
     WritesNoneRepeated(Traffic),
-    /// Two primaries of this application never acknowledge writes at the same time.
+    /// Two primaries of the application never acknowledge writes at the same time.
     OnePrimary(Traffic),
-    /// These readers miss no write that was acknowledged this long before.
+    /// Reads see every write that was acknowledged at least this long before they began.
     StalenessBelow(Traffic, Duration),
-    /// The watch through the balancer delivers every acknowledged write.
+    /// The watch through the load balancer delivers every acknowledged write.
     WatchNoneMissed,
-    /// The watch through the balancer delivers nothing twice.
+    /// The watch through the load balancer delivers no event twice.
     WatchNoneRepeated,
-    /// No container crashes in this namespace, or in any.
+    /// No container crashes in the given namespace, or in any namespace if `None`.
     NoneCrashed(Option<String>),
     /// A check is always true, and is evaluated at least once.
     Stays(Check),
 }
 
-/// How an invariant is violated.
+/// A violation of an invariant.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Violation {
-    /// What is wrong.
+    /// The explanation shown to the user.
     pub message: String,
-    /// When this began, if that is known: the time of the first bad
-    /// request, or the start of the gap.
+    /// When the violation began, if known: the first failed request, or the start of the gap.
     pub began: Option<Moment>,
-    /// The details to add to [`Invariant::symptom`], such as the client that was worst off.
+    /// Details to add to [`Invariant::symptom`], such as the worst-affected client.
     pub symptom: Symptom,
 }
 
@@ -106,25 +106,25 @@ impl From<String> for Violation {
     }
 }
 
-/// What clients do all the time.
+/// The continuous traffic that a threshold measures.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Traffic {
-    /// Requests to the API through the balancer, each over a new connection.
+    /// API requests through the load balancer, each over a new connection.
     Api,
-    /// Writes through the balancer.
+    /// Writes to the API through the load balancer.
     Writes,
-    /// A long watch of these writes.
+    /// A long-lived watch of the writes to the API.
     Watch,
-    /// Attempts to use an application.
+    /// The requests of a single client.
     App(App),
-    /// These clients of the application with this name.
+    /// The writers or readers of the named application.
     Clients(String, Vec<App>),
-    /// The same requests from several clients, with a name for all of them.
+    /// The same requests from several clients, with a display name for the group.
     Several(String, Vec<Traffic>),
 }
 
-/// The limits that are about all clients of an application.
-const OF_APPLICATIONS: [&str; 4] = [
+/// The thresholds that require `of` and apply to all of an application's clients.
+const APPLICATION_THRESHOLDS: [&str; 4] = [
     "refused-absent",
     "none-repeated",
     "one-primary",
@@ -146,12 +146,13 @@ static WATCH: Table = Table {
         ),
         Field::optional(
             "none-repeated: true",
-            "The watch delivers nothing twice",
+            "The watch delivers no event twice",
             true_schema,
         ),
         Field::optional(
             "outage-below: 30s",
-            "Every interruption or delay of the watch is shorter than this. An outage of the API counts too",
+            "Every interruption or delay of the watch must be shorter than this, including API \
+             outages",
             duration::schema,
         ),
     ],
@@ -162,22 +163,23 @@ static CONTAINERS: Table = Table {
     fields: &[
         Field::optional(
             "none-crashed: true",
-            "No container ends and is restarted",
+            "No container exits and is restarted",
             true_schema,
         ),
         Field::optional(
             "namespace: shop",
-            "Only the containers of the pods in this namespace. Default: all namespaces",
+            "Consider only the pods in this namespace. Default: all namespaces",
             name::label_schema,
         ),
     ],
 };
 
-/// The keys whose values are limits. Those of clients can also be checks.
+/// The keys of `always` entries that take thresholds. All but `watch` and `containers` can also be
+/// checks.
 static THRESHOLDS: [Field; 7] = [
     Field::required(
         "api: { outage-below: 1m }",
-        "Limits on requests to the API, over both new and reused connections",
+        "Thresholds for API requests, over both new and reused connections",
         || thresholds_schema(&clients::API.thresholds),
     ),
     Field::required(
@@ -187,7 +189,7 @@ static THRESHOLDS: [Field; 7] = [
     ),
     Field::required(
         "watch: { none-missed: true }",
-        "Guarantees for a long-lived watch through the balancer",
+        "Guarantees for a long-lived watch through the load balancer",
         || thresholds_schema(&WATCH),
     ),
     Field::required(
@@ -197,22 +199,22 @@ static THRESHOLDS: [Field; 7] = [
     ),
     Field::required(
         "http: { url: \"http://shop.example.com/health\", outage-below: 10s }",
-        "Requests to an application",
+        "Thresholds for HTTP requests to an application",
         || thresholds_schema(&clients::HTTP.thresholds),
     ),
     Field::required(
         "tcp: { address: \"db.example.com:5432\", outage-below: 10s }",
-        "TCP connections to an application",
+        "Thresholds for TCP connections to an application",
         || thresholds_schema(&clients::TCP.thresholds),
     ),
     Field::required(
         "lookup: { name: shop.example.com, outage-below: 10s }",
-        "DNS lookups of a name",
+        "Thresholds for DNS lookups of a name",
         || thresholds_schema(&clients::LOOKUP.thresholds),
     ),
 ];
 
-/// The keys within one of these keys.
+/// Returns the fields allowed under one of the [`THRESHOLDS`] keys.
 fn table(key: &Field) -> &'static Table {
     match Shape::of(key.name) {
         Some(shape) => &shape.thresholds,
@@ -221,28 +223,30 @@ fn table(key: &Field) -> &'static Table {
     }
 }
 
-/// An invariant for each limit that needs no `clients`, as scenarios write it: alone, from a pod,
-/// and over a reused connection.
+/// Returns example YAML for every threshold that needs no `clients`. Where supported, it includes
+/// variants that run from a pod and over a reused connection.
 pub fn examples() -> Vec<String> {
     let mut examples = Vec::new();
     for key in &THRESHOLDS {
         let table = table(key);
-        let required = table.fields.iter().filter(|it| it.required);
-        let required: String = required.map(|it| format!("{}, ", it.example)).collect();
+        let required = table.fields.iter().filter(|field| field.required);
+        let required: String = required
+            .map(|field| format!("{}, ", field.example))
+            .collect();
         let variants = table
             .fields
             .iter()
-            .filter(|it| key.name != "writes" && ["from", "connection"].contains(&it.name));
+            .filter(|field| key.name != "writes" && ["from", "connection"].contains(&field.name));
         for client in variants
-            .map(|it| format!("{}, ", it.example))
+            .map(|field| format!("{}, ", field.example))
             .chain([String::new()])
         {
-            for limit in thresholds(table)
-                .filter(|it| key.name != "writes" || !OF_APPLICATIONS.contains(&it.name))
-            {
+            for threshold in thresholds(table).filter(|field| {
+                key.name != "writes" || !APPLICATION_THRESHOLDS.contains(&field.name)
+            }) {
                 examples.push(format!(
                     "{}: {{ {required}{client}{} }}",
-                    key.name, limit.example
+                    key.name, threshold.example
                 ));
             }
         }
@@ -250,7 +254,7 @@ pub fn examples() -> Vec<String> {
     examples
 }
 
-/// The mapping with one of these keys.
+/// Returns the table of an `always` entry that has only this key.
 fn mapping(key: &'static Field) -> Table {
     Table {
         what: "an invariant",
@@ -258,7 +262,7 @@ fn mapping(key: &'static Field) -> Table {
     }
 }
 
-/// The keys that are limits, and do not say what the limits are about.
+/// Returns the fields that are thresholds, as opposed to client settings and filters.
 fn thresholds(table: &Table) -> impl Iterator<Item = &'static Field> + Clone {
     table.fields.iter().filter(|field| {
         !field.required
@@ -266,16 +270,16 @@ fn thresholds(table: &Table) -> impl Iterator<Item = &'static Field> + Clone {
     })
 }
 
-/// The schema of a mapping with at least one limit.
+/// Returns the schema of `table`, extended to require at least one threshold.
 fn thresholds_schema(table: &Table) -> Json {
     let mut schema = table.schema();
     schema["anyOf"] = thresholds(table)
-        .map(|limit| json!({ "required": [limit.name] }))
+        .map(|threshold| json!({ "required": [threshold.name] }))
         .collect();
     schema
 }
 
-/// Reads `always`.
+/// Decodes the `always` list. An entry with several thresholds yields one invariant for each.
 pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Always>> {
     let mut all = Vec::new();
     for item in list(node, problems)? {
@@ -284,7 +288,7 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
     Some(all)
 }
 
-/// Reads an entry of `always`, with its known failure and its exceptions.
+/// Decodes one entry of `always`, including its `known-failure` and `except` keys.
 fn decode_entry(entry: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Always>> {
     let (node, link) = known_failure::split(entry, problems);
     let mut all = decode_one(&common_keys::without(&node, except::KEY), scope, problems)?;
@@ -293,16 +297,20 @@ fn decode_entry(entry: &Node, scope: &Scope, problems: &mut Problems) -> Option<
         let invariant = &all.first()?.invariant;
         if let Some((problem, fix)) = except
             .iter()
-            .find_map(|it| invariant.validate_exception(it))
+            .find_map(|exception| invariant.validate_exception(exception))
         {
             problems.error(&node.place, problem).fix(fix);
         }
-        all.iter_mut().for_each(|it| it.except.clone_from(&except));
+        all.iter_mut()
+            .for_each(|always| always.except.clone_from(&except));
     }
     if link.is_some() && all.len() > 1 {
         problems
-            .error(&node.place, "`known-failure` must be about one limit")
-            .fix("give the limit that fails an entry of its own");
+            .error(
+                &node.place,
+                "`known-failure` must apply to exactly one threshold",
+            )
+            .fix("move the failing threshold to a separate entry");
     }
     for always in &mut all {
         always.known_failure.clone_from(&link);
@@ -320,7 +328,7 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
     clients::check_nesting(node, problems)?;
     let key = THRESHOLDS.iter().find(|key| {
         node.get(key.name)
-            .is_some_and(|value| !Shape::of(key.name).is_some_and(|it| it.is_check(value)))
+            .is_some_and(|value| !Shape::of(key.name).is_some_and(|shape| shape.is_check(value)))
     });
     let Some(key) = key else {
         let check = syntax::decode(&syntax::INVARIANT, node, scope, problems)?;
@@ -338,21 +346,23 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
     let on = match key.name {
         "writes" => decode_writers(&fields, scope, problems)?,
         "watch" => Traffic::Watch,
-        // Its limit has no client.
+        // A placeholder: `none-crashed` has no client.
         "containers" => Traffic::Writes,
-        // If the client is invalid, the file is rejected, but errors in its limits are still
-        // reported.
+        // An invalid client has already been reported. Continue with a placeholder to report errors
+        // in the thresholds too.
         _ => decode_probes(table, &fields, scope, problems).unwrap_or(Traffic::Api),
     };
-    let given = thresholds(table).filter_map(|limit| Some((limit.name, fields.get(limit.name)?)));
-    if given.clone().next().is_none() && value.entries()?.iter().all(|entry| table.has(&entry.key))
+    let present = thresholds(table)
+        .filter_map(|threshold| Some((threshold.name, fields.get(threshold.name)?)));
+    if present.clone().next().is_none()
+        && value.entries()?.iter().all(|entry| table.has(&entry.key))
     {
-        let examples = listed(thresholds(table).map(|limit| limit.example));
+        let examples = listed(thresholds(table).map(|threshold| threshold.example));
         problems
-            .error(&value.place, format!("{} has no limit", table.what))
+            .error(&value.place, format!("{} has no threshold", table.what))
             .fix(format!("add one of {examples}"));
     }
-    let each = given.filter_map(|(name, node)| {
+    let each = present.filter_map(|(name, node)| {
         Some(always(
             decode_threshold(on.clone(), &fields, name, node, problems)?,
             node,
@@ -361,8 +371,9 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
     Some(each.collect())
 }
 
-/// The clients of an `api` threshold. From each place, one opens new connections and one per master
-/// reuses its connection. If the scenario `selects_connection`, only the probe's kind counts.
+/// Returns the clients of an `api` threshold. Each source has one client that opens new
+/// connections, and one per master that reuses a connection. If `selects_connection` is true, only
+/// clients with the probe's connection mode are included.
 fn api_clients(
     probe: &Probe,
     from: Option<&[MachineName]>,
@@ -404,7 +415,9 @@ fn decode_probes(
     scope: &Scope,
     problems: &mut Problems,
 ) -> Option<Traffic> {
-    let from = fields.read("from", problems, |n, p| clients::decode_from(n, scope, p));
+    let from = fields.read("from", problems, |node, problems| {
+        clients::decode_from(node, scope, problems)
+    });
     let probe = app::decode(table, fields, scope, problems)?;
     if probe.to == Destination::Api {
         let selects_connection = fields.get("connection").is_some();
@@ -430,51 +443,51 @@ fn decode_probes(
 
 fn decode_writers(fields: &Fields<'_>, scope: &Scope, problems: &mut Problems) -> Option<Traffic> {
     let Some(of) = fields.get("of") else {
-        refuse(
+        reject_keys(
             fields,
-            &[&["from"][..], &OF_APPLICATIONS].concat(),
-            "this works only for writes to an application",
-            "add `of`, or remove it",
+            &[&["from"][..], &APPLICATION_THRESHOLDS].concat(),
+            "this key applies only to writes to an application",
+            "add `of`, or remove this key",
             problems,
         );
         return Some(Traffic::Writes);
     };
-    refuse(
+    reject_keys(
         fields,
         &["latency-p99-below"],
-        "Quorate does not keep the latency of every write to an application",
-        "use `outage-below`, which limits the slowest write too",
+        "`latency-p99-below` is not supported for writes to an application",
+        "use `outage-below`, which also bounds the slowest write",
         problems,
     );
     let (of, all) = clients::decode_of(of, scope, problems)?;
     let Some(from) = fields.get("from") else {
         return Some(Traffic::Clients(of, all.to_vec()));
     };
-    refuse(
+    reject_keys(
         fields,
-        &[&["none-lost"][..], &OF_APPLICATIONS].concat(),
-        "this applies to the writes of all clients",
-        "give it an entry of its own, without `from`",
+        &[&["none-lost"][..], &APPLICATION_THRESHOLDS].concat(),
+        "this threshold applies to the writes of all clients",
+        "move it to a separate entry without `from`",
         problems,
     );
     let nodes = clients::decode_from(from, scope, problems)?;
-    let chosen: Vec<App> = nodes
+    let selected: Vec<App> = nodes
         .iter()
-        .map(|it| App::Client(of.clone(), Some(it.clone())))
+        .map(|node| App::Client(of.clone(), Some(node.clone())))
         .collect();
-    if let Some(missing) = chosen.iter().find(|it| !all.contains(it)) {
+    if let Some(missing) = selected.iter().find(|client| !all.contains(client)) {
         problems
             .error(&from.place, format!("{missing} does not exist"))
             .fix("add its node to `from` under `clients`");
     }
     Some(Traffic::Clients(
         format!("{of} from {}", Target::Machines(nodes)),
-        chosen,
+        selected,
     ))
 }
 
-/// Reports each of these keys that is there.
-fn refuse(
+/// Reports `problem` for each of `keys` that is present.
+fn reject_keys(
     fields: &Fields<'_>,
     keys: &[&'static str],
     problem: &str,
@@ -500,7 +513,7 @@ fn decode_threshold(
             if bound < least {
                 let least = format_duration(least);
                 let problem =
-                    format!("Quorate cannot see outages of {on} that are shorter than {least}");
+                    format!("cannot measure outages of {on} that are shorter than {least}");
                 problems
                     .error(&node.place, problem)
                     .fix(format!("write `{name}: {least}` or more"));
@@ -513,11 +526,12 @@ fn decode_threshold(
             if bound >= ANSWER_TIMEOUT {
                 let timeout = format_duration(ANSWER_TIMEOUT);
                 let problem = format!(
-                    "this limit always holds: a request that takes {timeout} counts as failed, not as slow"
+                    "this threshold always holds, because a request times out after {timeout} and \
+                     then counts as failed"
                 );
                 problems
                     .warning(&node.place, problem)
-                    .fix("write a lower limit, such as `latency-p99-below: 2s`");
+                    .fix("use a lower threshold, such as `latency-p99-below: 2s`");
             }
             Invariant::LatencyBelow(on, bound)
         }
@@ -538,9 +552,9 @@ fn decode_threshold(
                 problems
                     .error(
                         &node.place,
-                        "a single client stays with its primary, and would not see a second one",
+                        "`one-primary` needs at least two clients to detect a second primary",
                     )
-                    .fix("give the application several under `clients`, as with `from: nodes`");
+                    .fix("run the application's clients on several nodes, for example with `from: nodes` under `clients`");
             }
             Invariant::OnePrimary(on)
         }
@@ -562,7 +576,7 @@ fn decode_threshold(
     })
 }
 
-/// The schema of `always`.
+/// Returns the JSON Schema of `always`.
 pub fn schema() -> Json {
     let thresholds = THRESHOLDS.iter().map(|key| mapping(key).schema());
     let all: Vec<_> = thresholds.chain([syntax::INVARIANT.schema()]).collect();
@@ -571,7 +585,7 @@ pub fn schema() -> Json {
 }
 
 impl Invariant {
-    /// The check that must always be true, if it is one.
+    /// Returns the check, or `None` if this invariant is a threshold.
     pub fn check(&self) -> Option<&Check> {
         if let Self::Stays(check) = self {
             Some(check)
@@ -580,7 +594,7 @@ impl Invariant {
         }
     }
 
-    /// The problem that exists if the invariant is violated.
+    /// Returns the symptom to report if the invariant is violated.
     pub fn symptom(&self) -> Symptom {
         let kind = match self {
             Self::Stays(check) => return check.symptom(),
@@ -610,7 +624,7 @@ impl Invariant {
         Symptom::from_iter(writers.iter().cloned().map(Subject::Client)).with(kind)
     }
 
-    /// The client that it is about, if it is about one.
+    /// Returns the traffic that the invariant measures, if any.
     pub fn traffic(&self) -> Option<&Traffic> {
         match self {
             Self::OutageBelow(on, _)
@@ -626,20 +640,21 @@ impl Invariant {
         }
     }
 
-    /// Each of its clients.
+    /// Returns the individual clients that the invariant measures.
     pub(super) fn clients(&self) -> Vec<Traffic> {
         self.traffic().map(Traffic::clients).unwrap_or_default()
     }
 
-    /// Its limit, if that is one on outages.
+    /// Returns the threshold of an `outage-below` invariant.
     pub fn longest_outage(&self) -> Option<Duration> {
         match self {
-            Self::OutageBelow(_, limit) => Some(*limit),
+            Self::OutageBelow(_, threshold) => Some(*threshold),
             _ => None,
         }
     }
 
-    /// Whether a single write can violate it, whenever that was made.
+    /// Returns true if any single write can violate the invariant. Exceptions do not apply to such
+    /// invariants.
     pub fn is_about_each_write(&self) -> bool {
         matches!(
             self,
@@ -652,54 +667,57 @@ impl Invariant {
         )
     }
 
-    /// Whether it needs the writes to this application, or to the API, to be read back.
+    /// Returns true if the writes to the application `of` (or to the API, if `None`) must be read
+    /// back.
     pub fn needs_audit(&self, of: Option<&str>) -> bool {
         matches!(self, Self::WritesNoneLost(on) | Self::RefusedAbsent(on) | Self::WritesNoneRepeated(on) if on.application() == of)
     }
 
-    /// Whether it needs clients that read from this application all the time.
+    /// Returns true if the application `of` needs clients that read continuously.
     pub fn needs_readers(&self, of: &str) -> bool {
         matches!(self, Self::StalenessBelow(on, _) if on.application() == Some(of))
     }
 
-    /// For how long it lets something go on, such as an outage.
+    /// Returns the duration of an outage or staleness threshold, or zero for other invariants.
     pub fn allowed_time(&self) -> Duration {
         match self {
-            Self::OutageBelow(_, limit) | Self::StalenessBelow(_, limit) => *limit,
+            Self::OutageBelow(_, threshold) | Self::StalenessBelow(_, threshold) => *threshold,
             _ => Duration::ZERO,
         }
     }
 
-    /// Why an exception makes no sense for it, with the fix.
+    /// Returns an error message and a fix if `exception` cannot apply to this invariant.
     fn validate_exception(&self, exception: &Exception) -> Option<(&'static str, &'static str)> {
         match self {
             Self::NoneCrashed(_) => exception.is_start_up().then_some((
                 "`start-up` does not apply to containers",
-                "name them with `containers` instead",
+                "list the containers to exclude under `containers` instead",
             )),
             _ if !exception.containers.is_empty() => Some((
-                "only `none-crashed` can leave out containers",
+                "only `none-crashed` can exclude containers",
                 "remove `containers`",
             )),
             Self::Stays(_) => (!exception.is_start_up()
                 || !exception.on.is_empty()
                 || !exception.plus.is_zero())
             .then_some((
-                "a check can only leave out its start-up",
+                "a check can only exclude its start-up",
                 "write `except: { during: start-up }`, or move the check into a `hold` step",
             )),
             _ => (!self
                 .clients()
                 .iter()
-                .any(|it| exception.applies_on(it.machine())))
+                .any(|client| exception.applies_on(client.machine())))
             .then_some((
-                "this leaves out nothing, because no client of the limit runs on such a machine",
-                "write `except: { during: any-fault }`, or put a client there with `from`",
+                "this exception excludes nothing, because none of the threshold's clients runs on \
+                 a matching machine",
+                "write `except: { during: any-fault }`, or run a client on such a machine with \
+                 `from`",
             )),
         }
     }
 
-    /// The clients that must be started for it.
+    /// Returns the clients that must be started for this invariant.
     pub fn apps(&self) -> impl Iterator<Item = &App> {
         let clients = match self.traffic() {
             Some(Traffic::Several(_, all)) => all.as_slice(),
@@ -714,19 +732,19 @@ impl Invariant {
 }
 
 impl Traffic {
-    /// The readers beside these clients of an application.
+    /// Converts an application's writers into the readers on the same machines.
     fn readers(self) -> Self {
         let Self::Clients(of, all) = self else {
             return self;
         };
         let readers = all
             .iter()
-            .map(|it| App::Reader(of.clone(), it.machine().cloned()))
+            .map(|writer| App::Reader(of.clone(), writer.machine().cloned()))
             .collect();
         Self::Clients(of, readers)
     }
 
-    /// The name of the application, if these are its clients.
+    /// Returns the application's name, if this is the traffic of its clients.
     pub fn application(&self) -> Option<&str> {
         match self {
             Self::Clients(application, _) => Some(application),
@@ -734,7 +752,8 @@ impl Traffic {
         }
     }
 
-    /// Each of its clients. Only writes show whether the watch delivers.
+    /// Splits the traffic into individual clients. The watch maps to the API writer, because it has
+    /// nothing to deliver without writes.
     pub fn clients(&self) -> Vec<Self> {
         match self {
             Self::Clients(_, all) => all.iter().cloned().map(Self::App).collect(),
@@ -744,7 +763,7 @@ impl Traffic {
         }
     }
 
-    /// The machine of one client, unless it runs on this host.
+    /// Returns the machine of a single client, or `None` for the host or a group of clients.
     pub(super) fn machine(&self) -> Option<&str> {
         match self {
             Self::App(app) => Some(app.machine()?.as_str()),
@@ -752,7 +771,7 @@ impl Traffic {
         }
     }
 
-    /// The identity of the client, if there is exactly one.
+    /// Returns the client's identity, if there is exactly one client.
     pub(super) fn client(&self) -> Option<App> {
         match self {
             Self::Api => Some(App::API),
@@ -762,7 +781,7 @@ impl Traffic {
         }
     }
 
-    /// Whether these are the default clients of an `api` threshold, which no key has narrowed down.
+    /// Returns true for the default clients of an `api` threshold, as opposed to a subset.
     fn is_whole_api(&self) -> bool {
         let clients = self.clients();
         let has_new = clients
@@ -774,7 +793,7 @@ impl Traffic {
         *self == Self::Api || has_new && has_reused
     }
 
-    /// All requests of one client, in the order in which they ended.
+    /// Returns all requests of a single client, in order of completion.
     pub(super) fn requests<'a>(&self, history: &'a History) -> &'a [Request] {
         match self {
             Self::Api => &history.requests,
@@ -784,8 +803,8 @@ impl Traffic {
         }
     }
 
-    /// The shortest outage that cannot go unnoticed. It must cover two requests, and the
-    /// watch counts as late after a second.
+    /// Returns the shortest outage that can be detected reliably. An outage must span two requests,
+    /// and the watch is considered late only after a second.
     fn shortest_outage(&self) -> Duration {
         match self {
             Self::App(app) => app
@@ -830,7 +849,7 @@ impl fmt::Display for Invariant {
                 write!(f, "no request to {on} fails")
             }
             Self::ErrorRateBelow(on, bound) if !on.is_whole_api() => {
-                write!(f, "less than {bound} of all attempts to use {on} fail")
+                write!(f, "less than {bound} of all requests to {on} fail")
             }
             Self::ErrorRateBelow(_, bound) => {
                 write!(f, "less than {bound} of all API requests fail")

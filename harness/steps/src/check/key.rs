@@ -1,4 +1,4 @@
-//! The declaration of a check, and the decoding that all checks share.
+//! Check declarations, and helpers for decoding the YAML of a check.
 
 use quorate_model::text::quoted;
 use quorate_model::{Except, MachineName, Role, Target};
@@ -19,7 +19,7 @@ pub struct Key {
     pub(super) decode: fn(&CheckYaml<'_>, &mut Problems) -> Option<Check>,
 }
 
-/// The mapping of a check.
+/// The YAML mapping of one check.
 pub(super) struct CheckYaml<'a> {
     /// The key that names the check.
     pub(super) key: &'static str,
@@ -28,16 +28,16 @@ pub(super) struct CheckYaml<'a> {
 }
 
 pub(super) const MASTERS: &[Role] = &[Role::Master];
-/// The roles of nodes.
+/// The roles of machines that are Kubernetes nodes.
 pub(super) const NODES: &[Role] = &[Role::Master, Role::Worker];
 
 impl<'a> CheckYaml<'a> {
-    /// The value of a key.
+    /// Returns the value of `key`, if present.
     pub(super) fn get(&self, key: &'static str) -> Option<&'a Node> {
         self.fields.get(key)
     }
 
-    /// The decoded value of a key, if it is there and valid.
+    /// Decodes the value of `key`. Returns `None` if the key is missing or its value is invalid.
     pub(super) fn read<T>(
         &self,
         key: &'static str,
@@ -47,7 +47,7 @@ impl<'a> CheckYaml<'a> {
         decode(self.get(key)?, problems)
     }
 
-    /// What the word after a key stands for.
+    /// Decodes the value of `key` as one of `keywords`.
     pub(super) fn word<T: Clone + 'static>(
         &self,
         key: &'static str,
@@ -59,7 +59,7 @@ impl<'a> CheckYaml<'a> {
         })
     }
 
-    /// The name of an object in the workload.
+    /// Decodes the name of an object, and verifies that the workload contains it.
     pub(super) fn object(
         &self,
         key: &'static str,
@@ -73,7 +73,8 @@ impl<'a> CheckYaml<'a> {
             .then_some(name)
     }
 
-    /// The machines that a check is about. All of them must have one of the roles.
+    /// Decodes a target whose machines must all have one of `roles`. Selectors such as `one-master`
+    /// are rejected, because only steps that act on machines can resolve them.
     pub(super) fn machines(
         &self,
         key: &'static str,
@@ -89,7 +90,7 @@ impl<'a> CheckYaml<'a> {
         };
         let problem = match &target {
             Target::Chosen(_) => return Some(target),
-            Target::Selector { .. } => "a check cannot choose machines".to_owned(),
+            Target::Selector { .. } => "a check cannot use a selector".to_owned(),
             Target::Machines(machines) | Target::Except(Except { machines, .. }) => {
                 let is_wrong = |machine: &&MachineName| {
                     self.scope
@@ -103,7 +104,7 @@ impl<'a> CheckYaml<'a> {
             }
         };
         problems.error(&node.place, problem).fix(format!(
-            "name {allowed}, or write `chosen` for the latest choice"
+            "name {allowed}, or write `chosen` to refer to the latest selection"
         ));
         None
     }

@@ -1,5 +1,5 @@
-//! Whether somebody else has taken over a Lease: that of a component of the control plane, or any
-//! other.
+//! The `lease` check, which verifies that a Lease has changed holders since the latest fault. It
+//! supports both the control plane's leader election Leases and arbitrary ones.
 
 use jiff::Timestamp;
 use quorate_model::event::names::{COMPONENT_LEASES, OTHER_LEASES};
@@ -34,22 +34,25 @@ pub(super) static KEY: Key = Key {
     fields: &[
         Field::required(
             "lease: kube-scheduler",
-            "`kube-scheduler`, `kube-controller-manager`, or any Lease. Write `NAMESPACE/NAME` for one outside the `default` namespace",
+            "`kube-scheduler`, `kube-controller-manager`, or the name of any Lease. Outside the \
+             `default` namespace, write `NAMESPACE/NAME`",
             schema,
         ),
         Field::required(
             "is: moved",
-            "The lease has another holder than before the latest fault",
+            "The Lease has a different holder than before the latest fault",
             || MOVED.schema(),
         ),
     ],
     doc: "\
-        The check refers to the latest step that injected a fault, including transient faults \
-        such as `reboot`. If nobody held the Lease before that fault, the run is `error`.\n\n\
-        The leases of the scheduler and the controller manager must move to another machine. Any \
-        other Lease must get another holder. A process that restarts in its pod is the same \
-        holder if its identity begins with the name of the pod, or has the form `HOST_UUID`. A \
-        new pod with the old name is another holder if it has a new identity.",
+        The check compares the current holder with the holder before the latest fault, \
+        including transient faults such as `reboot`. If the Lease had no holder before that \
+        fault, the verdict is `error`.\n\n\
+        The Leases of the scheduler and the controller manager must move to another machine. \
+        For any other Lease, the holder's identity must change. A restarted process is not a \
+        new holder if its identity begins with the name of its pod, or has the form \
+        `HOST_UUID`. A replacement pod with the same name is a new holder if its identity \
+        differs.",
     decode,
 };
 
@@ -63,9 +66,9 @@ fn schema() -> Json {
     schema
 }
 
-fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
-    let check = given.read("lease", problems, decode_lease);
-    given.word("is", &MOVED, problems)?;
+fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
+    let check = yaml.read("lease", problems, decode_lease);
+    yaml.word("is", &MOVED, problems)?;
     check
 }
 
@@ -77,21 +80,21 @@ fn decode_lease(node: &Node, problems: &mut Problems) -> Option<Check> {
         return Some(Check::new(LeaseMoved { component }));
     }
     let components = COMPONENTS.keywords.iter().map(|(word, _)| *word);
-    if let Some(meant) = nearest(written, components).filter(|_| !written.contains('/')) {
+    if let Some(suggestion) = nearest(written, components).filter(|_| !written.contains('/')) {
         problems
             .error(
                 &node.place,
                 format!("{} is not {}", quoted(written), COMPONENTS.what),
             )
             .fix(format!(
-                "write `{meant}`, or `default/{written}` for a Lease of yours"
+                "write `{suggestion}`, or `default/{written}` for a Lease with that name"
             ));
         return None;
     }
     Some(Check::new(HolderChanged { lease }))
 }
 
-/// The fault since which a lease must have moved.
+/// Returns the latest fault, or an error that mentions the Lease `name` if there is none.
 fn last_fault<'a>(name: &str, history: &'a History) -> Result<&'a LastFault, Unknown> {
     history.last_fault.as_ref().ok_or_else(|| {
         let reason =
@@ -100,10 +103,10 @@ fn last_fault<'a>(name: &str, history: &'a History) -> Result<&'a LastFault, Unk
     })
 }
 
-/// Any other Lease has another holder than before the latest fault.
+/// Asserts that an arbitrary Lease has a different holder than before the latest fault.
 #[derive(Debug)]
 pub struct HolderChanged {
-    /// `NAME`, or `NAMESPACE/NAME` outside of `default`.
+    /// The name of the Lease, as `NAMESPACE/NAME` outside the `default` namespace.
     pub lease: String,
 }
 
@@ -125,11 +128,11 @@ impl Definition for HolderChanged {
         let verb = &fault.verb.name;
         let Some(before) = history.holder(lease, fault.begun) else {
             let reason =
-                format!("the Lease {lease} did not exist before `{verb}`, or nobody held it");
+                format!("the Lease {lease} did not exist or had no holder before `{verb}`");
             return Err(Unknown::new(Obstacle::Quorate, reason));
         };
         Ok(match history.holder(lease, Timestamp::MAX) {
-            None => Evaluation::fails(format!("nobody holds the Lease {lease}")),
+            None => Evaluation::fails(format!("the Lease {lease} has no holder")),
             Some(now) if is_same_holder(lease, before, now, history) => Evaluation::fails(format!(
                 "{} still holds the Lease {lease}, as before `{verb}`",
                 without_uuid(&now.identity)
@@ -139,21 +142,26 @@ impl Definition for HolderChanged {
     }
 }
 
-/// A program that restarts may get another identity, but that begins with the name of its pod or host.
+/// Returns true if both holders are the same pod or host. A restarted process may get a new
+/// identity, but that identity still begins with the name of its pod or host.
 fn is_same_holder(lease: &str, before: &LeaseHolder, now: &LeaseHolder, history: &History) -> bool {
-    let [one, other] = [before, now].map(|it| pod_or_host_of(&it.identity, lease, history));
+    let [one, other] = [before, now].map(|holder| pod_or_host_of(&holder.identity, lease, history));
     // A StatefulSet gives a new pod the name of the old one.
-    let mut deletions = history.deletions.iter().filter(|it| it.pod.pod == one);
-    let was_replaced = deletions.any(|it| (before.since..now.since).contains(&it.at));
+    let mut deletions = history
+        .deletions
+        .iter()
+        .filter(|deletion| deletion.pod.pod == one);
+    let was_replaced = deletions.any(|deletion| (before.since..now.since).contains(&deletion.at));
     before.identity == now.identity || one == other && !was_replaced
 }
 
-/// What an identity names. Of two pods with that name, it is the one in the namespace of the Lease.
+/// Returns the pod or host that `identity` refers to. If pods in several namespaces match, the one
+/// in the Lease's namespace is preferred.
 fn pod_or_host_of<'a>(identity: &'a str, lease: &str, history: &'a History) -> &'a str {
     let split = |name: &'a str| name.split_once('/').unwrap_or(("", name));
-    let namespace = lease.split_once('/').map_or("", |it| it.0);
+    let namespace = lease.split_once('/').map_or("", |(namespace, _)| namespace);
     let pods = history.pods.values().chain(history.deleted_pods());
-    pods.map(|it| it.pod.as_str())
+    pods.map(|pod| pod.pod.as_str())
         .filter(|pod| {
             identity
                 .strip_prefix(split(pod).1)
@@ -163,7 +171,7 @@ fn pod_or_host_of<'a>(identity: &'a str, lease: &str, history: &'a History) -> &
         .unwrap_or(without_uuid(identity))
 }
 
-/// An identity without the UUID that client-go adds for each process.
+/// Strips the UUID suffix that client-go appends for each process.
 fn without_uuid(identity: &str) -> &str {
     let is_uuid = |id: &str| id.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
     identity
@@ -172,7 +180,7 @@ fn without_uuid(identity: &str) -> &str {
         .map_or(identity, |(host, _)| host)
 }
 
-/// The lease of a component has moved to another machine since the latest fault.
+/// Asserts that a component's leader Lease has moved to another machine since the latest fault.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LeaseMoved {
     /// The scheduler or the controller manager.
@@ -185,14 +193,14 @@ impl Definition for LeaseMoved {
             Service::KubeScheduler => SymptomKind::NotScheduled,
             _ => SymptomKind::ControllersStalled,
         };
-        let words = format!("the lease of {} moved", self.component);
+        let description = format!("the lease of {} moved", self.component);
         CheckSpec {
             instead_of_always: Some(IN_A_STEP),
             watches: &[COMPONENT_LEASES],
             requires: Some(Requirement::EarlierFault(self.component.as_str())),
             ..CheckSpec::new(
                 Symptom::from(kind).with(Subject::Component(self.component)),
-                words,
+                description,
             )
         }
     }
@@ -206,7 +214,7 @@ impl Definition for LeaseMoved {
             return Err(Unknown::new(Obstacle::Quorate, reason));
         };
         Ok(match history.leaders.get(name) {
-            None => Evaluation::fails(format!("nobody holds the lease of {name}")),
+            None => Evaluation::fails(format!("the lease of {name} has no holder")),
             Some(now) if now == before => Evaluation::fails(format!(
                 "{now} still holds the lease of {name}, as before `{verb}`"
             ))
@@ -217,24 +225,24 @@ impl Definition for LeaseMoved {
 }
 
 impl constructors::Check {
-    /// The lease of the scheduler has moved to another machine since the latest fault. This cannot
-    /// be an invariant.
+    /// The scheduler's leader Lease has moved to another machine since the latest fault. This check
+    /// cannot be an invariant.
     ///
     /// YAML: `{ lease: kube-scheduler, is: moved }`
     pub fn scheduler_lease_moved() -> Self {
         Self(json!({ "lease": Service::KubeScheduler, "is": "moved" }))
     }
 
-    /// The lease of the controller manager has moved to another machine since the latest fault.
-    /// This cannot be an invariant.
+    /// The controller manager's leader Lease has moved to another machine since the latest fault.
+    /// This check cannot be an invariant.
     ///
     /// YAML: `{ lease: kube-controller-manager, is: moved }`
     pub fn controller_manager_lease_moved() -> Self {
         Self(json!({ "lease": Service::KubeControllerManager, "is": "moved" }))
     }
 
-    /// A Lease has another holder than before the latest fault. Write `NAMESPACE/NAME` for one
-    /// outside the `default` namespace. This cannot be an invariant.
+    /// A Lease has a different holder than before the latest fault. Outside the `default`
+    /// namespace, write the name as `NAMESPACE/NAME`. This check cannot be an invariant.
     ///
     /// YAML: `{ lease: operators/my-lease, is: moved }`
     pub fn lease_moved(lease: impl Into<String>) -> Self {
@@ -249,8 +257,8 @@ mod tests {
     use crate::constructors::Check;
     use crate::constructors::tests::assert_documented;
 
-    /// Whether the holders from 2 s and from 10 s are the same.
-    fn are_same(before: &str, now: &str, story: &HistoryBuilder) -> bool {
+    /// Compares a holder that acquired the Lease at 2 s with one that acquired it at 10 s.
+    fn are_same(before: &str, now: &str, builder: &HistoryBuilder) -> bool {
         let holder = |identity: &str, since| LeaseHolder {
             identity: identity.to_owned(),
             since: Moment::from_secs(since),
@@ -259,29 +267,29 @@ mod tests {
             "ops/lease",
             &holder(before, 2.0),
             &holder(now, 10.0),
-            &story.0,
+            &builder.0,
         )
     }
 
     #[test]
-    fn a_new_pod_with_the_old_name_is_another_holder() {
+    fn is_same_holder_rejects_replacement_pods() {
         for (pod, deleted, is_same) in [
             ("ops/db-0", 1.5, true),
             ("ops/db-0", 5.0, false),
             ("ops/db-0", 11.0, true),
             ("other/db-0", 5.0, true),
         ] {
-            let story = HistoryBuilder::default().pod(1.0, "ops/db-0", None, 1.0);
-            let story = story.pod_as(deleted, pod, None, 1.0, "absent", false, true);
-            assert_eq!(are_same("db-0_a", "db-0_b", &story), is_same, "{deleted}");
+            let builder = HistoryBuilder::default().pod(1.0, "ops/db-0", None, 1.0);
+            let builder = builder.pod_as(deleted, pod, None, 1.0, "absent", false, true);
+            assert_eq!(are_same("db-0_a", "db-0_b", &builder), is_same, "{deleted}");
         }
     }
 
     #[test]
-    fn identities_that_begin_with_the_same_pod_are_one_holder() {
+    fn is_same_holder_matches_identities_of_one_pod_or_host() {
         let pods = ["ops/db", "ops/db-1", "ops/db-10"];
-        let story = pods.iter().fold(HistoryBuilder::default(), |story, pod| {
-            story.pod(1.0, pod, None, 1.0)
+        let builder = pods.iter().fold(HistoryBuilder::default(), |builder, pod| {
+            builder.pod(1.0, pod, None, 1.0)
         });
         for (one, other, is_same) in [
             ("db-1-0123-4567", "db-1-89ab-cdef", true),
@@ -294,7 +302,7 @@ mod tests {
             ),
             ("controller-0123", "controller-4567", false),
         ] {
-            assert_eq!(are_same(one, other, &story), is_same, "{one}");
+            assert_eq!(are_same(one, other, &builder), is_same, "{one}");
         }
     }
 

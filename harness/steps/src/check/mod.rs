@@ -1,9 +1,9 @@
-//! Checks and invariants, and how they are judged. Recorded runs can be judged again: the result
-//! depends only on the [`History`](quorate_model::history::History).
+//! Defines and evaluates checks and invariants. A result depends only on the
+//! [`History`](quorate_model::history::History), so a recorded run can be evaluated again.
 //!
-//! Each check is declared in one module, as a [`Key`] with its syntax and documentation, and a type
-//! that implements `Definition`. To add a check, write such a module and register it in this file.
-//! `CONTRIBUTING.md` has the details.
+//! Each check has a module with a [`Key`], which declares its syntax and documentation, and a type
+//! that implements `Definition`. To add a check, write such a module and add its key to [`KEYS`].
+//! See `CONTRIBUTING.md` for details.
 
 mod answers;
 mod api;
@@ -53,7 +53,7 @@ pub use statement::{Check, evaluate};
 pub use threshold::Threshold;
 pub use virtual_ip::VirtualIpHeld;
 
-/// The registry: all checks, in the order of the reference. `not` must be the last.
+/// All checks, in the order in which the reference lists them. `not` must come last.
 pub static KEYS: &[&Key] = &[
     &cluster::KEY,
     &nodes::ALL,

@@ -1,4 +1,5 @@
-//! Whether nodes are Ready, as far as their kubelets can have confirmed it.
+//! The `nodes` and `node` checks. A Ready status is trusted only after the node's kubelet has
+//! confirmed it, because the API keeps reporting a dead node as Ready for 40 s or more.
 
 use quorate_model::event::Ready;
 use quorate_model::event::names::{LEASES, NODES};
@@ -31,7 +32,7 @@ pub(super) static ALL: Key = Key {
         || READY.schema(),
     )],
     doc: "",
-    decode: |given, problems| given.word("nodes", &READY, problems).map(Check::new),
+    decode: |yaml, problems| yaml.word("nodes", &READY, problems).map(Check::new),
 };
 
 pub(super) static SOME: Key = Key {
@@ -43,14 +44,15 @@ pub(super) static SOME: Key = Key {
         ),
         Field::required(
             "is: ready",
-            "`ready`: all of them are Ready. `not-ready`: the Ready condition of all of them is False or Unknown",
+            "`ready`: all of these nodes are Ready. `not-ready`: their Ready conditions are all \
+             False or Unknown",
             || STATES.schema(),
         ),
     ],
     doc: "",
-    decode: |given, problems| {
-        let node = given.machines("node", key::NODES, problems);
-        let is = given.word("is", &STATES, problems);
+    decode: |yaml, problems| {
+        let node = yaml.machines("node", key::NODES, problems);
+        let is = yaml.word("is", &STATES, problems);
         Some(Check::new(NodesAre {
             node: Some(node?),
             is: is?,
@@ -58,21 +60,21 @@ pub(super) static SOME: Key = Key {
     },
 };
 
-/// Nodes are in a state.
+/// Asserts that nodes are Ready or NotReady.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NodesAre {
-    /// The node, or the chosen nodes; all by default.
+    /// The nodes to check. `None` means all nodes.
     pub node: Option<Target>,
-    /// The state that they must be in.
+    /// The expected state.
     pub is: NodeState,
 }
 
 named! {
-    /// The state of a node.
+    /// The readiness of a node.
     pub enum NodeState {
-        /// Its Ready condition is True.
+        /// The Ready condition is True.
         Ready = "ready",
-        /// Its Ready condition is False or Unknown.
+        /// The Ready condition is False or Unknown.
         NotReady = "not-ready",
     }
 }
@@ -91,7 +93,7 @@ impl Definition for NodesAre {
             NodeState::Ready => ("Ready", SymptomKind::NodeNotReady),
             NodeState::NotReady => ("NotReady", SymptomKind::LossUnnoticed),
         };
-        let words = match &self.node {
+        let description = match &self.node {
             Some(node) => format!("{node} {state}"),
             None => format!("all nodes {state}"),
         };
@@ -99,7 +101,7 @@ impl Definition for NodesAre {
             on: self.node.as_ref(),
             roles: key::NODES,
             watches: &[NODES, LEASES],
-            ..CheckSpec::new(symptom, words)
+            ..CheckSpec::new(symptom, description)
         }
     }
 
@@ -148,7 +150,7 @@ pub(super) fn has_state(
             fails_if((state == NodeState::NotReady).then(|| format!("{name} is still Ready")))
         }
         Err(unconfirmed) => unconfirmed.evaluation(format!(
-            "nobody has heard from {name} since {}, but the API still reports it as Ready",
+            "no confirmed status from {name} since {}, but the API still reports it as Ready",
             history.clock.show(unconfirmed.since)
         )),
     }
@@ -169,7 +171,7 @@ impl constructors::Check {
         Self(json!({ "node": node.into(), "is": NodeState::Ready }))
     }
 
-    /// The Ready condition of all these masters or workers is False or Unknown.
+    /// These masters or workers are NotReady: their Ready conditions are False or Unknown.
     ///
     /// YAML: `{ node: master2, is: not-ready }`
     pub fn node_not_ready(node: impl Into<constructors::Target>) -> Self {

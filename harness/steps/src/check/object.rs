@@ -1,4 +1,7 @@
-//! Whether objects of any kind have a condition or a value, exist, or are gone.
+//! The `object` check, the equivalent of `kubectl wait` for objects of any kind.
+//!
+//! This module fetches the objects, and the `wait_condition` module evaluates them. Results for
+//! pods are then verified against the history, because a pod's status can outlive the pod.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -28,12 +31,15 @@ pub(super) static KEY: Key = Key {
     fields: &[
         Field::required(
             "object: deployment/web",
-            "[Object](#object) of any kind, as kubectl names it: `KIND/NAME`. Or all with some labels: `pods app=db`",
+            "Object of any kind, as `KIND/NAME`, or a kind and a label selector, as in `pods \
+             app=db`",
             text_schema,
         ),
         Field::required(
             "has: condition=Available",
-            "As for `kubectl wait --for`: `condition=NAME`, `condition=NAME=False`, `jsonpath={PATH}`, `jsonpath={PATH}=VALUE`, `create` or `delete`",
+            "Condition in the syntax of `kubectl wait --for`: `condition=NAME`, \
+             `condition=NAME=False`, `jsonpath={PATH}`, `jsonpath={PATH}=VALUE`, `create` or \
+             `delete`",
             text_schema,
         ),
         Field::optional(
@@ -44,70 +50,75 @@ pub(super) static KEY: Key = Key {
     ],
     doc: "\
         Checks an object of any kind that the API serves, including custom resources. Quorate \
-        reads it through the load balancer once a second. The result is unknown while the API \
-        does not answer, or while the `observedGeneration` of the status is out of date.\n\n\
-        Name the kind as you would for kubectl, and add the group if it is ambiguous: \
-        `cluster.postgresql.cnpg.io/db`. An unknown kind or namespace makes the run `error`, \
-        even with `delete`. With labels, at least one object must match, and all matching \
-        objects must meet the condition. With `delete`, none may match.\n\n\
-        Quote a JSONPath condition, as in `has: \"jsonpath={.status.readyInstances}=2\"`. If the \
-        path selects several values, all of them must equal the expected one.\n\n\
-        The phase, readiness and `containerStatuses` of pods follow the rules for [node and pod \
-        status](#node-and-pod-status), where any status change since the last step counts like a \
-        start of the pod. For other kinds, the check trusts the API. For example, a Deployment \
-        on a dead node stays Available for 40 s or more.",
+        reads the object through the load balancer once per second. The result is unknown \
+        while the API is unreachable, or while the status has an outdated \
+        `observedGeneration`.\n\n\
+        Name the kind as you would for kubectl, and add the API group if the kind is \
+        ambiguous: `cluster.postgresql.cnpg.io/db`. An unknown kind or namespace results in \
+        the verdict `error`, even with `delete`. A label selector must match at least one \
+        object, and all matching objects must meet the condition. With `delete`, it must \
+        match none.\n\n\
+        Quote a JSONPath condition, as in `has: \"jsonpath={.status.readyInstances}=2\"`. If \
+        the path selects several values, all of them must equal the expected value.\n\n\
+        Quorate trusts the phase, readiness and `containerStatuses` of a pod only after its \
+        kubelet has confirmed or updated them since the last step. For other kinds, it trusts \
+        the API. For example, a Deployment on a dead node stays Available for 40 s or more.",
     decode,
 };
 
-fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
-    let object = given.read("object", problems, |node, problems| {
-        let fix = "write `KIND/NAME`, such as `deployment/web`, or a kind and labels, such as `pods app=db`; a namespace goes into `namespace`";
+fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
+    let object = yaml.read("object", problems, |node, problems| {
+        let fix = "write `KIND/NAME`, such as `deployment/web`, or a kind and a label selector, such as \
+            `pods app=db`; set the namespace with `namespace`";
         node.parse("an object", fix, problems, parse)
     });
-    let wanted = given.read("has", problems, |node, problems| {
+    let condition = yaml.read("has", problems, |node, problems| {
         let fix = "write `condition=Ready`, `condition=Ready=False`, `\"jsonpath={.status.phase}=Running\"`, `create` or `delete`";
-        node.parse("something to wait for", fix, problems, WaitCondition::parse)
+        node.parse("a wait condition", fix, problems, WaitCondition::parse)
     });
-    let namespace = given.read("namespace", problems, |node, problems| {
+    let namespace = yaml.read("namespace", problems, |node, problems| {
         name::decode_label(node, "a namespace", problems)
     });
-    let (kind, which) = object?;
+    let (kind, selector) = object?;
     Some(Check::new(ObjectHas {
         kind,
-        which,
+        selector,
         namespace: namespace.unwrap_or_else(|| DEFAULT_NAMESPACE.to_owned()),
-        wanted: wanted?,
+        condition: condition?,
         discovered: Mutex::default(),
     }))
 }
 
-/// Reads `KIND/NAME` or `KIND SELECTOR`.
+/// Parses `KIND/NAME` or `KIND SELECTOR` into a lowercase kind and a selector.
 fn parse(text: &str) -> Option<(String, ObjectSelector)> {
     let (kind, rest) = text.split_at(text.find(['/', ' '])?);
-    // Some kinds allow more than domain names, as in `clusterrole/system:node`.
+    // Some kinds allow names that are not DNS names, such as `clusterrole/system:node`.
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-.:_@".contains(letter);
     let is_name =
         |name: &&str| name.starts_with(char::is_alphanumeric) && name.chars().all(is_plain);
-    let which = match rest.strip_prefix('/') {
+    let selector = match rest.strip_prefix('/') {
         Some(name) => ObjectSelector::Named(Some(name).filter(is_name)?.to_owned()),
         None => ObjectSelector::Labeled(
             Some(rest.trim())
-                .filter(|it| selector::is_selector(it))?
+                .filter(|labels| selector::is_selector(labels))?
                 .to_owned(),
         ),
     };
     let kind = kind.to_lowercase();
-    kind.split('.').all(name::is_label).then_some((kind, which))
+    kind.split('.')
+        .all(name::is_label)
+        .then_some((kind, selector))
 }
 
-/// The `object` check: one named object, or all objects that match a selector, meet a condition.
+/// Asserts that a named object, or all objects that match a label selector, meet a condition.
 #[derive(Debug)]
 struct ObjectHas {
     kind: String,
-    which: ObjectSelector,
+    selector: ObjectSelector,
     namespace: String,
-    wanted: WaitCondition,
-    /// Discovery takes dozens of requests, so it is repeated only if the API stops serving the kind.
+    condition: WaitCondition,
+    /// The cached result of API discovery, which takes dozens of requests. It is refreshed only if
+    /// the API stops serving the kind.
     discovered: Mutex<Option<Kind>>,
 }
 
@@ -116,17 +127,19 @@ impl Definition for ObjectHas {
     fn spec(&self) -> CheckSpec<'_> {
         let Self {
             kind,
-            which,
+            selector,
             namespace,
-            wanted,
+            condition,
             ..
         } = self;
-        let (ObjectSelector::Named(names) | ObjectSelector::Labeled(names)) = which;
+        let (ObjectSelector::Named(names) | ObjectSelector::Labeled(names)) = selector;
         let symptom =
             Symptom::from(SymptomKind::ConditionUnmet).with(Subject::Mention(names.clone()));
         CheckSpec {
-            test: Some(format!("object {kind} {namespace} {which:?} {wanted:?}")),
-            ..CheckSpec::new(symptom, format!("{} {wanted}", self.subject()))
+            test: Some(format!(
+                "object {kind} {namespace} {selector:?} {condition:?}"
+            )),
+            ..CheckSpec::new(symptom, format!("{} {condition}", self.subject()))
         }
     }
 
@@ -146,7 +159,7 @@ impl Definition for ObjectHas {
 impl ObjectHas {
     fn subject(&self) -> String {
         let kind = &self.kind;
-        let subject = match &self.which {
+        let subject = match &self.selector {
             ObjectSelector::Named(name) => format!("{kind}/{name}"),
             ObjectSelector::Labeled(labels) => format!("{kind} {labels}"),
         };
@@ -169,9 +182,9 @@ impl ObjectHas {
             Some(kind) => kind,
             None => Kind::discover(client, &self.kind).await?,
         };
-        let read = async |kind: &Kind| kind.read(client, &self.namespace, &self.which).await;
+        let read = async |kind: &Kind| kind.read(client, &self.namespace, &self.selector).await;
         let mut objects = read(&kind).await?;
-        // The API has stopped serving this version. The kind has either moved or been deleted.
+        // The API no longer serves this version, so the kind has a new version or was deleted.
         if objects.is_none()
             && let Some(moved) = Kind::rediscover(client, &self.kind).await?
         {
@@ -191,8 +204,8 @@ impl ObjectHas {
         Ok((kind, objects))
     }
 
-    /// Evaluates the check for objects of `kind`, such as `Pod`. Also returns what the API said about
-    /// each object, for the event log.
+    /// Evaluates the condition for `objects` of the given `kind`, such as `Pod`. The outcome
+    /// includes each object's result before pod verification, for the event log.
     fn evaluate(
         &self,
         kind: &str,
@@ -202,14 +215,14 @@ impl ObjectHas {
     ) -> TestOutcome {
         let mut results = Vec::new();
         let mut found = Vec::new();
-        if objects.is_empty() && self.wanted != WaitCondition::Delete {
+        if objects.is_empty() && self.condition != WaitCondition::Delete {
             let reason = format!("the API has no {}", self.subject());
             results.push(Evaluation::fails(reason));
         }
         for object in objects {
             let name = format!("{}/{}", self.kind, object.name_any());
             let json = json!(object);
-            let reported = self.wanted.evaluate(&name, &json, kind == "Secret");
+            let reported = self.condition.evaluate(&name, &json, kind == "Secret");
             let pod = Pod::deserialize(&json).ok().filter(|_| kind == "Pod");
             let machine = pod.as_ref().and_then(machine_of);
             found.push(json!({ "name": name, "machine": machine, "has": reported }));
@@ -224,7 +237,8 @@ impl ObjectHas {
         (Evaluation::all(results), json!({ "objects": found }))
     }
 
-    /// Corrects the result that the API has `reported` for a pod, whose status may be out of date.
+    /// Verifies the result `reported` by the API for a pod. A pod that is known to be dead or
+    /// frozen overrides its status, and an unconfirmed status makes the result unknown.
     fn verify_pod(
         &self,
         name: &str,
@@ -238,8 +252,8 @@ impl ObjectHas {
         };
         let started = probe::watch::starts(pod).max();
         let liveness = history.pod_liveness(&probe::watch::key(pod), &machine, started);
-        // Only a report that the pod is alive, or about its containers, can outlive the truth.
-        let needs_confirmation = match (self.wanted.implies_liveness(), liveness) {
+        // A stale status matters only if it claims that the pod is alive, or describes containers.
+        let needs_confirmation = match (self.condition.implies_liveness(), liveness) {
             (Some(true), Liveness::Dead) => {
                 return Evaluation::fails(format!("{name} has died on {machine}"));
             }
@@ -248,11 +262,11 @@ impl ObjectHas {
             }
             (Some(false), Liveness::Dead | Liveness::Frozen) => return Evaluation::True,
             (Some(wants_alive), _) => wants_alive == (reported == Evaluation::True),
-            (None, _) => self.wanted.is_about_containers(),
+            (None, _) => self.condition.is_about_containers(),
         };
         match kubelet::confirms_pod(last_status_update(pod), &machine, cluster, history) {
             Err(silence) if needs_confirmation => silence.evaluation(format!(
-                "nobody has heard from {name} on {machine} since {}",
+                "no confirmed status from {name} on {machine} since {}",
                 history.clock.show(silence.since)
             )),
             _ => reported,
@@ -265,7 +279,7 @@ fn machine_of(pod: &Pod) -> Option<String> {
     Some(probe::machine(node))
 }
 
-/// When kubelet last changed the status of the pod.
+/// Returns the time at which the kubelet last updated the pod's status.
 fn last_status_update(pod: &Pod) -> Option<Timestamp> {
     pod.managed_fields()
         .iter()
@@ -275,16 +289,17 @@ fn last_status_update(pod: &Pod) -> Option<Timestamp> {
 }
 
 impl constructors::Check {
-    /// An object in the `default` namespace, or one without a namespace, has a condition or a
-    /// value, exists or is gone. `object` is `KIND/NAME`, or a kind and labels: `pods app=db`.
-    /// `has` is what `kubectl wait --for` takes.
+    /// An object meets a `kubectl wait --for` condition, such as `condition=Ready` or `delete`.
+    ///
+    /// `object` is either `KIND/NAME` or a kind and a label selector, such as `pods app=db`. It
+    /// must be cluster-scoped or in the `default` namespace.
     ///
     /// YAML: `{ object: deployment/web, has: condition=Available }`
     pub fn object(object: impl Into<String>, has: impl Into<String>) -> Self {
         Self(json!({ "object": object.into(), "has": has.into() }))
     }
 
-    /// Like [`object`](Self::object), in this namespace.
+    /// Like [`object`](Self::object), but for an object in `namespace`.
     ///
     /// YAML: `{ object: pods app=db, namespace: shop, has: delete }`
     pub fn object_in(
@@ -309,24 +324,24 @@ pub(super) mod tests {
     const RUNNING: &str = "jsonpath={.status.phase}=Running";
     const NO_RESTARTS: &str = "jsonpath={.status.containerStatuses[0].restartCount}=0";
 
-    fn evaluate(wanted: &str, pods: &[DynamicObject], story: &HistoryBuilder) -> Evaluation {
-        let (kind, which) = parse("pods app=db").unwrap();
+    fn evaluate(condition: &str, pods: &[DynamicObject], builder: &HistoryBuilder) -> Evaluation {
+        let (kind, selector) = parse("pods app=db").unwrap();
         let check = ObjectHas {
             kind,
-            which,
+            selector,
             namespace: "shop".to_owned(),
-            wanted: WaitCondition::parse(wanted).unwrap(),
+            condition: WaitCondition::parse(condition).unwrap(),
             discovered: Mutex::default(),
         };
-        check.evaluate("Pod", pods, &cluster(), &story.0).0
+        check.evaluate("Pod", pods, &cluster(), &builder.0).0
     }
 
-    /// Evaluates the ready pod that [`HistoryBuilder::healthy`] has on master1. Its kubelet last changed its
-    /// status at `updated`.
+    /// Evaluates `condition` for the ready pod on master1 in [`HistoryBuilder::healthy`], given
+    /// that its kubelet last updated the status at `updated`.
     pub(in crate::check) fn evaluate_pod(
-        wanted: &str,
+        condition: &str,
         updated: f64,
-        story: &HistoryBuilder,
+        builder: &HistoryBuilder,
     ) -> Evaluation {
         let container =
             json!({ "restartCount": 0, "state": { "running": { "startedAt": wall(8.0) } } });
@@ -342,54 +357,60 @@ pub(super) mod tests {
                 "containerStatuses": [container],
             },
         }));
-        evaluate(wanted, &[pod.unwrap()], story)
+        evaluate(condition, &[pod.unwrap()], builder)
     }
 
     #[test]
-    fn only_delete_is_true_without_matching_objects() {
+    fn evaluate_without_objects_is_true_only_for_delete() {
         let none = Evaluation::fails("the API has no pods app=db in shop");
-        for (wanted, expected) in [
+        for (condition, expected) in [
             ("delete", &Evaluation::True),
             ("create", &none),
             ("condition=Ready", &none),
         ] {
-            assert_eq!(&evaluate(wanted, &[], &HistoryBuilder::default()), expected);
+            assert_eq!(
+                &evaluate(condition, &[], &HistoryBuilder::default()),
+                expected
+            );
         }
     }
 
     #[test]
-    fn a_pod_on_a_halted_machine_exists_but_is_neither_running_nor_ready() {
+    fn pod_on_halted_machine_exists_but_is_not_ready() {
         for state in [State::Stopped, State::Paused] {
-            let story = HistoryBuilder::healthy().machine(11.0, "master1", state);
-            for wanted in [RUNNING, "condition=Ready"] {
-                let result = evaluate_pod(wanted, 8.0, &story);
-                assert!(matches!(result, Evaluation::False(_)), "{wanted}");
+            let builder = HistoryBuilder::healthy().machine(11.0, "master1", state);
+            for condition in [RUNNING, "condition=Ready"] {
+                let result = evaluate_pod(condition, 8.0, &builder);
+                assert!(matches!(result, Evaluation::False(_)), "{condition}");
             }
-            for wanted in ["create", "condition=Ready=False"] {
-                assert_eq!(evaluate_pod(wanted, 8.0, &story), Evaluation::True);
+            for condition in ["create", "condition=Ready=False"] {
+                assert_eq!(evaluate_pod(condition, 8.0, &builder), Evaluation::True);
             }
         }
     }
 
     #[test]
-    fn a_pod_status_from_before_the_last_step_needs_confirmation() {
-        let story = HistoryBuilder::healthy().fault(12.0, 12.5, action("fill-etcd"), "master2");
-        let confirmed = story.clone().leases(14.0).leases(24.0);
-        for wanted in [RUNNING, "condition=Ready=False", NO_RESTARTS] {
-            let is_unknown = |updated, story| {
-                matches!(evaluate_pod(wanted, updated, story), Evaluation::Unknown(_))
+    fn pod_status_from_before_last_step_needs_confirmation() {
+        let builder = HistoryBuilder::healthy().fault(12.0, 12.5, action("fill-etcd"), "master2");
+        let confirmed = builder.clone().leases(14.0).leases(24.0);
+        for condition in [RUNNING, "condition=Ready=False", NO_RESTARTS] {
+            let is_unknown = |updated, builder| {
+                matches!(
+                    evaluate_pod(condition, updated, builder),
+                    Evaluation::Unknown(_)
+                )
             };
-            assert!(is_unknown(12.0, &story), "{wanted}");
-            assert!(!is_unknown(13.0, &story), "{wanted}");
-            assert!(!is_unknown(12.0, &confirmed), "{wanted}");
+            assert!(is_unknown(12.0, &builder), "{condition}");
+            assert!(!is_unknown(13.0, &builder), "{condition}");
+            assert!(!is_unknown(12.0, &confirmed), "{condition}");
         }
-        assert_eq!(evaluate_pod("create", 8.0, &story), Evaluation::True);
+        assert_eq!(evaluate_pod("create", 8.0, &builder), Evaluation::True);
     }
 
     #[test]
-    fn a_pod_status_is_unknown_while_its_node_is_not_ready() {
-        let story = HistoryBuilder::healthy().node(11.0, "master1", Ready::Unknown);
-        let result = evaluate_pod(NO_RESTARTS, 8.0, &story);
+    fn pod_status_is_unknown_while_node_is_not_ready() {
+        let builder = HistoryBuilder::healthy().node(11.0, "master1", Ready::Unknown);
+        let result = evaluate_pod(NO_RESTARTS, 8.0, &builder);
         assert!(matches!(result, Evaluation::Unknown(_)), "{result:?}");
     }
 

@@ -1,26 +1,27 @@
-//! Which observations count as evidence: those that were made since the step began, by an observer
-//! that still reports.
+//! Freshness rules for observations. A check may use an observation only if it was made since the
+//! step began and its observer is still reporting.
 
 use std::time::Duration;
 
 use quorate_model::history::{History, LastSeen, Request, between};
 use quorate_model::{App, Moment, Obstacle, Unknown};
 
-/// For how long `hold` and `always` go on without evidence. After a fault, a kubelet may take 21 s
-/// to confirm its pods.
+/// How long `hold` and `always` tolerate a lack of observations. After a fault, a kubelet can take
+/// 21 s to confirm the status of its pods.
 pub const TOLERANCE: Duration = Duration::from_secs(30);
 
-/// How long an answer of a server counts. Clients send a request every second or more
-/// often, and wait 4 s for the answer. Observers that poll a server repeat its answer every 5 s.
-pub(super) const ANSWER: Duration = Duration::from_secs(10);
-/// The same for what takes longer: a list of objects, a comparison of etcd's data, or a test.
+/// The maximum age of a server's response. Clients send at least one request per second with a 4 s
+/// timeout, and polling observers record an unchanged response every 5 s.
+pub(super) const MAX_RESPONSE_AGE: Duration = Duration::from_secs(10);
+/// The maximum age of a slower observation: an object list, an etcd hash comparison or a test.
 pub(super) const SLOW_OBSERVATION_AGE: Duration = Duration::from_secs(25);
 
-/// The latest observation of something, if it was made since `since` and is not older than `lifetime`.
+/// Returns `seen` if it was made since `since` and is no older than `max_age`. `what` names the
+/// observed subject in the error.
 pub(super) fn latest<'a, T>(
     what: &str,
     seen: Option<&'a LastSeen<T>>,
-    lifetime: Duration,
+    max_age: Duration,
     history: &History,
     since: Moment,
 ) -> Result<&'a LastSeen<T>, Unknown> {
@@ -29,7 +30,7 @@ pub(super) fn latest<'a, T>(
             Obstacle::TooEarly,
             format!("{what} has not been checked since the step began"),
         )),
-        Some(seen) if history.is_older(seen.at, lifetime) => {
+        Some(seen) if history.is_older(seen.at, max_age) => {
             let reason = format!(
                 "{what} has not been checked since {}",
                 history.clock.show(seen.at)
@@ -40,22 +41,25 @@ pub(super) fn latest<'a, T>(
     }
 }
 
-/// From when the requests of a client count. One that was off needs new evidence, and has had no time
-/// for it. `None` while it is off.
+/// Returns the time from which a client's requests are valid: `since`, or the time at which its
+/// machine came back if that is later. Returns `None` while the machine is off.
 pub(super) fn running_since(client: &App, history: &History, since: Moment) -> Option<Moment> {
     let Some(machine) = client.machine() else {
         return Some(since);
     };
     let off = history.off(machine.as_str());
-    let back = off.iter().last().map_or(since, |it| it.end.max(since));
+    let back = off
+        .iter()
+        .last()
+        .map_or(since, |outage| outage.end.max(since));
     let is_off = off.is_ongoing()
         || history.is_halting(machine.as_str())
         || history.halted(machine.as_str()).is_some();
     (!is_off).then_some(back)
 }
 
-/// The requests that a client has sent since `since`, unless it has sent none or has stopped.
-/// `what` names one of them.
+/// Returns a client's last request and all its requests since `since`. Fails if there are none or
+/// the last one is stale. `what` describes a single request, such as `write to the API`.
 pub(super) fn requests<'a>(
     what: &str,
     all: &'a [Request],
@@ -68,15 +72,15 @@ pub(super) fn requests<'a>(
     ),
     Unknown,
 > {
-    let last = last_request(what, all, ANSWER, history, since)?;
+    let last = last_request(what, all, MAX_RESPONSE_AGE, history, since)?;
     Ok((last, between(all, since, Moment::NEVER)))
 }
 
-/// The last of these requests, for a client whose answers count for `lifetime`.
+/// Returns the last request sent since `since`, provided that it is no older than `max_age`.
 pub(super) fn last_request<'a>(
     what: &str,
     all: &'a [Request],
-    lifetime: Duration,
+    max_age: Duration,
     history: &History,
     since: Moment,
 ) -> Result<&'a Request, Unknown> {
@@ -85,7 +89,7 @@ pub(super) fn last_request<'a>(
             Obstacle::TooEarly,
             format!("no {what} has finished since the step began"),
         )),
-        Some(last) if history.is_older(last.done, lifetime) => {
+        Some(last) if history.is_older(last.done, max_age) => {
             let reason = format!(
                 "no {what} has finished since {}",
                 history.clock.show(last.done)
@@ -96,18 +100,18 @@ pub(super) fn last_request<'a>(
     }
 }
 
-/// Fails unless the watch of `of` has listed all objects since `since`, and still follows their
-/// changes.
+/// Fails unless the watch of the resource `of` has listed all objects since `since` and is still
+/// receiving updates.
 pub(super) fn watched(of: &str, history: &History, since: Moment) -> Result<(), Unknown> {
     let listing = history.listed.get(of).cloned().unwrap_or_default();
     let why = listing
         .error
         .as_ref()
-        .map_or("no answer yet", |error| error.as_str());
+        .map_or("no response yet", |error| error.as_str());
     let has_failed = listing
         .error
         .as_ref()
-        .is_some_and(|error| !history.is_older(error.at, ANSWER));
+        .is_some_and(|error| !history.is_older(error.at, MAX_RESPONSE_AGE));
     let Some(at) = listing.at.filter(|at| *at >= since) else {
         let obstacle = if has_failed || api_has_failed(history, since) {
             Obstacle::Cluster
@@ -119,8 +123,10 @@ pub(super) fn watched(of: &str, history: &History, since: Moment) -> Result<(), 
             format!("the API has not listed {of} since the step began: {why}"),
         ));
     };
-    // Balancers cut idle watches all the time, and they are back in a moment.
-    let is_cut = listing.cut.is_some_and(|cut| history.is_older(cut, ANSWER));
+    // Load balancers routinely close idle watches, which reconnect at once.
+    let is_cut = listing
+        .cut
+        .is_some_and(|cut| history.is_older(cut, MAX_RESPONSE_AGE));
     if !is_cut && !history.is_older(at, SLOW_OBSERVATION_AGE) {
         return Ok(());
     }
@@ -139,8 +145,8 @@ pub(super) fn watched(of: &str, history: &History, since: Moment) -> Result<(), 
     .since(at))
 }
 
-/// Whether a client has had no answer from the API since then. A watch that hangs has no error of
-/// its own.
+/// Returns true if any API request has failed since `since`. This is the only way to attribute a
+/// hung watch, which reports no error.
 fn api_has_failed(history: &History, since: Moment) -> bool {
     let reused = history
         .apps

@@ -1,4 +1,5 @@
-//! Whether pods reach the pods on other machines over HTTP.
+//! The `pods: connected` check, which tests the pod network by sending HTTP requests between the
+//! pods of a DaemonSet.
 
 use async_trait::async_trait;
 use futures::future::join_all;
@@ -23,7 +24,7 @@ use crate::constructors;
 
 /// The port that the DaemonSet `sh-cgi` listens on.
 pub const PORT: u16 = 8080;
-/// The DaemonSet of the observers, which also tests the user's network plugin.
+/// The DaemonSet of the observer pods, which is also used to test a user-supplied network plugin.
 pub const POD_NETWORK: &str = "kube-system/quorate-observer";
 
 static CONNECTED: Keywords<()> = Keywords {
@@ -35,7 +36,7 @@ pub(super) static KEY: Key = Key {
     fields: &[
         Field::required(
             "pods: connected",
-            "All running pods of a DaemonSet reach each other across machines over HTTP",
+            "The running pods of a DaemonSet can reach each other across machines over HTTP",
             || CONNECTED.schema(),
         ),
         Field::required("of: sh-cgi", "Name of the DaemonSet", name::object_schema),
@@ -46,42 +47,42 @@ pub(super) static KEY: Key = Key {
         ),
     ],
     doc: "\
-        Each running pod sends HTTP requests to the pods on other machines, which must answer \
-        within 4 s, with any status. Pods that are paused, or whose machine is off or paused, \
-        are excluded. The check works without the API.",
-    decode: |given, problems| {
-        let of = given.object("of", "DaemonSet", problems);
-        let port = given
+        Each running pod sends an HTTP request to every pod on another machine, and must \
+        receive a response with any status within 4 s. Paused pods, and pods on machines that \
+        are off or paused, are excluded. The check keeps working while the API is down.",
+    decode: |yaml, problems| {
+        let of = yaml.object("of", "DaemonSet", problems);
+        let port = yaml
             .read("port", problems, |node, problems| {
                 number(node, 1, 65_535, problems)
             })
             .unwrap_or(PORT);
-        given.word("pods", &CONNECTED, problems)?;
+        yaml.word("pods", &CONNECTED, problems)?;
         Some(Check::new(PodsConnected { of: of?, port }))
     },
 };
 
-/// The pods of a DaemonSet on different machines reach each other.
+/// Asserts that the pods of a DaemonSet can reach each other across machines.
 #[derive(Debug, Clone, PartialEq)]
 pub struct PodsConnected {
-    /// The DaemonSet: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+    /// The name of the DaemonSet, as `NAMESPACE/NAME` outside the `default` namespace.
     pub of: String,
-    /// The port on which the pods answer HTTP.
+    /// The port on which the pods serve HTTP.
     pub port: u16,
 }
 
-/// A pod and the machine that it runs on.
+/// The location of a pod.
 #[derive(Debug, Clone)]
 pub struct PodAddress {
-    /// Its name in the history.
+    /// The pod's qualified name, as used in the history.
     pub name: String,
-    /// The machine that it runs on.
+    /// The machine that runs the pod.
     pub machine: MachineName,
-    /// Its IP address.
+    /// The pod's IP address.
     pub address: String,
 }
 
-/// What the health check checks to see that the network plugin works.
+/// Returns the health checks that verify the cluster's network plugin.
 pub fn network_checks(cluster: &Cluster) -> Vec<Check> {
     let on_every_node = |name: &str| {
         Check::new(DaemonSet {
@@ -111,12 +112,12 @@ impl Definition for PodsConnected {
         } else {
             format!(" on port {}", self.port)
         };
-        let words = format!("the pods of {} connected{port}", self.of);
+        let description = format!("the pods of {} connected{port}", self.of);
         CheckSpec {
             workload: Some(("DaemonSet", self.of.as_str())),
             test: Some(format!("pods {} {}", self.of, self.port)),
             requires: Some(Requirement::TwoNodes),
-            ..CheckSpec::new(SymptomKind::RequestsFailed, words)
+            ..CheckSpec::new(SymptomKind::RequestsFailed, description)
         }
     }
 
@@ -145,8 +146,8 @@ impl Definition for PodsConnected {
 }
 
 impl PodsConnected {
-    /// The pods that should reach each other, as the API last reported them. Fails with the answer
-    /// if there is nothing to test.
+    /// Returns the pods to test, as last reported by the API. If there is nothing to test, the
+    /// error is the result of the check.
     pub(super) fn pods(
         &self,
         cluster: &Cluster,
@@ -169,7 +170,7 @@ impl PodsConnected {
         let mut pods = Vec::new();
         for pod in running.filter(|pod| !pod.terminating) {
             let machine = MachineName(pod.node.clone().unwrap_or_default());
-            // A pod from before a boot stays, so that it is missed.
+            // Pods from before a reboot are kept, so that the check fails until they are back.
             if !cluster.machines.contains_key(&machine)
                 || history.is_halting(machine.as_str())
                 || matches!(
@@ -213,7 +214,7 @@ async fn reach_from(
         evaluation: match request(&relay, &to.address, port).await {
             Ok(None) => Evaluation::True,
             Ok(Some(error)) => Evaluation::fails(format!(
-                "the pod on {} does not reach the pod on {} ({}): {error}",
+                "the pod on {} cannot reach the pod on {} ({}): {error}",
                 from.machine, to.machine, to.address
             ))
             .with(Subject::machine(&from.machine))
@@ -231,8 +232,8 @@ pub async fn request(from: &Relay, address: &str, port: u16) -> Result<Option<No
 }
 
 impl constructors::Check {
-    /// All running pods of a DaemonSet reach each other across machines, over HTTP on port 8080.
-    /// Write `NAMESPACE/NAME` for one outside the `default` namespace.
+    /// The running pods of a DaemonSet can reach each other across machines, over HTTP on port
+    /// 8080. Outside the `default` namespace, write the name as `NAMESPACE/NAME`.
     ///
     /// YAML: `{ pods: connected, of: sh-cgi }`
     pub fn pods_connected(daemonset: impl Into<String>) -> Self {
@@ -255,32 +256,32 @@ mod tests {
     use crate::check::tests::history_builder::{HistoryBuilder, cluster};
 
     #[test]
-    fn only_running_pods_with_an_address_on_two_machines_are_tested() {
-        let pods = |story: HistoryBuilder| {
+    fn pods_selects_running_pods_with_addresses_on_two_machines() {
+        let pods = |builder: HistoryBuilder| {
             PodsConnected {
                 of: "sh-cgi".into(),
                 port: PORT,
             }
-            .pods(&cluster(), &story.0)
+            .pods(&cluster(), &builder.0)
         };
-        let wrong = |story| match pods(story) {
+        let reason = |builder| match pods(builder) {
             Err(Evaluation::False(mismatch)) => mismatch.reason,
             other => panic!("{other:?}"),
         };
-        let addressed = |mut story: HistoryBuilder| {
-            story
+        let addressed = |mut builder: HistoryBuilder| {
+            builder
                 .0
                 .pods
                 .values_mut()
                 .for_each(|pod| pod.address = Some("10.244.0.5".into()));
-            story
+            builder
         };
         assert!(matches!(
             pods(HistoryBuilder::default()),
             Err(Evaluation::Unknown(_))
         ));
         assert_eq!(
-            wrong(HistoryBuilder::healthy()),
+            reason(HistoryBuilder::healthy()),
             "the pod on master1 has no address yet"
         );
         assert_eq!(pods(addressed(HistoryBuilder::healthy())).unwrap().len(), 3);

@@ -1,5 +1,5 @@
-//! Whether a Deployment or a StatefulSet has a number of Running and Ready pods, on the given machines
-//! and nowhere else.
+//! The `deployment` and `statefulset` checks, which count Running and Ready pods and optionally
+//! verify their placement.
 
 use quorate_model::event::Pod;
 use quorate_model::event::names::{LEASES, NODES, PODS};
@@ -17,12 +17,13 @@ use crate::constructors;
 
 const COUNT: Field = Field::required(
     "pods: 4",
-    "Exact number of Running and Ready pods, or a minimum: `at-least 2`",
+    "Exact number of Running and Ready pods, or a minimum such as `at-least 2`",
     || json!({ "anyOf": [number_schema(1, 1000), { "type": "string", "pattern": "^at-least [0-9]+$" }] }),
 );
 const ON: Field = Field::optional(
     "on: [worker1, worker2]",
-    "Nodes that run all of these pods. With `at-least`, pods on other nodes are ignored. Default: any node",
+    "Nodes on which the pods must run. With `at-least`, pods on other nodes are ignored. Default: \
+     any node",
     target::schema,
 );
 
@@ -30,34 +31,34 @@ pub(super) static DEPLOYMENT: Key = Key {
     fields: &[
         Field::required(
             "deployment: web",
-            "Name of a Deployment. Write `kube-system/coredns` for one outside the `default` namespace",
+            "Name of a Deployment. Outside the `default` namespace, write `NAMESPACE/NAME`",
             name::object_schema,
         ),
         COUNT,
         ON,
     ],
     doc: "",
-    decode: |given, problems| decode(Replicated::Deployment, given, problems),
+    decode: |yaml, problems| decode(Replicated::Deployment, yaml, problems),
 };
 
 pub(super) static STATEFUL_SET: Key = Key {
     fields: &[
         Field::required(
             "statefulset: db",
-            "Name of a StatefulSet",
+            "Name of a StatefulSet. Outside the `default` namespace, write `NAMESPACE/NAME`",
             name::object_schema,
         ),
         COUNT,
         ON,
     ],
     doc: "",
-    decode: |given, problems| decode(Replicated::StatefulSet, given, problems),
+    decode: |yaml, problems| decode(Replicated::StatefulSet, yaml, problems),
 };
 
-fn decode(kind: Replicated, given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
-    let name = given.object(given.key, kind.as_str(), problems);
-    let pods = given.read("pods", problems, decode_count);
-    let on = given.machines("on", key::NODES, problems);
+fn decode(kind: Replicated, yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
+    let name = yaml.object(yaml.key, kind.as_str(), problems);
+    let pods = yaml.read("pods", problems, decode_count);
+    let on = yaml.machines("on", key::NODES, problems);
     let (pods, is_minimum) = pods?;
     Some(Check::new(Replicas {
         kind,
@@ -68,7 +69,7 @@ fn decode(kind: Replicated, given: &CheckYaml<'_>, problems: &mut Problems) -> O
     }))
 }
 
-/// Reads `N` or `at-least N`. Returns the number, and whether it is a minimum.
+/// Decodes `N` or `at-least N` into the number and whether it is a minimum.
 fn decode_count(node: &Node, problems: &mut Problems) -> Option<(usize, bool)> {
     let fix = "write an exact number such as `pods: 4`, or a minimum such as `pods: at-least 2`";
     node.parse("a number of pods from 1 to 1000", fix, problems, |text| {
@@ -80,17 +81,17 @@ fn decode_count(node: &Node, problems: &mut Problems) -> Option<(usize, bool)> {
     })
 }
 
-/// A workload has a number of ready pods, and all of them are on the given machines, if any.
+/// Asserts that a workload has the expected number of ready pods.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Replicas {
     pub kind: Replicated,
-    /// Its name: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+    /// The name of the workload, as `NAMESPACE/NAME` outside the `default` namespace.
     pub name: String,
-    /// The number of pods.
+    /// The expected number of pods.
     pub pods: usize,
-    /// Whether more pods are fine too.
+    /// Whether `pods` is a minimum instead of an exact count.
     pub is_minimum: bool,
-    /// The nodes that run them; any by default.
+    /// The nodes on which the pods must run. `None` means any node.
     pub on: Option<Target>,
 }
 
@@ -105,19 +106,19 @@ impl Definition for Replicas {
         } = self;
         let place = on.as_ref().map_or(String::new(), |on| format!(" on {on}"));
         let bound = if *is_minimum { "at least " } else { "" };
-        let words = format!("{bound}{} of {name}{place}", counted(*pods));
+        let description = format!("{bound}{} of {name}{place}", format_pod_count(*pods));
         let workload = Some((kind.as_str(), name.as_str()));
         CheckSpec {
             on: on.as_ref(),
             roles: key::NODES,
             workload,
             watches: &[PODS, NODES, LEASES],
-            ..CheckSpec::new(SymptomKind::PodsMissing, words)
+            ..CheckSpec::new(SymptomKind::PodsMissing, description)
         }
     }
 
-    /// Terminating pods do not count: a machine that is off cannot confirm that they are gone. Nor
-    /// do pods that have ended.
+    /// Finished and terminating pods are ignored. A pod on a machine that is off stays terminating,
+    /// because no kubelet can confirm its deletion.
     fn evaluate(
         &self,
         cluster: &Cluster,
@@ -133,7 +134,7 @@ impl Definition for Replicas {
         } = self;
         let machines = targeted(on.as_ref(), cluster, history);
         let owner = kind.owner(name);
-        let mine: Vec<(&String, &Pod)> = history
+        let owned: Vec<(&String, &Pod)> = history
             .pods
             .iter()
             .filter(|(_, pod)| pod.owner == owner && pod.is_live())
@@ -144,16 +145,16 @@ impl Definition for Replicas {
             targeted(None, cluster, history)
         };
         let is_ready = |pod| pods::run_on(&nodes, &[pod], Vec::new(), cluster, history);
-        let mut ready = mine.clone();
+        let mut ready = owned.clone();
         ready.retain(|pod| !matches!(is_ready(*pod), Evaluation::False(_)));
-        let certain = ready
+        let confirmed = ready
             .iter()
             .filter(|pod| is_ready(**pod) == Evaluation::True)
             .count();
-        if *is_minimum && certain >= *pods {
+        if *is_minimum && confirmed >= *pods {
             return Ok(Evaluation::True);
         }
-        if (certain..=ready.len()).contains(pods) {
+        if (confirmed..=ready.len()).contains(pods) {
             return Ok(pods::run_on(
                 &machines,
                 &ready,
@@ -162,17 +163,17 @@ impl Definition for Replicas {
                 history,
             ));
         }
-        let count = (mine.len() != *pods).then(|| {
+        let count = (owned.len() != *pods).then(|| {
             let ready = match ready.len() {
-                all if all == mine.len() => counted(all),
-                some => format!("{some} of {} ready", counted(mine.len())),
+                all if all == owned.len() => format_pod_count(all),
+                some => format!("{some} of {} ready", format_pod_count(owned.len())),
             };
             let bound = if *is_minimum { "at least " } else { "" };
             format!("the {kind} `{name}` has {ready}, not {bound}{pods}")
         });
         Ok(pods::run_on(
             &machines,
-            &mine,
+            &owned,
             count.into_iter().collect(),
             cluster,
             history,
@@ -181,15 +182,15 @@ impl Definition for Replicas {
 }
 
 impl constructors::Check {
-    /// A Deployment has exactly this many Running and Ready pods, from 1 to 1000. Write
-    /// `NAMESPACE/NAME` for one outside the `default` namespace.
+    /// A Deployment has exactly `pods` Running and Ready pods (1 to 1000). Outside the `default`
+    /// namespace, write the name as `NAMESPACE/NAME`.
     ///
     /// YAML: `{ deployment: web, pods: 4 }`
     pub fn deployment_ready(name: impl Into<String>, pods: u32) -> Self {
         Self(json!({ "deployment": name.into(), "pods": pods }))
     }
 
-    /// Like [`deployment_ready`](Self::deployment_ready), and all pods run on these nodes.
+    /// Like [`deployment_ready`](Self::deployment_ready), but all pods must run on these nodes.
     ///
     /// YAML: `{ deployment: web, pods: 4, on: workers }`
     pub fn deployment_ready_on(
@@ -200,15 +201,15 @@ impl constructors::Check {
         Self(json!({ "deployment": name.into(), "pods": pods, "on": on.into() }))
     }
 
-    /// A StatefulSet has exactly this many Running and Ready pods, from 1 to 1000. Write
-    /// `NAMESPACE/NAME` for one outside the `default` namespace.
+    /// A StatefulSet has exactly `pods` Running and Ready pods (1 to 1000). Outside the `default`
+    /// namespace, write the name as `NAMESPACE/NAME`.
     ///
     /// YAML: `{ statefulset: db, pods: 4 }`
     pub fn statefulset_ready(name: impl Into<String>, pods: u32) -> Self {
         Self(json!({ "statefulset": name.into(), "pods": pods }))
     }
 
-    /// Like [`statefulset_ready`](Self::statefulset_ready), and all pods run on these nodes.
+    /// Like [`statefulset_ready`](Self::statefulset_ready), but all pods must run on these nodes.
     ///
     /// YAML: `{ statefulset: db, pods: 4, on: workers }`
     pub fn statefulset_ready_on(
@@ -219,14 +220,14 @@ impl constructors::Check {
         Self(json!({ "statefulset": name.into(), "pods": pods, "on": on.into() }))
     }
 
-    /// A Deployment has at least this many Running and Ready pods, from 1 to 1000.
+    /// A Deployment has at least `pods` Running and Ready pods (1 to 1000).
     ///
     /// YAML: `{ deployment: web, pods: at-least 2 }`
     pub fn deployment_ready_at_least(name: impl Into<String>, pods: u32) -> Self {
         Self(json!({ "deployment": name.into(), "pods": format!("at-least {pods}") }))
     }
 
-    /// A StatefulSet has at least this many Running and Ready pods, from 1 to 1000.
+    /// A StatefulSet has at least `pods` Running and Ready pods (1 to 1000).
     ///
     /// YAML: `{ statefulset: db, pods: at-least 2 }`
     pub fn statefulset_ready_at_least(name: impl Into<String>, pods: u32) -> Self {
@@ -234,7 +235,7 @@ impl constructors::Check {
     }
 }
 
-fn counted(pods: usize) -> String {
+fn format_pod_count(pods: usize) -> String {
     format!("{pods} {}", if pods == 1 { "pod" } else { "pods" })
 }
 

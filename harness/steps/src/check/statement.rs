@@ -1,4 +1,4 @@
-//! A check of any kind, with or without `not`, and how it is judged.
+//! [`Check`], a type-erased and optionally negated check, and its evaluation.
 
 use std::any::Any;
 use std::fmt;
@@ -11,7 +11,7 @@ use quorate_model::{Cluster, Evaluation, Moment, Obstacle, Subject, Symptom, Sym
 use super::definition::{CheckSpec, Definition, TestContext, TestOutcome, targeted};
 use super::observations;
 
-/// A statement about the cluster. It is true or false, or nobody could look: see [`Evaluation`].
+/// A statement about the cluster that evaluates to true, false or unknown. See [`Evaluation`].
 #[derive(Debug, Clone)]
 pub struct Check {
     definition: Arc<dyn Definition>,
@@ -19,7 +19,7 @@ pub struct Check {
 }
 
 impl Check {
-    /// The check that this defines.
+    /// Wraps a definition.
     pub fn new(definition: impl Definition) -> Self {
         Self {
             definition: Arc::new(definition),
@@ -27,13 +27,13 @@ impl Check {
         }
     }
 
-    /// The check itself, without `not`, if it is of this kind.
+    /// Returns the definition if it has type `T`, ignoring negation.
     pub fn downcast<T: Any>(&self) -> Option<&T> {
         let definition: &dyn Any = &*self.definition;
         definition.downcast_ref()
     }
 
-    /// The check itself, without `not`.
+    /// Returns the check without its negation.
     pub fn inner(&self) -> Self {
         Self {
             is_negated: false,
@@ -41,17 +41,17 @@ impl Check {
         }
     }
 
-    /// What it says and needs, without `not`.
+    /// Returns the check's description and requirements, ignoring negation.
     pub fn spec(&self) -> CheckSpec<'_> {
         self.definition.spec()
     }
 
-    /// Tests the cluster for this check, without `not`. Only for checks whose spec has a `test`.
+    /// Runs the test of an active check, ignoring negation. The spec must have a `test`.
     pub async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
         self.definition.test(context).await
     }
 
-    /// The problem that exists if the check is false. Its result may add more specific details.
+    /// Returns the symptom to report if the check is false. The evaluation may add details.
     pub fn symptom(&self) -> Symptom {
         let spec = self.spec();
         let mut symptom = spec.symptom;
@@ -69,7 +69,7 @@ impl Check {
         symptom.with(Symptom::from_iter(clients.chain(workload)))
     }
 
-    /// Whether it is about machines that no step has chosen yet.
+    /// Returns true if the check refers to a selection that no step has made yet.
     pub fn awaits_selection(&self, cluster: &Cluster, history: &History) -> bool {
         targeted(self.spec().on, cluster, history).is_empty()
     }
@@ -86,7 +86,7 @@ impl Not for Check {
     }
 }
 
-/// Checks are equal if they say the same.
+/// Two checks are equal if they assert the same thing.
 impl PartialEq for Check {
     fn eq(&self, other: &Self) -> bool {
         let this = self.spec();
@@ -115,7 +115,7 @@ impl fmt::Display for Check {
     }
 }
 
-/// Judges a check. Only what was seen since `since` counts as current.
+/// Evaluates a check against `history`, ignoring observations made before `since`.
 pub fn evaluate(check: &Check, cluster: &Cluster, history: &History, since: Moment) -> Evaluation {
     let spec = check.spec();
     if let Err(unknown) = spec
@@ -126,7 +126,7 @@ pub fn evaluate(check: &Check, cluster: &Cluster, history: &History, since: Mome
         return unknown.into();
     }
     if check.awaits_selection(cluster, history) {
-        return Evaluation::unknown(Obstacle::Quorate, "no machine has been chosen");
+        return Evaluation::unknown(Obstacle::Quorate, "no machine has been selected");
     }
     let evaluated = check
         .definition

@@ -1,4 +1,4 @@
-//! Decodes a check of any kind from a scenario, and declares `not`.
+//! Decodes checks from YAML by dispatching to the registry, and declares the `not` check.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -11,7 +11,11 @@ use super::key::{CheckYaml, Key};
 use super::statement::Check;
 use super::{KEYS, clients};
 
-const WITHIN: Field = Field::required("within: 2m", "Time limit", duration::schema);
+const WITHIN: Field = Field::required(
+    "within: 2m",
+    "How long to wait for the check to become true",
+    duration::schema,
+);
 
 const FOR: Field = Field::required(
     "for: 30s",
@@ -19,38 +23,38 @@ const FOR: Field = Field::required(
     duration::schema,
 );
 
-/// Checks with a time limit, for `expect`.
+/// The syntax of `expect`: a check with a timeout.
 pub static EXPECTED: LazyLock<TableUnion> =
-    LazyLock::new(|| choice("expect: { nodes: ready, within: 2m }", KEYS, Some(WITHIN)));
+    LazyLock::new(|| union_of("expect: { nodes: ready, within: 2m }", KEYS, Some(WITHIN)));
 
-/// Checks with a duration, for `hold`.
+/// The syntax of `hold`: a check with a duration.
 pub static HELD: LazyLock<TableUnion> =
-    LazyLock::new(|| choice("hold: { api: reachable, for: 30s }", KEYS, Some(FOR)));
+    LazyLock::new(|| union_of("hold: { api: reachable, for: 30s }", KEYS, Some(FOR)));
 
-/// Checks without a time, for `always`.
+/// The syntax of a check in `always`.
 pub static INVARIANT: LazyLock<TableUnion> =
-    LazyLock::new(|| choice("api: { outage-below: 1m }", KEYS, None));
+    LazyLock::new(|| union_of("api: { outage-below: 1m }", KEYS, None));
 
-/// The checks that `not` can negate: all but itself.
+/// The syntax inside `not`: any check except another `not`.
 static NEGATED: LazyLock<TableUnion> =
-    LazyLock::new(|| choice("not: { nodes: ready }", &KEYS[..KEYS.len() - 1], None));
+    LazyLock::new(|| union_of("not: { nodes: ready }", &KEYS[..KEYS.len() - 1], None));
 
 pub(super) static NOT: Key = Key {
     fields: &[Field::required(
         "not: { nodes: ready }",
-        "Check that must not be true",
+        "Negates a check. An unknown result stays unknown",
         || NEGATED.schema(),
     )],
     doc: "",
-    decode: |given, problems| {
-        let check = given.read("not", problems, |node, problems| {
-            decode(&NEGATED, node, given.scope, problems)
+    decode: |yaml, problems| {
+        let check = yaml.read("not", problems, |node, problems| {
+            decode(&NEGATED, node, yaml.scope, problems)
         })?;
         Some(!check)
     },
 };
 
-fn choice(example: &'static str, keys: &[&Key], time: Option<Field>) -> TableUnion {
+fn union_of(example: &'static str, keys: &[&Key], time: Option<Field>) -> TableUnion {
     let tables = keys.iter().map(|key| Table {
         what: "a check",
         fields: [key.fields, time.as_slice()].concat().leak(),
@@ -62,43 +66,43 @@ fn choice(example: &'static str, keys: &[&Key], time: Option<Field>) -> TableUni
     }
 }
 
-/// Reads a check and the time in which it must become true or for which it must stay true.
+/// Decodes a check together with the duration under the key `time` (`within` or `for`).
 pub fn decode_timed(
-    choice: &TableUnion,
+    syntax: &TableUnion,
     time: &'static str,
     node: &Node,
     scope: &Scope,
     problems: &mut Problems,
 ) -> Option<(Check, Duration)> {
-    let given = open(choice, node, scope, problems)?;
-    let check = decode_given(&given, problems);
-    let time = given.fields.read(time, problems, duration::decode);
+    let yaml = open(syntax, node, scope, problems)?;
+    let check = decode_opened(&yaml, problems);
+    let time = yaml.fields.read(time, problems, duration::decode);
     Some((check?, time?))
 }
 
-/// Reads a check without a time.
+/// Decodes a check that has no duration.
 pub(crate) fn decode(
-    choice: &TableUnion,
+    syntax: &TableUnion,
     node: &Node,
     scope: &Scope,
     problems: &mut Problems,
 ) -> Option<Check> {
-    let given = open(choice, node, scope, problems)?;
-    decode_given(&given, problems)
+    let yaml = open(syntax, node, scope, problems)?;
+    decode_opened(&yaml, problems)
 }
 
 fn open<'a>(
-    choice: &TableUnion,
+    syntax: &TableUnion,
     node: &'a Node,
     scope: &'a Scope,
     problems: &mut Problems,
 ) -> Option<CheckYaml<'a>> {
     clients::check_nesting(node, problems)?;
-    let (key, fields) = choice.open(node, problems)?;
+    let (key, fields) = syntax.open(node, problems)?;
     Some(CheckYaml { key, scope, fields })
 }
 
-fn decode_given(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
-    let key = KEYS.iter().find(|key| key.fields[0].name == given.key)?;
-    (key.decode)(given, problems)
+fn decode_opened(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
+    let key = KEYS.iter().find(|key| key.fields[0].name == yaml.key)?;
+    (key.decode)(yaml, problems)
 }

@@ -1,4 +1,4 @@
-//! Checks of histories written by hand.
+//! Evaluates checks against hand-built histories.
 
 use std::path::Path;
 use std::time::Duration;
@@ -43,30 +43,30 @@ fn is(node: &str, is: NodeState) -> Check {
 }
 
 #[test]
-fn a_healthy_cluster_passes_every_health_check() {
-    let story = HistoryBuilder::healthy().sample(11.0, 11.1, true);
+fn health_checks_pass_on_healthy_cluster() {
+    let builder = HistoryBuilder::healthy().sample(11.0, 11.1, true);
     for check in [
         all_ready(),
         PODS(),
         Check::new(EtcdIs::Healthy { members: 3 }),
         Check::new(ApiIs::Reachable),
     ] {
-        story.holds(&check, 10.0);
+        builder.holds(&check, 10.0);
     }
 }
 
 #[test]
-fn checks_of_an_empty_history_do_not_hold() {
-    let story = HistoryBuilder::default();
+fn checks_do_not_hold_on_empty_history() {
+    let builder = HistoryBuilder::default();
     for check in [
         all_ready(),
         PODS(),
         Check::new(EtcdIs::Healthy { members: 3 }),
         Check::new(ApiIs::Reachable),
     ] {
-        story.misses(&check, 0.0, &["since the step began"]);
+        builder.misses(&check, 0.0, &["since the step began"]);
     }
-    story.misses(
+    builder.misses(
         &Check::new(ApiIs::Unreachable),
         0.0,
         &["no request to the API has finished since the step began"],
@@ -74,20 +74,20 @@ fn checks_of_an_empty_history_do_not_hold() {
 }
 
 #[test]
-fn what_was_listed_before_the_step_does_not_count() {
-    let story = HistoryBuilder::healthy();
-    story.misses(
+fn checks_ignore_observations_from_before_the_step() {
+    let builder = HistoryBuilder::healthy();
+    builder.misses(
         &all_ready(),
         10.5,
-        &["has not listed nodes", "no answer yet"],
+        &["has not listed nodes", "no response yet"],
     );
-    story.misses(&PODS(), 10.5, &["has not listed daemonsets"]);
-    story.misses(
+    builder.misses(&PODS(), 10.5, &["has not listed daemonsets"]);
+    builder.misses(
         &Check::new(EtcdIs::Healthy { members: 3 }),
         10.5,
         &["the etcd member on master1 has not been checked"],
     );
-    story
+    builder
         .clone()
         .cut(11.0, names::NODES, "connection reset")
         .misses(
@@ -95,19 +95,19 @@ fn what_was_listed_before_the_step_does_not_count() {
             10.5,
             &["has not listed nodes", "connection reset"],
         );
-    story.listed(11.0).holds(&all_ready(), 10.5);
+    builder.listed(11.0).holds(&all_ready(), 10.5);
 }
 
 #[test]
-fn a_node_does_not_count_as_ready_after_a_kill_until_its_lease_is_renewed() {
+fn node_ready_needs_lease_renewal_after_kill() {
     let killed = HistoryBuilder::healthy()
         .fault(20.0, 20.5, action("kill"), "master2")
         .listed(21.0);
-    let unheard =
-        "nobody has heard from master2 since 9.0 s, but the API still reports it as Ready";
-    killed.unknown(&all_ready(), 20.5, unheard);
-    killed.unknown(&is("master2", NodeState::Ready), 20.5, unheard);
-    killed.unknown(&is("master2", NodeState::NotReady), 20.5, unheard);
+    let unconfirmed =
+        "no confirmed status from master2 since 9.0 s, but the API still reports it as Ready";
+    killed.unknown(&all_ready(), 20.5, unconfirmed);
+    killed.unknown(&is("master2", NodeState::Ready), 20.5, unconfirmed);
+    killed.unknown(&is("master2", NodeState::NotReady), 20.5, unconfirmed);
     let renewed = killed.clone().lease(21.0, "master1", 21.0);
     renewed.holds(&is("master1", NodeState::Ready), 20.5);
 
@@ -117,9 +117,8 @@ fn a_node_does_not_count_as_ready_after_a_kill_until_its_lease_is_renewed() {
     let started = started
         .fault(30.0, 34.0, action("start"), "master2")
         .listed(35.0);
-    started.unknown(&all_ready(), 34.0, unheard);
-    // A lease renewed before the start can only come from a request that was in flight when the
-    // machine was killed.
+    started.unknown(&all_ready(), 34.0, unconfirmed);
+    // A renewal dated before the start was already in flight when the machine was killed.
     started.clone().lease(35.5, "master2", 29.9).unknown(
         &all_ready(),
         34.0,
@@ -132,9 +131,9 @@ fn a_node_does_not_count_as_ready_after_a_kill_until_its_lease_is_renewed() {
 }
 
 #[test]
-fn a_fault_that_leaves_kubelet_running_violates_no_invariant_before_the_next_lease_renewal() {
+fn node_invariant_tolerates_pending_lease_renewal() {
     let invariant = Invariant::Stays(all_ready());
-    let violation = |story: &HistoryBuilder| violation(&invariant, &cluster(), &story.0, 10.0);
+    let violation = |builder: &HistoryBuilder| violation(&invariant, &cluster(), &builder.0, 10.0);
     let blocked = HistoryBuilder::healthy()
         .fault(20.0, 20.5, action(BLOCK), "master1")
         .listed(21.0);
@@ -168,7 +167,7 @@ fn a_fault_that_leaves_kubelet_running_violates_no_invariant_before_the_next_lea
 }
 
 #[test]
-fn a_stopped_kubelet_is_detected_by_its_lease() {
+fn node_ready_detects_stopped_kubelet_by_lease() {
     let stopped = HistoryBuilder::healthy()
         .fault(20.0, 20.5, action(STOP_KUBELET), "master3")
         .listed(21.0);
@@ -181,15 +180,15 @@ fn a_stopped_kubelet_is_detected_by_its_lease() {
 }
 
 #[test]
-fn a_node_is_not_ready_when_its_condition_says_so() {
+fn node_not_ready_follows_ready_condition() {
     let check = is("master2", NodeState::NotReady);
     HistoryBuilder::healthy().misses(&check, 10.0, &["master2 is still Ready"]);
     for condition in [Ready::Unknown, Ready::False] {
-        let story = HistoryBuilder::healthy()
+        let builder = HistoryBuilder::healthy()
             .node(60.0, "master2", condition)
             .listed(60.0);
-        story.holds(&check, 60.0);
-        story.misses(
+        builder.holds(&check, 60.0);
+        builder.misses(
             &all_ready(),
             60.0,
             &["master2 has been NotReady since 60.0 s (NodeStatusUnknown)"],
@@ -207,15 +206,15 @@ fn a_node_is_not_ready_when_its_condition_says_so() {
 }
 
 #[test]
-fn the_reason_names_all_nodes_that_are_not_ready() {
-    let story = HistoryBuilder::healthy()
+fn nodes_ready_lists_all_unready_nodes() {
+    let builder = HistoryBuilder::healthy()
         .node(11.0, "master1", Ready::False)
         .node(11.0, "master3", Ready::Unknown);
-    story.misses(&all_ready(), 10.0, &["master1", "; master3"]);
+    builder.misses(&all_ready(), 10.0, &["master1", "; master3"]);
 }
 
 #[test]
-fn a_pod_that_started_before_its_machine_booted_does_not_count_as_running() {
+fn daemonset_rejects_pods_started_before_boot() {
     let restarted = HistoryBuilder::healthy()
         .fault(20.0, 20.5, action("kill"), "master2")
         .fault(30.5, 34.0, action("start"), "master2")
@@ -230,10 +229,10 @@ fn a_pod_that_started_before_its_machine_booted_does_not_count_as_running() {
             "that status dates from before master2 booted",
         ],
     );
-    let anew = restarted
+    let replaced = restarted
         .clone()
         .pod(46.0, "sh-cgi-master2", Some("master2"), 35.0);
-    anew.holds(&PODS(), 34.0);
+    replaced.holds(&PODS(), 34.0);
     // Kubernetes reports start times in whole seconds, so a start in the same second counts.
     restarted
         .pod(46.0, "sh-cgi-master2", Some("master2"), 30.0)
@@ -241,23 +240,23 @@ fn a_pod_that_started_before_its_machine_booted_does_not_count_as_running() {
 }
 
 #[test]
-fn pods_are_where_they_should_be_and_nowhere_else() {
-    let story = HistoryBuilder::healthy;
+fn daemonset_rejects_missing_unready_and_misplaced_pods() {
+    let builder = HistoryBuilder::healthy;
     let cases = [
         (
-            story().pod(11.0, "sh-cgi-x", Some("master1"), 8.0),
-            "master1 has 2 such pods",
+            builder().pod(11.0, "sh-cgi-x", Some("master1"), 8.0),
+            "master1 has 2 pods of sh-cgi",
         ),
         (
-            story().pod(11.0, "sh-cgi-x", Some("worker1"), 8.0),
-            "sh-cgi-x is on worker1, where it should not be",
+            builder().pod(11.0, "sh-cgi-x", Some("worker1"), 8.0),
+            "sh-cgi-x is on worker1, which is not one of the expected nodes",
         ),
         (
-            story().pod(11.0, "sh-cgi-x", None, 8.0),
+            builder().pod(11.0, "sh-cgi-x", None, 8.0),
             "sh-cgi-x is not scheduled to a node",
         ),
         (
-            story().pod_as(
+            builder().pod_as(
                 11.0,
                 "sh-cgi-master3",
                 Some("master3"),
@@ -266,10 +265,10 @@ fn pods_are_where_they_should_be_and_nowhere_else() {
                 false,
                 true,
             ),
-            "master3 has no such pod",
+            "master3 has no pod of sh-cgi",
         ),
         (
-            story().pod_as(
+            builder().pod_as(
                 11.0,
                 "sh-cgi-master3",
                 Some("master3"),
@@ -281,7 +280,7 @@ fn pods_are_where_they_should_be_and_nowhere_else() {
             "sh-cgi-master3 on master3 is being deleted",
         ),
         (
-            story().pod_as(
+            builder().pod_as(
                 11.0,
                 "sh-cgi-master3",
                 Some("master3"),
@@ -293,7 +292,7 @@ fn pods_are_where_they_should_be_and_nowhere_else() {
             "sh-cgi-master3 on master3 is Pending and not ready",
         ),
         (
-            story().pod_as(
+            builder().pod_as(
                 11.0,
                 "sh-cgi-master3",
                 Some("master3"),
@@ -305,17 +304,17 @@ fn pods_are_where_they_should_be_and_nowhere_else() {
             "sh-cgi-master3 on master3 is Running and not ready",
         ),
         (
-            story().daemon_set(11.0, false),
+            builder().daemon_set(11.0, false),
             "there is no DaemonSet `sh-cgi`",
         ),
     ];
-    for (story, reason) in cases {
-        story.misses(&PODS(), 10.0, &[reason]);
+    for (builder, reason) in cases {
+        builder.misses(&PODS(), 10.0, &[reason]);
     }
 }
 
 #[test]
-fn pods_of_other_daemonsets_do_not_count() {
+fn daemonset_ignores_pods_of_other_owners() {
     let other = EventKind::Pod(Pod {
         owner: "other".into(),
         pod: "other-1".into(),
@@ -336,7 +335,7 @@ fn pods_of_other_daemonsets_do_not_count() {
 }
 
 #[test]
-fn etcd_is_healthy_when_all_members_agree() {
+fn etcd_healthy_requires_members_to_agree() {
     let check = Check::new(EtcdIs::Healthy { members: 3 });
     let cases = [
         (
@@ -345,66 +344,66 @@ fn etcd_is_healthy_when_all_members_agree() {
         ),
         (
             HistoryBuilder::healthy().etcd(11.0, "master3", Ok(("1", 2))),
-            "the etcd member on master3 knows 2 members, not 3",
+            "the etcd member on master3 reports 2 members, not 3",
         ),
         (
             HistoryBuilder::healthy().etcd(11.0, "master3", Err("timed out")),
             "the etcd member on master3 is unhealthy: timed out",
         ),
     ];
-    for (story, reason) in cases {
-        story.misses(&check, 10.0, &[reason]);
+    for (builder, reason) in cases {
+        builder.misses(&check, 10.0, &[reason]);
     }
     HistoryBuilder::healthy().misses(
         &Check::new(EtcdIs::Healthy { members: 2 }),
         10.0,
-        &["knows 3 members, not 2"],
+        &["reports 3 members, not 2"],
     );
 }
 
 #[test]
-fn the_latest_request_since_the_step_began_decides_whether_the_api_is_reachable() {
-    let story = HistoryBuilder::default().sample(9.0, 12.0, true);
-    story.misses(
+fn api_reachable_uses_latest_request_of_step() {
+    let builder = HistoryBuilder::default().sample(9.0, 12.0, true);
+    builder.misses(
         &Check::new(ApiIs::Reachable),
         10.0,
         &["no request to the API has finished"],
     );
-    story
+    builder
         .clone()
         .sample(11.0, 12.5, true)
         .holds(&Check::new(ApiIs::Reachable), 10.0);
-    let failing = story.sample(11.0, 12.5, true).sample(12.0, 13.0, false);
+    let failing = builder.sample(11.0, 12.5, true).sample(12.0, 13.0, false);
     failing.misses(
         &Check::new(ApiIs::Reachable),
         10.0,
-        &["does not answer through the balancer: connection refused"],
+        &["is unreachable through the load balancer: connection refused"],
     );
 }
 
 #[test]
-fn the_api_is_unreachable_after_two_seconds_of_failed_requests() {
-    let mut story = HistoryBuilder::default();
+fn api_unreachable_requires_eight_consecutive_failures() {
+    let mut builder = HistoryBuilder::default();
     for sent in 0..7 {
-        story = story.sample(
+        builder = builder.sample(
             10.0 + f64::from(sent) * 0.25,
             10.1 + f64::from(sent) * 0.25,
             false,
         );
     }
-    story.misses(
+    builder.misses(
         &Check::new(ApiIs::Unreachable),
         10.0,
         &["only the last 7 requests"],
     );
-    let story = story.sample(11.75, 11.8, false);
-    story.holds(&Check::new(ApiIs::Unreachable), 10.0);
-    story.misses(
+    let builder = builder.sample(11.75, 11.8, false);
+    builder.holds(&Check::new(ApiIs::Unreachable), 10.0);
+    builder.misses(
         &Check::new(ApiIs::Unreachable),
         10.1,
         &["only the last 7 requests"],
     );
-    story.sample(12.0, 12.1, true).misses(
+    builder.sample(12.0, 12.1, true).misses(
         &Check::new(ApiIs::Unreachable),
         10.0,
         &["the last request succeeded"],
@@ -412,12 +411,12 @@ fn the_api_is_unreachable_after_two_seconds_of_failed_requests() {
 }
 
 #[test]
-fn an_outage_is_a_violation_as_soon_as_it_reaches_the_limit() {
-    let violated = |seconds, story: &HistoryBuilder| {
+fn outage_violates_as_soon_as_it_reaches_threshold() {
+    let violated = |seconds, builder: &HistoryBuilder| {
         violation(
             &Invariant::OutageBelow(Traffic::Api, Duration::from_secs_f64(seconds)),
             &cluster(),
-            &story.0,
+            &builder.0,
             0.0,
         )
     };
@@ -428,7 +427,7 @@ fn an_outage_is_a_violation_as_soon_as_it_reaches_the_limit() {
     assert_eq!(violated(5.0, &down), None);
     let message = violated(4.5, &down).unwrap();
     assert!(
-        message.contains("for at least 4.8 s (limit 4s500ms)")
+        message.contains("for at least 4.8 s (threshold 4s500ms)")
             && message.contains("connection refused"),
         "{message}"
     );
@@ -441,14 +440,14 @@ fn an_outage_is_a_violation_as_soon_as_it_reaches_the_limit() {
 }
 
 #[test]
-fn the_negation_of_an_unknown_check_is_unknown() {
-    let contrary = |check: Check| !check;
-    let story = HistoryBuilder::healthy();
+fn negation_preserves_unknown() {
+    let negate = |check: Check| !check;
+    let builder = HistoryBuilder::healthy();
     let evaluated = |check, since| {
         evaluate(
-            &contrary(check),
+            &negate(check),
             &cluster(),
-            &story.0,
+            &builder.0,
             Moment::from_secs(since),
         )
     };
@@ -474,14 +473,14 @@ fn the_negation_of_an_unknown_check_is_unknown() {
 }
 
 #[test]
-fn chosen_nodes_are_those_that_were_chosen_last() {
+fn chosen_refers_to_latest_selection() {
     let check = Check::new(NodesAre {
         node: Some(Target::Chosen(None)),
         is: NodeState::Ready,
     });
-    let choose = |story: HistoryBuilder, name: Option<&str>, machines: &[&str]| {
+    let choose = |builder: HistoryBuilder, name: Option<&str>, machines: &[&str]| {
         let machines = machines.iter().map(ToString::to_string).collect();
-        story.add(
+        builder.add(
             11.0,
             EventKind::Selection {
                 step: 1,
@@ -492,9 +491,9 @@ fn chosen_nodes_are_those_that_were_chosen_last() {
             },
         )
     };
-    let story = HistoryBuilder::healthy().node(10.5, "master2", Ready::False);
-    story.misses(&check, 10.0, &["no machine has been chosen"]);
-    let wrong = choose(story.clone(), None, &["master1", "master2"]);
+    let builder = HistoryBuilder::healthy().node(10.5, "master2", Ready::False);
+    builder.misses(&check, 10.0, &["no machine has been selected"]);
+    let wrong = choose(builder.clone(), None, &["master1", "master2"]);
     wrong.misses(&check, 10.0, &["master2 has been NotReady"]);
     choose(wrong, None, &["master1"]).holds(&check, 10.0);
 
@@ -502,13 +501,13 @@ fn chosen_nodes_are_those_that_were_chosen_last() {
         node: Some(Target::Chosen(Some("victim".into()))),
         is: NodeState::Ready,
     });
-    choose(story.clone(), None, &["master1"]).misses(
+    choose(builder.clone(), None, &["master1"]).misses(
         &victim,
         10.0,
-        &["no machine has been chosen"],
+        &["no machine has been selected"],
     );
     let named = choose(
-        choose(story, Some("victim"), &["master2"]),
+        choose(builder, Some("victim"), &["master2"]),
         None,
         &["master1"],
     );
@@ -518,18 +517,18 @@ fn chosen_nodes_are_those_that_were_chosen_last() {
 
 /// A cluster with the Deployment `web`: two pods on master1 and two on master2.
 fn web() -> (HistoryBuilder, Check) {
-    let mut story = HistoryBuilder::healthy();
+    let mut builder = HistoryBuilder::healthy();
     for (pod, node) in [
         ("web-a", "master1"),
         ("web-b", "master1"),
         ("web-c", "master2"),
         ("web-d", "master2"),
     ] {
-        story = story.owned_pod("deployment/web", 10.0, pod, Some(node), 8.0);
+        builder = builder.owned_pod("deployment/web", 10.0, pod, Some(node), 8.0);
     }
     let on = Some(Target::Machines(vec![name("master1"), name("master2")]));
     (
-        story,
+        builder,
         Check::new(Replicas {
             kind: Replicated::Deployment,
             name: "web".into(),
@@ -541,9 +540,9 @@ fn web() -> (HistoryBuilder, Check) {
 }
 
 #[test]
-fn a_deployment_must_run_on_the_given_machines_and_nowhere_else() {
-    let (story, check) = web();
-    story.holds(&check, 10.0);
+fn deployment_requires_count_and_placement() {
+    let (builder, check) = web();
+    builder.holds(&check, 10.0);
     let Some(web) = check.downcast::<Replicas>().cloned() else {
         panic!("{check:?}")
     };
@@ -551,37 +550,37 @@ fn a_deployment_must_run_on_the_given_machines_and_nowhere_else() {
         on: Some(Target::Machines(vec![name("master2")])),
         ..web.clone()
     };
-    story.misses(
+    builder.misses(
         &Check::new(on_master2),
         10.0,
-        &["web-a is on master1, where it should not be"],
+        &["web-a is on master1, which is not one of the expected nodes"],
     );
     let five = Check::new(Replicas { pods: 5, ..web });
-    story.misses(&five, 10.0, &["the Deployment `web` has 4 pods, not 5"]);
-    story.misses(&check, 10.5, &["has not listed pods"]);
+    builder.misses(&five, 10.0, &["the Deployment `web` has 4 pods, not 5"]);
+    builder.misses(&check, 10.5, &["has not listed pods"]);
     // Pods of a DaemonSet with the same name do not count.
-    story
+    builder
         .owned_pod("web", 11.0, "web-of-daemonset", Some("master3"), 8.0)
         .holds(&check, 10.0);
 }
 
 #[test]
-fn exactly_one_running_machine_must_have_the_virtual_ip() {
+fn virtual_ip_requires_exactly_one_running_holder() {
     let cluster = load_topology(
         Some(Path::new("../../scenarios/topologies/stacked-3-vip.yaml")),
         &LoadOptions::default(),
     )
     .unwrap();
-    let evaluated = |story: HistoryBuilder| {
+    let evaluated = |builder: HistoryBuilder| {
         evaluate(
             &Check::new(VirtualIpHeld),
             &cluster,
-            &story.0,
+            &builder.0,
             Moment::from_secs(12.0),
         )
     };
-    let said = |story: HistoryBuilder, machine: &str, held| {
-        story.add(
+    let report = |builder: HistoryBuilder, machine: &str, held| {
+        builder.add(
             12.0,
             EventKind::VirtualIp {
                 machine: machine.into(),
@@ -589,34 +588,34 @@ fn exactly_one_running_machine_must_have_the_virtual_ip() {
             },
         )
     };
-    let one = |held| said(HistoryBuilder::default(), "balancer1", held);
+    let one = |held| report(HistoryBuilder::default(), "balancer1", held);
     assert_eq!(
-        evaluated(said(one(true), "balancer2", false)),
+        evaluated(report(one(true), "balancer2", false)),
         Evaluation::True
     );
     assert_eq!(
         evaluated(one(true).machine(12.0, "balancer2", State::Stopped)),
         Evaluation::True
     );
-    let silent = "the virtual address on balancer2 has not been checked since the step began";
+    let silent = "the virtual IP on balancer2 has not been checked since the step began";
     assert_eq!(
         evaluated(one(true)),
         Evaluation::unknown(Obstacle::TooEarly, silent)
     );
-    let both = "balancer1 and balancer2 have the virtual address at the same time";
+    let both = "balancer1 and balancer2 hold the virtual IP at the same time";
     assert_eq!(
-        evaluated(said(one(true), "balancer2", true)),
+        evaluated(report(one(true), "balancer2", true)),
         Evaluation::fails(both)
     );
     assert_eq!(
-        evaluated(said(one(false), "balancer2", false)),
-        Evaluation::fails("no machine has the virtual address")
+        evaluated(report(one(false), "balancer2", false)),
+        Evaluation::fails("no machine holds the virtual IP")
     );
 }
 
 #[test]
-fn terminating_pods_on_a_lost_machine_do_not_count() {
-    let (story, _) = web();
+fn deployment_ignores_terminating_pods_on_lost_machine() {
+    let (builder, _) = web();
     let on_master2 = Check::new(Replicas {
         kind: Replicated::Deployment,
         name: "web".into(),
@@ -624,7 +623,7 @@ fn terminating_pods_on_a_lost_machine_do_not_count() {
         is_minimum: false,
         on: Some(Target::Machines(vec![name("master2")])),
     });
-    let mut moved = story
+    let mut moved = builder
         .fault(20.0, 20.5, action("kill"), "master1")
         .listed(21.0);
     for pod in ["web-a", "web-b"] {
@@ -643,10 +642,10 @@ fn terminating_pods_on_a_lost_machine_do_not_count() {
 }
 
 #[test]
-fn a_pod_that_started_in_the_same_second_as_the_reboot_does_not_count_as_restarted() {
-    let story = HistoryBuilder::healthy().pod(20.0, "sh-cgi-master2", Some("master2"), 20.0);
+fn daemonset_rejects_pod_started_just_before_reboot() {
+    let builder = HistoryBuilder::healthy().pod(20.0, "sh-cgi-master2", Some("master2"), 20.0);
     // The pod started at 20.0 s, just before the reboot but in the same second.
-    let rebooted = story
+    let rebooted = builder
         .fault(20.9, 27.0, action("reboot"), "master2")
         .listed(27.5);
     rebooted.misses(&PODS(), 27.0, &["sh-cgi-master2", "before master2 booted"]);
@@ -657,12 +656,12 @@ fn a_pod_that_started_in_the_same_second_as_the_reboot_does_not_count_as_restart
         .holds(&PODS(), 27.0);
 }
 
-/// Nobody has heard from the pods of [`web`] on master2.
-const UNHEARD: &str = "nobody has heard from web-c, web-d on master2 since 9.0 s, but the API still reports them as running";
+/// The reason when the pods of [`web`] on master2 are unconfirmed.
+const UNCONFIRMED: &str = "no confirmed status from web-c, web-d on master2 since 9.0 s, but the API still reports them as running";
 
 #[test]
-fn pods_do_not_count_while_nobody_can_have_confirmed_them() {
-    let (story, web) = web();
+fn pod_status_is_unknown_until_kubelet_confirms_it() {
+    let (builder, web) = web();
     for step in [
         "kill",
         "stop",
@@ -673,25 +672,25 @@ fn pods_do_not_count_while_nobody_can_have_confirmed_them() {
         STOP_KUBELET,
         "kill-process: { name: kubelet }",
     ] {
-        let story = story
+        let builder = builder
             .clone()
             .fault(10.5, 11.0, action(step), "master2")
             .listed(12.0);
-        story.unknown(&web, 11.0, UNHEARD);
-        story.unknown(
+        builder.unknown(&web, 11.0, UNCONFIRMED);
+        builder.unknown(
             &PODS(),
             11.0,
-            "nobody has heard from sh-cgi-master2 on master2 since 9.0 s",
+            "no confirmed status from sh-cgi-master2 on master2 since 9.0 s",
         );
         for check in [web.clone(), PODS()] {
-            story.unknown(&!check.clone(), 11.0, "nobody has heard from");
+            builder.unknown(&!check.clone(), 11.0, "no confirmed status from");
             assert_eq!(
-                violation(&Invariant::Stays(check), &cluster(), &story.0, 10.0),
+                violation(&Invariant::Stays(check), &cluster(), &builder.0, 10.0),
                 None
             );
         }
         // Kubernetes notices after 40 s.
-        let noticed = story.leases(50.0).listed(50.0).pod_as(
+        let noticed = builder.leases(50.0).listed(50.0).pod_as(
             51.0,
             "sh-cgi-master2",
             Some("master2"),
@@ -705,34 +704,31 @@ fn pods_do_not_count_while_nobody_can_have_confirmed_them() {
 }
 
 #[test]
-fn pods_count_again_when_their_kubelet_has_reported_how_they_changed() {
-    let (story, web) = web();
-    let restored = story.fault(10.5, 11.0, action("isolate"), "master2").fault(
-        15.0,
-        15.2,
-        action("restore"),
-        "master2",
-    );
-    restored.unknown(&web, 10.0, UNHEARD);
+fn pod_status_is_confirmed_by_two_renewals_or_a_restart() {
+    let (builder, web) = web();
+    let restored = builder
+        .fault(10.5, 11.0, action("isolate"), "master2")
+        .fault(15.0, 15.2, action("restore"), "master2");
+    restored.unknown(&web, 10.0, UNCONFIRMED);
     let back = restored.leases(17.0);
     back.holds(&all_ready(), 10.0);
-    back.unknown(&web, 10.0, UNHEARD);
+    back.unknown(&web, 10.0, UNCONFIRMED);
     back.clone().leases(27.0).holds(&web, 10.0);
     // Only the kubelet can have reported that pods have started since then.
-    let mut anew = back;
+    let mut replaced = back;
     for (pod, node) in [
         ("web-a", "master1"),
         ("web-b", "master1"),
         ("web-c", "master2"),
         ("web-d", "master2"),
     ] {
-        anew = anew.owned_pod("deployment/web", 18.0, pod, Some(node), 16.0);
+        replaced = replaced.owned_pod("deployment/web", 18.0, pod, Some(node), 16.0);
     }
-    anew.holds(&web, 10.0);
+    replaced.holds(&web, 10.0);
 }
 
 #[test]
-fn pods_do_not_count_while_their_kubelet_cannot_see_them() {
+fn pod_status_is_unknown_while_kubelet_is_impaired() {
     let stop = action("stop-service: { service: containerd }");
     let start = action("restore");
     let stopped = HistoryBuilder::healthy()
@@ -742,47 +738,47 @@ fn pods_do_not_count_while_their_kubelet_cannot_see_them() {
     stopped.unknown(
         &PODS(),
         10.0,
-        "nobody has heard from sh-cgi-master2 on master2 since 10.5 s",
+        "no confirmed status from sh-cgi-master2 on master2 since 10.5 s",
     );
-    let story = stopped
+    let builder = stopped
         .fault(23.0, 23.5, start, "master2")
         .leases(24.0)
         .leases(34.0);
-    story.holds(&PODS(), 10.0);
-    // Nobody knows why.
-    let not_ready = story.node(35.0, "master2", Ready::False);
+    builder.holds(&PODS(), 10.0);
+    // The node becomes NotReady without any fault.
+    let not_ready = builder.node(35.0, "master2", Ready::False);
     not_ready.unknown(
         &PODS(),
         10.0,
-        "nobody has heard from sh-cgi-master2 on master2 since 35.0 s",
+        "no confirmed status from sh-cgi-master2 on master2 since 35.0 s",
     );
 }
 
 #[test]
-fn a_fault_on_the_balancer_cuts_off_all_kubelets() {
+fn node_ready_needs_renewals_after_load_balancer_fault() {
     let partition = action("partition: { from: master3 }");
-    let story = HistoryBuilder::healthy()
+    let builder = HistoryBuilder::healthy()
         .fault(10.5, 11.0, partition, "balancer")
         .listed(12.0);
-    story.unknown(
+    builder.unknown(
         &all_ready(),
         11.0,
-        "nobody has heard from master1 since 9.0 s",
+        "no confirmed status from master1 since 9.0 s",
     );
-    let story = story
+    let builder = builder
         .lease(13.0, "master1", 13.0)
         .lease(13.0, "master2", 13.0);
-    story.unknown(
+    builder.unknown(
         &all_ready(),
         11.0,
-        "nobody has heard from master3 since 9.0 s",
+        "no confirmed status from master3 since 9.0 s",
     );
-    story.leases(14.0).holds(&all_ready(), 11.0);
+    builder.leases(14.0).holds(&all_ready(), 11.0);
 }
 
 #[test]
-fn a_procedure_may_have_silenced_kubelets() {
-    let story = HistoryBuilder::healthy()
+fn node_ready_needs_renewals_after_procedure() {
+    let builder = HistoryBuilder::healthy()
         .add(
             11.0,
             EventKind::Procedure {
@@ -792,34 +788,34 @@ fn a_procedure_may_have_silenced_kubelets() {
             },
         )
         .listed(12.0);
-    story.unknown(
+    builder.unknown(
         &all_ready(),
         11.0,
-        "nobody has heard from master3 since 9.0 s",
+        "no confirmed status from master3 since 9.0 s",
     );
-    story.leases(13.0).holds(&all_ready(), 11.0);
+    builder.leases(13.0).holds(&all_ready(), 11.0);
 }
 
 #[test]
-fn a_kubelet_that_no_step_has_silenced_counts_for_twenty_seconds() {
-    let story = HistoryBuilder::healthy()
+fn node_lease_expires_after_twenty_seconds() {
+    let builder = HistoryBuilder::healthy()
         .lease(28.0, "master1", 28.0)
         .lease(28.0, "master2", 28.0);
     for (check, whom) in [
         (all_ready(), "master3"),
         (PODS(), "sh-cgi-master3 on master3"),
     ] {
-        story.clone().listed(29.0).holds(&check, 10.0);
-        story.clone().listed(29.1).unknown(
+        builder.clone().listed(29.0).holds(&check, 10.0);
+        builder.clone().listed(29.1).unknown(
             &check,
             10.0,
-            &format!("nobody has heard from {whom} since 9.0 s"),
+            &format!("no confirmed status from {whom} since 9.0 s"),
         );
     }
 }
 
 #[test]
-fn a_wrong_clock_neither_silences_a_kubelet_nor_speaks_for_it() {
+fn node_lease_is_corrected_for_clock_skew() {
     for by in [3600, -3600] {
         let skew = action(&format!("skew-clock: {{ by: {by}s }}"));
         let skewed = HistoryBuilder::healthy()
@@ -828,7 +824,7 @@ fn a_wrong_clock_neither_silences_a_kubelet_nor_speaks_for_it() {
         skewed.unknown(
             &all_ready(),
             11.0,
-            "nobody has heard from master2 since 9.0 s",
+            "no confirmed status from master2 since 9.0 s",
         );
         let renewed = skewed.lease(14.0, "master2", 13.9 + by as f64);
         renewed.holds(&is("master2", NodeState::Ready), 11.0);
@@ -838,38 +834,38 @@ fn a_wrong_clock_neither_silences_a_kubelet_nor_speaks_for_it() {
         stopped.unknown(
             &all_ready(),
             15.5,
-            "nobody has heard from master2 since 13.9 s",
+            "no confirmed status from master2 since 13.9 s",
         );
     }
 }
 
 #[test]
-fn in_a_recorded_run_pods_count_only_while_all_kubelets_report() {
-    let mut story = HistoryBuilder::default();
+fn daemonset_follows_kubelet_reports_in_recorded_run() {
+    let mut builder = HistoryBuilder::default();
     let cluster = cluster();
-    let mut turns = Vec::new();
+    let mut transitions = Vec::new();
     let path = Path::new("../reports/src/report/recorded/power.jsonl.gz");
     let text = flate2::read::GzDecoder::new(std::fs::File::open(path).unwrap());
     let log = quorate_model::history::log::parse(std::io::BufReader::new(text), path).unwrap();
     for event in log.events {
-        // When this was recorded, watches did not say that they were up to date.
-        story = if story.0.listed.is_empty() {
-            story
+        // This recording predates the events that mark a watch as up to date.
+        builder = if builder.0.listed.is_empty() {
+            builder
         } else {
-            story.listed(event.at.since_start())
+            builder.listed(event.at.since_start())
         };
-        story.0.apply(&event);
-        let holds = evaluate(&PODS(), &cluster, &story.0, Moment::START) == Evaluation::True;
-        // At first, they do not count.
-        if holds == (turns.len() % 2 == 0) {
-            turns.push(event.at.since_start().round());
+        builder.0.apply(&event);
+        let holds = evaluate(&PODS(), &cluster, &builder.0, Moment::START) == Evaluation::True;
+        // Record each change of the result, which is initially not true.
+        if holds == (transitions.len() % 2 == 0) {
+            transitions.push(event.at.since_start().round());
         }
     }
     // master3 is off until 102 s. master1 is paused until 142 s, and all kubelets have reported by
     // 155 s. Then master2 reboots, is NotReady for a moment at 172 s, and reports its pod at
     // 175 s.
     assert_eq!(
-        turns,
+        transitions,
         [22.0, 45.0, 104.0, 105.0, 155.0, 172.0, 172.0, 175.0]
     );
 }

@@ -1,4 +1,4 @@
-//! Whether exactly one machine has the virtual address of the API.
+//! The `virtual-ip` check, which detects a missing or duplicated holder of the API's virtual IP.
 
 use quorate_model::history::History;
 use quorate_model::{Cluster, Evaluation, Moment, SymptomKind, Unknown};
@@ -19,27 +19,27 @@ static HELD: Keywords<VirtualIpHeld> = Keywords {
 pub(super) static KEY: Key = Key {
     fields: &[Field::required(
         "virtual-ip: held",
-        "Exactly one machine has the virtual address of the API",
+        "Exactly one machine holds the API's virtual IP",
         || HELD.schema(),
     )],
     doc: "",
-    decode: |given, problems| given.word("virtual-ip", &HELD, problems).map(Check::new),
+    decode: |yaml, problems| yaml.word("virtual-ip", &HELD, problems).map(Check::new),
 };
 
-/// Exactly one machine has the virtual address of the API.
+/// Exactly one machine holds the API's virtual IP.
 #[derive(Debug, Clone)]
 pub struct VirtualIpHeld;
 
 impl Definition for VirtualIpHeld {
     fn spec(&self) -> CheckSpec<'_> {
         let instead =
-            "write `api: { outage-below: 1m }`, because the address needs some time to move";
+            "write `api: { outage-below: 1m }`, because the virtual IP needs time to fail over";
         CheckSpec {
             instead_of_always: Some(instead),
             requires: Some(Requirement::VirtualIp),
             ..CheckSpec::new(
                 SymptomKind::ApiUnavailable,
-                "the virtual address on exactly one machine",
+                "the virtual IP on exactly one machine",
             )
         }
     }
@@ -56,11 +56,11 @@ impl Definition for VirtualIpHeld {
             .address_candidates()
             .map(|machine| machine.name.as_str());
         for name in names.filter(|name| history.halted(name).is_none()) {
-            let what = format!("the virtual address on {name}");
+            let what = format!("the virtual IP on {name}");
             match observations::latest(
                 &what,
                 history.addressed.get(name),
-                observations::ANSWER,
+                observations::MAX_RESPONSE_AGE,
                 history,
                 since,
             ) {
@@ -71,7 +71,7 @@ impl Definition for VirtualIpHeld {
         }
         if holders.len() > 1 {
             return Ok(Evaluation::fails(format!(
-                "{} have the virtual address at the same time",
+                "{} hold the virtual IP at the same time",
                 holders.join(" and ")
             )));
         }
@@ -80,14 +80,14 @@ impl Definition for VirtualIpHeld {
             None => Ok(Evaluation::unless(
                 holders
                     .is_empty()
-                    .then(|| "no machine has the virtual address".to_owned()),
+                    .then(|| "no machine holds the virtual IP".to_owned()),
             )),
         }
     }
 }
 
 impl constructors::Check {
-    /// Exactly one machine has the virtual address of the API.
+    /// Exactly one machine holds the API's virtual IP.
     ///
     /// YAML: `virtual-ip: held`
     pub fn virtual_ip_held() -> Self {

@@ -1,4 +1,5 @@
-//! What an object must have, in the words of `kubectl wait --for`.
+//! Parses and evaluates the conditions of the `object` check, which use the syntax of `kubectl wait
+//! --for`.
 
 use std::fmt;
 
@@ -7,33 +8,31 @@ use jsonpath_rust::parser::parse_json_path;
 use quorate_model::{Evaluation, Obstacle};
 use serde_json::Value as Json;
 
-/// The parser of paths is recursive, so their depth is limited.
+/// The maximum number of brackets in a path. It bounds the recursion of the JSONPath parser.
 const MAX_BRACKETS: usize = 12;
 
-/// What an object must have.
+/// A condition that an object must meet.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum WaitCondition {
-    /// It exists.
+    /// The object exists.
     Create,
-    /// It does not exist.
+    /// The object does not exist.
     Delete,
-    Condition {
-        name: String,
-        status: String,
-    },
-    /// A path leads to this value, or to any.
+    /// The status condition `name` has the given status.
+    Condition { name: String, status: String },
+    /// A JSONPath selects `value`, or any non-null value if `value` is `None`.
     Value {
-        /// As the user wrote it.
+        /// The path in kubectl's syntax, as the user wrote it.
         path: String,
-        /// As RFC 9535 has it.
+        /// The equivalent RFC 9535 query.
         query: String,
         value: Option<String>,
     },
 }
 
 impl WaitCondition {
-    /// What this says about the processes of a pod: `true` that they run, `false` that they do not
-    /// serve, and `None` if it is about something else.
+    /// Returns `Some(true)` if the condition asserts that a pod is running or ready, `Some(false)`
+    /// if it asserts the opposite, and `None` if it is unrelated to liveness.
     pub(super) fn implies_liveness(&self) -> Option<bool> {
         let is_true = |value: &str| value.eq_ignore_ascii_case("true");
         match self {
@@ -42,8 +41,8 @@ impl WaitCondition {
                 .then(|| is_true(status)),
             Self::Value { path, value, .. } if path.contains("status") => {
                 let names = |words: &[&str]| {
-                    path.split(|it: char| !it.is_alphabetic())
-                        .any(|it| words.contains(&it))
+                    path.split(|letter: char| !letter.is_alphabetic())
+                        .any(|word| words.contains(&word))
                 };
                 match value.as_deref() {
                     _ if names(&["running"]) => Some(true),
@@ -60,7 +59,7 @@ impl WaitCondition {
         }
     }
 
-    /// Whether it is about the containers of a pod, which only its kubelet reports.
+    /// Returns true if the condition reads container statuses, which only the kubelet updates.
     pub(super) fn is_about_containers(&self) -> bool {
         matches!(self, Self::Value { path, .. } if path.to_lowercase().contains("containerstatuses"))
     }
@@ -71,7 +70,7 @@ impl WaitCondition {
             None if text == "delete" => Some(Self::Delete),
             Some(("condition", rest)) => {
                 let (name, status) = rest.split_once('=').unwrap_or((rest, "True"));
-                let is_status = |it: &&str| it.eq_ignore_ascii_case(status);
+                let is_status = |known: &&str| known.eq_ignore_ascii_case(status);
                 let status = ["True", "False", "Unknown"].into_iter().find(is_status)?;
                 (!name.is_empty() && !name.contains(' ')).then(|| Self::Condition {
                     name: name.to_owned(),
@@ -79,7 +78,7 @@ impl WaitCondition {
                 })
             }
             Some(("jsonpath", rest)) => {
-                // People copy the quotes that their shell needs.
+                // Accept the shell quotes from a copied kubectl command.
                 let (path, rest) = rest
                     .trim_start_matches('\'')
                     .strip_prefix('{')?
@@ -98,38 +97,44 @@ impl WaitCondition {
         }
     }
 
-    /// Judges an object that exists. The values of a secret one stay out of the reason.
+    /// Evaluates the condition for an existing object. If `is_secret` is true, the failure message
+    /// omits the object's values.
     pub(super) fn evaluate(&self, name: &str, object: &Json, is_secret: bool) -> Evaluation {
         let observed = &object["status"]["observedGeneration"];
         let (observed, problem) = match self {
             Self::Create => return Evaluation::True,
-            Self::Delete => return Evaluation::fails(format!("{name} {}", remains(object))),
+            Self::Delete => {
+                return Evaluation::fails(format!("{name} {}", deletion_status(object)));
+            }
             Self::Condition { name, status } => {
                 let mut all = object["status"]["conditions"]
                     .as_array()
                     .into_iter()
                     .flatten();
-                let found = all.find(|it| text(&it["type"]).eq_ignore_ascii_case(name));
-                let own = found.and_then(|it| it.get("observedGeneration"));
+                let found =
+                    all.find(|condition| text(&condition["type"]).eq_ignore_ascii_case(name));
+                let condition_generation =
+                    found.and_then(|condition| condition.get("observedGeneration"));
                 (
-                    own.unwrap_or(observed),
-                    lacks_condition(found, name, status),
+                    condition_generation.unwrap_or(observed),
+                    condition_mismatch(found, name, status),
                 )
             }
             Self::Value { path, query, value } => {
                 let found = object.query(query).unwrap_or_default();
-                let problem = lacks_value(&found, path, value.as_deref(), is_secret);
+                let problem = value_mismatch(&found, path, value.as_deref(), is_secret);
                 let is_status = query.starts_with("$['status']");
                 (if is_status { observed } else { &Json::Null }, problem)
             }
         };
-        // Some controllers write it as a string.
+        // Some controllers write `observedGeneration` as a string.
         let observed = text(observed).parse::<i64>().ok();
         match (observed, object["metadata"]["generation"].as_i64()) {
             (Some(observed), Some(latest)) if observed < latest => Evaluation::unknown(
                 Obstacle::Cluster,
                 format!(
-                    "the status of {name} is out of date: its controller has seen generation {observed}, not {latest}"
+                    "the status of {name} is out of date: its controller has observed generation \
+                     {observed}, not {latest}"
                 ),
             ),
             _ => Evaluation::unless(problem.map(|problem| format!("{name} {problem}"))),
@@ -151,7 +156,8 @@ impl fmt::Display for WaitCondition {
     }
 }
 
-/// Translates a path of kubectl. There, names can have hyphens, slashes and escaped dots.
+/// Translates a kubectl JSONPath into an RFC 9535 query. kubectl allows hyphens, slashes and
+/// escaped dots in field names, so each name is quoted.
 fn query(path: &str) -> Option<String> {
     if path.matches(['[', '(']).count() > MAX_BRACKETS {
         return None;
@@ -161,7 +167,10 @@ fn query(path: &str) -> Option<String> {
     while !rest.is_empty() {
         let end = match rest.strip_prefix('.') {
             Some(after) => {
-                let name = after.split(['.', '[']).next().filter(|it| !it.is_empty())?;
+                let name = after
+                    .split(['.', '['])
+                    .next()
+                    .filter(|name| !name.is_empty())?;
                 query += &match name {
                     "*" => "[*]".to_owned(),
                     name => format!("['{name}']"),
@@ -180,7 +189,7 @@ fn query(path: &str) -> Option<String> {
     (query != "$" && parse_json_path(&query).is_ok()).then_some(query)
 }
 
-fn remains(object: &Json) -> String {
+fn deletion_status(object: &Json) -> String {
     let metadata = &object["metadata"];
     match (&metadata["deletionTimestamp"], &metadata["finalizers"]) {
         (Json::Null, _) => "still exists".to_owned(),
@@ -189,37 +198,44 @@ fn remains(object: &Json) -> String {
     }
 }
 
-fn lacks_condition(condition: Option<&Json>, name: &str, status: &str) -> Option<String> {
+fn condition_mismatch(condition: Option<&Json>, name: &str, status: &str) -> Option<String> {
     let Some(condition) = condition else {
         return Some(format!("has no condition {name}"));
     };
     let actual = text(&condition["status"]);
     let why = ["reason", "message"].map(|key| condition[key].as_str());
-    let why: String = why.iter().flatten().map(|it| format!(": {it}")).collect();
+    let why: String = why
+        .iter()
+        .flatten()
+        .map(|detail| format!(": {detail}"))
+        .collect();
     (!actual.eq_ignore_ascii_case(status))
         .then(|| format!("has the condition {name}={actual}{why}"))
 }
 
-/// If the path leads to several values, all must be the wanted one.
-fn lacks_value(
+/// Describes the mismatch, if any. If the path selects several values, all must equal `value`.
+fn value_mismatch(
     found: &[&Json],
     path: &str,
     value: Option<&str>,
     is_secret: bool,
 ) -> Option<String> {
-    if found.iter().all(|it| it.is_null()) {
+    if found.iter().all(|value| value.is_null()) {
         return Some(format!("has no {path}"));
     }
     let value = value?;
-    let other = found.iter().map(|it| text(it)).find(|it| it != value)?;
+    let other = found
+        .iter()
+        .map(|value| text(value))
+        .find(|actual| actual != value)?;
     Some(if is_secret {
-        format!("has another value in {path}")
+        format!("has a different value in {path}")
     } else {
         format!("has {path}={other}")
     })
 }
 
-/// A value as kubectl prints it.
+/// Formats a value as kubectl prints it.
 fn text(value: &Json) -> String {
     value
         .as_str()
@@ -232,7 +248,7 @@ mod tests {
 
     use super::*;
 
-    fn evaluated(wanted: &str, generation: u32) -> Evaluation {
+    fn evaluated(condition: &str, generation: u32) -> Evaluation {
         let object = json!({
             "metadata": { "generation": generation, "labels": { "cnpg.io/instance-role": "primary" } },
             "spec": { "instances": 2 },
@@ -245,14 +261,14 @@ mod tests {
                 ],
             },
         });
-        WaitCondition::parse(wanted)
+        WaitCondition::parse(condition)
             .unwrap()
             .evaluate("db", &object, false)
     }
 
     #[test]
-    fn an_object_is_judged_as_by_kubectl_wait() {
-        for (wanted, problem) in [
+    fn evaluate_matches_kubectl_wait() {
+        for (condition, problem) in [
             ("create", None),
             ("delete", Some("db still exists")),
             ("condition=ready", None),
@@ -284,16 +300,16 @@ mod tests {
             ),
         ] {
             let expected = Evaluation::unless(problem.map(str::to_owned));
-            assert_eq!(evaluated(wanted, 1), expected, "{wanted}");
+            assert_eq!(evaluated(condition, 1), expected, "{condition}");
         }
     }
 
     #[test]
-    fn an_observed_generation_may_be_a_string() {
+    fn evaluate_accepts_observed_generation_as_string() {
         let status = json!({ "observedGeneration": "1", "phase": "Healthy" });
         let object = json!({ "metadata": { "generation": 2 }, "status": status });
-        let wanted = WaitCondition::parse("jsonpath={.status.phase}").unwrap();
-        let evaluation = wanted.evaluate("web", &object, false);
+        let condition = WaitCondition::parse("jsonpath={.status.phase}").unwrap();
+        let evaluation = condition.evaluate("web", &object, false);
         assert!(
             matches!(evaluation, Evaluation::Unknown(_)),
             "{evaluation:?}"
@@ -301,8 +317,8 @@ mod tests {
     }
 
     #[test]
-    fn a_status_that_is_out_of_date_is_neither_true_nor_false() {
-        for (wanted, is_known) in [
+    fn evaluate_is_unknown_for_outdated_status() {
+        for (condition, is_known) in [
             ("condition=Ready", false),
             ("condition=Ready=False", false),
             ("condition=Other", false),
@@ -310,26 +326,26 @@ mod tests {
             ("condition=Archiving", true),
             ("jsonpath={.spec.instances}=2", true),
         ] {
-            let evaluation = evaluated(wanted, 2);
+            let evaluation = evaluated(condition, 2);
             assert_eq!(
                 !matches!(evaluation, Evaluation::Unknown(_)),
                 is_known,
-                "{wanted}"
+                "{condition}"
             );
         }
     }
 
     #[test]
-    fn the_value_of_a_secret_is_not_shown() {
-        let wanted = WaitCondition::parse("jsonpath={.data.key}=a").unwrap();
+    fn evaluate_hides_secret_values() {
+        let condition = WaitCondition::parse("jsonpath={.data.key}=a").unwrap();
         assert_eq!(
-            wanted.evaluate("tls", &json!({ "data": { "key": "b" } }), true),
-            Evaluation::fails("tls has another value in .data.key")
+            condition.evaluate("tls", &json!({ "data": { "key": "b" } }), true),
+            Evaluation::fails("tls has a different value in .data.key")
         );
     }
 
     #[test]
-    fn other_words_are_refused() {
+    fn parse_rejects_invalid_wait_conditions() {
         for bad in [
             "Ready",
             "condition=",

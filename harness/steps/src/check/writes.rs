@@ -1,5 +1,5 @@
-//! Whether writes to the API or to an application are acknowledged, and whether acknowledged writes
-//! are still there.
+//! The `writes` check, which tests whether writes to the API or to an application are acknowledged,
+//! have stopped, or can still be read back.
 
 use std::time::Duration;
 
@@ -22,8 +22,8 @@ use super::observations::SLOW_OBSERVATION_AGE;
 use super::statement::Check;
 use super::{clients, observations};
 
-/// After this long without an acknowledgement, writes count as stopped.
-const STOPPED: Duration = Duration::from_secs(2);
+/// How long all writes must fail before they are considered stopped.
+const STOPPED_AFTER: Duration = Duration::from_secs(2);
 
 const WRITE: &str = "write to the API";
 
@@ -39,50 +39,51 @@ static STATES: Keywords<WritesAre> = Keywords {
 pub(super) static KEY: Key = Key {
     fields: &[Field::required(
         "writes: acknowledged",
-        "The writes to the API or to an application are `acknowledged`, `stopped` or `present`",
+        "Writes to the API or to an application are `acknowledged`, `stopped` or `present`",
         || clients::WRITES.schema(),
     )],
     doc: "\
-        An application's client sends one write at a time, so `acknowledged` is also false if an \
-        earlier write hangs for 2 s of the step and then fails.\n\n\
+        An application's client sends one write at a time. `acknowledged` is therefore also \
+        false if a write from before the step hangs for the first 2 s of the step and then \
+        fails.\n\n\
         `stopped` becomes true when all writes have failed for 2 s. In a `hold`, a single \
         acknowledged write fails the step. For example, `hold: { writes: stopped, for: 30s }` \
-        shows that a cluster without quorum accepts no writes.",
-    decode: |given, problems| clients::WRITES.read(given, problems, decode),
+        verifies that a cluster without quorum accepts no writes.",
+    decode: |yaml, problems| clients::WRITES.read(yaml, problems, decode),
 };
 
-fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
-    let state = given
+fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
+    let state = yaml
         .word("is", &STATES, problems)
         .unwrap_or(WritesAre::Acknowledged);
-    if let Some(from) = given.get("from")
-        && (given.get("of").is_none() || state == WritesAre::Present)
+    if let Some(from) = yaml.get("from")
+        && (yaml.get("of").is_none() || state == WritesAre::Present)
     {
         problems
             .error(
                 &from.place,
-                "`from` needs `of`, and `acknowledged` or `stopped`",
+                "`from` requires `of`, and cannot be used with `present`",
             )
             .fix("remove `from`");
     }
-    let Some(of) = given.get("of") else {
+    let Some(of) = yaml.get("of") else {
         return Some(Check::new(state));
     };
-    let (of, clients) = clients::decode_of(of, given.scope, problems)?;
+    let (of, clients) = clients::decode_of(of, yaml.scope, problems)?;
     Some(Check::new(WritesTo {
         state,
         of,
-        on: given.machines("from", NODES, problems),
+        on: yaml.machines("from", NODES, problems),
         clients: clients.to_vec(),
     }))
 }
 
-/// The state of the writes through the balancer.
+/// The expected state of writes. As a check, it applies to the writes to the API.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum WritesAre {
-    /// The latest one was acknowledged.
+    /// The latest write was acknowledged.
     Acknowledged,
-    /// None has been acknowledged since the step began.
+    /// All recent writes have failed.
     Stopped,
     /// No acknowledged write is missing.
     Present,
@@ -148,12 +149,12 @@ impl Definition for WritesAre {
     }
 }
 
-/// The state of the writes to an application.
+/// Asserts the state of the writes to an application.
 #[derive(Debug, Clone)]
 struct WritesTo {
     state: WritesAre,
     of: String,
-    /// The nodes whose clients count, unless all do.
+    /// The nodes whose clients are checked. `None` means all clients.
     on: Option<Target>,
     clients: Vec<App>,
 }
@@ -205,7 +206,7 @@ impl Definition for WritesTo {
             WritesAre::Present => return latest_test(&self.spec(), history, since),
         };
         let nodes = targeted(self.on.as_ref(), cluster, history);
-        let clients = self.clients.iter().filter(|it| match it.machine() {
+        let clients = self.clients.iter().filter(|client| match client.machine() {
             Some(node) => nodes.contains(&node.as_str()),
             None => self.on.is_none(),
         });
@@ -228,21 +229,29 @@ impl Definition for WritesTo {
 
     async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
         let history = &context.history;
-        let evaluation = match context.applications.iter().find(|it| it.name == self.of) {
+        let evaluation = match context
+            .applications
+            .iter()
+            .find(|application| application.name == self.of)
+        {
             Some(application) => {
                 let audit = application
                     .audit(|node| history.cut_off(node.as_str(), context.cluster).is_ongoing());
                 let audit = audit.await;
                 audit.map_or_else(Evaluation::Unknown, |audit| present(&audit))
             }
-            None => Evaluation::unknown(Obstacle::Quorate, "its clients have not started"),
+            None => Evaluation::unknown(
+                Obstacle::Quorate,
+                "the application's clients have not started",
+            ),
         };
         (evaluation, Json::Null)
     }
 }
 
 impl WritesAre {
-    /// The last write of a client of an application that is evidence for a step.
+    /// Returns the last write of an application's client, provided that it is valid for the step
+    /// that began at `since`.
     fn last_write<'a>(
         self,
         what: &str,
@@ -250,23 +259,26 @@ impl WritesAre {
         history: &History,
         since: Moment,
     ) -> Result<&'a Request, Unknown> {
-        // A client sends no other write while an earlier one keeps it waiting, so that one counts.
-        // But only a new write can show that writes are acknowledged now.
-        let first = all.get(all.partition_point(|it| it.done < since));
-        let counts =
-            |it: &&Request| it.done - since >= STOPPED && (!it.ok || self == Self::Stopped);
-        let from = first.filter(counts).map_or(since, |it| it.sent.min(since));
-        // After a write has timed out, the next one may take as long.
+        // A hung write from before the step blocks the client, so its result applies to the step.
+        // However, only a new write can prove that writes are acknowledged now.
+        let first = all.get(all.partition_point(|write| write.done < since));
+        let counts = |write: &&Request| {
+            write.done - since >= STOPPED_AFTER && (!write.ok || self == Self::Stopped)
+        };
+        let from = first
+            .filter(counts)
+            .map_or(since, |write| write.sent.min(since));
+        // After one write has timed out, the next may take just as long.
         let waited = all
             .last()
-            .filter(|it| !it.ok)
+            .filter(|write| !write.ok)
             .map_or(Duration::ZERO, Request::latency);
-        let lifetime = SLOW_OBSERVATION_AGE.max(waited + observations::ANSWER);
-        observations::last_request(what, all, lifetime, history, from)
+        let max_age = SLOW_OBSERVATION_AGE.max(waited + observations::MAX_RESPONSE_AGE);
+        observations::last_request(what, all, max_age, history, from)
     }
 }
 
-/// Whether an audit has found all acknowledged writes.
+/// True if the audit found all acknowledged writes.
 fn present(audit: &WritesAudit) -> Evaluation {
     if audit.acknowledged == 0 {
         return Evaluation::unknown(
@@ -274,28 +286,31 @@ fn present(audit: &WritesAudit) -> Evaluation {
             format!("no write to {} has been acknowledged yet", audit.subject()),
         );
     }
-    Evaluation::unless(wrong(audit))
+    Evaluation::unless(describe_anomalies(audit))
 }
 
-/// Judges the writes of one client since the step began: from what to call one of them, all that it
-/// has sent, the last of them, and the time at which the step began.
+/// Evaluates the writes of one client. The arguments are the description of a single write, all of
+/// the client's writes, its last write, and the start of the step.
 type Evaluator = fn(&str, &[Request], &Request, Moment) -> Evaluation;
 
-/// Whether the latest write was acknowledged.
+/// True if the latest write was acknowledged.
 fn acknowledged(what: &str, _: &[Request], last: &Request, _: Moment) -> Evaluation {
     let failure = || format!("the last {what} was not acknowledged: {}", last.why());
     Evaluation::unless((!last.ok).then(failure))
 }
 
-/// Whether the latest writes since the step began have all failed, for long enough.
+/// True if the most recent writes of the step have all failed for at least [`STOPPED_AFTER`].
 fn stopped(what: &str, all: &[Request], last: &Request, since: Moment) -> Evaluation {
     let mut writes = between(all, since, Moment::NEVER);
-    // The answer to an earlier write may be on its way when the step begins, but not for long.
-    let is_of_step = |it: &Request| it.sent >= since || it.done - since >= STOPPED;
-    let mut ended = all.iter().rev().take_while(|it| it.done >= since);
-    if let Some(write) = ended.find(|it| it.ok && is_of_step(it)) {
-        let first_failure = writes.find(|it| it.sent > write.sent);
-        if first_failure.is_some_and(|it| last.done - it.sent.max(write.done) >= STOPPED) {
+    // An earlier write may still be in flight when the step begins. Ignore it if it completes
+    // quickly.
+    let is_of_step = |write: &Request| write.sent >= since || write.done - since >= STOPPED_AFTER;
+    let mut ended = all.iter().rev().take_while(|write| write.done >= since);
+    if let Some(write) = ended.find(|write| write.ok && is_of_step(write)) {
+        let first_failure = writes.find(|later| later.sent > write.sent);
+        if first_failure
+            .is_some_and(|failure| last.done - failure.sent.max(write.done) >= STOPPED_AFTER)
+        {
             return Evaluation::True;
         }
         return Evaluation::fails(format!(
@@ -303,20 +318,21 @@ fn stopped(what: &str, all: &[Request], last: &Request, since: Moment) -> Evalua
             time(write.done - since)
         ));
     }
-    let tried = last.done - writes.next().unwrap_or(last).sent;
-    if tried >= STOPPED {
+    let attempted = last.done - writes.next().unwrap_or(last).sent;
+    if attempted >= STOPPED_AFTER {
         return Evaluation::True;
     }
     let reason = format!(
-        "writes have been tried for only {} since the step began; it takes {} to tell",
-        time(tried),
-        whole_seconds(STOPPED)
+        "writes have been attempted for only {} since the step began, but `stopped` requires {}",
+        time(attempted),
+        whole_seconds(STOPPED_AFTER)
     );
     Evaluation::unknown(Obstacle::TooEarly, reason)
 }
 
-/// What is wrong with the acknowledged writes, if anything.
-pub(super) fn wrong(audit: &WritesAudit) -> Option<String> {
+/// Describes the lost, reordered and leftover writes in an audit, or returns `None` if there are
+/// none.
+pub(super) fn describe_anomalies(audit: &WritesAudit) -> Option<String> {
     let WritesAudit {
         acknowledged,
         lost,
@@ -339,9 +355,9 @@ pub(super) fn wrong(audit: &WritesAudit) -> Option<String> {
     } else {
         "writes from after the snapshot are"
     };
-    let leftover = (*leftover > 0).then(|| format!("{leftover} {writes} still there"));
-    let wrong: Vec<String> = what.into_iter().chain(leftover).collect();
-    (!wrong.is_empty()).then(|| format!("{} ({})", wrong.join("; "), examples.join(", ")))
+    let leftover = (*leftover > 0).then(|| format!("{leftover} {writes} still present"));
+    let anomalies: Vec<String> = what.into_iter().chain(leftover).collect();
+    (!anomalies.is_empty()).then(|| format!("{} ({})", anomalies.join("; "), examples.join(", ")))
 }
 
 #[cfg(test)]
@@ -350,7 +366,7 @@ mod tests {
     use crate::check::tests::history_builder::HistoryBuilder;
 
     #[test]
-    fn a_write_that_hangs_when_a_step_begins_decides_whether_writes_have_stopped() {
+    fn stopped_uses_write_in_flight_at_step_start() {
         let since = Moment::from_secs(10.0);
         for ok in [true, false] {
             let HistoryBuilder(history) = HistoryBuilder::default().sample(9.0, 15.0, ok);
@@ -363,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_has_timed_out_counts_until_the_next_one_should_have() {
+    fn last_write_stays_valid_for_another_timeout() {
         for (now, counts) in [(115.0, true), (135.0, false)] {
             let HistoryBuilder(history) = HistoryBuilder::default()
                 .sample(1.0, 61.0, false)
@@ -379,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_are_present_if_some_were_acknowledged_and_none_is_lost() {
+    fn present_requires_acknowledged_writes_and_no_losses() {
         let evaluated = |acknowledged, lost| {
             let server = "master1".to_owned();
             present(&WritesAudit {

@@ -1,4 +1,4 @@
-//! Clients in Rust, with their checks and limits.
+//! Builders for the checks and thresholds on requests, writes, the watch and containers.
 
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -9,7 +9,8 @@ use serde_json::{Value as Json, json};
 
 use super::{Check, Percentage, Rate, Target, Threshold, kind, with_parameter};
 
-/// A request that Quorate sends again and again. End with a check or a limit.
+/// A request that Quorate sends repeatedly. Configure the request, then convert it into a [`Check`]
+/// or a [`Threshold`].
 ///
 /// ```
 /// # use quorate_steps::constructors as quorate;
@@ -19,10 +20,10 @@ use super::{Check, Percentage, Rate, Target, Threshold, kind, with_parameter};
 ///     .header("Host", "shop.example.com")
 ///     .from(Target::Workers);
 /// let check = shop.clone().reachable();
-/// let limit = shop.error_rate_below(Percentage::new(5));
+/// let threshold = shop.error_rate_below(Percentage::new(5));
 /// ```
 ///
-/// Each kind has only the methods that make sense for it:
+/// Each kind of request has only the methods that apply to it. For example, TCP has no headers:
 ///
 /// ```compile_fail,E0599
 /// # use quorate_steps::constructors as quorate;
@@ -32,18 +33,18 @@ use super::{Check, Percentage, Rate, Target, Threshold, kind, with_parameter};
 #[must_use]
 pub struct Requests<K>(Json, PhantomData<K>);
 
-/// The writes to the API, or those of the [`Clients`](super::Clients) of an application. End with a
-/// check or a limit.
+/// Writes to the API, or by the [`Clients`](super::Clients) of an application. Select the writes,
+/// then convert them into a [`Check`] or a [`Threshold`].
 ///
 /// ```
 /// # use quorate_steps::constructors as quorate;
 /// use quorate::Writes;
 ///
-/// let limit = Writes::to("db").none_lost();
+/// let threshold = Writes::to("db").none_lost();
 /// let check = Writes::to("db").from("worker1").stopped();
 /// ```
 ///
-/// A lost write counts whichever client has sent it, so this does not compile:
+/// Durability applies to the writes of all clients, so this does not compile:
 ///
 /// ```compile_fail,E0599
 /// # use quorate_steps::constructors as quorate;
@@ -53,11 +54,11 @@ pub struct Requests<K>(Json, PhantomData<K>);
 #[must_use]
 pub struct Writes<K>(Json, PhantomData<K>);
 
-/// The limits on a long-lived watch of Quorate's writes to the API, through the balancer.
+/// Thresholds for a long-lived watch of Quorate's API writes, through the load balancer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Watch {}
 
-/// The limit on the containers of all pods.
+/// Guarantees for the containers of pods.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Containers {}
 
@@ -70,8 +71,8 @@ fn check(clients: Json, state: &str) -> Check {
 }
 
 impl Requests<kind::Api> {
-    /// Requests to the API: from this host through the balancer, or from a pod through the Service
-    /// `kubernetes`.
+    /// Requests to the API. They go through the load balancer if sent from the host, and through
+    /// the `kubernetes` Service if sent from a pod.
     ///
     /// YAML: `api: { outage-below: 2s }`
     pub fn api() -> Self {
@@ -80,15 +81,15 @@ impl Requests<kind::Api> {
 }
 
 impl Requests<kind::Http> {
-    /// Requests to a URL, which must answer with a status below 400. The name of a machine stands
-    /// for its address.
+    /// HTTP requests to `url`. A status below 400 is a success. Machine names in the URL resolve to
+    /// their IP addresses.
     ///
     /// YAML: `http: { url: "http://master1:30080/", outage-below: 2s }`
     pub fn http(url: impl Into<String>) -> Self {
         Self(json!({ "http": { "url": url.into() } }), PhantomData)
     }
 
-    /// Adds or replaces a header.
+    /// Adds or replaces an HTTP header.
     ///
     /// YAML: `http: { url: "http://master1:30080/", headers: { Host: shop }, outage-below: 2s }`
     pub fn header(mut self, name: &str, value: &str) -> Self {
@@ -98,7 +99,7 @@ impl Requests<kind::Http> {
 }
 
 impl Requests<kind::Tcp> {
-    /// Connections to `HOST:PORT`.
+    /// TCP connections to `address`, given as `HOST:PORT`.
     ///
     /// YAML: `tcp: { address: "master1:5432", outage-below: 2s }`
     pub fn tcp(address: impl Into<String>) -> Self {
@@ -124,8 +125,8 @@ impl<K: kind::Connected> Requests<K> {
         Self(with_parameter(self.0, "connection", "new"), PhantomData)
     }
 
-    /// Keeps one connection open until it ends. The first check of these requests opens it, so
-    /// expect it once before a fault.
+    /// Reuses one connection for as long as it stays open. The first check of these requests opens
+    /// the connection, so expect the check once before injecting a fault.
     ///
     /// YAML: `api: { connection: reused, outage-below: 2s }`
     pub fn reused_connection(self) -> Self {
@@ -134,51 +135,51 @@ impl<K: kind::Connected> Requests<K> {
 }
 
 impl<K> Requests<K> {
-    /// Gives each of these nodes a client, in a pod. By default, this host has one.
+    /// Runs one client in a pod on each of these nodes. The default is a single client on the host.
     ///
     /// YAML: `api: { from: workers, outage-below: 2s }`
     pub fn from(self, nodes: impl Into<Target>) -> Self {
         Self(with_parameter(self.0, "from", nodes.into()), PhantomData)
     }
 
-    /// Lets each client send 1 to 20 requests a second. The default is 4, or 1 over a reused
-    /// connection.
+    /// Sets the request rate of each client, from 1 to 20 per second. The default is 4, or 1 over a
+    /// reused connection.
     ///
     /// YAML: `api: { rate: 10, outage-below: 2s }`
     pub fn rate(self, rate: Rate) -> Self {
         Self(with_parameter(self.0, "rate", rate), PhantomData)
     }
 
-    /// The latest request of each client succeeded.
+    /// Checks that each client's latest request succeeded.
     ///
     /// YAML: `api: { from: workers, is: reachable }`
     pub fn reachable(self) -> Check {
         check(self.0, "reachable")
     }
 
-    /// The last eight requests of each client have failed.
+    /// Checks that each client's last eight requests failed.
     ///
     /// YAML: `api: { from: workers, is: unreachable }`
     pub fn unreachable(self) -> Check {
         check(self.0, "unreachable")
     }
 
-    /// Every outage is shorter than this. The lowest limit is 500 ms, or the time for two requests
-    /// if that is longer.
+    /// Requires every outage to be shorter than `time`. The minimum is 500 ms or two request
+    /// intervals, whichever is longer.
     ///
     /// YAML: `api: { outage-below: 2s }`
     pub fn outage_below(self, time: Duration) -> Threshold {
         threshold(self.0, "outage-below", format_duration(time))
     }
 
-    /// Less than this share of the requests of each client fail. With 0 %, no request fails.
+    /// Requires each client's error rate to be below `percentage`. With 0%, no request may fail.
     ///
     /// YAML: `api: { error-rate-below: 5% }`
-    pub fn error_rate_below(self, share: Percentage) -> Threshold {
-        threshold(self.0, "error-rate-below", share)
+    pub fn error_rate_below(self, percentage: Percentage) -> Threshold {
+        threshold(self.0, "error-rate-below", percentage)
     }
 
-    /// The p99 latency of the successful requests is lower than this.
+    /// Requires the p99 latency of successful requests to be below `time`.
     ///
     /// YAML: `api: { latency-p99-below: 2s }`
     pub fn latency_p99_below(self, time: Duration) -> Threshold {
@@ -187,14 +188,14 @@ impl<K> Requests<K> {
 }
 
 impl Writes<kind::Api> {
-    /// Quorate's own writes to the API, through the balancer.
+    /// The writes that Quorate sends to the API through the load balancer.
     ///
     /// YAML: `writes: { none-lost: true }`
     pub fn to_api() -> Self {
         Self(json!({ "writes": {} }), PhantomData)
     }
 
-    /// The p99 latency of the acknowledged writes is lower than this.
+    /// Requires the p99 latency of acknowledged writes to be below `time`.
     ///
     /// YAML: `writes: { latency-p99-below: 2s }`
     pub fn latency_p99_below(self, time: Duration) -> Threshold {
@@ -203,42 +204,43 @@ impl Writes<kind::Api> {
 }
 
 impl Writes<kind::Application> {
-    /// The writes of the clients with this name.
+    /// The writes of the clients that were added under the name `application`.
     ///
     /// YAML: `writes: { of: db, none-lost: true }`
     pub fn to(application: &str) -> Self {
         Self(json!({ "writes": { "of": application } }), PhantomData)
     }
 
-    /// Only the writes of the clients on these nodes.
+    /// Considers only the clients on these nodes.
     ///
     /// YAML: `writes: { of: db, from: worker1, outage-below: 2s }`
     pub fn from(self, nodes: impl Into<Target>) -> Writes<kind::SomeClients> {
         Writes(with_parameter(self.0, "from", nodes.into()), PhantomData)
     }
 
-    /// The application has stored no write that it has refused.
+    /// Requires that the application stores no write that it refused.
     ///
     /// YAML: `writes: { of: db, refused-absent: true }`
     pub fn refused_absent(self) -> Threshold {
         threshold(self.0, "refused-absent", true)
     }
 
-    /// The application has stored no write more than once.
+    /// Requires that the application stores no write more than once.
     ///
     /// YAML: `writes: { of: db, none-repeated: true }`
     pub fn none_repeated(self) -> Threshold {
         threshold(self.0, "none-repeated", true)
     }
 
-    /// Two primaries never acknowledge writes at the same time. This needs several clients.
+    /// Requires that two primaries never acknowledge writes at the same time. The application needs
+    /// at least two clients.
     ///
     /// YAML: `writes: { of: db, one-primary: true }`
     pub fn one_primary(self) -> Threshold {
         threshold(self.0, "one-primary", true)
     }
 
-    /// No read misses a write that was acknowledged this long before the read began.
+    /// Requires reads to see every write that was acknowledged at least `time` before they began.
     ///
     /// YAML: `writes: { of: db, staleness-below: 2s }`
     pub fn staleness_below(self, time: Duration) -> Threshold {
@@ -247,14 +249,14 @@ impl Writes<kind::Application> {
 }
 
 impl<K: kind::AllWrites> Writes<K> {
-    /// All acknowledged writes can be read back at the end.
+    /// Requires that all acknowledged writes can be read back at the end of the test.
     ///
     /// YAML: `writes: { none-lost: true }`
     pub fn none_lost(self) -> Threshold {
         threshold(self.0, "none-lost", true)
     }
 
-    /// All acknowledged writes can be read back now. This cannot be an invariant.
+    /// Checks that all acknowledged writes can be read back now. This check cannot be an invariant.
     ///
     /// YAML: `writes: { is: present }`
     pub fn present(self) -> Check {
@@ -263,14 +265,14 @@ impl<K: kind::AllWrites> Writes<K> {
 }
 
 impl<K> Writes<K> {
-    /// The latest write of each client succeeded.
+    /// Checks that each client's latest write succeeded.
     ///
     /// YAML: `writes: { of: db, from: worker1, is: acknowledged }`
     pub fn acknowledged(self) -> Check {
         check(self.0, "acknowledged")
     }
 
-    /// No write has succeeded since the step began, and they have failed for 2 s. This cannot be an
+    /// Checks that all writes have failed for at least 2 s of the step. This check cannot be an
     /// invariant.
     ///
     /// YAML: `writes: { is: stopped }`
@@ -278,7 +280,8 @@ impl<K> Writes<K> {
         check(self.0, "stopped")
     }
 
-    /// Every time in which a client cannot write is shorter than this. The lowest limit is 500 ms.
+    /// Requires every period in which a client cannot write to be shorter than `time`. The minimum
+    /// is 500 ms.
     ///
     /// YAML: `writes: { outage-below: 2s }`
     pub fn outage_below(self, time: Duration) -> Threshold {
@@ -287,22 +290,22 @@ impl<K> Writes<K> {
 }
 
 impl Watch {
-    /// It delivers every acknowledged write.
+    /// Requires the watch to deliver every acknowledged write.
     ///
     /// YAML: `watch: { none-missed: true }`
     pub fn none_missed() -> Threshold {
         threshold(json!({ "watch": {} }), "none-missed", true)
     }
 
-    /// It delivers nothing twice.
+    /// Requires the watch to deliver no event twice.
     ///
     /// YAML: `watch: { none-repeated: true }`
     pub fn none_repeated() -> Threshold {
         threshold(json!({ "watch": {} }), "none-repeated", true)
     }
 
-    /// Every interruption or delay is shorter than this. An outage of the API counts too. The
-    /// lowest limit is 1 s.
+    /// Requires every interruption or delay of the watch to be shorter than `time`, including API
+    /// outages. The minimum is 1 s.
     ///
     /// YAML: `watch: { outage-below: 2s }`
     pub fn outage_below(time: Duration) -> Threshold {
@@ -315,7 +318,7 @@ impl Watch {
 }
 
 impl Containers {
-    /// No container ends and is restarted.
+    /// Requires that no container exits and is restarted.
     ///
     /// YAML: `containers: { none-crashed: true }`
     pub fn none_crashed() -> Threshold<Self> {

@@ -1,14 +1,14 @@
-//! Type parameters that say which methods a value has. You rarely need to name them.
+//! Marker types that determine which methods a builder has. You rarely need to name them.
 
 /// Requests or writes to the Kubernetes API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Api {}
 
-/// Requests to a URL.
+/// HTTP requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Http {}
 
-/// Connections to a host and port.
+/// TCP connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tcp {}
 
@@ -24,15 +24,15 @@ pub enum Application {}
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SomeClients {}
 
-/// A limit on what clients see.
+/// A threshold on the requests or writes of clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Clients {}
 
-/// A command of yours.
+/// A user-defined command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Command {}
 
-/// An upgrade of Kubernetes.
+/// A Kubernetes upgrade.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Upgrade {}
 

@@ -1,7 +1,7 @@
-//! Keeps the constructors, their docs and the scenario language in step.
+//! Keeps the constructors, their documentation and the scenario language in sync.
 //!
-//! The docs of a constructor end with the YAML that it equals. A test in its file compares the two.
-//! The tests here compare all of that YAML with the schema of scenario files.
+//! Each constructor's doc comment ends with the equivalent YAML, and a test in the same file
+//! compares the two. The tests here verify that this YAML covers the whole scenario schema.
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,16 +14,16 @@ use serde_json::{Value as Json, json};
 
 use crate::constructors::*;
 
-/// What comes before the YAML in the docs of a constructor.
+/// The prefix of the YAML line in a constructor's doc comment.
 const YAML: &str = "/// YAML: `";
-/// Keys whose values need no constructors of their own. They are checks or enums.
+/// Keys whose values are checks or enums, and so need no separate constructors.
 const TYPED: [&str; 5] = ["expect", "hold", "not", "service", "certificate"];
-/// Words that mean the same as leaving out their key.
+/// Keywords that are equivalent to omitting their key.
 const DEFAULTS: [&str; 3] = ["all", "both", "new"];
 
-/// A value that can be a part of a scenario.
+/// A value that can be embedded in a scenario.
 pub(crate) trait Written: serde::Serialize {
-    /// The key of the scenario that it belongs to, and the value of that key.
+    /// Returns the top-level scenario key and value that embed this value.
     fn in_scenario(&self) -> (&'static str, Json);
 
     fn sample(&self) -> Sample {
@@ -34,7 +34,7 @@ pub(crate) trait Written: serde::Serialize {
     }
 }
 
-/// Any such value, so that one list can hold several types.
+/// A type-erased [`Written`] value, so that one list can hold several types.
 #[derive(serde::Serialize)]
 #[serde(transparent)]
 pub(crate) struct Sample {
@@ -93,8 +93,8 @@ impl Written for Load {
     }
 }
 
-/// Asserts that the values equal the YAML in the docs of a source file, in the same order, and that
-/// the decoders accept them.
+/// Asserts that `values` match the YAML lines in `source`, in order, and that the decoders accept
+/// them.
 #[track_caller]
 pub(crate) fn assert_documented(source: &str, values: &[impl Written]) {
     let written: Vec<Json> = values.iter().map(|value| json!(value)).collect();
@@ -119,7 +119,7 @@ pub(crate) fn assert_valid(value: &impl Written) {
     });
     let (key, value) = value.in_scenario();
     scenario[key] = value;
-    // With a command, checks can name objects that the workload does not have.
+    // A scenario with a command may refer to objects that are missing from its workload.
     let command = json!(Procedure::command("true"));
     scenario["steps"].as_array_mut().unwrap().push(command);
     let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
@@ -129,14 +129,16 @@ pub(crate) fn assert_valid(value: &impl Written) {
     }
 }
 
-/// The YAML in the docs of all constructors in a directory.
+/// Returns the documented YAML of all constructors in a directory.
 fn documented_in(directory: &str) -> Vec<Json> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join(directory);
     let mut all = Vec::new();
     for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         // The targets in `constructors.rs` have a test of their own.
-        if path.extension().is_some_and(|it| it == "rs") && !path.ends_with("constructors.rs") {
+        if path.extension().is_some_and(|extension| extension == "rs")
+            && !path.ends_with("constructors.rs")
+        {
             let source = std::fs::read_to_string(&path).unwrap();
             let yaml = documented(&source);
             assert!(
@@ -149,7 +151,7 @@ fn documented_in(directory: &str) -> Vec<Json> {
     all
 }
 
-/// Values that combine constructors from several files, or that would only repeat other docs.
+/// Returns values that combine constructors from several files, or that have no YAML line.
 fn combinations() -> Vec<Json> {
     let upgrade = Procedure::upgrade("master1")
         .parallel()
@@ -184,17 +186,17 @@ fn combinations() -> Vec<Json> {
         all.push(json!(clients));
     }
     let http = Requests::http("http://master1/").header("Host", "shop");
-    all.extend(all_about(Requests::api().reused_connection()));
-    all.extend(all_about(http.reused_connection()));
-    all.extend(all_about(Requests::tcp("master1:80")));
-    all.extend(all_about(Requests::lookup("master1")));
-    // Rust needs no short forms.
+    all.extend(checks_and_thresholds(Requests::api().reused_connection()));
+    all.extend(checks_and_thresholds(http.reused_connection()));
+    all.extend(checks_and_thresholds(Requests::tcp("master1:80")));
+    all.extend(checks_and_thresholds(Requests::lookup("master1")));
+    // Short forms have no Rust equivalent.
     all.extend(["acknowledged", "stopped", "present"].map(|state| json!({ "writes": state })));
     all
 }
 
-/// Every check and limit of some requests, with all keys that clients share.
-fn all_about<K: Clone>(requests: Requests<K>) -> [Json; 5] {
+/// Returns every check and threshold on `requests`, with all shared client settings.
+fn checks_and_thresholds<K: Clone>(requests: Requests<K>) -> [Json; 5] {
     let requests = requests.from(Target::Workers).rate(Rate::per_second(1));
     let time = Duration::from_secs(2);
     let all = [
@@ -208,10 +210,10 @@ fn all_about<K: Clone>(requests: Requests<K>) -> [Json; 5] {
         requests.latency_p99_below(time).sample(),
     ];
     all.iter().for_each(assert_valid);
-    all.map(|it| it.value)
+    all.map(|sample| sample.value)
 }
 
-/// The keys and words of a schema that none of the values has.
+/// Returns the keys and keywords in `schema` that none of `values` uses.
 fn missing(schema: &Json, values: &[&Json], path: &str) -> Vec<String> {
     let list = |key: &str| schema[key].as_array().into_iter().flatten();
     let mut found: Vec<String> = list("oneOf")
@@ -244,7 +246,7 @@ fn missing(schema: &Json, values: &[&Json], path: &str) -> Vec<String> {
 }
 
 #[test]
-fn every_key_and_word_of_the_language_has_a_constructor() {
+fn constructors_cover_every_key_and_keyword() {
     let mut values = combinations();
     for directory in ["src/fault", "src/check", "src/constructors", "src"] {
         values.extend(documented_in(directory));
@@ -265,7 +267,7 @@ fn every_key_and_word_of_the_language_has_a_constructor() {
         // Methods add these keys to any invariant or step.
         .filter(|key| key != "known-failure" && key != "except")
         .collect();
-    // These two are methods of the cluster under test.
+    // These two steps are methods of `quorate::Cluster`.
     assert_eq!(
         found,
         ["expect", "hold"],
@@ -274,7 +276,7 @@ fn every_key_and_word_of_the_language_has_a_constructor() {
 }
 
 #[test]
-fn every_choice_and_group_is_a_target() {
+fn target_covers_every_selector_and_group() {
     let selections = [
         Target::OneMaster,
         Target::NextMaster,
@@ -293,9 +295,9 @@ fn every_choice_and_group_is_a_target() {
         Target::Masters.except(Target::EtcdLeader),
     ];
     assert_eq!(selections.len(), SelectorRule::KEYWORDS.len());
-    for (choice, (word, _)) in selections.into_iter().zip(SelectorRule::KEYWORDS) {
-        assert!(choice.to_string().split(' ').any(|it| it == *word));
-        assert_valid(&Fault::kill(choice.named("victim")));
+    for (selector, (word, _)) in selections.into_iter().zip(SelectorRule::KEYWORDS) {
+        assert!(selector.to_string().split(' ').any(|token| token == *word));
+        assert_valid(&Fault::kill(selector.named("victim")));
     }
     for (target, yaml) in [
         (Target::Masters, json!("masters")),
@@ -314,16 +316,16 @@ fn every_choice_and_group_is_a_target() {
 }
 
 #[test]
-fn negating_a_check_twice_gives_the_check() {
+fn double_negation_returns_original_check() {
     let negated = !Check::nodes_ready();
     assert_eq!(json!(negated), json!({ "not": { "nodes": "ready" } }));
     assert_eq!(!negated, Check::nodes_ready());
 }
 
 #[test]
-fn a_later_parameter_replaces_an_earlier_one() {
-    let limit = Duration::from_secs(90);
-    let procedure = Procedure::command("make").on("master1").within(limit);
+fn later_parameter_replaces_earlier_one() {
+    let timeout = Duration::from_secs(90);
+    let procedure = Procedure::command("make").on("master1").within(timeout);
     assert_eq!(
         json!(procedure.on("master2")),
         json!({ "run": { "command": "make", "on": "master2", "within": "1m30s" } })

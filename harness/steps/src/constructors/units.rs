@@ -1,15 +1,15 @@
-//! Numbers with their units.
+//! Typed quantities for the parameters of faults and thresholds.
 
 use quorate_model::text::format_size;
 use quorate_syntax::rate::format_rate;
 use serde::{Serialize, Serializer};
 
-/// A part of a whole, such as the failed requests. In a scenario file: `5%`.
+/// A percentage, such as an error rate. In a scenario file: `5%`.
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
 pub struct Percentage(f64);
 
 impl Percentage {
-    /// A percentage from 0 to 100.
+    /// Creates a percentage from a value between 0 and 100.
     pub fn new(percent: impl Into<f64>) -> Self {
         Self(percent.into())
     }
@@ -21,12 +21,12 @@ impl Serialize for Percentage {
     }
 }
 
-/// How often a client sends a request.
+/// A request rate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Rate(u32);
 
 impl Rate {
-    /// So many requests in a second.
+    /// Creates a rate in requests per second.
     pub const fn per_second(requests: u32) -> Self {
         Self(requests)
     }
@@ -37,17 +37,17 @@ impl Rate {
 pub struct Size(u64);
 
 impl Size {
-    /// Kibibytes.
+    /// Creates a size in kibibytes.
     pub const fn kib(count: u32) -> Self {
         Self((count as u64) << 10)
     }
 
-    /// Mebibytes.
+    /// Creates a size in mebibytes.
     pub const fn mib(count: u32) -> Self {
         Self((count as u64) << 20)
     }
 
-    /// Gibibytes.
+    /// Creates a size in gibibytes.
     pub const fn gib(count: u32) -> Self {
         Self((count as u64) << 30)
     }
@@ -59,17 +59,17 @@ impl Serialize for Size {
     }
 }
 
-/// The speed of a network. In a scenario file: `1mbit`.
+/// A network bandwidth. In a scenario file: `1mbit`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Bandwidth(u64);
 
 impl Bandwidth {
-    /// Kilobits per second.
+    /// Creates a bandwidth in kilobits per second.
     pub const fn kbit(count: u32) -> Self {
         Self(count as u64 * 1_000)
     }
 
-    /// Megabits per second.
+    /// Creates a bandwidth in megabits per second.
     pub const fn mbit(count: u32) -> Self {
         Self(count as u64 * 1_000_000)
     }

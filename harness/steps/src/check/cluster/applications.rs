@@ -1,5 +1,8 @@
-//! Checks that each Deployment, StatefulSet, DaemonSet and ReplicaSet has enough ready pods: its
-//! declared replicas, minus those that an active fault has hit.
+//! The replica part of `cluster: working`. Each Deployment, StatefulSet, DaemonSet and ReplicaSet
+//! must have as many ready pods as it declares, minus those affected by an active fault.
+//!
+//! For example, if a Deployment has three replicas and one of them was on a killed machine, it
+//! needs two ready pods on other machines.
 
 #[cfg(test)]
 mod tests;
@@ -12,19 +15,20 @@ use quorate_model::{Cluster, Evaluation, Machine, Mismatch, Subject, SymptomKind
 use super::survivors;
 use crate::check::pods;
 
-/// How many controllers a failure names.
+/// The maximum number of controllers named in a failure message.
 const MAX_CONTROLLERS: usize = 3;
 
-/// True if no controller lacks ready pods.
+/// True if every controller has enough ready pods.
 pub(super) fn evaluate(cluster: &Cluster, history: &History) -> Evaluation {
-    let damage = FaultImpact::new(cluster, history);
+    let impact = FaultImpact::new(cluster, history);
     let shortfalls = history
         .replicas
         .iter()
-        .filter_map(|(controller, declared)| shortfall(controller, *declared, &damage, history))
+        .filter_map(|(controller, declared)| shortfall(controller, *declared, &impact, history))
         .take(MAX_CONTROLLERS);
     let mut evaluation = Evaluation::all(shortfalls.map(Evaluation::False));
-    // Before the first step, the likely cause is an application with standbys or an unrelated problem.
+    // Before the first step, the likely cause is an application with standbys, or a problem
+    // unrelated to the test.
     if let Evaluation::False(Mismatch { reason, .. }) = &mut evaluation
         && history.clock.first_step().is_none()
     {
@@ -33,18 +37,18 @@ pub(super) fn evaluate(cluster: &Cluster, history: &History) -> Evaluation {
     evaluation
 }
 
-/// Describes what a controller lacks, or returns `None` if it has enough ready pods.
+/// Describes a controller's missing pods, or returns `None` if enough are ready.
 fn shortfall(
     controller: &str,
     declared: usize,
-    damage: &FaultImpact<'_>,
+    impact: &FaultImpact<'_>,
     history: &History,
 ) -> Option<Mismatch> {
-    let needed = declared.saturating_sub(damage.excused(controller));
+    let needed = declared.saturating_sub(impact.affected_replicas(controller));
     let (ready, unready): (Vec<&Pod>, Vec<&Pod>) = history
         .pods
         .values()
-        .filter(|pod| pod.owner == controller && pod.is_live() && !damage.hits(pod))
+        .filter(|pod| pod.owner == controller && pod.is_live() && !impact.affects(pod))
         .partition(|pod| is_ready(pod, history));
     if ready.len() >= needed {
         return None;
@@ -64,13 +68,14 @@ fn shortfall(
     Some(shortfall.with(Subject::Workload(controller.to_owned())))
 }
 
-/// The API keeps reporting a pod as ready for a while after a reboot or a `kill-pod`.
+/// Returns true if `pod` is ready and not known to be dead. The API keeps reporting a pod as ready
+/// for a while after a reboot or a `kill-pod`.
 fn is_ready(pod: &Pod, history: &History) -> bool {
     let is_dead = |node| history.pod_liveness(&pod.pod, node, pod.started) == Liveness::Dead;
     pod.ready && !pod.node.as_deref().is_some_and(is_dead)
 }
 
-/// The machines and pods that the active faults have hit.
+/// The machines and pods affected by the active faults.
 struct FaultImpact<'a> {
     history: &'a History,
     survivors: Vec<&'a Machine>,
@@ -100,9 +105,9 @@ impl<'a> FaultImpact<'a> {
         }
     }
 
-    /// Whether a pod or its machine has a fault. Until a fault in pods is verified, it may have hit
-    /// any pod on its machines.
-    fn hits(&self, pod: &Pod) -> bool {
+    /// Returns true if `pod` or its machine has a fault. While a pod-level fault is being injected,
+    /// all pods on its machines are considered affected.
+    fn affects(&self, pod: &Pod) -> bool {
         let Some(node) = pod.node.as_deref() else {
             return false;
         };
@@ -113,13 +118,13 @@ impl<'a> FaultImpact<'a> {
             || faults.any(|fault| fault.pods.get(&pod.pod) == Some(&pod.uid))
     }
 
-    /// How many replicas of a controller the faults have hit. An evicted pod still counts, because
-    /// its replacement may have nowhere to run until the fault is reverted.
-    fn excused(&self, controller: &str) -> usize {
-        let hit_in = |pods: &Vec<&Pod>| {
+    /// Returns the number of a controller's replicas that are affected by faults. Evicted pods are
+    /// included, because their replacements may be unschedulable until the fault is reverted.
+    fn affected_replicas(&self, controller: &str) -> usize {
+        let affected_in = |pods: &Vec<&Pod>| {
             let replicas = pods.iter().filter(|pod| pod.owner == controller);
-            replicas.filter(|pod| self.hits(pod)).count()
+            replicas.filter(|pod| self.affects(pod)).count()
         };
-        self.snapshots.iter().map(hit_in).max().unwrap_or(0)
+        self.snapshots.iter().map(affected_in).max().unwrap_or(0)
     }
 }

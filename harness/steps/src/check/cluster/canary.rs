@@ -1,5 +1,5 @@
-//! A new pod with a new Service. They need admission, the scheduler, a kubelet, the network plugin and
-//! the controllers.
+//! The canary: a short-lived pod and Service that the smoke test creates to exercise admission, the
+//! scheduler, a kubelet, the network plugin and the controllers.
 
 use std::time::Duration;
 
@@ -15,13 +15,13 @@ use serde_json::{Value, json};
 
 use crate::check::reach::PORT;
 
-/// The API waits 10 s for a webhook, and only then names it.
+/// Longer than the default webhook timeout of 10 s, so that the API's error names the webhook.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// The pod and its Service. They are deleted when this is dropped.
+/// The canary pod and its Service. Both are deleted on drop.
 pub(super) struct Canary {
     client: Client,
-    /// The name of both.
+    /// The name of both the pod and the Service.
     pub(super) name: String,
     /// The cluster IP of the Service.
     pub(super) address: String,
@@ -29,23 +29,24 @@ pub(super) struct Canary {
 }
 
 impl Canary {
-    /// Creates a pod like those of the `observers`, which the scheduler may put on any of the `machines`.
+    /// Creates the canary with the image of the `observers` DaemonSet. The pod can be scheduled on
+    /// any of `machines`.
     pub(super) async fn create(
         client: &Client,
         observers: &DaemonSet,
         machines: &[&Machine],
     ) -> Result<Self, Evaluation> {
         let all = ListParams::default();
-        let mut nodes = ask(Api::<Node>::all(client.clone()).list(&all))
+        let mut nodes = call_api(Api::<Node>::all(client.clone()).list(&all))
             .await?
             .items;
         nodes.retain(|node| {
             machines
                 .iter()
-                .any(|it| it.name.as_str() == probe::machine(&node.name_any()))
+                .any(|machine| machine.name.as_str() == probe::machine(&node.name_any()))
         });
         let name = format!("{CANARY}-{:x}", jiff::Timestamp::now().as_microsecond());
-        // From here on, the pod may exist even if its request fails.
+        // Construct the guard first, because the pod may be created even if the request fails.
         let mut canary = Self {
             client: client.clone(),
             name,
@@ -56,10 +57,10 @@ impl Canary {
 
         let pod = typed(pod(name, observers, &nodes))?;
         let post = PostParams::default();
-        let pod = ask_within(
+        let pod = call_api_within(
             ADMISSION_TIMEOUT,
             SymptomKind::NotAdmitted,
-            "a new pod is not admitted",
+            "a new pod was not admitted",
             canary.pods().create(&post, &pod),
         )
         .await?;
@@ -71,33 +72,33 @@ impl Canary {
             "spec": { "selector": { CANARY: name }, "ports": [{ "port": 80, "targetPort": PORT }] },
         }))?;
         let services = Api::namespaced(client.clone(), NAMESPACE);
-        let service = ask_within(
+        let service = call_api_within(
             ADMISSION_TIMEOUT,
             SymptomKind::NotAdmitted,
-            "a new Service is not admitted",
+            "a new Service was not admitted",
             services.create(&post, &service),
         )
         .await?;
         canary.address = service
             .spec
-            .and_then(|it| it.cluster_ip)
+            .and_then(|spec| spec.cluster_ip)
             .unwrap_or_default();
         Ok(canary)
     }
 
-    /// Fails until the pod runs, and its Service has it as an endpoint.
+    /// Succeeds once the pod is running and is an endpoint of its Service.
     pub(super) async fn is_ready(&self) -> Result<(), Evaluation> {
-        let pod = json!(ask(self.pods().get(&self.name)).await?);
+        let pod = json!(call_api(self.pods().get(&self.name)).await?);
         let why = |reason: &Value| {
             reason
                 .as_str()
-                .map(|it| format!(": {it}"))
+                .map(|reason| format!(": {reason}"))
                 .unwrap_or_default()
         };
         let status = &pod["status"];
         let Some(node) = pod["spec"]["nodeName"].as_str() else {
             return Err(Evaluation::fails(format!(
-                "a new pod is not scheduled{}",
+                "a new pod has not been scheduled{}",
                 why(&status["conditions"][0]["message"])
             ))
             .with(SymptomKind::NotScheduled));
@@ -105,18 +106,18 @@ impl Canary {
         if status["phase"] != "Running" {
             let why = why(&status["containerStatuses"][0]["state"]["waiting"]["reason"]);
             return Err(
-                Evaluation::fails(format!("a new pod does not start on {node}{why}"))
+                Evaluation::fails(format!("a new pod has not started on {node}{why}"))
                     .with(SymptomKind::PodsNotReady)
                     .with(Subject::machine(node)),
             );
         }
         let endpoints = Api::<Endpoints>::namespaced(self.client.clone(), NAMESPACE);
-        let endpoints = json!(ask(endpoints.get_opt(&self.name)).await?);
+        let endpoints = json!(call_api(endpoints.get_opt(&self.name)).await?);
         if endpoints["subsets"][0]["addresses"][0].is_null() {
-            return Err(
-                Evaluation::fails("the controllers do not add a new pod to its Service")
-                    .with(SymptomKind::ControllersStalled),
-            );
+            return Err(Evaluation::fails(
+                "a new pod has not been added to the endpoints of its Service",
+            )
+            .with(SymptomKind::ControllersStalled));
         }
         Ok(())
     }
@@ -131,7 +132,8 @@ impl Canary {
 }
 
 impl Drop for Canary {
-    /// A trial is dropped when its step ends. If this fails too, the pod goes with the rest of the run.
+    /// Cleans up if the smoke test ends early. If this deletion fails too, the pod is removed at
+    /// the end of the run.
     fn drop(&mut self) {
         if !self.is_deleted {
             tokio::spawn(delete(self.pods(), self.name.clone()));
@@ -139,7 +141,8 @@ impl Drop for Canary {
     }
 }
 
-/// Deletes the pod at once, so that it is never in the way of the next step. The Service follows it.
+/// Deletes the pod without a grace period, so that it cannot interfere with the next step. The
+/// Service is garbage-collected through its owner reference.
 async fn delete(pods: Api<Pod>, name: String) -> bool {
     within(
         ANSWER_TIMEOUT,
@@ -152,15 +155,15 @@ async fn delete(pods: Api<Pod>, name: String) -> bool {
 
 fn pod(name: &str, observers: &DaemonSet, nodes: &[Node]) -> Value {
     let observer = &json!(observers.spec)["template"]["spec"]["containers"][0];
-    // Taints that reserve a node do not count, but those that Kubernetes sets for its troubles do.
+    // Tolerate taints that reserve a node, but not those that mark it as unhealthy.
     let taints = nodes
         .iter()
-        .filter_map(|it| it.spec.as_ref()?.taints.as_ref())
+        .filter_map(|node| node.spec.as_ref()?.taints.as_ref())
         .flatten();
     let tolerations = taints
-        .filter(|it| !it.key.starts_with("node.kubernetes.io/"))
-        .map(|it| json!({ "key": it.key, "operator": "Exists" }));
-    let terms = nodes.iter().map(|it| json!({ "matchFields": [{ "key": "metadata.name", "operator": "In", "values": [it.name_any()] }] }));
+        .filter(|taint| !taint.key.starts_with("node.kubernetes.io/"))
+        .map(|taint| json!({ "key": taint.key, "operator": "Exists" }));
+    let terms = nodes.iter().map(|node| json!({ "matchFields": [{ "key": "metadata.name", "operator": "In", "values": [node.name_any()] }] }));
     json!({
         "metadata": { "name": name, "labels": { CANARY: name } },
         "spec": {
@@ -193,11 +196,11 @@ fn typed<K: DeserializeOwned>(manifest: Value) -> Result<K, Evaluation> {
         .map_err(|error| Evaluation::unknown(Obstacle::Quorate, error.to_string()))
 }
 
-/// Sends a request that a working cluster answers.
-pub(super) async fn ask<T>(
+/// Awaits an API request. A rejection or timeout is a failure, unless Quorate caused it.
+pub(super) async fn call_api<T>(
     request: impl Future<Output = kube::Result<T>>,
 ) -> Result<T, Evaluation> {
-    ask_within(
+    call_api_within(
         ANSWER_TIMEOUT,
         SymptomKind::ApiUnavailable,
         "a request to the API failed",
@@ -206,13 +209,13 @@ pub(super) async fn ask<T>(
     .await
 }
 
-async fn ask_within<T>(
-    limit: Duration,
+async fn call_api_within<T>(
+    timeout: Duration,
     symptom: SymptomKind,
     problem: &str,
     request: impl Future<Output = kube::Result<T>>,
 ) -> Result<T, Evaluation> {
-    let answer = within(limit * slowness(), "answer", async {
+    let answer = within(timeout * slowness(), "answer", async {
         match request.await {
             Err(kube::Error::Api(status)) => Ok(Err(Evaluation::fails(format!(
                 "{problem}: {}",

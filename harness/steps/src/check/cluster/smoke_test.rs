@@ -1,4 +1,5 @@
-//! Tries once what users of a cluster do.
+//! The active part of `cluster: working`. It sends API requests from the host and from every
+//! survivor, inspects Service routing, and reaches a new [`Canary`] pod through its Service.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,32 +19,33 @@ use quorate_observers::probe::{ANSWER_TIMEOUT, NAMESPACE, failures};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
-use super::canary::{Canary, ask};
+use super::canary::{Canary, call_api};
 use crate::check::app;
 use crate::check::definition::{TestContext, TestOutcome};
 
-/// A script that prints `ADDRESS SERVICE` for each place to which a node sends the traffic of a Service.
+/// A script that prints `ADDRESS SERVICE` for each Service backend configured on a node.
 const SERVICE_TARGETS: &str = include_str!("service-targets.sh");
 
-/// The time limit for a trial. The result of the previous one counts for 25 s.
-const LIMIT: Duration = Duration::from_secs(22);
-/// The pause before a part that takes time is tried again.
-const PAUSE: Duration = Duration::from_millis(200);
-/// Each request goes to a random server, and a dead one must not go unnoticed.
+/// The timeout of one smoke test. It must be shorter than the 25 s for which the previous result
+/// remains valid.
+const TIMEOUT: Duration = Duration::from_secs(22);
+/// The delay between retries of a part that needs time to converge.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// The load balancer picks a server for each request, so it takes several to hit a dead one.
 const REQUESTS_PER_MASTER: usize = 3;
 
-/// Fails with the judgement of a part that does not work, or could not be tried.
+/// The result of one part of the test. The error is a false or unknown evaluation.
 type PartResult<T = ()> = Result<T, Evaluation>;
 
 pub(super) struct SmokeTest<'a> {
     context: &'a TestContext<'a>,
     survivors: Vec<&'a Machine>,
     lost: Vec<&'a Machine>,
-    /// Quorate's own pod on each survivor.
+    /// The observer pod on each survivor.
     pods: BTreeMap<&'a MachineName, Relay>,
-    /// The judgement if the time is up now.
+    /// The result to report if the test times out now.
     pending: RefCell<Evaluation>,
-    /// The parts that this cluster gives no way to try.
+    /// The parts that cannot be tested on this cluster, each with the reason.
     untried: RefCell<BTreeSet<&'static str>>,
 }
 
@@ -56,21 +58,26 @@ impl<'a> SmokeTest<'a> {
         Self {
             pods: survivors
                 .iter()
-                .map(|it| (&it.name, Relay::in_observer_pod(context.fleet, &it.name)))
+                .map(|node| {
+                    (
+                        &node.name,
+                        Relay::in_observer_pod(context.fleet, &node.name),
+                    )
+                })
                 .collect(),
             context,
             survivors,
             lost,
             pending: RefCell::new(Evaluation::unknown(
                 Obstacle::Quorate,
-                "a machine did not answer in time",
+                "timed out waiting for a machine to respond",
             )),
             untried: RefCell::default(),
         }
     }
 
     pub(super) async fn run(self) -> TestOutcome {
-        let evaluation = match timeout(LIMIT * slowness(), Box::pin(self.all_parts())).await {
+        let evaluation = match timeout(TIMEOUT * slowness(), Box::pin(self.all_parts())).await {
             Ok(result) => result.err().unwrap_or(Evaluation::True),
             Err(_) => self.pending.into_inner(),
         };
@@ -78,17 +85,18 @@ impl<'a> SmokeTest<'a> {
     }
 
     async fn all_parts(&self) -> PartResult {
-        self.ask_api_from_outside().await?;
+        self.test_api_from_host().await?;
         self.on_each_node(async |node| self.avoids_lost_machines(node).await)
             .await?;
-        self.try_pods().await
+        self.test_pods().await
     }
 
-    /// Sends requests from pods, and starts a new one.
-    async fn try_pods(&self) -> PartResult {
+    /// Sends API requests from pods, then creates the canary and connects to it from every
+    /// survivor.
+    async fn test_pods(&self) -> PartResult {
         let Some(observers) = self.observers().await? else {
             self.untried.borrow_mut().insert(
-                "new pods and requests from pods, because Quorate cannot use pods of its own",
+                "new pods and requests from pods, because its observer pods are unavailable",
             );
             return Ok(());
         };
@@ -97,16 +105,16 @@ impl<'a> SmokeTest<'a> {
 
         let client = self.context.observers.balancer();
         self.pending.replace(
-            Evaluation::fails("a new pod is not admitted in time").with(SymptomKind::NotAdmitted),
+            Evaluation::fails("a new pod was not admitted in time").with(SymptomKind::NotAdmitted),
         );
         let canary = Canary::create(client, &observers, &self.survivors).await?;
-        self.repeat(async || canary.is_ready().await).await;
+        self.retry(async || canary.is_ready().await).await;
         let service = Destination::Tcp(format!("{}:80", self.host_of(&canary).await?));
         self.pending.replace(
-            Evaluation::fails("the Service of a new pod is not reached in time")
+            Evaluation::fails("timed out connecting to the Service of a new pod")
                 .with(SymptomKind::RequestsFailed),
         );
-        self.repeat(async || {
+        self.retry(async || {
             self.on_each_node(async |node| {
                 self.send(node, &service, "the Service of a new pod").await
             })
@@ -117,16 +125,16 @@ impl<'a> SmokeTest<'a> {
         Ok(())
     }
 
-    /// Repeats a part until it works. Only the time limit of the trial ends this otherwise.
-    async fn repeat(&self, part: impl AsyncFn() -> PartResult) {
+    /// Retries `part` until it succeeds. The overall timeout bounds the loop.
+    async fn retry(&self, part: impl AsyncFn() -> PartResult) {
         while let Err(evaluation) = part().await {
             self.pending.replace(evaluation);
-            sleep(PAUSE).await;
+            sleep(RETRY_INTERVAL).await;
         }
     }
 
     async fn on_each_node(&self, part: impl AsyncFn(&Machine) -> PartResult) -> PartResult {
-        let results = join_all(self.survivors.iter().map(|it| part(it))).await;
+        let results = join_all(self.survivors.iter().map(|node| part(node))).await;
         match Evaluation::all(results.into_iter().filter_map(Result::err)) {
             Evaluation::True => Ok(()),
             other => Err(other),
@@ -137,18 +145,18 @@ impl<'a> SmokeTest<'a> {
         REQUESTS_PER_MASTER * self.context.cluster.masters().count().max(2)
     }
 
-    /// Reads from etcd through the balancer, each time over a new connection.
-    async fn ask_api_from_outside(&self) -> PartResult {
+    /// Sends reads that reach etcd through the load balancer, each over a new connection.
+    async fn test_api_from_host(&self) -> PartResult {
         let each = (0..self.requests()).map(async |_| {
             let client = self.context.access.through_balancer().await;
             let client =
                 client.map_err(|error| Unknown::new(Obstacle::Quorate, error.to_string()))?;
-            ask(Api::<Service>::namespaced(client, "default").get("kubernetes")).await
+            call_api(Api::<Service>::namespaced(client, "default").get("kubernetes")).await
         });
         join_all(each)
             .await
             .into_iter()
-            .try_for_each(|it| it.map(drop))
+            .try_for_each(|result| result.map(drop))
     }
 
     async fn avoids_lost_machines(&self, node: &Machine) -> PartResult {
@@ -164,15 +172,19 @@ impl<'a> SmokeTest<'a> {
                 .borrow_mut()
                 .insert("whether Services avoid a lost machine, because no kube-proxy runs");
         }
-        for (address, service) in targets.lines().filter_map(|it| it.split_once(' ')) {
-            if let Some(lost) = self.lost.iter().find(|it| self.has_address(it, address)) {
+        for (address, service) in targets.lines().filter_map(|line| line.split_once(' ')) {
+            if let Some(lost) = self
+                .lost
+                .iter()
+                .find(|machine| self.has_address(machine, address))
+            {
                 let name = if service.is_empty() {
                     "a Service"
                 } else {
                     service
                 };
                 let reason = format!(
-                    "{} still sends the traffic of {name} to {}",
+                    "{} still routes traffic for {name} to {}",
                     node.name, lost.name
                 );
                 return Err(Evaluation::fails(reason)
@@ -185,27 +197,27 @@ impl<'a> SmokeTest<'a> {
         Ok(())
     }
 
-    /// Whether a machine or one of its pods has an address.
+    /// Returns true if `address` belongs to `machine` or to one of its pods.
     fn has_address(&self, machine: &Machine, address: &str) -> bool {
         let mut pods = self
             .context
             .history
             .pods
             .values()
-            .filter(|it| !it.has_ended());
+            .filter(|pod| !pod.has_ended());
         machine.ip.to_string() == address
-            || pods.any(|it| {
-                it.address.as_deref() == Some(address)
-                    && it.node.as_deref() == Some(machine.name.as_str())
+            || pods.any(|pod| {
+                pod.address.as_deref() == Some(address)
+                    && pod.node.as_deref() == Some(machine.name.as_str())
             })
     }
 
-    /// The DaemonSet of Quorate's own pods. A cluster of somebody else may not let them start.
+    /// Returns the DaemonSet of the observer pods, which may be missing on an existing cluster.
     async fn observers(&self) -> PartResult<Option<DaemonSet>> {
         let disposable = self.context.cluster.disposable;
         let namespace = if disposable { "kube-system" } else { NAMESPACE };
         let api = Api::namespaced(self.context.observers.balancer().clone(), namespace);
-        match ask(api.get_opt("quorate-observer")).await? {
+        match call_api(api.get_opt("quorate-observer")).await? {
             None if disposable => Err(Evaluation::unknown(
                 Obstacle::Quorate,
                 "the DaemonSet quorate-observer was deleted",
@@ -214,20 +226,24 @@ impl<'a> SmokeTest<'a> {
         }
     }
 
-    /// The name of the Service, or its address if the cluster has no DNS.
+    /// Returns the DNS name of the canary's Service, or its IP address if the cluster has no DNS.
     async fn host_of(&self, canary: &Canary) -> PartResult<String> {
         let services = Api::<Service>::all(self.context.observers.balancer().clone());
         let dns = ListParams::default().labels("k8s-app=kube-dns");
-        if ask(services.list_metadata(&dns)).await?.items.is_empty() {
+        if call_api(services.list_metadata(&dns))
+            .await?
+            .items
+            .is_empty()
+        {
             self.untried
                 .borrow_mut()
-                .insert("the names of Services, because no Service has the label k8s-app=kube-dns");
+                .insert("DNS names of Services, because no Service has the label k8s-app=kube-dns");
             return Ok(canary.address.clone());
         }
         Ok(format!("{}.{NAMESPACE}.svc", canary.name))
     }
 
-    /// Sends requests from the pod on a node. `what` is their destination in words.
+    /// Sends requests from the observer pod on `node`. `what` describes the destination in errors.
     async fn send(&self, node: &Machine, to: &Destination, what: &str) -> PartResult {
         let node = &node.name;
         let errors = failures(
@@ -237,11 +253,15 @@ impl<'a> SmokeTest<'a> {
             ANSWER_TIMEOUT,
         )
         .await?;
-        // On somebody else's cluster, the new pod has no server. Its refusal shows that it was reached.
+        // On an existing cluster, the canary runs no server, so a refused connection proves that it
+        // is reachable.
         let may_refuse = *to != Destination::Api && !self.context.cluster.disposable;
-        match errors.iter().find(|it| !(may_refuse && it.is_refusal())) {
+        match errors
+            .iter()
+            .find(|error| !(may_refuse && error.is_refusal()))
+        {
             Some(error) => Err(Evaluation::fails(format!(
-                "a pod on {node} does not reach {what}: {error}"
+                "a pod on {node} cannot reach {what}: {error}"
             ))
             .with(SymptomKind::RequestsFailed)
             .with(app::symptom_of(&Probe::to(to.clone()).on(node.clone())))),
@@ -255,7 +275,10 @@ impl<'a> SmokeTest<'a> {
             .fleet
             .ssh(&node.name)?
             .script(SERVICE_TARGETS, &[]);
-        let script = script.label(format!("reading the rules of Services on {}", node.name));
+        let script = script.label(format!(
+            "reading the Service routing rules on {}",
+            node.name
+        ));
         Ok(script.run_async(self.context.cancel).await?.stdout)
     }
 }

@@ -1,4 +1,4 @@
-//! Builds histories by hand, and asserts the results of checks.
+//! Test helpers that build a history event by event and assert the results of checks.
 
 use std::path::Path;
 
@@ -30,7 +30,7 @@ pub(in crate::check) fn name(name: &str) -> MachineName {
     MachineName(name.to_owned())
 }
 
-/// The message of a violation while the run goes on.
+/// Returns the message of a violation that is detectable while the run is in progress.
 pub(super) fn violation(
     invariant: &Invariant,
     cluster: &Cluster,
@@ -42,39 +42,43 @@ pub(super) fn violation(
         .map(|check| evaluate(check, cluster, history, Moment::from_secs(since)))
     {
         Some(Evaluation::False(mismatch)) => Some(mismatch.reason),
-        _ => with_threshold(invariant, history, since, history.now, |it| {
-            it.violation_since(Moment::from_secs(since))
+        _ => with_threshold(invariant, history, since, history.now, |threshold| {
+            threshold.violation_since(Moment::from_secs(since))
         })
         .map(|violation| violation.message),
     }
 }
 
-/// The same at the end of the run.
+/// Returns the message of a violation at the end of the run.
 pub(super) fn final_violation(
     invariant: &Invariant,
     history: &History,
     since: f64,
 ) -> Option<String> {
-    with_threshold(invariant, history, since, history.now, |it| {
-        it.measure()?.violation
+    with_threshold(invariant, history, since, history.now, |threshold| {
+        threshold.measure()?.violation
     })
     .map(|violation| violation.message)
 }
 
-/// When a violation began.
+/// Returns the time at which a violation began, in seconds.
 pub(super) fn began(invariant: &Invariant, history: &History, since: f64) -> Option<f64> {
-    with_threshold(invariant, history, since, history.now, |it| {
-        it.measure()?.violation?.began.map(Moment::since_start)
+    with_threshold(invariant, history, since, history.now, |threshold| {
+        threshold
+            .measure()?
+            .violation?
+            .began
+            .map(Moment::since_start)
     })
 }
 
-/// Asks a limit that has no exceptions. It applies from `from` until now.
+/// Calls `query` with a threshold that has no exceptions and applies from `from` until now.
 pub(super) fn with_threshold<T>(
     invariant: &Invariant,
     history: &History,
     from: f64,
     steps_ended: Moment,
-    ask: impl FnOnce(Threshold<'_>) -> T,
+    query: impl FnOnce(Threshold<'_>) -> T,
 ) -> T {
     let always = Always {
         invariant: invariant.clone(),
@@ -82,7 +86,7 @@ pub(super) fn with_threshold<T>(
         known_failure: None,
         except: Vec::new(),
     };
-    ask(Threshold {
+    query(Threshold {
         always: &always,
         cluster: &cluster(),
         history,
@@ -94,23 +98,23 @@ pub(super) fn with_threshold<T>(
     })
 }
 
-/// Builds a history.
+/// Builds a history. All times are in seconds since the start of the run.
 #[derive(Default, Clone)]
 pub(in crate::check) struct HistoryBuilder(pub(in crate::check) History);
 
 impl HistoryBuilder {
-    /// A healthy cluster at 10 s: all nodes Ready, leases renewed, one pod on every master, etcd
-    /// agreed.
+    /// A healthy cluster at 10 s: all nodes are Ready with fresh Leases, every master has one pod,
+    /// and the etcd members agree.
     pub(in crate::check) fn healthy() -> Self {
-        let mut story = Self::default();
+        let mut builder = Self::default();
         for master in MASTERS {
-            story = story
+            builder = builder
                 .node(10.0, master, Ready::True)
                 .lease(10.0, master, 9.0)
                 .pod(10.0, &format!("sh-cgi-{master}"), Some(master), 8.0)
                 .etcd(10.0, master, Ok(("1", 3)));
         }
-        story
+        builder
             .daemon_set(10.0, true)
             .listed(10.0)
             .hashes(10.0, &[("master1", 7), ("master2", 7), ("master3", 7)])
@@ -152,11 +156,11 @@ impl HistoryBuilder {
         )
     }
 
-    /// The kubelets of all masters renew their leases.
+    /// Renews the node Leases of all masters.
     pub(in crate::check) fn leases(self, at: f64) -> Self {
         MASTERS
             .iter()
-            .fold(self, |story, master| story.lease(at, master, at))
+            .fold(self, |builder, master| builder.lease(at, master, at))
     }
 
     pub(in crate::check) fn runtime(self, at: f64, machine: &str, responds: bool) -> Self {
@@ -263,7 +267,7 @@ impl HistoryBuilder {
         )
     }
 
-    /// An etcd member: its leader and the number of members that it knows, or its error.
+    /// Records the status of an etcd member: its leader and member count, or an error.
     pub(in crate::check) fn etcd(
         self,
         at: f64,
@@ -289,7 +293,7 @@ impl HistoryBuilder {
         )
     }
 
-    /// An etcd member does not answer.
+    /// Records that an etcd member did not respond.
     pub(super) fn silent(self, at: f64, machine: &str, silence: Silence) -> Self {
         let error = Some("no answer".to_owned());
         self.add(
@@ -315,7 +319,7 @@ impl HistoryBuilder {
         )
     }
 
-    /// Each member's hash at revision 100. If master3 has none, it lags behind.
+    /// Records each member's hash at revision 100. If master3 has none, it is lagging.
     pub(in crate::check) fn hashes(self, at: f64, hashes: &[(&str, u32)]) -> Self {
         let hashes = hashes
             .iter()
@@ -331,7 +335,7 @@ impl HistoryBuilder {
         )
     }
 
-    /// All watches have listed all objects.
+    /// Records that all watches have listed their objects.
     pub(in crate::check) fn listed(self, at: f64) -> Self {
         let all = [
             names::NODES,
@@ -343,8 +347,8 @@ impl HistoryBuilder {
             names::PODS,
             names::COMPONENT_LEASES,
         ];
-        all.into_iter().fold(self, |story, of| {
-            story.add(
+        all.into_iter().fold(self, |builder, of| {
+            builder.add(
                 at,
                 EventKind::Watch {
                     of: of.into(),
@@ -366,7 +370,7 @@ impl HistoryBuilder {
         )
     }
 
-    /// A step that acted on a machine from `begun` until `at`.
+    /// Records a fault or revert that began at `begun` and was verified at `at`.
     pub(in crate::check) fn fault(
         self,
         begun: f64,
@@ -399,7 +403,7 @@ impl HistoryBuilder {
         )
     }
 
-    /// A request that was sent at `sent` and ended at `done`.
+    /// Records an API request that was sent at `sent` and completed at `done`.
     pub(in crate::check) fn sample(self, sent: f64, done: f64, ok: bool) -> Self {
         let error = (!ok).then(|| "connection refused".to_owned());
         let latency_ms = (done - sent) * 1000.0;
@@ -431,12 +435,15 @@ impl HistoryBuilder {
         )
     }
 
-    pub(in crate::check) fn unknown(&self, check: &Check, since: f64, words: &str) {
+    pub(in crate::check) fn unknown(&self, check: &Check, since: f64, fragments: &str) {
         match evaluate(check, &cluster(), &self.0, Moment::from_secs(since)) {
             Evaluation::Unknown(Unknown { reason, .. }) => {
-                assert!(reason.contains(words), "`{words}` is not in: {reason}");
+                assert!(
+                    reason.contains(fragments),
+                    "`{fragments}` is not in: {reason}"
+                );
             }
-            other => panic!("{other:?}, but should not be known for {words}"),
+            other => panic!("expected an unknown result with `{fragments}`, got {other:?}"),
         }
     }
 
@@ -447,14 +454,19 @@ impl HistoryBuilder {
         );
     }
 
-    /// The check does not hold, and all of these words are in the reason.
-    pub(in crate::check) fn misses(&self, check: &Check, since: f64, words: &[&str]) {
+    /// Asserts that the check is false or unknown, with a reason that contains all `fragments`.
+    pub(in crate::check) fn misses(&self, check: &Check, since: f64, fragments: &[&str]) {
         match evaluate(check, &cluster(), &self.0, Moment::from_secs(since)) {
-            Evaluation::True => panic!("it holds, but should not for {words:?}"),
+            Evaluation::True => {
+                panic!("expected a reason with {fragments:?}, but the check is true")
+            }
             Evaluation::False(quorate_model::Mismatch { reason, .. })
             | Evaluation::Unknown(Unknown { reason, .. }) => {
-                for word in words {
-                    assert!(reason.contains(word), "`{word}` is not in: {reason}");
+                for fragment in fragments {
+                    assert!(
+                        reason.contains(fragment),
+                        "`{fragment}` is not in: {reason}"
+                    );
                 }
             }
         }

@@ -1,4 +1,5 @@
-//! Every fault of power and network against every check of pods, while the API goes on reporting them as running.
+//! Tests the pod checks against power and network faults while the API keeps reporting the pods as
+//! running.
 
 use quorate_model::event::{EventKind, ForcedDeletion, Ready, Window, names};
 use quorate_model::history::Liveness::{Dead, Frozen, Running, Unconfirmed};
@@ -12,37 +13,38 @@ use crate::fault::testing::action;
 
 const VICTIM: &str = "master1";
 const POD: &str = "sh-cgi-master1";
-/// When all pods have started.
+/// The start time of all pods.
 const STARTED: f64 = 8.0;
 const NOW: f64 = 100.0;
 
-/// What the observers have seen 80 s after a fault.
+/// Returns the history 80 s after a fault.
 fn after(verb: &FaultAction) -> HistoryBuilder {
-    let story = HistoryBuilder::healthy().fault(20.0, 21.0, verb.clone(), VICTIM);
-    let reporting = |story: HistoryBuilder| story.lease(90.0, VICTIM, 90.0).lease(NOW, VICTIM, NOW);
+    let builder = HistoryBuilder::healthy().fault(20.0, 21.0, verb.clone(), VICTIM);
+    let reporting =
+        |builder: HistoryBuilder| builder.lease(90.0, VICTIM, 90.0).lease(NOW, VICTIM, NOW);
     let cuts_off_kubelet = verb.has(&Effect::Unplugged)
         || verb.partitioned_from().is_some()
         || verb.blocked_ports().is_some();
-    let mut story = match verb {
-        _ if verb.has(&Effect::PoweredOff) => story.machine(21.0, VICTIM, State::Stopped),
-        _ if verb.has(&Effect::Paused) => story.machine(21.0, VICTIM, State::Paused),
-        _ if cuts_off_kubelet => story.node(70.0, VICTIM, Ready::Unknown),
-        _ if verb.hits_only_pods() => reporting(story.add(
+    let mut builder = match verb {
+        _ if verb.has(&Effect::PoweredOff) => builder.machine(21.0, VICTIM, State::Stopped),
+        _ if verb.has(&Effect::Paused) => builder.machine(21.0, VICTIM, State::Paused),
+        _ if cuts_off_kubelet => builder.node(70.0, VICTIM, Ready::Unknown),
+        _ if verb.hits_only_pods() => reporting(builder.add(
             21.0,
             EventKind::PodsHit {
                 machine: VICTIM.into(),
                 pods: [(POD.into(), String::new())].into(),
             },
         )),
-        _ => reporting(story),
+        _ => reporting(builder),
     };
-    for pod in story.0.pods.values_mut() {
+    for pod in builder.0.pods.values_mut() {
         pod.address = Some("10.244.0.5".into());
     }
     for at in [90.0, NOW] {
-        story = story.lease(at, "master2", at).lease(at, "master3", at);
+        builder = builder.lease(at, "master2", at).lease(at, "master3", at);
     }
-    story.listed(NOW)
+    builder.listed(NOW)
 }
 
 /// `y` for true, `n` for false, and `?` for unknown.
@@ -54,19 +56,19 @@ fn letter(evaluation: &Evaluation) -> char {
     }
 }
 
-fn answer(check: &Check, story: &HistoryBuilder) -> char {
+fn answer(check: &Check, builder: &HistoryBuilder) -> char {
     letter(&evaluate(
         check,
         &cluster(),
-        &story.0,
+        &builder.0,
         Moment::from_secs(NOW),
     ))
 }
 
 #[test]
-fn all_checks_agree_on_whether_a_pod_runs() {
-    // `daemonset` and `object` give the same answer.
-    // The last column is the number of pods that `pods: connected` demands an answer from.
+fn pod_checks_agree_on_liveness() {
+    // `daemonset` and `object` must agree. The last column is the number of pods that `pods:
+    // connected` tests.
     for (step, liveness, expected, connected) in [
         ("kill", Dead, 'n', 2),
         ("stop", Dead, 'n', 2),
@@ -80,21 +82,21 @@ fn all_checks_agree_on_whether_a_pod_runs() {
         ("slow: { rate: 1mbit }", Running, 'y', 3),
     ] {
         let verb = action(step);
-        let story = after(&verb);
+        let builder = after(&verb);
         assert_eq!(
-            story.0.pod_liveness(POD, VICTIM, Some(wall(STARTED))),
+            builder.0.pod_liveness(POD, VICTIM, Some(wall(STARTED))),
             liveness,
             "{verb:?}"
         );
-        assert_eq!(answer(&PODS(), &story), expected, "{verb:?}");
-        let object = evaluate_pod("condition=Ready", STARTED, &story);
+        assert_eq!(answer(&PODS(), &builder), expected, "{verb:?}");
+        let object = evaluate_pod("condition=Ready", STARTED, &builder);
         assert_eq!(letter(&object), expected, "{verb:?}");
         let check = PodsConnected {
             of: "sh-cgi".into(),
             port: 80,
         };
         assert_eq!(
-            check.pods(&cluster(), &story.0).unwrap().len(),
+            check.pods(&cluster(), &builder.0).unwrap().len(),
             connected,
             "{verb:?}"
         );
@@ -102,9 +104,9 @@ fn all_checks_agree_on_whether_a_pod_runs() {
 }
 
 #[test]
-fn pods_that_are_not_ready_do_not_count_as_replicas() {
-    let mut story = after(&action("kill"));
-    for pod in story.0.pods.values_mut() {
+fn replicas_exclude_dead_pods() {
+    let mut builder = after(&action("kill"));
+    for pod in builder.0.pods.values_mut() {
         pod.owner = Replicated::StatefulSet.owner("db");
     }
     let each = [1, 2, 3].map(|pods| {
@@ -115,33 +117,33 @@ fn pods_that_are_not_ready_do_not_count_as_replicas() {
             is_minimum: false,
             on: None,
         };
-        answer(&Check::new(check), &story)
+        answer(&Check::new(check), &builder)
     });
     assert_eq!(String::from_iter(each), "nyn");
 }
 
 #[test]
-fn a_killed_pod_is_dead_until_it_has_started_again() {
-    let story = after(&action("kill-pod: { pods: app=db }"));
-    let liveness = |started| story.0.pod_liveness(POD, VICTIM, Some(wall(started)));
+fn killed_pod_is_dead_until_restarted() {
+    let builder = after(&action("kill-pod: { pods: app=db }"));
+    let liveness = |started| builder.0.pod_liveness(POD, VICTIM, Some(wall(started)));
     assert_eq!(liveness(STARTED), Dead);
     assert_eq!(liveness(22.0), Running);
-    // The pod may restart unseen behind the fault.
-    let isolated = story.clone().fault(NOW, NOW, action("isolate"), VICTIM);
+    // Once the node is isolated, the pod could restart unobserved.
+    let isolated = builder.clone().fault(NOW, NOW, action("isolate"), VICTIM);
     assert_eq!(answer(&PODS(), &isolated), '?');
 }
 
-fn hides_a_crash(story: &HistoryBuilder) -> bool {
+fn hides_a_crash(builder: &HistoryBuilder) -> bool {
     let window = Window {
         from: Moment::START,
-        steps_ended: story.0.now,
-        to: story.0.now,
+        steps_ended: builder.0.now,
+        to: builder.0.now,
     };
-    containers::require_visible_crashes(None, &[], &cluster(), &story.0, window).is_err()
+    containers::require_visible_crashes(None, &[], &cluster(), &builder.0, window).is_err()
 }
 
 #[test]
-fn a_kubelet_without_its_runtime_cannot_rule_out_a_crash() {
+fn crash_reports_require_container_runtime() {
     for (verb, can) in [
         (action("stop-service: { service: containerd }"), false),
         (action("fill-etcd"), true),
@@ -158,21 +160,21 @@ fn a_kubelet_without_its_runtime_cannot_rule_out_a_crash() {
 }
 
 #[test]
-fn a_daemonset_may_start_a_new_pod_beside_the_old_one() {
+fn daemonset_allows_unready_surge_pod() {
     for (node, ready, expected) in [
         (None, false, 'y'),
         (Some(VICTIM), false, 'y'),
         (Some(VICTIM), true, 'n'),
         (Some("worker1"), false, 'n'),
     ] {
-        let story =
+        let builder =
             after(&action("fill-etcd")).pod_as(NOW, "new", node, NOW, "Running", ready, false);
-        assert_eq!(answer(&PODS(), &story), expected);
+        assert_eq!(answer(&PODS(), &builder), expected);
     }
 }
 
 #[test]
-fn a_pod_stays_dead_while_its_machine_is_being_started() {
+fn pod_stays_dead_while_machine_starts() {
     let starting = after(&action("kill")).machine(NOW, VICTIM, State::Running);
     assert_eq!(answer(&PODS(), &starting), 'n');
 }
@@ -185,16 +187,16 @@ fn pod_status_is_unknown_until_the_runtime_responds_again() {
 }
 
 #[test]
-fn a_forced_deletion_hides_crashes_unless_the_machine_is_off() {
+fn forced_deletion_hides_crashes_unless_machine_is_off() {
     for (verb, is_hidden) in [(action("isolate"), true), (action("kill"), false)] {
-        let story = after(&verb);
-        assert!(!hides_a_crash(&story), "{verb:?}");
+        let builder = after(&verb);
+        assert!(!hides_a_crash(&builder), "{verb:?}");
         let deletion = EventKind::ForcedDeletion(ForcedDeletion {
             pod: POD.into(),
             node: VICTIM.into(),
         });
         assert_eq!(
-            hides_a_crash(&story.add(NOW, deletion)),
+            hides_a_crash(&builder.add(NOW, deletion)),
             is_hidden,
             "{verb:?}"
         );
@@ -202,14 +204,14 @@ fn a_forced_deletion_hides_crashes_unless_the_machine_is_off() {
 }
 
 #[test]
-fn a_power_cut_hides_crashes_if_the_node_was_already_impaired() {
+fn power_cut_hides_crashes_on_impaired_node() {
     let isolate = |machine| HistoryBuilder::healthy().fault(20.0, 21.0, action("isolate"), machine);
-    for (story, is_hidden) in [
+    for (builder, is_hidden) in [
         (isolate(VICTIM), true),
         (HistoryBuilder::healthy().runtime(20.0, VICTIM, false), true),
         (isolate("master2"), false),
     ] {
-        let killed = story.fault(30.0, 31.0, action("kill"), VICTIM);
+        let killed = builder.fault(30.0, 31.0, action("kill"), VICTIM);
         assert_eq!(hides_a_crash(&killed), is_hidden);
     }
 }

@@ -1,4 +1,4 @@
-//! When a check turns from unknown to true or false, and what is to blame while it is unknown.
+//! Tests when a result is unknown, and whether that is attributed to the cluster or to Quorate.
 
 use quorate_model::Obstacle::{Cluster, Quorate, TooEarly};
 use quorate_model::event::Etcd;
@@ -7,7 +7,7 @@ use quorate_model::{Moment, Unknown};
 use super::*;
 
 impl HistoryBuilder {
-    /// Why nobody could look, unless the check has an answer.
+    /// Returns the obstacle if the result of the check is unknown.
     fn obstacle(&self, check: &Check, since: f64) -> Option<Obstacle> {
         match evaluate(check, &cluster(), &self.0, Moment::from_secs(since)) {
             Evaluation::Unknown(unknown) => Some(unknown.obstacle),
@@ -17,9 +17,9 @@ impl HistoryBuilder {
 }
 
 #[test]
-fn a_missing_list_is_blamed_on_the_cluster_only_if_its_api_has_failed_since() {
+fn stale_watch_is_attributed_to_cluster_only_after_api_failure() {
     let later = || HistoryBuilder::healthy().until(40.0);
-    for (case, story, has_failed) in [
+    for (case, builder, has_failed) in [
         ("nothing has failed", later(), false),
         (
             "a request succeeded",
@@ -46,12 +46,12 @@ fn a_missing_list_is_blamed_on_the_cluster_only_if_its_api_has_failed_since() {
         ),
     ] {
         assert_eq!(
-            story.obstacle(&all_ready(), 10.0),
+            builder.obstacle(&all_ready(), 10.0),
             Some(if has_failed { Cluster } else { Quorate }),
             "{case}"
         );
         assert_eq!(
-            story.obstacle(&all_ready(), 11.0),
+            builder.obstacle(&all_ready(), 11.0),
             Some(if has_failed { Cluster } else { TooEarly }),
             "{case}"
         );
@@ -59,18 +59,18 @@ fn a_missing_list_is_blamed_on_the_cluster_only_if_its_api_has_failed_since() {
 }
 
 #[test]
-fn a_kubelet_is_to_blame_if_a_fault_disables_it_or_its_renewal_is_overdue() {
+fn unconfirmed_node_is_attributed_to_cluster_if_disabled_or_overdue() {
     // The last renewal was at 9 s.
     for (step, listed, expected) in [
         (BLOCK, 21.0, TooEarly),
         (BLOCK, 21.5, Cluster),
         (STOP_KUBELET, 12.0, Cluster),
     ] {
-        let story = HistoryBuilder::healthy()
+        let builder = HistoryBuilder::healthy()
             .fault(10.5, 11.0, action(step), "master2")
             .listed(listed);
         assert_eq!(
-            story.obstacle(&is("master2", NodeState::Ready), 11.0),
+            builder.obstacle(&is("master2", NodeState::Ready), 11.0),
             Some(expected),
             "{listed}"
         );
@@ -78,25 +78,28 @@ fn a_kubelet_is_to_blame_if_a_fault_disables_it_or_its_renewal_is_overdue() {
 }
 
 #[test]
-fn a_few_failed_requests_say_that_the_api_is_reachable_only_after_an_answer() {
-    let story = HistoryBuilder::default()
+fn api_unreachable_is_unknown_after_only_a_few_failures() {
+    let builder = HistoryBuilder::default()
         .samples(10..11, true)
         .samples(11..14, false);
-    assert_eq!(story.obstacle(&Check::new(ApiIs::Unreachable), 10.0), None);
     assert_eq!(
-        story.obstacle(&Check::new(ApiIs::Unreachable), 11.0),
+        builder.obstacle(&Check::new(ApiIs::Unreachable), 10.0),
+        None
+    );
+    assert_eq!(
+        builder.obstacle(&Check::new(ApiIs::Unreachable), 11.0),
         Some(TooEarly)
     );
 }
 
 #[test]
-fn a_master_counts_as_left_out_after_ten_answers_for_each_master() {
+fn api_balanced_needs_ten_responses_per_master() {
     let check = Check::new(ApiIs::Balanced {
         on: Target::Machines(MASTERS.map(name).into()),
     });
     let answers = |count| {
-        (0..count).fold(HistoryBuilder::default(), |story, _| {
-            story.served(10.0, 0.0, "master1", true)
+        (0..count).fold(HistoryBuilder::default(), |builder, _| {
+            builder.served(10.0, 0.0, "master1", true)
         })
     };
     assert_eq!(answers(29).obstacle(&check, 10.0), Some(TooEarly));
@@ -106,40 +109,40 @@ fn a_master_counts_as_left_out_after_ten_answers_for_each_master() {
     );
     assert_eq!(answers(30).obstacle(&check, 10.0), None);
     assert_eq!(answers(31).obstacle(&check, 10.0), None);
-    // An answer from an unknown server cannot be from a master that Quorate has recognized before.
+    // An unattributed response cannot come from a master that Quorate has identified before.
     let known = MASTERS
         .iter()
-        .fold(HistoryBuilder::default(), |story, master| {
-            story.served(1.0, 0.0, master, true)
+        .fold(HistoryBuilder::default(), |builder, master| {
+            builder.served(1.0, 0.0, master, true)
         });
     assert_eq!(known.samples(10..40, true).obstacle(&check, 10.0), None);
 }
 
 #[test]
-fn an_api_server_that_is_ready_counts_a_few_seconds_after_a_fault() {
+fn api_server_readiness_is_unknown_right_after_fault() {
     let check = Check::new(ApiIs::Ready {
         on: Target::Machines(vec![name("master1")]),
         ready: true,
     });
     for (at, expected) in [(15.25, Some(TooEarly)), (15.5, None)] {
-        let story = HistoryBuilder::default()
+        let builder = HistoryBuilder::default()
             .fault(10.0, 10.0, action("kill"), "master3")
             .readyz(at, "master1", None);
-        assert_eq!(story.obstacle(&check, 10.0), expected, "{at}");
+        assert_eq!(builder.obstacle(&check, 10.0), expected, "{at}");
     }
 }
 
 #[test]
-fn members_that_quorate_cannot_reach_may_be_all_the_missing_ones() {
-    let story = HistoryBuilder::default().etcd(10.0, "master1", Ok(("1", 3)));
+fn etcd_healthy_is_unknown_while_members_are_unobserved() {
+    let builder = HistoryBuilder::default().etcd(10.0, "master1", Ok(("1", 3)));
     assert_eq!(
-        story.obstacle(&Check::new(EtcdIs::Healthy { members: 3 }), 10.0),
+        builder.obstacle(&Check::new(EtcdIs::Healthy { members: 3 }), 10.0),
         Some(TooEarly)
     );
 }
 
 #[test]
-fn a_member_that_leads_is_named() {
+fn etcd_leaderless_names_the_leader() {
     let id = || Some("1".to_owned());
     let leader = Etcd {
         machine: "master1".into(),
@@ -148,8 +151,8 @@ fn a_member_that_leads_is_named() {
         ..Etcd::default()
     };
     let words = [
-        "the etcd member on master1 leads",
-        "the etcd member on master2 follows the one on master1",
+        "the etcd member on master1 is the leader",
+        "the etcd member on master2 follows the member on master1",
     ];
     HistoryBuilder::healthy()
         .add(10.0, EventKind::Etcd(leader))
@@ -157,17 +160,17 @@ fn a_member_that_leads_is_named() {
 }
 
 #[test]
-fn an_old_answer_is_no_evidence_and_says_since_when_nobody_has_looked() {
+fn stale_response_is_unknown_with_time_of_last_observation() {
     let check = Check::new(ApiIs::Ready {
         on: Target::Machines(vec![name("master1")]),
         ready: true,
     });
-    let story = HistoryBuilder::default()
+    let builder = HistoryBuilder::default()
         .readyz(10.0, "master1", None)
         .until(20.5);
     let reason = "the API server on master1 has not been checked since 10.0 s".to_owned();
     assert_eq!(
-        evaluate(&check, &cluster(), &story.0, Moment::START),
+        evaluate(&check, &cluster(), &builder.0, Moment::START),
         Unknown {
             obstacle: Quorate,
             reason,
@@ -178,7 +181,7 @@ fn an_old_answer_is_no_evidence_and_says_since_when_nobody_has_looked() {
 }
 
 #[test]
-fn with_local_balancers_the_api_is_reachable_only_if_every_worker_reaches_it() {
+fn api_reachable_requires_every_local_load_balancer() {
     let file = Path::new("../../scenarios/topologies/stacked-3-local-balancers.yaml");
     let local = load_topology(Some(file), &LoadOptions::default()).unwrap();
     let answer = |worker: &str, ok: bool| quorate_model::event::EventKind::AppSample {
@@ -187,25 +190,25 @@ fn with_local_balancers_the_api_is_reachable_only_if_every_worker_reaches_it() {
         latency_ms: 0.0,
         error: (!ok).then(|| "refused".to_owned()),
     };
-    let story = HistoryBuilder::default()
+    let builder = HistoryBuilder::default()
         .samples(10..12, true)
         .add(12.0, answer("worker1", true));
-    let evaluated = |story: HistoryBuilder| {
+    let evaluated = |builder: HistoryBuilder| {
         evaluate(
             &Check::new(ApiIs::Reachable),
             &local,
-            &story.0,
+            &builder.0,
             Moment::from_secs(10.0),
         )
     };
-    assert!(matches!(evaluated(story.clone()), Evaluation::Unknown(_)));
+    assert!(matches!(evaluated(builder.clone()), Evaluation::Unknown(_)));
     assert_eq!(
-        evaluated(story.clone().add(12.0, answer("worker2", true))),
+        evaluated(builder.clone().add(12.0, answer("worker2", true))),
         Evaluation::True
     );
-    let reason = "the API does not answer through the balancer on worker2: refused";
+    let reason = "the API is unreachable through the load balancer on worker2: refused";
     assert_eq!(
-        evaluated(story.add(12.0, answer("worker2", false))),
+        evaluated(builder.add(12.0, answer("worker2", false))),
         Evaluation::fails(reason)
     );
 }

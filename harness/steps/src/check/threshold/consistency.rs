@@ -1,4 +1,4 @@
-//! The numbers and the evidence of `staleness-below` and `one-primary`.
+//! Metrics and coverage rules for `staleness-below` and `one-primary`.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::{Client, Threshold};
 use crate::check::invariant::{Invariant, Traffic, Violation};
 
 impl Threshold<'_> {
-    /// The stale reads of a client that have ended at this time or later.
+    /// Returns the stale reads of `reader` that completed at or after `since`.
     fn stale_reads(
         &self,
         reader: &Client<'_>,
@@ -25,11 +25,11 @@ impl Threshold<'_> {
             .stale_reads
             .iter()
             .rev()
-            .take_while(move |it| it.at >= since);
-        recent.filter(move |it| {
-            Some(&it.reader) == client.as_ref()
-                && it.began >= self.window.from
-                && it.at <= self.window.to
+            .take_while(move |read| read.at >= since);
+        recent.filter(move |read| {
+            Some(&read.reader) == client.as_ref()
+                && read.began >= self.window.from
+                && read.at <= self.window.to
         })
     }
 
@@ -41,9 +41,9 @@ impl Threshold<'_> {
     ) -> Metric {
         let worst = self
             .stale_reads(reader, checked)
-            .filter(|it| !reader.excluded.overlaps(it.began, it.at))
-            .max_by_key(|it| it.age());
-        let age = worst.map_or(Duration::ZERO, |it| it.age());
+            .filter(|read| !reader.excluded.overlaps(read.began, read.at))
+            .max_by_key(|read| read.age());
+        let age = worst.map_or(Duration::ZERO, |read| read.age());
         let measurement = measurement(
             "oldest missed write",
             Unit::Staleness,
@@ -51,16 +51,25 @@ impl Threshold<'_> {
             seconds::of(bound),
         );
         let violation = worst.filter(|_| measurement.is_violation()).map(|read| {
-            let StaleRead { reader, write, writer, .. } = &**read;
-            let [began, acknowledged] = [read.began, read.acknowledged].map(|at| self.history.clock.seconds(at));
+            let StaleRead {
+                reader,
+                write,
+                writer,
+                ..
+            } = &**read;
+            let [began, acknowledged] =
+                [read.began, read.acknowledged].map(|at| self.history.clock.seconds(at));
             Violation {
                 message: format!(
-                    "{reader} was {} behind (limit {}): write {write} of {writer} was acknowledged at {acknowledged:.2} s, \
-                     and a read that began at {began:.2} s did not find it",
+                    "{reader} was {} behind (threshold {}): write {write} of {writer} was \
+                     acknowledged at {acknowledged:.2} s, but a read that began at {began:.2} s \
+                     did not find it",
                     measurement.amount(),
                     format_duration(bound)
                 ),
-                began: Some(read.acknowledged), ..Violation::default()}
+                began: Some(read.acknowledged),
+                ..Violation::default()
+            }
         });
         Metric {
             measurement,
@@ -68,46 +77,54 @@ impl Threshold<'_> {
         }
     }
 
-    /// Fails while the latest answer to a reader misses a write from the steps, and may yet reach
-    /// the limit. If its `last` read has failed, a later one could still do so.
+    /// Fails while a reader's latest successful read is missing a write from the steps, because the
+    /// staleness could still reach the threshold. After a failed `last` read, this applies only
+    /// until the threshold has elapsed.
     pub(super) fn has_caught_up(&self, reader: &Client<'_>, last: &Request) -> Result<(), Unknown> {
         let Invariant::StalenessBelow(_, bound) = self.always.invariant else {
             return Ok(());
         };
         let mut reads = between(reader.requests, self.window.from, self.window.to);
-        let answered = reads.rfind(|it| it.ok).unwrap_or(last);
+        let answered = reads.rfind(|read| read.ok).unwrap_or(last);
         let mut missed = self
             .stale_reads(reader, answered.sent)
-            .filter(|it| it.acknowledged <= self.window.steps_ended);
-        match missed.find(|it| last.ok || last.sent < it.acknowledged + bound) {
+            .filter(|read| read.acknowledged <= self.window.steps_ended);
+        match missed.find(|read| last.ok || last.sent < read.acknowledged + bound) {
             Some(read) => Err(Unknown::new(
                 Obstacle::TooEarly,
-                format!("{} still misses write {}", read.reader, read.write),
+                format!("{} has not seen write {} yet", read.reader, read.write),
             )),
             None => Ok(()),
         }
     }
 
-    /// Fails unless a read has succeeded after a new write. Otherwise, none could have been stale.
+    /// Fails unless some read succeeded after a new write. Otherwise, no read could have been
+    /// stale.
     pub(super) fn has_read_new_writes(
         &self,
         on: &Traffic,
         readers: &[Client<'_>],
     ) -> Result<(), Unknown> {
         let writers = self.history.clients(on.application().unwrap_or_default());
-        let writes = writers.filter_map(|it| {
-            between(self.history.app(it), self.window.from, self.window.to).find(|it| it.ok)
+        let writes = writers.filter_map(|writer| {
+            between(self.history.app(writer), self.window.from, self.window.to)
+                .find(|write| write.ok)
         });
-        let written = writes.map(|it| it.done).fold(Moment::NEVER, Moment::min);
+        let written = writes
+            .map(|write| write.done)
+            .fold(Moment::NEVER, Moment::min);
         let mut reads = readers.iter().flat_map(Client::counted).peekable();
         if reads.peek().is_none() {
             return Err(Unknown::new(
                 Obstacle::Quorate,
-                "all of its requests are left out",
+                "all of its requests are excluded",
             ));
         }
-        if !reads.any(|it| it.ok && it.sent >= written) {
-            let has_failed = readers.iter().flat_map(Client::counted).any(|it| !it.ok);
+        if !reads.any(|read| read.ok && read.sent >= written) {
+            let has_failed = readers
+                .iter()
+                .flat_map(Client::counted)
+                .any(|read| !read.ok);
             return Err(Unknown::new(
                 if has_failed {
                     Obstacle::Cluster
@@ -133,8 +150,8 @@ impl Threshold<'_> {
             .history
             .count_primaries(of, self.window.from, self.window.to)
         {
-            1 => format!("{name} (the clients met 1 primary)"),
-            met => format!("{name} (the clients met {met} primaries)"),
+            1 => format!("{name} (the clients saw 1 primary)"),
+            seen => format!("{name} (the clients saw {seen} primaries)"),
         };
         Metric::count(splits.len() as u64, &name, |_| {
             let SplitBrain {
@@ -155,19 +172,23 @@ impl Threshold<'_> {
         })
     }
 
-    /// Why the clients cannot tell primaries apart, or `None` if they can.
+    /// Returns the reason why the clients could not have detected two primaries, if any.
     pub(super) fn lacks_primaries(&self, clients: &[Client<'_>]) -> Option<&'static str> {
         let running = clients
             .iter()
-            .filter(|it| !self.off(&it.traffic).is_ongoing());
+            .filter(|client| !self.off(&client.traffic).is_ongoing());
         if running.count() < 2 {
             return Some(
-                "it takes two clients to see two primaries, and fewer are left: start their nodes again, or add nodes to `from`",
+                "detecting two primaries requires at least two running clients: start their nodes \
+                 again, or add nodes to `from`",
             );
         }
-        let mut writes = clients.iter().flat_map(|it| it.requests);
+        let mut writes = clients.iter().flat_map(|client| client.requests);
         writes
-            .any(|it| it.ok && it.server.is_none())
-            .then_some("a client has not named the primary of a write, as in `ok db-1`; a loopback address is no name")
+            .any(|write| write.ok && write.server.is_none())
+            .then_some(
+                "a client did not report which primary acknowledged a write, as in `ok db-1` \
+                (loopback addresses are ignored)",
+            )
     }
 }

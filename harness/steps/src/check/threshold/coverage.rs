@@ -1,5 +1,7 @@
-//! Whether the clients of a limit have looked all the time: at the start, at the end, and in
-//! between.
+//! Decides whether a threshold's clients observed enough to rule out a violation.
+//!
+//! Each client must succeed once at the start, send a request after the last step, and have no long
+//! gap in between. For example, 20 s without requests could hide a 15 s outage.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -15,7 +17,7 @@ use crate::check::invariant::{Invariant, Traffic};
 use crate::check::observations::TOLERANCE;
 
 impl Threshold<'_> {
-    /// Whether each client has had a success. False if one has only failed so far.
+    /// True once every client has succeeded. False if a client has had only failures.
     pub fn all_clients_succeeded(&self) -> Evaluation {
         if self.is_about_watch() && !self.history.stream.begun {
             return Evaluation::unknown(Obstacle::TooEarly, "the watch never worked");
@@ -23,8 +25,8 @@ impl Threshold<'_> {
         let clients = self.clients();
         let unanswered = clients
             .iter()
-            .filter(|it| it.excluded != Periods::always() || self.always.starts_up())
-            .filter(|it| !it.requests.iter().any(|request| request.ok));
+            .filter(|client| client.excluded != Periods::always() || self.always.starts_up())
+            .filter(|client| !client.requests.iter().any(|request| request.ok));
         Evaluation::all(unanswered.map(|client| {
             let problem = format!("{} never worked", client.traffic);
             match client.requests.last() {
@@ -39,7 +41,8 @@ impl Threshold<'_> {
         }))
     }
 
-    /// Fails while evidence from after the steps is missing. An outage must end first.
+    /// Fails until every client has reported after the last step. An outage threshold also waits
+    /// for ongoing outages to end.
     pub fn require_final_observation(&self) -> Result<(), Unknown> {
         let ended = self.window.steps_ended;
         if matches!(self.always.invariant, Invariant::NoneCrashed(_)) {
@@ -54,8 +57,13 @@ impl Threshold<'_> {
         let lacks_requests = matches!(
             self.always.invariant,
             Invariant::OutageBelow(..) | Invariant::StalenessBelow(..)
-        ) && clients.iter().all(|it| it.counted().next().is_none());
-        for client in clients.iter().filter(|it| !it.excluded.is_ongoing()) {
+        ) && clients
+            .iter()
+            .all(|client| client.counted().next().is_none());
+        for client in clients
+            .iter()
+            .filter(|client| !client.excluded.is_ongoing())
+        {
             let Some(last) = between(client.requests, ended, self.window.to).next_back() else {
                 return Err(self.explain_gap(client, &(ended..self.window.to)));
             };
@@ -73,12 +81,12 @@ impl Threshold<'_> {
             if lacks_requests {
                 return Err(Unknown::new(
                     Obstacle::TooEarly,
-                    "all of its requests are left out",
+                    "all of its requests are excluded",
                 ));
             }
             self.has_caught_up(client, last)?;
             self.has_enough_requests(client)?;
-            // A request that hangs looks like a silence until it is recorded.
+            // A hung request looks like a gap until it completes and is recorded.
             let window = Window {
                 from: last.done,
                 ..self.window
@@ -90,16 +98,17 @@ impl Threshold<'_> {
 
     fn is_in_outage(&self, client: &Client<'_>) -> bool {
         let to = self.window.to;
-        let has_succeeded = between(client.requests, self.window.steps_ended, to).any(|it| it.ok);
+        let has_succeeded =
+            between(client.requests, self.window.steps_ended, to).any(|request| request.ok);
         if self.is_about_watch() {
             let mut reads = between(&self.history.requests, self.window.steps_ended, to);
             return self.history.stream.gap_since.is_some()
-                || !(has_succeeded || reads.any(|it| it.ok));
+                || !(has_succeeded || reads.any(|read| read.ok));
         }
         !has_succeeded
             || Outage::among(client.requests, client.success_before(to), to)
                 .iter()
-                .any(|it| it.open)
+                .any(|outage| outage.open)
     }
 
     fn has_enough_requests(&self, client: &Client<'_>) -> Result<(), Unknown> {
@@ -109,10 +118,10 @@ impl Threshold<'_> {
             Invariant::LatencyBelow(..) => (
                 client
                     .counted()
-                    .filter(|it| it.ok)
+                    .filter(|request| request.ok)
                     .take(MIN_REQUESTS)
                     .count(),
-                "were answered",
+                "succeeded",
             ),
             _ => return Ok(()),
         };
@@ -123,11 +132,12 @@ impl Threshold<'_> {
         };
         Err(Unknown::new(
             obstacle,
-            format!("only {count} of the {MIN_REQUESTS} requests that it needs {what}"),
+            format!("only {count} of the required {MIN_REQUESTS} requests {what}"),
         ))
     }
 
-    /// Fails if a violation could have gone unnoticed. The writes have been read back by now.
+    /// Fails if a violation could have gone undetected. Call this after the writes have been read
+    /// back.
     pub fn was_observed(&self) -> Result<(), Unknown> {
         let clients = self.clients();
         for client in &clients {
@@ -164,20 +174,21 @@ impl Threshold<'_> {
             | Invariant::LatencyBelow(..) => {
                 let counted: Vec<_> = clients
                     .iter()
-                    .filter(|it| it.counted().next().is_some())
+                    .filter(|client| client.counted().next().is_some())
                     .collect();
                 counted
                     .iter()
-                    .try_for_each(|it| self.has_enough_requests(it))?;
+                    .try_for_each(|client| self.has_enough_requests(client))?;
                 counted
                     .is_empty()
-                    .then_some("all of its requests are left out")
+                    .then_some("all of its requests are excluded")
             }
         };
         lack.map_or(Ok(()), |lack| Err(Unknown::new(Obstacle::Quorate, lack)))
     }
 
-    /// Fails if a client was silent for too long.
+    /// Fails if a client was idle for longer than the tolerance, or long enough to hide a
+    /// violation.
     fn require_coverage(&self, client: &Client<'_>) -> Result<(), Unknown> {
         for silence in self.silences(client) {
             let is_too_long = client.counted_time(silence.clone()) >= TOLERANCE * slowness();
@@ -198,7 +209,7 @@ impl Threshold<'_> {
                     .off(&client.traffic)
                     .overlaps(silence.start - longest_break(), silence.end)
                 {
-                    reason += "; to give a client time after its machine was off, write `except: { during: cut-off, plus: 1m }`";
+                    reason += "; to give a client time to restart with its machine, write `except: { during: cut-off, plus: 1m }`";
                 }
                 return Err(Unknown::new(obstacle, reason).since(silence.start));
             }
@@ -206,7 +217,7 @@ impl Threshold<'_> {
         Ok(())
     }
 
-    /// The length of the longest outage that a silence could be a part of.
+    /// Returns the length of the longest outage that could include `silence`.
     fn max_hidden_outage(&self, client: &Client<'_>, silence: &Range<Moment>) -> Duration {
         let mut outage = client.success_before(silence.start)..client.success_after(silence.start);
         if self.is_about_watch() {
@@ -214,34 +225,36 @@ impl Threshold<'_> {
             let joined: Periods = gaps.iter().chain([outage.clone()]).collect();
             outage = joined
                 .iter()
-                .find(|it| it.contains(&silence.start))
+                .find(|period| period.contains(&silence.start))
                 .unwrap_or(outage);
         }
         client.counted_time(outage)
     }
 
-    /// The longest time in which a client was silent. Pauses between its requests do not count.
+    /// Returns the longest time for which a client sent nothing, ignoring normal intervals between
+    /// requests.
     pub fn longest_silence(&self) -> Duration {
         let clients = self.clients();
         let lengths = clients.iter().flat_map(|client| {
             self.silences(client)
                 .into_iter()
-                .map(|it| client.counted_time(it))
+                .map(|silence| client.counted_time(silence))
         });
         lengths
-            .filter(|it| *it > longest_break())
+            .filter(|length| *length > longest_break())
             .max()
             .unwrap_or_default()
     }
 
-    /// The times in which a client should have had a request under way, but had none. Time that
-    /// is left out makes a silence shorter, but does not end it.
+    /// Returns the periods in which a client should have had a request in flight but had none.
+    /// Excluded time shortens such a period without splitting it.
     fn silences(&self, client: &Client<'_>) -> Vec<Range<Moment>> {
         let mut silences = Vec::new();
         for time in idle(client.requests, self.window.from, self.window.to) {
             let parts = Periods::from(time).without(&client.excluded);
             let whole = parts.iter().reduce(|first, last| first.start..last.end);
-            silences.extend(whole.filter(|it| client.counted_time(it.clone()) > MIN_OUTAGE));
+            silences
+                .extend(whole.filter(|period| client.counted_time(period.clone()) > MIN_OUTAGE));
         }
         silences
     }
@@ -254,14 +267,14 @@ impl Threshold<'_> {
         match unsent
             .into_iter()
             .flatten()
-            // After a stall of the relay, a new request may leave before the stalled ones have ended.
-            .rfind(|it| (time.start..=time.end + MIN_OUTAGE).contains(&it.at))
+            // After a relay stall, a new request may start before the stalled ones complete.
+            .rfind(|cause| (time.start..=time.end + MIN_OUTAGE).contains(&cause.at))
         {
             Some(unknown) => Some(Unknown::clone(unknown)),
             None => self
                 .history
                 .has_stalled(time.start, time.end)
-                .then(|| Unknown::new(Obstacle::Quorate, "the host did not let Quorate run")),
+                .then(|| Unknown::new(Obstacle::Quorate, "Quorate was stalled on the host")),
         }
     }
 
@@ -270,17 +283,20 @@ impl Threshold<'_> {
             let from = client
                 .traffic
                 .machine()
-                .map(|it| format!(" from {it}"))
+                .map(|machine| format!(" from {machine}"))
                 .unwrap_or_default();
             let fix = match time.end - time.start <= longest_break() {
                 true => "; if the client's `rate` is low, raise it",
                 false => "",
             };
-            Unknown::new(Obstacle::Quorate, format!("no request{from} was seen{fix}"))
+            Unknown::new(
+                Obstacle::Quorate,
+                format!("no request{from} was observed{fix}"),
+            )
         })
     }
 
-    /// The limit, if it is one on outages.
+    /// Returns the threshold of an `outage-below` invariant.
     fn longest_outage(&self) -> Option<Duration> {
         self.always.invariant.longest_outage()
     }

@@ -1,4 +1,4 @@
-//! Measures the one number of a limit.
+//! Computes the metric of each threshold, such as the longest outage, and explains violations.
 
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ use super::{Client, MIN_REQUESTS, Threshold};
 use crate::check::invariant::{Invariant, Traffic, Violation};
 use crate::check::{TOLERANCE, api, app, containers, writes};
 
-/// The number of a limit.
+/// The measured value of a threshold.
 pub struct Metric {
     pub measurement: Measurement,
-    /// The details, if it has reached the limit.
+    /// The violation, if the value has reached the threshold.
     pub violation: Option<Violation>,
 }
 
@@ -32,7 +32,7 @@ impl Metric {
         }
     }
 
-    /// The number of something that must never happen.
+    /// Creates a metric for a count that must be zero.
     pub(super) fn count(count: u64, name: &str, explain: impl FnOnce(&str) -> Violation) -> Self {
         Self::new(measurement(name, Unit::Count, count as f64, 1.0), explain)
     }
@@ -49,13 +49,13 @@ pub(super) fn measurement(name: &str, unit: Unit, value: f64, threshold: f64) ->
 }
 
 impl Threshold<'_> {
-    /// Its number, unless there is too little to measure.
+    /// Measures the whole window. Returns `None` if there is not enough data.
     pub fn measure(&self) -> Option<Metric> {
         self.measure_since(self.window.from)
     }
 
-    /// A violation that later events cannot take back, if there was none at the time `checked`.
-    /// This runs all the time, so it must not get slower with the age of the run.
+    /// Returns a violation that later events cannot undo, assuming that there was none at time
+    /// `checked`. This is polled throughout the run, so its cost must not grow with the history.
     pub fn violation_since(&self, checked: Moment) -> Option<Violation> {
         match self.always.invariant {
             Invariant::OutageBelow(..)
@@ -67,25 +67,27 @@ impl Threshold<'_> {
         }
     }
 
-    /// Its number, without the outages that were over at the time `checked`.
+    /// Like [`measure`](Self::measure), but skips outages that ended before `checked`.
     fn measure_since(&self, checked: Moment) -> Option<Metric> {
-        const WATCH: &str = "the watch through the balancer";
+        const WATCH: &str = "the watch through the load balancer";
         let stream = &self.history.stream;
         match &self.always.invariant {
             Invariant::OutageBelow(Traffic::Watch, bound) => {
-                self.worst(|it| Some(self.gap(it, *bound, checked)))
+                self.worst(|client| Some(self.gap(client, *bound, checked)))
             }
             Invariant::OutageBelow(_, bound) => {
-                self.worst(|it| Some(self.outage(it, *bound, checked)))
+                self.worst(|client| Some(self.outage(client, *bound, checked)))
             }
-            Invariant::ErrorRateBelow(_, bound) => self.worst(|it| self.error_rate(it, *bound)),
-            Invariant::LatencyBelow(_, bound) => self.worst(|it| latency(it, *bound)),
+            Invariant::ErrorRateBelow(_, bound) => {
+                self.worst(|client| self.error_rate(client, *bound))
+            }
+            Invariant::LatencyBelow(_, bound) => self.worst(|client| latency(client, *bound)),
             Invariant::WritesNoneLost(on) => self.audit(on).map(lost),
             Invariant::RefusedAbsent(on) => self.audit(on).map(rejected_present),
             Invariant::WritesNoneRepeated(on) => self.audit(on).map(repeated),
             Invariant::OnePrimary(on) => Some(self.split_brains(on.application()?)),
             Invariant::StalenessBelow(_, bound) => {
-                self.worst(|it| Some(self.staleness(it, *bound, checked)))
+                self.worst(|client| Some(self.staleness(client, *bound, checked)))
             }
             Invariant::WatchNoneMissed => Some(Metric::count(stream.missed, "missed", |count| {
                 format!("{WATCH} did not deliver {count} acknowledged writes to the API").into()
@@ -111,31 +113,35 @@ impl Threshold<'_> {
         }
     }
 
-    /// The number of the client that was worst off.
+    /// Returns the metric of the worst-affected client.
     fn worst(&self, measure: impl Fn(&Client<'_>) -> Option<Metric>) -> Option<Metric> {
         self.clients()
             .iter()
             .rev()
             .filter_map(|client| {
-                let mut number = measure(client)?;
+                let mut metric = measure(client)?;
                 if let (Some(violation), Some(client)) =
-                    (&mut number.violation, client.traffic.client())
+                    (&mut metric.violation, client.traffic.client())
                 {
                     violation
                         .symptom
                         .subjects
                         .extend(app::symptom_of(&client).subjects);
                 }
-                Some(number)
+                Some(metric)
             })
             .max_by(|one, other| one.measurement.value.total_cmp(&other.measurement.value))
     }
 
-    /// What was found when the writes were read back after the steps.
+    /// Returns the audit that read the writes back after the steps, if it covers all of them.
     pub(super) fn audit(&self, on: &Traffic) -> Option<&WritesAudit> {
         let audit = self.history.audit(on.application())?;
-        // Only the writer of the API has stopped by then.
-        let written = on.requests(self.history).iter().filter(|it| it.ok).count();
+        // Only the API writer has stopped by then, so only its count can be compared.
+        let written = on
+            .requests(self.history)
+            .iter()
+            .filter(|write| write.ok)
+            .count();
         (audit.at >= self.window.to && audit.acknowledged >= written.max(1)).then_some(audit)
     }
 
@@ -144,14 +150,14 @@ impl Threshold<'_> {
         let (name, what) = match on {
             Traffic::Api => (
                 "longest outage",
-                "the API did not answer through the balancer".to_owned(),
+                "the API was unreachable through the load balancer".to_owned(),
             ),
             Traffic::Writes => (
                 "longest pause",
                 "no write to the API was acknowledged".to_owned(),
             ),
             Traffic::App(App::Client(..)) => ("longest pause", format!("{on} could not write")),
-            _ => ("longest outage", format!("{on} did not work")),
+            _ => ("longest outage", format!("{on} was unavailable")),
         };
         let outages = Outage::across(
             &client.excluded,
@@ -162,12 +168,12 @@ impl Threshold<'_> {
         let (outage, measurement) = client.longest(outages, name, bound);
         Metric::new(measurement, |amount| {
             let why = between(client.requests, outage.start, self.window.to)
-                .rfind(|it| !it.ok && it.sent <= outage.end)
-                .map_or("the requests hung".to_owned(), |it| {
-                    format!("last error: {}", it.why())
+                .rfind(|request| !request.ok && request.sent <= outage.end)
+                .map_or("the requests hung".to_owned(), |request| {
+                    format!("last error: {}", request.why())
                 });
             let mut message = format!(
-                "{what} for {amount} (limit {}); {why}",
+                "{what} for {amount} (threshold {}); {why}",
                 format_duration(bound)
             );
             let during = between(client.requests, outage.start, self.window.to)
@@ -186,7 +192,7 @@ impl Threshold<'_> {
     }
 
     fn gap(&self, writer: &Client<'_>, bound: Duration, checked: Moment) -> Metric {
-        // Look back far enough for a gap of the limit's length, which may be reported late.
+        // Look back far enough to find a gap as long as the threshold, even if it is reported late.
         let excluded = writer.excluded.duration_within(self.window.from..checked);
         let recent = bound + TOLERANCE + excluded;
         let from = self.window.from.max(checked - recent);
@@ -204,9 +210,10 @@ impl Threshold<'_> {
         let error = self.history.stream.error.as_deref();
         Metric::new(measurement, |amount| Violation {
             message: format!(
-                "the watch through the balancer delivered nothing for {amount} (limit {}); last error: {}",
+                "the watch through the load balancer delivered nothing for {amount} (threshold \
+                 {}); last error: {}",
                 format_duration(bound),
-                error.unwrap_or("it was connected, but delivered nothing")
+                error.unwrap_or("none, the watch stayed connected")
             ),
             began: Some(gap.start),
             ..Violation::default()
@@ -215,15 +222,15 @@ impl Threshold<'_> {
 
     fn error_rate(&self, client: &Client<'_>, bound: Percentage) -> Option<Metric> {
         let all = Some(client.counted().count()).filter(|all| *all >= MIN_REQUESTS)?;
-        let failures = client.counted().filter(|it| !it.ok);
+        let failures = client.counted().filter(|request| !request.ok);
         let failed = failures.clone().count();
-        let share = 100.0 * failed as f64 / all as f64;
+        let percent = 100.0 * failed as f64 / all as f64;
         Some(Metric::new(
-            measurement("failed requests", Unit::Percent, share, bound.0),
+            measurement("failed requests", Unit::Percent, percent, bound.0),
             |amount| {
                 let (what, details) = match &client.traffic {
                     Traffic::App(app) => (
-                        format!("attempts to use {app}"),
+                        format!("requests to {app}"),
                         format!(
                             "last error: {}",
                             failures.clone().next_back().map_or("none", Request::why)
@@ -236,10 +243,11 @@ impl Threshold<'_> {
                 };
                 Violation {
                     message: format!(
-                        "{amount} of the {what} failed (limit {bound}): {failed} of {all}; {details}"
+                        "{amount} of the {what} failed (threshold {bound}): {failed} of {all}; \
+                         {details}"
                     ),
                     symptom: failed_servers(failures.clone()),
-                    began: failures.map(|it| it.sent).reduce(Moment::min),
+                    began: failures.map(|request| request.sent).reduce(Moment::min),
                 }
             },
         ))
@@ -247,7 +255,7 @@ impl Threshold<'_> {
 }
 
 impl Client<'_> {
-    /// The outage with the most time that counts, and its measurement.
+    /// Returns the longest outage, not counting excluded time, and its measurement.
     fn longest(
         &self,
         outages: impl IntoIterator<Item = Outage>,
@@ -256,7 +264,7 @@ impl Client<'_> {
     ) -> (Outage, Measurement) {
         let (outage, duration) = outages
             .into_iter()
-            .map(|it| (it, self.counted_time(it.start..it.end)))
+            .map(|outage| (outage, self.counted_time(outage.start..outage.end)))
             .max_by_key(|(_, duration)| *duration)
             .unwrap_or_default();
         let measurement = Measurement {
@@ -272,7 +280,7 @@ impl Client<'_> {
     }
 }
 
-/// The machines whose API servers were reached by the failed ones of these requests.
+/// Returns the machines whose API servers received the failed requests.
 fn failed_servers<'a>(requests: impl Iterator<Item = &'a Request>) -> Symptom {
     let failed = requests.filter(|request| !request.ok);
     failed
@@ -282,7 +290,7 @@ fn failed_servers<'a>(requests: impl Iterator<Item = &'a Request>) -> Symptom {
 }
 
 fn latency(client: &Client<'_>, bound: Duration) -> Option<Metric> {
-    let successes = client.counted().filter(|it| it.ok);
+    let successes = client.counted().filter(|request| request.ok);
     let mut latencies: Vec<_> = successes.clone().map(Request::latency).collect();
     if latencies.len() < MIN_REQUESTS {
         return None;
@@ -298,25 +306,27 @@ fn latency(client: &Client<'_>, bound: Duration) -> Option<Metric> {
         measurement("p99", Unit::Latency, seconds::of(p99), seconds::of(bound)),
         |amount| Violation {
             message: format!(
-                "the p99 latency of {} was {amount} (limit {})",
+                "the p99 latency of {} was {amount} (threshold {})",
                 client.traffic,
                 format_duration(bound)
             ),
             began: successes
-                .filter(|it| it.latency() >= bound)
-                .map(|it| it.sent)
+                .filter(|request| request.latency() >= bound)
+                .map(|request| request.sent)
                 .reduce(Moment::min),
             ..Violation::default()
         },
     ))
 }
 
-/// The latency of a write, and of those that were due while it was under way. Otherwise, a long freeze
-/// would be one slow write. This is known as coordinated omission.
+/// Returns the latency of a write, followed by the latencies of the writes that it delayed. This
+/// corrects for coordinated omission: a long freeze would otherwise count as one slow write.
 fn with_waiting_writes(latency: Duration) -> impl Iterator<Item = Duration> {
     let interval = WRITE_INTERVAL * slowness();
-    std::iter::successors(Some(latency), move |it| {
-        it.checked_sub(interval).filter(|it| *it >= interval)
+    std::iter::successors(Some(latency), move |previous| {
+        previous
+            .checked_sub(interval)
+            .filter(|next| *next >= interval)
     })
 }
 
@@ -327,8 +337,12 @@ fn lost(audit: &WritesAudit) -> Metric {
         wrong as u64,
         &format!("of {} {what}", audit.acknowledged),
         |_| Violation {
-            message: writes::wrong(audit).unwrap_or_default(),
-            began: audit.losses.iter().map(|it| it.start).reduce(Moment::min),
+            message: writes::describe_anomalies(audit).unwrap_or_default(),
+            began: audit
+                .losses
+                .iter()
+                .map(|loss| loss.start)
+                .reduce(Moment::min),
             ..Violation::default()
         },
     )
@@ -337,7 +351,7 @@ fn lost(audit: &WritesAudit) -> Metric {
 fn repeated(audit: &WritesAudit) -> Metric {
     Metric::count(audit.repeated as u64, "repeated", |count| {
         format!(
-            "{} has stored {count} of the writes more than once ({})",
+            "{} stored {count} of the writes more than once ({})",
             audit.subject(),
             audit.repeated_examples.join(", ")
         )
@@ -349,7 +363,7 @@ fn rejected_present(audit: &WritesAudit) -> Metric {
     Metric::count(audit.rejected_present as u64, "stored", |count| {
         let examples = audit.rejected_examples.join(", ");
         format!(
-            "{} has stored {count} of the writes that it has refused ({examples})",
+            "{} stored {count} of the writes that it refused ({examples})",
             audit.subject()
         )
         .into()
@@ -361,10 +375,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_write_counts_for_those_that_were_due_meanwhile() {
+    fn with_waiting_writes_corrects_coordinated_omission() {
         let of = |millis| {
             Vec::from_iter(
-                with_waiting_writes(Duration::from_millis(millis)).map(|it| it.as_millis()),
+                with_waiting_writes(Duration::from_millis(millis))
+                    .map(|latency| latency.as_millis()),
             )
         };
         assert_eq!(of(10), [10]);

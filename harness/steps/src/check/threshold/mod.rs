@@ -1,6 +1,9 @@
-//! Judges a limit in two parts: `metric` measures its one number, and `coverage` says whether a
-//! violation could have gone unnoticed. This file says which clients and which times count.
-//! `consistency` has both parts for stale reads and for two primaries.
+//! Evaluates thresholds such as `outage-below`. This module determines which clients and periods
+//! apply, and its submodules do the rest:
+//!
+//! - `metric` computes the value that is compared with the threshold.
+//! - `coverage` decides whether there were enough observations to rule out a violation.
+//! - `consistency` does both for `staleness-below` and `one-primary`.
 
 mod consistency;
 mod coverage;
@@ -16,26 +19,26 @@ use quorate_model::{Cluster, Moment};
 
 use super::invariant::{Always, Invariant, Traffic};
 
-/// A share or a percentile needs this many requests.
+/// The minimum number of requests for an error rate or a latency percentile.
 const MIN_REQUESTS: usize = 40;
 
-/// A limit with all that it is judged by.
+/// A threshold together with the data needed to evaluate it.
 #[derive(Clone, Copy)]
 pub struct Threshold<'a> {
     /// The invariant, with its exceptions.
     pub always: &'a Always,
-    /// The cluster.
+    /// The cluster under test.
     pub cluster: &'a Cluster,
-    /// What was observed.
+    /// The recorded observations.
     pub history: &'a History,
-    /// The time that counts.
+    /// The period to evaluate.
     pub window: Window,
 }
 
-/// One client of a limit.
+/// One client measured by a threshold.
 struct Client<'a> {
     traffic: Traffic,
-    /// All of its requests, in the order in which they ended.
+    /// All of the client's requests, in order of completion.
     requests: &'a [Request],
     excluded: Periods,
     window: Window,
@@ -48,7 +51,10 @@ impl<'a> Threshold<'a> {
             let reasons = self.exclusions_of(&traffic);
             clients.push(Client {
                 requests: traffic.requests(self.history),
-                excluded: reasons.iter().flat_map(|(_, it)| it.iter()).collect(),
+                excluded: reasons
+                    .iter()
+                    .flat_map(|(_, periods)| periods.iter())
+                    .collect(),
                 window: self.window,
                 traffic,
             });
@@ -56,7 +62,7 @@ impl<'a> Threshold<'a> {
         clients
     }
 
-    /// The times that do not count for a client, by their reason.
+    /// Returns the periods that are excluded for a client, each with its reason.
     fn exclusions_of(&self, client: &Traffic) -> Vec<(String, Periods)> {
         let first_success = Request::first_answered(client.requests(self.history));
         let mut reasons = self.exceptions(client.machine(), first_success);
@@ -71,10 +77,10 @@ impl<'a> Threshold<'a> {
         first_success: Option<Moment>,
     ) -> Vec<(String, Periods)> {
         let all = self.always.except.iter();
-        all.map(|it| {
+        all.map(|exception| {
             (
-                it.why(),
-                it.periods(machine, first_success, self.cluster, self.history),
+                exception.why(),
+                exception.periods(machine, first_success, self.cluster, self.history),
             )
         })
         .collect()
@@ -83,21 +89,24 @@ impl<'a> Threshold<'a> {
     fn off(&self, client: &Traffic) -> Periods {
         client
             .machine()
-            .map(|it| self.history.off(it))
+            .map(|machine| self.history.off(machine))
             .unwrap_or_default()
     }
 
-    /// When all clients of an application were off. A limit on their pauses has no evidence then.
+    /// Returns the periods in which all clients of an application were off. They are not excluded
+    /// automatically, because nothing was observed that could rule out an outage.
     fn all_clients_offline(&self) -> Periods {
         let Invariant::OutageBelow(all @ Traffic::Clients(..), _) = &self.always.invariant else {
             return Periods::default();
         };
-        all.clients().iter().fold(Periods::always(), |times, it| {
-            times.intersection(&self.off(it))
-        })
+        all.clients()
+            .iter()
+            .fold(Periods::always(), |times, client| {
+                times.intersection(&self.off(client))
+            })
     }
 
-    /// What was left out, for the report.
+    /// Returns the excluded time by machine and reason, for the report.
     pub fn excluded(&self) -> Vec<Exclusion> {
         let invariant = &self.always.invariant;
         let mut clients = invariant.clients();
@@ -106,14 +115,16 @@ impl<'a> Threshold<'a> {
         clients.retain(|client| machines.insert(client.machine().map(str::to_owned)));
         let places: Vec<_> = match invariant {
             Invariant::NoneCrashed(_) => {
-                let nodes = self.cluster.nodes().map(|it| Some(it.name.as_str()));
-                nodes.map(|it| (it, self.exceptions(it, None))).collect()
+                let nodes = self.cluster.nodes().map(|node| Some(node.name.as_str()));
+                nodes
+                    .map(|node| (node, self.exceptions(node, None)))
+                    .collect()
             }
-            // Every write counts.
+            // Exceptions do not apply to guarantees about individual writes.
             _ if invariant.is_about_each_write() => Vec::new(),
             _ => clients
                 .iter()
-                .map(|it| (it.machine(), self.exclusions_of(it)))
+                .map(|client| (client.machine(), self.exclusions_of(client)))
                 .collect(),
         };
         let mut all = Vec::new();
@@ -124,34 +135,36 @@ impl<'a> Threshold<'a> {
                 duration: periods.duration_within(self.window.from..self.window.to),
             }));
         }
-        all.retain(|it| !it.duration.is_zero());
+        all.retain(|exclusion| !exclusion.duration.is_zero());
         all
     }
 }
 
 impl Client<'_> {
-    /// Its requests that count.
+    /// Returns the requests that are inside the window and not excluded.
     fn counted(&self) -> impl DoubleEndedIterator<Item = &Request> + Clone {
         between(self.requests, self.window.from, self.window.to)
-            .filter(|it| !self.excluded.overlaps(it.sent, it.done))
+            .filter(|request| !self.excluded.overlaps(request.sent, request.done))
     }
 
-    /// How much of a period counts.
+    /// Returns the length of `period`, minus the excluded time.
     fn counted_time(&self, period: Range<Moment>) -> Duration {
         (period.end - period.start).saturating_sub(self.excluded.duration_within(period))
     }
 
-    /// When its last success up to this time came, or else when the window begins.
+    /// Returns the time of the last success up to `at`, or the start of the window.
     fn success_before(&self, at: Moment) -> Moment {
-        let earlier = &self.requests[..self.requests.partition_point(|it| it.done <= at)];
-        let success = earlier.iter().rfind(|it| it.ok);
-        success.map_or(self.window.from, |it| it.done.max(self.window.from))
+        let earlier = &self.requests[..self.requests.partition_point(|request| request.done <= at)];
+        let success = earlier.iter().rfind(|request| request.ok);
+        success.map_or(self.window.from, |request| {
+            request.done.max(self.window.from)
+        })
     }
 
-    /// When its first success after this time came, or else when the window ends.
+    /// Returns the time of the first success after `at`, or the end of the window.
     fn success_after(&self, at: Moment) -> Moment {
-        let later = &self.requests[self.requests.partition_point(|it| it.done <= at)..];
-        let success = later.iter().find(|it| it.ok);
-        success.map_or(self.window.to, |it| it.done.min(self.window.to))
+        let later = &self.requests[self.requests.partition_point(|request| request.done <= at)..];
+        let success = later.iter().find(|request| request.ok);
+        success.map_or(self.window.to, |request| request.done.min(self.window.to))
     }
 }

@@ -1,4 +1,4 @@
-//! Each case is a list of what happens to one application, at one event per second.
+//! Table-driven tests. Each case lists the events of one application, one second apart.
 
 use quorate_model::FaultAction;
 use quorate_model::event::{EventKind, RestartPolicy};
@@ -7,7 +7,8 @@ use super::*;
 use crate::check::tests::history_builder::{HistoryBuilder, cluster};
 use crate::fault::testing::action;
 
-/// The digit in the name of a pod is that of its master. `a1'` is a new pod with the name `a1`.
+/// Builds a pod. The digit in its name selects the master, and `a1'` is a replacement that reuses
+/// the name `a1`.
 fn pod(uid: &str, state: &str) -> Pod {
     let name = uid.trim_end_matches('\'');
     let phase = match state {
@@ -33,18 +34,18 @@ fn pod(uid: &str, state: &str) -> Pod {
     }
 }
 
-fn pause(story: HistoryBuilder, at: f64, pod: Pod) -> HistoryBuilder {
+fn pause(builder: HistoryBuilder, at: f64, pod: Pod) -> HistoryBuilder {
     let pause = action("pause: { pods: app=db }");
     let machine = pod.node.unwrap();
     let pods = [(pod.pod, pod.uid)].into();
-    story
+    builder
         .fault(at, at, pause, &machine)
         .add(at, EventKind::PodsHit { machine, pods })
 }
 
-fn on_other_masters(story: HistoryBuilder, at: f64, verb: &FaultAction) -> HistoryBuilder {
-    let story = story.fault(at, at, verb.clone(), "master2");
-    story.fault(at, at, verb.clone(), "master3")
+fn on_other_masters(builder: HistoryBuilder, at: f64, verb: &FaultAction) -> HistoryBuilder {
+    let builder = builder.fault(at, at, verb.clone(), "master2");
+    builder.fault(at, at, verb.clone(), "master3")
 }
 
 fn from_master1() -> FaultAction {
@@ -52,7 +53,7 @@ fn from_master1() -> FaultAction {
 }
 
 fn history(events: &str) -> History {
-    let mut story = HistoryBuilder::default();
+    let mut builder = HistoryBuilder::default();
     let mut at = 0.0;
     for event in events.split(", ") {
         at += 1.0;
@@ -63,27 +64,27 @@ fn history(events: &str) -> History {
                     pods_on: vec![machine.to_owned()],
                     halts: false,
                 };
-                story = story.add(at, began);
+                builder = builder.add(at, began);
             }
-            ("injected", _) => story = story.add(at, EventKind::InjectionEnded),
-            ("kill", machine) => story = story.fault(at, at, action("kill"), machine),
-            ("start", machine) => story = story.fault(at, at, action("start"), machine),
-            ("cut-off", _) => story = on_other_masters(story, at, &from_master1()),
-            ("restore", _) => story = on_other_masters(story, at, &action("restore")),
-            ("pause", name) => story = pause(story, at, pod(name, "ready")),
+            ("injected", _) => builder = builder.add(at, EventKind::InjectionEnded),
+            ("kill", machine) => builder = builder.fault(at, at, action("kill"), machine),
+            ("start", machine) => builder = builder.fault(at, at, action("start"), machine),
+            ("cut-off", _) => builder = on_other_masters(builder, at, &from_master1()),
+            ("restore", _) => builder = on_other_masters(builder, at, &action("restore")),
+            ("pause", name) => builder = pause(builder, at, pod(name, "ready")),
             ("scale", replicas) => {
                 let owner = "app".to_owned();
                 let replicas = replicas.parse().unwrap();
-                story = story.add(at, EventKind::Scale { owner, replicas });
+                builder = builder.add(at, EventKind::Scale { owner, replicas });
             }
-            (name, state) => story = story.add(at, EventKind::Pod(pod(name, state))),
+            (name, state) => builder = builder.add(at, EventKind::Pod(pod(name, state))),
         }
     }
-    story.0
+    builder.0
 }
 
-/// Each line of `cases` has the expected result, a colon, and the events that happen to a healthy
-/// application with two replicas.
+/// Runs each line of `cases`, which has the form `works|fails: EVENT, ...`. The events apply to a
+/// healthy application with two replicas.
 fn assert_results(cases: &str) {
     let cluster = cluster();
     for case in cases.trim().lines() {
@@ -99,7 +100,7 @@ fn assert_results(cases: &str) {
 }
 
 #[test]
-fn a_controller_needs_its_declared_replicas() {
+fn evaluate_requires_declared_replicas() {
     assert_results(
         "
         fails: a1 unready
@@ -119,7 +120,7 @@ fn a_controller_needs_its_declared_replicas() {
 }
 
 #[test]
-fn an_active_fault_excuses_the_replicas_that_it_has_hit() {
+fn evaluate_excludes_replicas_affected_by_active_faults() {
     assert_results(
         "
         works: kill master1, a1 unready
@@ -144,7 +145,7 @@ fn an_active_fault_excuses_the_replicas_that_it_has_hit() {
 }
 
 #[test]
-fn a_pod_from_before_a_reboot_is_not_ready_whatever_the_api_says() {
+fn evaluate_ignores_readiness_from_before_a_reboot() {
     let scale = EventKind::Scale {
         owner: "sh-cgi".to_owned(),
         replicas: 3,
