@@ -1,13 +1,16 @@
-//! Turns machines into a Kubernetes cluster. It knows nothing about scenarios.
+//! Provisions a Kubernetes cluster on running machines. This crate is independent of scenarios.
 //!
-//! [`topology`] plans a cluster and its [`recipe`], and [`provision`] lists the steps that build it.
-//! [`kubeadm`] and [`balancer`] render the user's own files. [`registry`] serves container images.
+//! - [`topology`] parses a topology file into a planned cluster and its [`recipe`].
+//! - [`provision`] lists the steps that build the cluster, and [`provisioner`] executes them.
+//! - [`kubeadm`] and [`balancer`] generate configuration from the user's patches and templates.
+//! - [`registry`] serves container images to the machines.
 //!
-//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
+//! This crate is internal to Quorate and has no stable API. To write tests, use the `quorate`
+//! crate.
 
 #![allow(
     rustdoc::private_intra_doc_links,
-    reason = "maintainers read it with `--document-private-items`"
+    reason = "these docs are built with `--document-private-items`"
 )]
 
 pub mod balancer;

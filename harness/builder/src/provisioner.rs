@@ -1,5 +1,5 @@
-//! Runs the steps of provisioning with a time limit, records them, and keeps their scripts and
-//! files as evidence.
+//! Executes provisioning steps with a timeout, records their progress, and saves their scripts and
+//! configuration files as artifacts. The steps themselves are in [`crate::provision`].
 
 use std::fs::File;
 use std::io::Write;
@@ -22,44 +22,44 @@ use tokio_util::sync::CancellationToken;
 use crate::balancer::Balancer;
 use crate::recipe::Recipe;
 
-/// Everything that the steps need.
+/// The state shared by all provisioning steps.
 #[derive(Debug)]
 pub struct Provisioner {
     /// The cluster to build.
     pub cluster: Cluster,
-    /// What is installed on them.
+    /// The software and settings to install.
     pub recipe: Recipe,
-    /// The configuration of the balancer.
+    /// The rendered load balancer configuration.
     pub balancer: Balancer,
-    /// Its machines.
+    /// SSH connections and power control for the machines.
     pub fleet: Arc<Fleet>,
-    /// Whether the machines are containers, which share the kernel of this host.
+    /// Whether the machines are containers, which share the host's kernel.
     pub in_containers: bool,
-    /// The software for the machines.
+    /// The node image that the machines boot from.
     pub image: NodeImage,
-    /// The directory for the credentials of the cluster.
+    /// Stores the cluster's credentials and creates API clients.
     pub access: Access,
-    /// What machines need to join the cluster.
+    /// The secrets that nodes need to join the cluster.
     pub secrets: Secrets,
-    /// Records the progress.
+    /// Records progress events.
     pub recorder: Recorder,
-    /// Stops the work when the run is interrupted.
+    /// Cancels provisioning when the run is interrupted.
     pub cancel: CancellationToken,
     /// The run's directory.
     pub directory: PathBuf,
 }
 
-/// The secrets that the machines share to form a cluster.
+/// The secrets that `kubeadm init` and `kubeadm join` share.
 #[derive(Debug)]
 pub struct Secrets {
-    /// A bootstrap token of kubeadm: six characters, a dot, and sixteen characters.
+    /// The kubeadm bootstrap token: six characters, a dot, and sixteen characters.
     pub(super) token: String,
-    /// The key for the uploaded certificates: 32 bytes in hexadecimal.
+    /// The key that encrypts the uploaded control plane certificates: 32 hex-encoded bytes.
     pub(super) certificate_key: String,
 }
 
 impl Secrets {
-    /// New secrets for one cluster.
+    /// Generates secrets for one cluster, and registers them for masking in all output.
     pub fn random() -> Self {
         const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyz0123456789";
         let token = format!("{}.{}", random(LETTERS, 6), random(LETTERS, 16));
@@ -73,11 +73,11 @@ impl Secrets {
     }
 }
 
-/// The result of a step, or of a part of it.
+/// The result of a provisioning operation.
 pub(super) type Result<T = ()> = std::result::Result<T, Error>;
 
 impl Provisioner {
-    /// The master that initializes the cluster.
+    /// Returns the master that runs `kubeadm init`.
     pub(super) fn first_master(&self) -> &Machine {
         self.cluster
             .masters()
@@ -85,7 +85,7 @@ impl Provisioner {
             .expect("a valid topology has a master")
     }
 
-    /// The address of the API for clients.
+    /// Returns the control plane endpoint that nodes connect to.
     pub(super) fn api_address(&self) -> SocketAddrV4 {
         if self.cluster.has_local_balancers() {
             return SocketAddrV4::new(Ipv4Addr::LOCALHOST, API_PORT);
@@ -99,54 +99,56 @@ impl Provisioner {
         SocketAddrV4::new(self.cluster.virtual_ip.unwrap_or(balancer.ip), port)
     }
 
-    /// Runs a step, and records its start and its end.
+    /// Runs `work` as a recorded step. `timeout` is extended on slow hosts.
+    ///
+    /// `title` must be an imperative phrase, because errors read "cannot TITLE on MACHINE".
     pub(super) async fn step<T, F: Future<Output = Result<T>>>(
         &self,
         title: &str,
         machine: Option<&Machine>,
-        deadline: Duration,
+        timeout: Duration,
         work: impl FnOnce(Arc<Span>) -> F,
     ) -> Result<T> {
         let of = machine.map_or(SpanOf::Nothing, |machine| {
             SpanOf::Machine(machine.name.to_string())
         });
-        self.step_of(title, of, deadline, work).await
+        self.step_of(title, of, timeout, work).await
     }
 
-    /// The same for a step that belongs to any part of the run.
+    /// Like [`Self::step`], but attributes the step to any [`SpanOf`] instead of a machine.
     pub(super) async fn step_of<T, F: Future<Output = Result<T>>>(
         &self,
         title: &str,
         of: SpanOf,
-        deadline: Duration,
+        timeout: Duration,
         work: impl FnOnce(Arc<Span>) -> F,
     ) -> Result<T> {
         let place = match &of {
             SpanOf::Machine(machine) => format!(" on {machine}"),
             _ => String::new(),
         };
-        let deadline = self.fleet.timeout(deadline);
+        let timeout = self.fleet.timeout(timeout);
         let span = Arc::new(
             self.recorder
                 .span_about(Phase::BringUp, title.to_owned(), of),
         );
-        let bounded = tokio::time::timeout(deadline, work(Arc::clone(&span)));
-        let ended = match self.cancel.run_until_cancelled(bounded).await {
-            Some(ended) => ended.unwrap_or_else(|_| Err(span.overdue(deadline).into())),
+        let bounded = tokio::time::timeout(timeout, work(Arc::clone(&span)));
+        let result = match self.cancel.run_until_cancelled(bounded).await {
+            Some(result) => result.unwrap_or_else(|_| Err(span.overdue(timeout).into())),
             None => Err("interrupted".into()),
         };
-        let verdict = match &ended {
+        let verdict = match &result {
             Ok(_) => Verdict::Passed,
             Err(_) if self.cancel.is_cancelled() => Verdict::Interrupted,
             Err(_) => Verdict::Error,
         };
-        span.end(verdict, ended.as_ref().err().map(ToString::to_string));
+        span.end(verdict, result.as_ref().err().map(ToString::to_string));
 
-        ended.map_err(|error| format!("cannot {title}{place}: {error}").into())
+        result.map_err(|error| format!("cannot {title}{place}: {error}").into())
     }
 
-    /// Runs a script on a machine, and returns its output, which also goes to
-    /// `logs/MACHINE/NAME.log` in the run's directory.
+    /// Runs a script on a machine and returns its stdout. The output is also logged to
+    /// `logs/MACHINE/NAME.log` in the run directory.
     pub(super) async fn script(
         &self,
         machine: &Machine,
@@ -154,7 +156,7 @@ impl Provisioner {
         script: &str,
         args: &[&str],
     ) -> Result<String> {
-        self.keep(machine, &format!("{name}.sh"), script)?;
+        self.save_artifact(machine, &format!("{name}.sh"), script)?;
         self.logged(
             machine,
             name,
@@ -173,7 +175,7 @@ impl Provisioner {
             .stdout)
     }
 
-    /// Writes a file on a machine, and keeps a copy as evidence.
+    /// Writes a file on a machine, and saves a copy as an artifact.
     pub(super) async fn upload(
         &self,
         machine: &Machine,
@@ -182,11 +184,11 @@ impl Provisioner {
         content: &str,
     ) -> Result {
         let name = path.rsplit('/').next().unwrap_or(path);
-        self.keep(machine, name, content)?;
+        self.save_artifact(machine, name, content)?;
         self.write(machine, path, mode, content).await
     }
 
-    /// Writes a file on a machine without keeping a copy as evidence, for example a key.
+    /// Writes a file on a machine without saving a copy. Use this for keys and other secrets.
     pub(super) async fn write(
         &self,
         machine: &Machine,
@@ -210,7 +212,7 @@ impl Provisioner {
         Ok(())
     }
 
-    /// Runs a command of a step, whose deadline also ends the command.
+    /// Runs a command and logs its output. Only the enclosing step's timeout applies.
     pub(super) async fn logged(
         &self,
         machine: &Machine,
@@ -226,9 +228,9 @@ impl Provisioner {
         Ok(command.log(self.directory.join(log)).output().await?.stdout)
     }
 
-    /// Keeps a copy of a file without the secrets: people share evidence, perhaps while the cluster
-    /// is still running.
-    fn keep(&self, machine: &Machine, name: &str, content: &str) -> Result {
+    /// Saves a file as an artifact. Secrets are masked, because artifacts may be shared while the
+    /// cluster is still running.
+    fn save_artifact(&self, machine: &Machine, name: &str, content: &str) -> Result {
         let relative = format!("rendered/{}/{name}", machine.name);
         let content = secret::mask(content);
         self.recorder
@@ -237,7 +239,7 @@ impl Provisioner {
     }
 }
 
-/// Writes a file on this host that only its owner can read.
+/// Writes a file on the host with mode 0600, creating its parent directories.
 pub(super) fn save(path: &Path, content: &str) -> Result {
     let write = || {
         std::fs::create_dir_all(path.parent().unwrap_or(path))?;
@@ -276,14 +278,16 @@ mod tests {
     use crate::testing;
 
     #[test]
-    fn evidence_contains_configuration_files_without_secrets() {
+    fn save_artifact_masks_secrets() {
         let directory = tempfile::tempdir().unwrap();
         let mut provisioner = testing::provisioner("stacked-3", "1.31.0");
         provisioner.directory = directory.path().to_owned();
         let mut recorded = provisioner.recorder.follow();
         let machine = provisioner.cluster.masters().next().unwrap();
         let config = config::init(&provisioner, machine, "systemd").unwrap();
-        provisioner.keep(machine, "kubeadm.yaml", &config).unwrap();
+        provisioner
+            .save_artifact(machine, "kubeadm.yaml", &config)
+            .unwrap();
         let kept = std::fs::read_to_string(directory.path().join("rendered/master1/kubeadm.yaml"))
             .unwrap();
         assert!(

@@ -1,4 +1,4 @@
-//! A provisioner for tests that render files without machines.
+//! Fixtures for unit tests that render configuration without starting machines.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,27 +19,28 @@ use crate::provisioner::{Provisioner, Secrets};
 use crate::recipe::Recipe;
 use crate::topology::LoadOptions;
 
-/// A shipped topology.
+/// Loads a built-in topology.
 pub(super) fn cluster(name: &str) -> Cluster {
     let file = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join(format!("../../scenarios/topologies/{name}.yaml"));
     load_topology(Some(&file), &LoadOptions::default()).expect("the shipped topology is valid")
 }
 
-/// A provisioner with the kubeadm file of the tests on real machines.
+/// Like [`provisioner`], with the kubeadm patches that the real-cluster tests use.
 pub(super) fn with_settings(name: &str, version: &str) -> Provisioner {
     let file =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/kubeadm/topology.yaml");
-    let own = load_topology(Some(&file), &LoadOptions::default()).expect("the fixture is valid");
+    let patched =
+        load_topology(Some(&file), &LoadOptions::default()).expect("the fixture is valid");
     let mut provisioner = provisioner(name, version);
-    provisioner.recipe.kubernetes = Recipe::of(&own)
-        .expect("Quorate builds it")
+    provisioner.recipe.kubernetes = Recipe::of(&patched)
+        .expect("a topology has a recipe")
         .kubernetes
         .clone();
     provisioner
 }
 
-/// A provisioner for containers, with fixed secrets.
+/// Creates a provisioner for the Docker provider, with fixed secrets.
 pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
     let cluster = cluster(name);
     let recorder = Recorder::unwritten();
@@ -54,7 +55,7 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
     let machines = BuiltMachines::new(docker, site);
     let fleet = machines.fleet(&cluster, "/the-sockets".into(), recorder.clone());
     let binaries = |version: &str| Binaries {
-        version: version.parse().expect("the test names a version"),
+        version: version.parse().expect("the version is valid"),
         source: "a test".into(),
         directory: None,
         sha256: BTreeMap::new(),
@@ -70,7 +71,9 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
         crictl: None,
         calico: None,
     };
-    let recipe = Recipe::of(&cluster).expect("Quorate builds it").clone();
+    let recipe = Recipe::of(&cluster)
+        .expect("a topology has a recipe")
+        .clone();
     Provisioner {
         balancer: Balancer::of(&cluster, &recipe.load_balancer)
             .expect("the built-in configuration is valid"),

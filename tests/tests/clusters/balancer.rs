@@ -61,7 +61,7 @@ fn kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_it
     let strict = bench.run_on(&scenario, &cluster).finish();
     strict
         .assert(Verdict::Failed)
-        .assert_reason(&["(limit 8s)"])
+        .assert_reason(&["(threshold 8s)"])
         .assert_cause("stop-service kube-apiserver");
     bench.down();
 }
@@ -109,7 +109,7 @@ fn keepalived_checks_its_file_and_the_error_names_the_users_line(bench: Bench) {
 fn a_script_that_needs_another_host_breaks_the_run(bench: Bench) {
     two_balancers(&bench, "foreign-host.conf")
         .assert(Verdict::Error)
-        .assert_reason(&["fails although nothing is broken", "theirs.invalid"])
+        .assert_reason(&["fails before any fault was injected", "theirs.invalid"])
         .assert_clean(&bench);
 }
 

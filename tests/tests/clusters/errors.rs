@@ -53,7 +53,7 @@ fn without_vagrant_the_fix_is_to_install_it(bench: Bench) {
 fn haproxy_errors_in_a_template_are_shown(bench: Bench) {
     let run = bench.run(&fixture("haproxy-refuses.yaml"), &[]);
     let reason = [
-        "start the balancer on balancer",
+        "start the load balancer on balancer",
         "haproxy-refuses.cfg:6",
         "unknown keyword 'balanced'",
     ];

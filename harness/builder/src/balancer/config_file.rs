@@ -1,4 +1,4 @@
-//! A rendered template, and the mapping from its lines back to the template's.
+//! A rendered configuration file, with a mapping from its lines back to the template.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ impl ConfigFile {
         })
     }
 
-    /// An error in the rendered line with this zero-based index, located in the template.
+    /// Creates an error for the rendered line at zero-based `index`, positioned in the template.
     pub(super) fn error(&self, index: usize, problem: Problem) -> TemplateError {
         let index = self.template_line(index).unwrap_or(0);
         TemplateError::at_line(&self.template, index, problem)

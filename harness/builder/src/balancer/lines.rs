@@ -1,11 +1,15 @@
-//! Keyword searches in configuration files. They know only words and comments, not the grammar of
-//! HAProxy, nginx or keepalived.
+//! Keyword searches in load balancer configuration files. These functions recognize only words and
+//! comments, not the full grammar of HAProxy, nginx or keepalived.
 
 /// Removes a `#` comment and the surrounding whitespace from a line.
 pub(super) fn without_comment(line: &str) -> &str {
     let line = line.trim();
-    let starts_word = |at: &usize| *at == 0 || line[..*at].ends_with(char::is_whitespace);
-    let comment = line.match_indices('#').map(|(at, _)| at).find(starts_word);
+    let starts_word =
+        |offset: &usize| *offset == 0 || line[..*offset].ends_with(char::is_whitespace);
+    let comment = line
+        .match_indices('#')
+        .map(|(offset, _)| offset)
+        .find(starts_word);
     line[..comment.unwrap_or(line.len())].trim_end()
 }
 
@@ -37,8 +41,8 @@ pub(crate) fn script_paths(text: &str) -> impl Iterator<Item = (usize, &str)> {
     })
 }
 
-/// Whether a proxy deliberately keeps a client on one server: because the others are backups, or
-/// through source affinity.
+/// Returns whether a proxy deliberately keeps each client on one server, for example through backup
+/// servers or source affinity.
 pub(super) fn prefers_one_server(text: &str) -> bool {
     directives(text).any(|(_, line)| {
         let words = words(line);

@@ -1,5 +1,5 @@
-//! Rejects files that the real program would accept, or reject only after the machines have booted,
-//! but that cannot produce a meaningful test.
+//! Rejects load balancer configurations that cannot produce a meaningful test. HAProxy, nginx or
+//! keepalived would either accept these files, or reject them only after the machines have booted.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ const UNSUPPORTED: [Unsupported; 4] = [
     Unsupported {
         keywords: &["ca-file", "ca-verify-file", "crl-file"],
         reason: "refers to a file that the test machine does not have",
-        fix: "remove the option and its path, and write `verify none` instead of `verify required`",
+        fix: "remove the option and its path, and replace `verify required` with `verify none`",
     },
     Unsupported {
         keywords: &["crt", "crt-list", "ssl_certificate"],
@@ -42,17 +42,18 @@ const UNSUPPORTED: [Unsupported; 4] = [
     },
 ];
 
-/// The directories in which the test machines have their programs.
+/// Directories that contain the test machines' system binaries.
 const SYSTEM_DIRECTORIES: [&str; 4] = ["/bin", "/sbin", "/usr/bin", "/usr/sbin"];
 
-/// Rejects a provisioning script that was named instead of the configuration file that it writes.
+/// Rejects a provisioning script that was given in place of the configuration file it generates.
 pub(super) fn reject_shell_script(template: &Arc<Source>) -> Result<(), TemplateError> {
     if !template.text.starts_with("#!/") {
         return Ok(());
     }
     let problem = Problem::new(
         "this is a script, not a load balancer configuration",
-        "copy the configuration that the script writes into a separate file, and name that file in the topology",
+        "copy the configuration that the script writes into a separate file, and reference that \
+         file in the topology",
     );
     Err(TemplateError::at_line(template, 0, problem))
 }
@@ -94,7 +95,7 @@ pub(super) fn api_port(file: &ConfigFile, candidates: &[u16]) -> Result<u16, Tem
                 "the load balancer listens on none of the ports available for the API ({})",
                 candidates.join(", ")
             ),
-            "write `{{ address }}:{{ port }}` in the `bind` or `listen` directive for the API",
+            "use `{{ address }}:{{ port }}` in the `bind` or `listen` directive for the API",
         );
         file.error(last_listener, problem)
     })
@@ -149,8 +150,8 @@ pub(super) fn require_unicast(file: &ConfigFile) -> Result<(), TemplateError> {
     Err(file.error(line_with("vrrp_instance").unwrap_or(0), problem))
 }
 
-/// Requires a script that the user has not supplied to be a system program. keepalived would ignore
-/// a missing script.
+/// Requires a script that the user did not supply to be a system binary, because keepalived would
+/// ignore a missing script.
 pub(super) fn require_system_path(
     template: &Arc<Source>,
     index: usize,

@@ -1,6 +1,6 @@
-//! Finds literal addresses in the user's templates, and suggests the line to write instead.
+//! Finds hard-coded addresses in the user's templates, and suggests a replacement line.
 //!
-//! A literal address belongs to the user's real network, which a test must never contact.
+//! A hard-coded address belongs to the user's real network, which a test must never contact.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::lines::{directives, without_comment, words};
 /// The maximum number of errors per file.
 const MAX_ERRORS: usize = 20;
 
-/// Checks an HAProxy or nginx template for a cluster with this number of masters.
+/// Checks an HAProxy or nginx template. `masters` is the number of masters in the cluster.
 pub(super) fn in_proxy(template: &Arc<Source>, masters: usize) -> Vec<TemplateError> {
     let mut api_servers = 0;
     let errors = directives(&template.text).filter_map(|(index, line)| {
@@ -77,7 +77,8 @@ pub(super) fn in_script(template: &Arc<Source>) -> Vec<TemplateError> {
     errors.take(MAX_ERRORS).collect()
 }
 
-/// The error for a `literal` in `line`. Without a `variable` to replace it, the line must go.
+/// Creates the error for a `literal` in `line`. The fix replaces the literal with `variable`, or
+/// removes the line if no variable applies.
 fn error(
     template: &Arc<Source>,
     index: usize,
@@ -87,18 +88,19 @@ fn error(
 ) -> TemplateError {
     let fix = match variable {
         Some(variable) => {
-            // A host name often doubles as the name of its server, which comes first.
+            // Replace the last occurrence: in `server cp2 cp2:6443`, the first is the server's
+            // name.
             let (before, after) = line.rsplit_once(literal).unwrap_or((line, ""));
             format!("write `{before}{{{{ {variable} }}}}{after}`")
         }
-        None => "remove this line, and any block that is empty without it".to_owned(),
+        None => "remove this line, and its block if that leaves the block empty".to_owned(),
     };
     let what =
         format!("`{literal}` is a literal address, but the test cluster has its own network");
     TemplateError::at_line(template, index, Problem::new(what, fix))
 }
 
-/// The IP addresses in a line, except loopback addresses, wildcards and netmasks.
+/// Returns the IP addresses in a line, except loopback addresses, wildcards and netmasks.
 fn ip_addresses(line: &str) -> impl Iterator<Item = &str> {
     let ipv4 = line
         .split(|char: char| !char.is_ascii_digit() && char != '.')
@@ -116,7 +118,7 @@ fn ip_addresses(line: &str) -> impl Iterator<Item = &str> {
     ipv4.chain(ipv6)
 }
 
-/// The host name in a `server` directive with a `HOST:PORT` address, unless it is `localhost`.
+/// Returns the host name in a `server` directive with a `HOST:PORT` address, except `localhost`.
 fn server_host(line: &str) -> Option<&str> {
     let is_name = |host: &str| {
         host.starts_with(char::is_alphabetic)
@@ -131,7 +133,7 @@ fn server_host(line: &str) -> Option<&str> {
     })
 }
 
-/// The network in CIDR notation that starts with `address`, as in an access control list.
+/// Returns the CIDR network in `line` that starts with `address`, as in an access control list.
 fn network_at<'a>(line: &'a str, address: &str) -> Option<&'a str> {
     let mut words = words(line).into_iter();
     words.find(|word| word.starts_with(address) && word.parse::<Ipv4Net>().is_ok())

@@ -1,9 +1,9 @@
-//! Renders the load balancer configuration: HAProxy or nginx, plus keepalived if the topology has
-//! a virtual IP.
+//! Renders the load balancer configuration: HAProxy or nginx, plus keepalived if the topology has a
+//! virtual IP.
 //!
 //! Every file is a Jinja template, either built in or supplied by the user. Quorate does not parse
-//! the result: the real program validates it on the machine. [`lint`] and [`literals`] only reject
-//! files that would contact other hosts or produce a misleading test.
+//! the result: the load balancer itself validates it on the machine. [`lint`] and [`literals`] only
+//! reject files that would contact other hosts or produce a misleading test.
 
 mod config_file;
 mod lines;
@@ -50,7 +50,7 @@ pub struct TemplateError {
 }
 
 impl TemplateError {
-    /// An error in the line of `template` with this zero-based index.
+    /// Creates an error for the line of `template` at zero-based `index`.
     fn at_line(template: &Arc<Source>, index: usize, problem: Problem) -> Self {
         Self {
             place: template.line(index),
@@ -101,9 +101,9 @@ impl Balancer {
                 files.push(file);
             }
             if cluster.virtual_ip.is_some() {
-                let own = settings.keepalived.get(index);
-                let own = own.or(settings.keepalived.first());
-                files.extend(render_keepalived(own, &variables(balancer.port))?);
+                let custom = settings.keepalived.get(index);
+                let custom = custom.or(settings.keepalived.first());
+                files.extend(render_keepalived(custom, &variables(balancer.port))?);
             }
             balancer.files.insert(machine.name.clone(), files);
         }
@@ -114,7 +114,7 @@ impl Balancer {
 /// Returns the errors in the user's templates. All literal addresses are reported together, so that
 /// a file can be converted in one pass.
 pub(crate) fn validate(cluster: &Cluster, settings: &LoadBalancer) -> Vec<TemplateError> {
-    let configurations = settings.keepalived.iter().map(|own| &own.file);
+    let configurations = settings.keepalived.iter().map(|custom| &custom.file);
     let mut configurations = settings.file.iter().chain(configurations);
     if let Err(error) = configurations.try_for_each(lint::reject_shell_script) {
         return vec![error];
@@ -123,9 +123,9 @@ pub(crate) fn validate(cluster: &Cluster, settings: &LoadBalancer) -> Vec<Templa
     if let Some(file) = &settings.file {
         errors.extend(literals::in_proxy(file, cluster.masters().count()));
     }
-    for own in &settings.keepalived {
-        errors.extend(literals::in_keepalived(&own.file));
-        errors.extend(own.scripts.iter().flat_map(literals::in_script));
+    for custom in &settings.keepalived {
+        errors.extend(literals::in_keepalived(&custom.file));
+        errors.extend(custom.scripts.iter().flat_map(literals::in_script));
     }
     if errors.is_empty() {
         errors.extend(Balancer::of(cluster, settings).err());
@@ -158,7 +158,8 @@ pub fn settings_in_use(settings: &LoadBalancer) -> BTreeMap<String, String> {
     variables.filter_map(setting).collect()
 }
 
-/// The proxy and its template, or `None` if the virtual IP leads directly to an API server.
+/// Returns the proxy and its template, or `None` if the virtual IP points directly at an API
+/// server.
 fn proxy_template(settings: &LoadBalancer) -> Option<(Service, Arc<Source>)> {
     let process = settings.process?;
     let template = settings.file.clone().unwrap_or_else(|| match process {
@@ -190,13 +191,14 @@ fn render_proxy(
     Ok(file)
 }
 
-/// Renders `keepalived.conf` and the scripts that it runs. Without `own`, uses the built-in file.
+/// Renders `keepalived.conf` and the scripts that it runs. Uses the built-in template if `custom`
+/// is `None`.
 fn render_keepalived(
-    own: Option<&KeepalivedFile>,
+    custom: Option<&KeepalivedFile>,
     variables: &Value,
 ) -> Result<Vec<ConfigFile>, TemplateError> {
-    let (template, scripts) = match own {
-        Some(own) => (Arc::clone(&own.file), own.scripts.as_slice()),
+    let (template, scripts) = match custom {
+        Some(custom) => (Arc::clone(&custom.file), custom.scripts.as_slice()),
         None => (built_in(include_str!("templates/keepalived.conf")), &[][..]),
     };
     let path = "/etc/keepalived/keepalived.conf";
@@ -217,7 +219,7 @@ fn render_keepalived(
     Ok(files)
 }
 
-/// The template variables for `machine`, which is the load balancer at `index` in the topology.
+/// Returns the template variables for `machine`, the load balancer at `index` in the topology.
 fn variables(
     cluster: &Cluster,
     settings: &LoadBalancer,

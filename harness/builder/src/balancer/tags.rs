@@ -1,9 +1,9 @@
-//! The part of Jinja that load balancer templates may use.
+//! The restricted subset of Jinja that load balancer templates may use.
 //!
-//! Fuel stops long loops and long text, but it does not see everything. A long chain of operators
-//! overflows the stack of the compiler. A list that contains another list twice, 50 levels deep,
-//! costs almost no fuel, but printing it never ends. So a file has only short tags, and no way to
-//! build or extend a list.
+//! Templates are untrusted input. minijinja's fuel limit stops long loops and large output, but not
+//! every attack. A long operator chain overflows the compiler's stack, and a list nested 50 levels
+//! deep with two references per level costs almost no fuel but takes forever to print. This module
+//! therefore limits the size of tags and rejects every way to build or extend a list.
 
 use std::sync::Arc;
 
@@ -17,13 +17,13 @@ use quorate_remote::template::render_in;
 
 use super::TemplateError;
 
-/// The most words and symbols in all tags of a file. The default configuration has a tenth of this.
+/// The maximum number of tokens in all tags of a file, about ten times what the built-in template
+/// uses.
 const MAX_TOKENS: usize = 1000;
-/// The longest string in a tag, in bytes.
+/// The maximum length of a string literal in a tag, in bytes.
 const MAX_STRING_BYTES: usize = 200;
 
-/// Statements that could build nested values, keep a long text for repeated use, or need other
-/// files.
+/// Statements that could build nested values, store large strings for reuse, or load other files.
 const UNSUPPORTED: [&str; 11] = [
     "set", "with", "do", "macro", "call", "filter", "block", "extends", "include", "import", "from",
 ];
@@ -40,10 +40,10 @@ pub(super) fn render(template: &Arc<Source>, values: &Value) -> Result<String, T
     // Rendering adds a newline.
     if text.len() as u64 > MAX_BYTES + 1 {
         let what = format!(
-            "the tags make this file larger than {}",
+            "the rendered template is larger than {}",
             format_size(MAX_BYTES)
         );
-        let problem = Problem::new(what, "repeat less text");
+        let problem = Problem::new(what, "reduce the amount of text that loops repeat");
         return Err(TemplateError::at_line(template, 0, problem));
     }
     Ok(text)
@@ -58,8 +58,8 @@ pub(super) fn mentions(template: &str, variable: &str) -> bool {
 fn explain(error: &minijinja::Error, values: &Value) -> Problem {
     if error.kind() == ErrorKind::OutOfFuel {
         return Problem::new(
-            "the tags need too much time or memory",
-            "use shorter loops, and repeat less text",
+            "rendering this template exceeds the time or memory limit",
+            "use shorter loops with less text in them",
         );
     }
     let detail = error.detail().map(|detail| format!(": {detail}"));
@@ -69,13 +69,13 @@ fn explain(error: &minijinja::Error, values: &Value) -> Problem {
     Problem::new(
         format!("{}{}", error.kind(), detail.unwrap_or_default()),
         format!(
-            "correct this line; the variables are {names}, and each master has `name` and `ip`"
+            "correct this line; the available variables are {names}, and each master has `name` and `ip`"
         ),
     )
 }
 
-/// Only filters that build no nested values. There are no functions: `range` makes long lists that
-/// cost no fuel.
+/// Creates an environment with only those filters that cannot build nested values. It has no
+/// functions, because `range` creates long lists without consuming fuel.
 fn environment() -> Environment<'static> {
     let mut environment = Environment::empty();
     environment.add_filter("default", filters::default);
@@ -93,13 +93,13 @@ fn environment() -> Environment<'static> {
     environment
 }
 
-/// Fails at the first word or symbol that is not supported. Rendering reports errors in the syntax.
+/// Rejects the first unsupported token. Syntax errors are reported later, by rendering.
 fn check(template: &Arc<Source>) -> Result<(), TemplateError> {
     let tokens = tokenize(&template.text, false, SyntaxConfig::default()).map_while(Result::ok);
     let in_tags = tokens.filter(|(token, _)| !matches!(token, Token::TemplateData(_)));
     let (tokens, spans): (Vec<Token<'_>>, Vec<Span>) = in_tags.take(MAX_TOKENS + 1).unzip();
-    for (at, span) in spans.iter().enumerate() {
-        if let Some(problem) = unsupported(&tokens[..at], &tokens[at]) {
+    for (index, span) in spans.iter().enumerate() {
+        if let Some(problem) = unsupported(&tokens[..index], &tokens[index]) {
             return Err(TemplateError {
                 place: Place::new(
                     template,
@@ -115,35 +115,35 @@ fn check(template: &Arc<Source>) -> Result<(), TemplateError> {
 
 fn unsupported(before: &[Token<'_>], token: &Token<'_>) -> Option<Problem> {
     if before.len() == MAX_TOKENS {
-        let problem = format!("the tags have more than {MAX_TOKENS} words and symbols");
+        let problem = format!("the template's tags contain more than {MAX_TOKENS} tokens");
         return Some(Problem::new(problem, "replace some tags with their values"));
     }
     let too_long = || {
         let problem = format!("this string is longer than {MAX_STRING_BYTES} bytes");
-        Problem::new(problem, "write the text outside of the tag")
+        Problem::new(problem, "move the text outside the tag")
     };
     match token {
         Token::Str(text) if text.len() > MAX_STRING_BYTES => Some(too_long()),
         Token::String(text) if text.len() > MAX_STRING_BYTES => Some(too_long()),
-        // Jinja joins them, which would make one long string.
+        // Jinja concatenates adjacent literals, which would bypass the length limit.
         Token::Str(_) | Token::String(_)
             if matches!(before.last(), Some(Token::Str(_) | Token::String(_))) =>
         {
             Some(Problem::new(
-                "this string follows another one",
-                "write them as one string, or put `~` between them",
+                "adjacent string literals are not supported",
+                "merge them into one string, or join them with `~`",
             ))
         }
         Token::Ident(word)
             if matches!(before.last(), Some(Token::BlockStart)) && UNSUPPORTED.contains(word) =>
         {
-            let problem = format!("Quorate does not support {} in this file", quoted(word));
+            let problem = format!("Quorate does not support {} in templates", quoted(word));
             Some(Problem::new(problem, "use only `if` and `for`"))
         }
-        // They also add and repeat lists, which costs no fuel.
+        // These operators also concatenate and repeat lists, without consuming fuel.
         Token::Plus | Token::Mul => Some(Problem::new(
             "Quorate does not support `+` and `*` in tags",
-            "write the result, or join text with `~`",
+            "use the computed value, or join strings with `~`",
         )),
         Token::BraceOpen => Some(Problem::new(
             "Quorate does not support mappings in tags",
@@ -152,13 +152,13 @@ fn unsupported(before: &[Token<'_>], token: &Token<'_>) -> Option<Problem> {
         Token::BracketOpen if is_index(before) => None,
         Token::BracketOpen | Token::Comma => Some(Problem::new(
             "Quorate does not support lists and commas in tags",
-            "use `or` for alternatives, or `masters[:2]` for some of the masters",
+            "use `or` for alternatives, or `masters[:2]` for a subset of the masters",
         )),
         _ => None,
     }
 }
 
-/// Whether a `[` after these tokens begins an index, not a list.
+/// Returns whether a `[` that follows these tokens starts an index rather than a list.
 fn is_index(before: &[Token<'_>]) -> bool {
     match before.last() {
         Some(Token::Ident(word)) => {

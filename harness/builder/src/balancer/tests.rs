@@ -14,7 +14,7 @@ listen api
   server cp3 {{ masters[2].ip }}:6443 check
 ";
 
-/// A shipped topology with the user's files, whose names determine their roles.
+/// Loads a built-in topology with custom templates. Each file's name determines its purpose.
 fn cluster(topology: &str, files: &[(&str, &str)]) -> (Cluster, LoadBalancer) {
     let topology = testing::cluster(topology);
     let mut settings = Recipe::of(&topology).unwrap().load_balancer.clone();
@@ -60,7 +60,7 @@ fn render(topology: &str, files: &[(&str, &str)]) -> Balancer {
 fn assert_rejected(topology: &str, files: &[(&str, &str)], line: usize, description: &str) {
     let errors = errors(topology, files);
     assert!(
-        matches!(&errors[..], [(at, what, _)] if *at == line && what.contains(description)),
+        matches!(&errors[..], [(actual, what, _)] if *actual == line && what.contains(description)),
         "{errors:?}"
     );
 }
@@ -124,7 +124,7 @@ fn user_templates_render_per_machine() {
 }
 
 #[test]
-fn each_balancer_can_have_its_own_keepalived_template() {
+fn keepalived_template_can_differ_per_balancer() {
     let second = KEEPALIVED.replace("{{ 101 - index }}", "50");
     let files = [
         ("a/keepalived.conf", KEEPALIVED),
@@ -307,7 +307,7 @@ fn settings_in_use_lists_only_variables_in_the_template() {
     assert_eq!(settings["connect-timeout"], "3s");
 
     let text = HAPROXY.replace("check", "check fall {{ fall }}");
-    let (_, own) = cluster("stacked-3", &[("haproxy.cfg", &text)]);
+    let (_, custom) = cluster("stacked-3", &[("haproxy.cfg", &text)]);
     let expected = BTreeMap::from([("fall".to_owned(), "3".to_owned())]);
-    assert_eq!(settings_in_use(&own), expected);
+    assert_eq!(settings_in_use(&custom), expected);
 }

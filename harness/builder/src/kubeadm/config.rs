@@ -1,4 +1,5 @@
-//! The configuration files of kubeadm, in the right version for the cluster's Kubernetes.
+//! Generates each machine's kubeadm and kubelet configuration from the built-in templates and the
+//! user's patches.
 
 use std::time::Duration;
 
@@ -10,13 +11,14 @@ use serde_json::Value as Json;
 use super::documents;
 use crate::provisioner::{Provisioner, Result};
 
-/// The preflight errors to ignore.
-pub(super) fn ignored(provisioner: &Provisioner) -> String {
-    // Images are already on the machines, and there is no registry. New releases reject external
-    // members that cannot be upgraded to etcd 3.6 yet, such as Debian's, but work with them.
+/// Returns the value of `--ignore-preflight-errors`.
+pub(super) fn ignored_preflight_errors(provisioner: &Provisioner) -> String {
+    // ImagePull: the images are preloaded. ExternalEtcdVersion: recent kubeadm releases reject
+    // external etcd versions that cannot be upgraded to 3.6 yet, such as Debian's, but work with
+    // them.
     let mut ignored = vec!["ExternalEtcdVersion", "ImagePull", "NumCPU"];
-    // These are about the host's kernel. Containers cannot read its configuration, and it may have
-    // cgroup v1, swap, or no br_netfilter.
+    // These checks inspect the host's kernel. Containers cannot read its configuration, and it may
+    // use cgroup v1, have swap enabled, or lack br_netfilter.
     if provisioner.in_containers {
         ignored.extend([
             "SystemVerification",
@@ -27,12 +29,11 @@ pub(super) fn ignored(provisioner: &Provisioner) -> String {
     ignored.join(",")
 }
 
-/// The socket of containerd as kubeadm and kubelet expect it.
+/// The containerd socket, in the form that kubeadm and kubelet expect.
 pub(super) const CRI_SOCKET: &str = "unix:///run/containerd/containerd.sock";
 
-/// The phases to skip. The DNS starts after all nodes have joined, so that its pods are on different
-/// nodes.
-pub(super) fn skipped(provisioner: &Provisioner) -> &'static str {
+/// Returns the value of `--skip-phases`. CoreDNS is installed later, by [`super::dns`].
+pub(super) fn skipped_phases(provisioner: &Provisioner) -> &'static str {
     if provisioner.recipe.kubernetes.kube_proxy() {
         "addon/coredns"
     } else {
@@ -40,82 +41,83 @@ pub(super) fn skipped(provisioner: &Provisioner) -> &'static str {
     }
 }
 
-/// Adds the user's settings to Quorate's own documents, and then what containers need.
-fn complete(provisioner: &Provisioner, own: &str, role: Role) -> Result<String> {
+/// Applies the user's patches to the `generated` documents, then the settings that containers
+/// require.
+fn complete(provisioner: &Provisioner, generated: &str, role: Role) -> Result<String> {
     let user = &provisioner.recipe.kubernetes.kubeadm;
-    let mut documents = documents::patched(own, user, role)?;
+    let mut documents = documents::patched(generated, user, role)?;
     if provisioner.in_containers {
-        let needed: Json = serde_saphyr::from_str(include_str!("in-container.yaml"))?;
+        let overrides: Json = serde_saphyr::from_str(include_str!("in-container.yaml"))?;
         for document in &mut documents {
             let kind = document["kind"].as_str().unwrap_or_default();
-            documents::merge(document, &needed[kind]);
+            documents::merge(document, &overrides[kind]);
         }
     }
     documents::text(&documents)
 }
 
-/// The configuration of `kubeadm init`.
+/// Returns the configuration for `kubeadm init`. `driver` is the cgroup driver.
 pub(crate) fn init(provisioner: &Provisioner, machine: &Machine, driver: &str) -> Result<String> {
-    let own = context! {
+    let values = context! {
         pod_subnet => provisioner.recipe.kubernetes.pod_subnet.to_string(),
         etcd => provisioner.cluster.of_role(Role::Etcd).map(|etcd| format!("https://{}:2379", etcd.ip)).collect::<Vec<_>>(),
         ..kubelet(provisioner, driver)
     };
-    let own = render(
+    let generated = render(
         include_str!("kubeadm-init.yaml"),
-        context! { ..own, ..common(provisioner, machine) },
+        context! { ..values, ..common(provisioner, machine) },
     )?;
-    complete(provisioner, &own, machine.role)
+    complete(provisioner, &generated, machine.role)
 }
 
-/// The configuration of the `kubeadm init` phases that create an etcd member on its own machine.
+/// Returns the configuration for the `kubeadm init` phases that create an external etcd member.
 pub(super) fn etcd(provisioner: &Provisioner, machine: &Machine) -> Result<String> {
     let members = provisioner
         .cluster
         .members()
         .map(|member| format!("{}=https://{}:2380", member.name, member.ip));
-    let own = context! { initial_cluster => members.collect::<Vec<_>>().join(",") };
-    let own = render(
+    let values = context! { initial_cluster => members.collect::<Vec<_>>().join(",") };
+    let generated = render(
         include_str!("kubeadm-etcd.yaml"),
-        context! { ..own, ..common(provisioner, machine) },
+        context! { ..values, ..common(provisioner, machine) },
     )?;
-    complete(provisioner, &own, machine.role)
+    complete(provisioner, &generated, machine.role)
 }
 
-/// The configuration of that member's kubelet.
+/// Returns the configuration for the standalone kubelet on an etcd machine.
 pub(super) fn etcd_kubelet(provisioner: &Provisioner, driver: &str) -> Result<String> {
-    let own = render(
+    let generated = render(
         include_str!("etcd-kubelet.yaml"),
         kubelet(provisioner, driver),
     )?;
-    complete(provisioner, &own, Role::Etcd)
+    complete(provisioner, &generated, Role::Etcd)
 }
 
-/// How long kubeadm waits for a control plane by default.
+/// kubeadm's default timeout for the control plane to become healthy.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(240);
 
-/// The timeout of kubeadm in minutes, if its default is too short.
-fn timeout(patience: Duration) -> Option<u64> {
-    (patience > DEFAULT_TIMEOUT).then_some(patience.as_secs() / 60)
+/// Converts `required` to minutes, or returns `None` if kubeadm's default timeout is sufficient.
+fn timeout(required: Duration) -> Option<u64> {
+    (required > DEFAULT_TIMEOUT).then_some(required.as_secs() / 60)
 }
 
 fn kubelet(provisioner: &Provisioner, driver: &str) -> Value {
     context! {
         cgroup_driver => driver,
-        // With cgroup v2, systemd is the driver.
+        // The cgroupfs driver is used only with cgroup v1.
         tolerate_cgroup_v1 => driver == "cgroupfs",
         container => provisioner.in_containers,
     }
 }
 
-/// The configuration of `kubeadm join`.
+/// Returns the configuration for `kubeadm join`.
 pub(super) fn join(provisioner: &Provisioner, machine: &Machine, ca_hash: &str) -> Result<String> {
-    let own = context! { ca_hash, control_plane => machine.role == Role::Master };
-    let own = render(
+    let values = context! { ca_hash, control_plane => machine.role == Role::Master };
+    let generated = render(
         include_str!("kubeadm-join.yaml"),
-        context! { ..own, ..common(provisioner, machine) },
+        context! { ..values, ..common(provisioner, machine) },
     )?;
-    complete(provisioner, &own, machine.role)
+    complete(provisioner, &generated, machine.role)
 }
 
 fn common(provisioner: &Provisioner, machine: &Machine) -> Value {
@@ -138,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cgroup_v1_is_tolerated_where_the_machine_has_it() {
+    fn init_tolerates_cgroup_v1_only_with_the_cgroupfs_driver() {
         for (version, driver, tolerated) in
             [("1.31.0", "cgroupfs", true), ("1.36.2", "systemd", false)]
         {
@@ -154,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn the_files_for_external_etcd_stay_the_same() {
+    fn external_etcd_configuration_matches_snapshot() {
         let version = "1.36.2";
         let provisioner = crate::testing::provisioner("external-etcd", version);
         let master = provisioner.cluster.masters().next().unwrap();
@@ -168,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn kubeadm_waits_longer_on_a_slow_host() {
+    fn timeouts_are_extended_on_a_slow_host() {
         let version = "1.31.0";
         let values = context! { version, timeout => timeout(DEFAULT_TIMEOUT * 8), node => "master1", control_plane => true };
         let files = [
@@ -179,14 +181,15 @@ mod tests {
         environment.set_undefined_behavior(minijinja::UndefinedBehavior::Lenient);
         let rendered = files.map(|file| environment.render_str(file, values.clone()).unwrap());
         let provisioner = crate::testing::provisioner("stacked-3", version);
-        let complete = |own: String| complete(&provisioner, &own, Role::Master).unwrap();
+        let complete =
+            |generated: String| complete(&provisioner, &generated, Role::Master).unwrap();
         let rendered = rendered.map(complete).join("======\n");
         insta::assert_snapshot!(format!("slow-{version}"), rendered);
         assert_eq!(timeout(DEFAULT_TIMEOUT), None);
     }
 
     #[test]
-    fn the_settings_of_the_user_are_in_all_files() {
+    fn user_patches_apply_to_init_join_and_etcd() {
         let version = "1.36.2";
         let provisioner = crate::testing::with_settings("external-etcd", version);
         let masters: Vec<_> = provisioner.cluster.masters().collect();
@@ -200,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn the_files_for_kubeadm_stay_the_same() {
+    fn init_and_join_configuration_match_snapshots() {
         let version = "1.36.2";
         let provisioner = crate::testing::provisioner("stacked-3", version);
         let masters: Vec<_> = provisioner.cluster.masters().collect();

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Creates a kubeconfig for Quorate, with its own client certificate. Every new connection needs a signature, and an elliptic-curve
-# key signs much faster than kubeadm's RSA key.
+# Creates Quorate's kubeconfig, with a dedicated client certificate. Every new connection requires a
+# signature, and an elliptic-curve key signs much faster than kubeadm's RSA key.
 set -euo pipefail
 pki=/etc/kubernetes/pki
 directory=$(mktemp -d)

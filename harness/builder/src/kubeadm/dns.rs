@@ -1,7 +1,8 @@
-//! Starts the cluster's DNS with the addon of kubeadm, if there is a CoreDNS.
+//! Installs kubeadm's CoreDNS addon after all nodes have joined.
 //!
-//! kubeadm would do so when only the first master exists. Both pods would start and stay there, and
-//! the cluster would lose its DNS with this master: <https://github.com/kubernetes/kubeadm/issues/2615>.
+//! By default, kubeadm installs CoreDNS while only the first master exists. Both replicas then run
+//! on that master, which makes it a single point of failure for DNS:
+//! <https://github.com/kubernetes/kubeadm/issues/2615>.
 
 use std::time::Duration;
 
@@ -10,10 +11,11 @@ use quorate_remote::template::render;
 
 use crate::provisioner::{Provisioner, Result};
 
-const DEADLINE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 const COREFILE: &str = "/etc/kubernetes/Corefile";
 
-/// Starts the DNS. The health check waits until it answers.
+/// Installs CoreDNS, if the node image includes it. Does not wait for it to become ready; the
+/// cluster health check does that.
 pub(crate) async fn start(provisioner: &Provisioner) -> Result {
     if provisioner.image.software.coredns.is_none() {
         return Ok(());
@@ -30,7 +32,7 @@ pub(crate) async fn start(provisioner: &Provisioner) -> Result {
             .await
     };
     provisioner
-        .step("start the DNS", Some(first), DEADLINE, work)
+        .step("install CoreDNS", Some(first), TIMEOUT, work)
         .await
         .map(drop)
 }

@@ -1,4 +1,4 @@
-//! Merges the user's patches into the generated kubeadm documents, which have the shape of v1beta4.
+//! Merges the user's patches into the generated kubeadm documents, which use the v1beta4 API.
 
 use quorate_model::Role;
 use serde_json::Value as Json;
@@ -42,14 +42,14 @@ pub(super) fn patched(generated: &str, user: &Kubeadm, role: Role) -> Result<Vec
     for document in &mut documents {
         match document["kind"].as_str().unwrap_or_default() {
             "InitConfiguration" | "JoinConfiguration" => {
-                // The kubelet of an etcd machine is not in the cluster.
+                // An etcd machine's kubelet does not join the cluster.
                 if role != Role::Etcd {
                     merge(document, user.node(role));
                 }
             }
             "ClusterConfiguration" => {
                 merge(document, &user.cluster);
-                // `etcd.local` then applies to the etcd machines instead.
+                // With external etcd, `etcd.local` applies to the etcd machines instead.
                 if document["etcd"].get("external").is_some() {
                     remove(&mut document["etcd"], "local");
                 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Creates the certificate authority of etcd and the certificates of its clients.
+# Creates the etcd CA and the client certificates for health checks and the API servers.
 set -euo pipefail
 for part in etcd-ca etcd-healthcheck-client apiserver-etcd-client; do
   kubeadm init phase certs "$part" --config /etc/kubernetes/kubeadm.yaml

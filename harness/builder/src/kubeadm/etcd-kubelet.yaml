@@ -1,4 +1,4 @@
-# A kubelet that belongs to no cluster and only runs static pods.
+# A standalone kubelet, which runs static pods and does not join the cluster.
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
 address: 127.0.0.1

@@ -1,8 +1,9 @@
-//! Starts etcd on its own machines, if the topology has any. As in kubeadm's guide, the members are
-//! static pods of standalone kubelets: <https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/setup-ha-etcd-with-kubeadm/>
+//! Starts an external etcd cluster, if the topology has etcd machines. As in kubeadm's guide, each
+//! member is a static pod managed by a standalone kubelet:
+//! <https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/setup-ha-etcd-with-kubeadm/>
 //!
-//! The first machine creates the certificate authority. The others delete their copy once they have
-//! created their certificates.
+//! The first machine creates the CA. Each member deletes its copy of the CA key after generating
+//! its certificates.
 
 use std::time::Duration;
 
@@ -15,27 +16,26 @@ use super::config;
 use super::init::fetch_etcd_credentials;
 use crate::provisioner::{Provisioner, Result};
 
-const DEADLINE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 const PKI: &str = "/etc/kubernetes/pki";
-/// What a member needs to create its certificates.
-const AUTHORITY: [&str; 2] = ["etcd/ca.crt", "etcd/ca.key"];
-/// What an API server needs to use etcd. kubeadm copies it to the other masters.
-const CLIENT: [&str; 3] = [
+/// The files that a member needs to generate its certificates.
+const CA_FILES: [&str; 2] = ["etcd/ca.crt", "etcd/ca.key"];
+/// The files that an API server needs to connect to etcd. kubeadm copies them to the other masters.
+const CLIENT_FILES: [&str; 3] = [
     "etcd/ca.crt",
     "apiserver-etcd-client.crt",
     "apiserver-etcd-client.key",
 ];
 
-/// Starts all members at once and waits until they are healthy. Does nothing if the members run on
-/// masters.
+/// Starts all members in parallel and waits until they are healthy. Does nothing with stacked etcd.
 pub(crate) async fn start(provisioner: &Provisioner, driver: &str) -> Result {
     let machines: Vec<&Machine> = provisioner.cluster.of_role(Role::Etcd).collect();
     let Some((first, others)) = machines.split_first() else {
         return Ok(());
     };
-    let work = |_| create_authority(provisioner, first, others);
+    let work = |_| create_ca(provisioner, first, others);
     provisioner
-        .step("create the etcd certificates", Some(first), DEADLINE, work)
+        .step("create the etcd certificates", Some(first), TIMEOUT, work)
         .await?;
     let members = machines
         .iter()
@@ -43,23 +43,25 @@ pub(crate) async fn start(provisioner: &Provisioner, driver: &str) -> Result {
     try_join_all(members).await.map(drop)
 }
 
-/// Creates the certificate authority, which the other members need too, and the client certificates
-/// for this host and the first master.
-async fn create_authority(
-    provisioner: &Provisioner,
-    machine: &Machine,
-    others: &[&Machine],
-) -> Result {
+/// Creates the CA and copies it to the other members. Also distributes client certificates to the
+/// host and the first master.
+async fn create_ca(provisioner: &Provisioner, machine: &Machine, others: &[&Machine]) -> Result {
     configure(provisioner, machine).await?;
     provisioner
         .script(machine, "etcd-ca", include_str!("etcd-ca.sh"), &[])
         .await?;
     fetch_etcd_credentials(provisioner, machine).await?;
-    copy(provisioner, machine, provisioner.first_master(), &CLIENT).await?;
+    copy(
+        provisioner,
+        machine,
+        provisioner.first_master(),
+        &CLIENT_FILES,
+    )
+    .await?;
     try_join_all(
         others
             .iter()
-            .map(|other| copy(provisioner, machine, other, &AUTHORITY)),
+            .map(|other| copy(provisioner, machine, other, &CA_FILES)),
     )
     .await
     .map(drop)
@@ -90,7 +92,7 @@ async fn start_member(provisioner: &Provisioner, machine: &Machine, driver: &str
             .await
     };
     provisioner
-        .step("start the etcd member", Some(machine), DEADLINE, work)
+        .step("start the etcd member", Some(machine), TIMEOUT, work)
         .await
         .map(drop)
 }

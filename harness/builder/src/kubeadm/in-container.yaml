@@ -1,6 +1,7 @@
-# What machines need if they are containers, by the kind of document. It wins over the user's settings.
+# Settings for machines that are containers, keyed by document kind. They override the user's
+# patches.
 KubeletConfiguration:
-  # All machines share the host's disk and swap, so they must not react to them.
+  # All machines share the host's disk and swap, so kubelet must ignore both.
   failSwapOn: false
   imageGCHighThresholdPercent: 100
   evictionHard:
@@ -8,6 +9,6 @@ KubeletConfiguration:
     nodefs.inodesFree: "0%"
     imagefs.available: "0%"
 KubeProxyConfiguration:
-  # A container cannot change the size of the connection tracking table, which belongs to the host.
+  # The conntrack table belongs to the host, and a container cannot resize it.
   conntrack:
     maxPerCore: 0

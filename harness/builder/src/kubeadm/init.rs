@@ -11,11 +11,11 @@ use quorate_remote::access::only_certificates;
 use super::config;
 use crate::provisioner::{Provisioner, Result, save};
 
-const DEADLINE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 const PKI: &str = "/etc/kubernetes/pki/etcd";
 
-/// Initializes the cluster and fetches its credentials. Returns the hash of its certificate
-/// authority, which joining nodes check.
+/// Initializes the cluster and downloads its credentials. Returns the CA hash, which joining nodes
+/// use to verify the API server.
 pub(crate) async fn init(provisioner: &Provisioner, driver: &str) -> Result<String> {
     let machine = provisioner.first_master();
     let work = |_| async {
@@ -23,7 +23,10 @@ pub(crate) async fn init(provisioner: &Provisioner, driver: &str) -> Result<Stri
         provisioner
             .upload(machine, "/etc/kubernetes/kubeadm.yaml", "600", &config)
             .await?;
-        let args = [&config::ignored(provisioner), config::skipped(provisioner)];
+        let args = [
+            &config::ignored_preflight_errors(provisioner),
+            config::skipped_phases(provisioner),
+        ];
         provisioner
             .script(machine, "init", include_str!("init.sh"), &args)
             .await?;
@@ -50,7 +53,7 @@ pub(crate) async fn init(provisioner: &Provisioner, driver: &str) -> Result<Stri
         Ok(hash.trim().to_owned())
     };
     let ca_hash = provisioner
-        .step("initialize the cluster", Some(machine), DEADLINE, work)
+        .step("initialize the cluster", Some(machine), TIMEOUT, work)
         .await?;
     let path = provisioner
         .access
@@ -61,7 +64,7 @@ pub(crate) async fn init(provisioner: &Provisioner, driver: &str) -> Result<Stri
     Ok(ca_hash)
 }
 
-/// Fetches the client credentials of etcd from a machine with a member.
+/// Downloads the etcd client credentials from a machine that runs a member.
 pub(super) async fn fetch_etcd_credentials(provisioner: &Provisioner, machine: &Machine) -> Result {
     for (remote, local) in [
         ("ca.crt", "ca.crt"),

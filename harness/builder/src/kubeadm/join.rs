@@ -1,10 +1,12 @@
-//! Joins all other nodes with `kubeadm join`.
+//! Joins the remaining nodes with `kubeadm join`.
 //!
-//! When the second etcd member is added, etcd has no quorum until that member has started, and
-//! nothing can be written. The balancer closes requests that wait for more than five seconds, and
-//! kubeadm does not retry all of them. So all phases that do not change etcd run first, on all
-//! machines in parallel. Then the members are added one by one. Their joins must not overlap: the
-//! balancer also sends requests to an API server that is still starting, which refuses them.
+//! Adding the second etcd member breaks quorum until that member starts, so writes stall. The load
+//! balancer closes requests after five seconds, and kubeadm does not retry all of them. Joining
+//! therefore has two stages:
+//!
+//! 1. All machines run the phases that do not modify etcd, in parallel.
+//! 2. The masters add their etcd members one at a time. These joins must not overlap, because the
+//!    load balancer also routes requests to API servers that are still starting and reject them.
 
 use std::time::Duration;
 
@@ -14,9 +16,9 @@ use quorate_model::{Machine, Role};
 use super::config;
 use crate::provisioner::{Provisioner, Result};
 
-const DEADLINE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Joins all nodes but the first.
+/// Joins every node except the first master.
 pub(crate) async fn join(provisioner: &Provisioner, ca_hash: &str) -> Result {
     let first = provisioner.first_master();
     let others = provisioner
@@ -32,37 +34,37 @@ pub(crate) async fn join(provisioner: &Provisioner, ca_hash: &str) -> Result {
     for machine in provisioner.cluster.masters().skip(1) {
         let work = |_| run(provisioner, machine, "enter");
         provisioner
-            .step(title, Some(machine), DEADLINE, work)
+            .step(title, Some(machine), TIMEOUT, work)
             .await?;
     }
     Ok(())
 }
 
-/// Runs all phases that do not change etcd. For a node without a control plane, these are all.
+/// Runs the phases that do not modify etcd. For a worker, this is the entire join.
 async fn prepare(provisioner: &Provisioner, machine: &Machine, ca_hash: &str) -> Result {
     let work = |_| async {
         let config = config::join(provisioner, machine, ca_hash)?;
         provisioner
             .upload(machine, "/etc/kubernetes/kubeadm.yaml", "600", &config)
             .await?;
-        let part = if machine.role == Role::Master {
+        let stage = if machine.role == Role::Master {
             "prepare"
         } else {
             "node"
         };
-        run(provisioner, machine, part).await
+        run(provisioner, machine, stage).await
     };
     provisioner
-        .step("join the cluster", Some(machine), DEADLINE, work)
+        .step("join the cluster", Some(machine), TIMEOUT, work)
         .await
 }
 
-async fn run(provisioner: &Provisioner, machine: &Machine, part: &str) -> Result {
-    let args = [part, &config::ignored(provisioner)];
+async fn run(provisioner: &Provisioner, machine: &Machine, stage: &str) -> Result {
+    let args = [stage, &config::ignored_preflight_errors(provisioner)];
     provisioner
         .script(
             machine,
-            &format!("join-{part}"),
+            &format!("join-{stage}"),
             include_str!("join.sh"),
             &args,
         )

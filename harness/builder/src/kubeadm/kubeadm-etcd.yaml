@@ -12,7 +12,7 @@ kubernetesVersion: v{{ version }}
 etcd:
   local:
     imageTag: {{ etcd_tag }}
-    # kubeadm derives the other arguments from the name and the address.
+    # kubeadm derives the remaining flags from the node's name and address.
     extraArgs:
     - name: initial-cluster
       value: {{ initial_cluster }}

@@ -10,7 +10,7 @@ localAPIEndpoint:
 nodeRegistration:
   name: "{{ node }}"
   criSocket: {{ cri_socket }}
-  # Masters run pods too.
+  # Allow workloads on masters.
   taints: []
   kubeletExtraArgs:
   - name: node-ip
@@ -27,7 +27,7 @@ apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
 kubernetesVersion: v{{ version }}
 controlPlaneEndpoint: {{ balancer }}
-# Each new connection takes less processor time than with RSA.
+# TLS handshakes use less CPU time than with RSA.
 encryptionAlgorithm: ECDSA-P256
 etcd:
 {%- if etcd %}

@@ -16,7 +16,7 @@ controlPlane:
 nodeRegistration:
   name: "{{ node }}"
   criSocket: {{ cri_socket }}
-  # Masters run pods too.
+  # Allow workloads on masters.
   taints: []
   kubeletExtraArgs:
   - name: node-ip

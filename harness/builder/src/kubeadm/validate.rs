@@ -1,5 +1,5 @@
-//! Lets kubeadm validate the patched configuration. This happens on a machine, so that the user's
-//! settings are only ever read behind the egress firewall.
+//! Validates the patched configuration with `kubeadm config validate`. The command runs on a
+//! machine, so that kubeadm only ever processes the user's settings behind the egress firewall.
 
 use std::time::Duration;
 
@@ -12,8 +12,8 @@ use quorate_remote::process::ProcessError;
 use super::config;
 use crate::provisioner::{Provisioner, Result};
 
-const DEADLINE: Duration = Duration::from_secs(60);
-/// Stands in for the hash of the certificate authority, which does not exist yet.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// A placeholder for the CA hash, which does not exist yet.
 const CA_HASH: &str = "sha256:00";
 
 /// Fails with kubeadm's message if kubeadm rejects the configuration of any role.
@@ -43,11 +43,11 @@ pub(crate) async fn validate(provisioner: &Provisioner, driver: &str) -> Result 
     };
     let stage = SpanOf::Stage(Stage::ValidateSettings);
     provisioner
-        .step_of("check the settings for kubeadm", stage, DEADLINE, work)
+        .step_of("validate the kubeadm configuration", stage, TIMEOUT, work)
         .await
 }
 
-/// One file of each kind that the cluster needs. Machines with the same role get the same patches.
+/// Returns one configuration file of each kind. Machines with the same role get the same patches.
 fn files(provisioner: &Provisioner, driver: &str) -> Result<Vec<String>> {
     let cluster = &provisioner.cluster;
     let mut files = vec![config::init(
@@ -68,8 +68,8 @@ fn files(provisioner: &Provisioner, driver: &str) -> Result<Vec<String>> {
     Ok(files)
 }
 
-/// Quotes kubeadm if it rejected the file. It exits with 1 or, for an invalid value, with 3; other
-/// statuses come from ssh or the shell.
+/// Turns kubeadm's rejection into an error with a fix. kubeadm exits with 1, or with 3 for an
+/// invalid value; any other status comes from ssh or the shell.
 fn explain(error: ProcessError) -> Error {
     match &error {
         ProcessError::Status { status, tail, .. } if matches!(status.code(), Some(1 | 3)) => {

@@ -5,8 +5,9 @@ set -euo pipefail
 program=$1 address=$2 port=$3 deadline=$4
 masters=("${@:5}")
 
-# Prints the masters to which the proxy has fewer than two connections. A single one may be a health check.
-unreached() {
+# Prints the masters to which the proxy has fewer than two connections. A single connection could be
+# a health check.
+unreached_masters() {
   local master connections
   for master in "${masters[@]}"; do
     connections=$(ss -Htnp state established dst "${master#*=}:6443" | grep -c "\"$program\"" || true)
@@ -24,7 +25,7 @@ probe() (
   # HAProxy may wait for `tcp-request inspect-delay` before it connects to a server.
   for _ in {1..12}; do
     sleep 0.5
-    missing=$(unreached)
+    missing=$(unreached_masters)
     if [[ -z $missing ]]; then break; fi
   done
   echo "$missing"

@@ -1,5 +1,5 @@
-//! Starts HAProxy or nginx in front of the API servers, and keepalived if they share an address. Or
-//! only kube-vip or keepalived, on the masters.
+//! Sets up load balancing for the API servers. Depending on the topology, this is HAProxy or nginx
+//! (with keepalived if there is a virtual IP), or kube-vip or keepalived alone on the masters.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -13,12 +13,12 @@ use quorate_remote::template::render;
 use crate::balancer::{ConfigFile, INTERFACE};
 use crate::provisioner::{Provisioner, Result};
 
-const DEADLINE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a proxy may take to start using a master that has just joined. For example, kubespray's
 /// HAProxy needs two checks 15 s apart, followed by a slow start of 60 s.
-const BACKEND_DEADLINE: Duration = Duration::from_secs(120);
+const BACKEND_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Configures and starts the balancers, and waits until they listen.
+/// Configures and starts the load balancers, and waits until they are listening.
 pub(super) async fn start(provisioner: &Provisioner) -> Result {
     if let Some(binary) = &provisioner.recipe.load_balancer.kube_vip {
         return kube_vip(provisioner, provisioner.first_master(), binary).await;
@@ -31,11 +31,16 @@ pub(super) async fn start(provisioner: &Provisioner) -> Result {
             started.map_err(|error| files.iter().fold(error.to_string(), explain).into())
         };
         provisioner
-            .step("start the balancer", Some(machine), DEADLINE, work)
+            .step("start the load balancer", Some(machine), TIMEOUT, work)
             .await
     };
     try_join_all(provisioner.cluster.balancers().map(start_one)).await?;
-    detour(provisioner, "begin", "reach the API at the first master").await
+    detour(
+        provisioner,
+        "begin",
+        "redirect local API traffic to the first master",
+    )
+    .await
 }
 
 async fn start_on(provisioner: &Provisioner, machine: &Machine, files: &[ConfigFile]) -> Result {
@@ -61,7 +66,7 @@ async fn start_on(provisioner: &Provisioner, machine: &Machine, files: &[ConfigF
         return Ok(());
     }
     confine(provisioner, machine, "keepalived").await?;
-    if has_own_keepalived(provisioner) {
+    if has_custom_keepalived(provisioner) {
         keepalived(provisioner, machine, "check-confinement").await?;
     }
     if proxy.is_none() {
@@ -92,7 +97,7 @@ pub(super) async fn verify_backends(provisioner: &Provisioner) -> Result {
     let port = balancer.port.to_string();
     let seconds = provisioner
         .fleet
-        .timeout(BACKEND_DEADLINE)
+        .timeout(BACKEND_TIMEOUT)
         .as_secs()
         .to_string();
     let masters: Vec<String> = cluster
@@ -113,9 +118,9 @@ pub(super) async fn verify_backends(provisioner: &Provisioner) -> Result {
         args.extend(masters.iter().map(String::as_str));
         let script = include_str!("balancer-backends.sh");
         let work = |_| provisioner.script(machine, "balancer-backends", script, &args);
-        let title = "reach every master through the load balancer";
+        let title = "verify that the load balancer reaches every master";
         provisioner
-            .step(title, Some(machine), BACKEND_DEADLINE + DEADLINE, work)
+            .step(title, Some(machine), BACKEND_TIMEOUT + TIMEOUT, work)
             .await
     };
     try_join_all(cluster.balancers().map(verify))
@@ -123,21 +128,21 @@ pub(super) async fn verify_backends(provisioner: &Provisioner) -> Result {
         .map(drop)
 }
 
-fn has_own_keepalived(provisioner: &Provisioner) -> bool {
+fn has_custom_keepalived(provisioner: &Provisioner) -> bool {
     !provisioner.recipe.load_balancer.keepalived.is_empty()
 }
 
-/// Fails if the user's check scripts succeed on no balancer of the finished cluster. They would
-/// never move the virtual address, but not because of a fault.
-pub(super) async fn try_scripts(provisioner: &Provisioner) -> Result {
-    if !has_own_keepalived(provisioner) {
+/// Fails unless the user's keepalived check scripts succeed on at least one load balancer. Scripts
+/// that fail on a healthy cluster would prevent failover, and the test would blame the fault.
+pub(super) async fn test_check_scripts(provisioner: &Provisioner) -> Result {
+    if !has_custom_keepalived(provisioner) {
         return Ok(());
     }
     let balancers = provisioner.cluster.balancers();
-    let each = balancers.map(|it| Box::pin(keepalived(provisioner, it, "try-scripts")));
+    let tasks = balancers.map(|machine| Box::pin(keepalived(provisioner, machine, "try-scripts")));
     provisioner
-        .step("try the scripts of keepalived", None, DEADLINE, |_| {
-            select_ok(each)
+        .step("test the keepalived check scripts", None, TIMEOUT, |_| {
+            select_ok(tasks)
         })
         .await
         .map(drop)
@@ -147,10 +152,16 @@ async fn keepalived(provisioner: &Provisioner, machine: &Machine, verb: &str) ->
     let prefix = provisioner.cluster.network.prefix_len();
     let address = format!("{}/{prefix}", provisioner.api_address().ip());
     let port = provisioner.api_address().port().to_string();
-    let patience = (provisioner.fleet.timeout(DEADLINE) / 2)
+    let timeout_seconds = (provisioner.fleet.timeout(TIMEOUT) / 2)
         .as_secs()
         .to_string();
-    let args = [verb, &address, &machine.ip.to_string(), &port, &patience];
+    let args = [
+        verb,
+        &address,
+        &machine.ip.to_string(),
+        &port,
+        &timeout_seconds,
+    ];
     let script = include_str!("keepalived.sh");
     provisioner
         .script(machine, "keepalived", script, &args)
@@ -158,21 +169,21 @@ async fn keepalived(provisioner: &Provisioner, machine: &Machine, verb: &str) ->
         .map(drop)
 }
 
-/// Gives the virtual address to the first master until the cluster is formed, if there is no proxy.
-/// keepalived could give it to a master without an API server, or to none.
-pub(super) async fn hold_address(provisioner: &Provisioner) -> Result {
+/// Without a proxy, pins the virtual IP to the first master until all masters have joined.
+/// keepalived might otherwise assign it to a master that has no API server yet, or to none.
+pub(super) async fn pin_virtual_ip(provisioner: &Provisioner) -> Result {
     if !provisioner.recipe.load_balancer.is_keepalived_alone() {
         return Ok(());
     }
     let master = provisioner.first_master();
     let work = |_| keepalived(provisioner, master, "hold");
     provisioner
-        .step("take the virtual address", Some(master), DEADLINE, work)
+        .step("assign the virtual IP", Some(master), TIMEOUT, work)
         .await
 }
 
-/// Leaves that address to keepalived.
-pub(super) async fn hand_over(provisioner: &Provisioner) -> Result {
+/// Transfers the virtual IP that [`pin_virtual_ip`] pinned to keepalived.
+pub(super) async fn unpin_virtual_ip(provisioner: &Provisioner) -> Result {
     if !provisioner.recipe.load_balancer.is_keepalived_alone() {
         return Ok(());
     }
@@ -181,31 +192,31 @@ pub(super) async fn hand_over(provisioner: &Provisioner) -> Result {
         ("take-over", "start keepalived"),
         (
             "await-address",
-            "wait until keepalived gives the virtual address to a master",
+            "wait for keepalived to assign the virtual IP",
         ),
     ] {
-        let each = provisioner.cluster.masters().map(|master| {
+        let tasks = provisioner.cluster.masters().map(|master| {
             let work = move |_| keepalived(provisioner, master, verb);
-            provisioner.step(title, Some(master), DEADLINE, work)
+            provisioner.step(title, Some(master), TIMEOUT, work)
         });
-        try_join_all(each).await?;
+        try_join_all(tasks).await?;
     }
     Ok(())
 }
 
-/// The name of a machine's interface on the private network.
+/// Returns the name of a machine's interface on the private network.
 async fn interface(provisioner: &Provisioner, machine: &Machine) -> Result<String> {
     let address = machine.ip.to_string();
     let ssh = provisioner.fleet.ssh(&machine.name)?;
     let show = ssh.command(["ip", "-o", "-4", "address", "show", "to", &address]);
-    let shown = show.output().await?.stdout;
-    let name = shown.split_whitespace().nth(1);
+    let output = show.output().await?.stdout;
+    let name = output.split_whitespace().nth(1);
     Ok(name
         .ok_or(format!("no interface has the address {address}"))?
         .to_owned())
 }
 
-/// Keeps a unit inside of the cluster.
+/// Installs a systemd drop-in that restricts the unit's traffic to the cluster's networks.
 async fn confine(provisioner: &Provisioner, machine: &Machine, unit: &str) -> Result {
     let port = provisioner.balancer.port;
     let values = context! {
@@ -221,26 +232,32 @@ async fn confine(provisioner: &Provisioner, machine: &Machine, unit: &str) -> Re
     provisioner.upload(machine, &path, "644", &text).await
 }
 
-/// Begins or ends the detour of the masters that join, if all nodes reach the API at localhost.
+/// With per-node load balancers, every node reaches the API at localhost, but a joining master has
+/// no API server yet. Adds (`begin`) or removes (`end`) a redirect to the first master.
 async fn detour(provisioner: &Provisioner, verb: &str, title: &str) -> Result {
     if !provisioner.cluster.has_local_balancers() {
         return Ok(());
     }
     let first = provisioner.first_master().ip.to_string();
-    let on = async |master: &Machine| {
+    let run_on = async |master: &Machine| {
         let args = [verb, &master.ip.to_string(), &first];
         let work = |_| provisioner.script(master, "detour", include_str!("detour.sh"), &args);
-        provisioner.step(title, Some(master), DEADLINE, work).await
+        provisioner.step(title, Some(master), TIMEOUT, work).await
     };
     let others = provisioner.cluster.masters().skip(1);
-    try_join_all(others.map(on)).await.map(drop)
+    try_join_all(others.map(run_on)).await.map(drop)
 }
 
-/// Does what needs an API server on the masters that have joined: starts kube-vip there, or ends
-/// their detour.
-pub(super) async fn extend(provisioner: &Provisioner) -> Result {
+/// Finishes the setup of the joined masters, which now run an API server: starts kube-vip on them,
+/// or removes their redirect.
+pub(super) async fn finish_masters(provisioner: &Provisioner) -> Result {
     let Some(binary) = &provisioner.recipe.load_balancer.kube_vip else {
-        return detour(provisioner, "end", "reach the API at localhost").await;
+        return detour(
+            provisioner,
+            "end",
+            "remove the redirect to the first master",
+        )
+        .await;
     };
     let others = provisioner.cluster.masters().skip(1);
     try_join_all(others.map(|master| kube_vip(provisioner, master, binary)))
@@ -264,18 +281,19 @@ async fn kube_vip(provisioner: &Provisioner, master: &Machine, binary: &Path) ->
             .stdin_file(binary)
             .output()
             .await?;
-        let [address, own] = [provisioner.api_address().ip(), &master.ip].map(ToString::to_string);
+        let [address, own_ip] =
+            [provisioner.api_address().ip(), &master.ip].map(ToString::to_string);
         provisioner
             .script(
                 master,
                 "kube-vip",
                 include_str!("kube-vip.sh"),
-                &[&address, &own],
+                &[&address, &own_ip],
             )
             .await
     };
     provisioner
-        .step("install kube-vip", Some(master), DEADLINE, work)
+        .step("install kube-vip", Some(master), TIMEOUT, work)
         .await
         .map(drop)
 }

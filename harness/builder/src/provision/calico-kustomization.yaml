@@ -25,15 +25,16 @@ patches:
           containers:
           - name: calico-node
             env:
-            # Not the provider's interface, whose address may not be unique.
+            # Use the private network. Addresses on the provider's interface may not be unique.
             - name: IP_AUTODETECTION_METHOD
               value: cidr={{ network }}
             - name: CALICO_IPV4POOL_CIDR
               value: {{ pod_subnet }}
-            # All machines are in one network, so no tunnel is needed.
+            # All machines share one subnet, so no tunnel is needed.
             - name: CALICO_IPV4POOL_IPIP
               value: Never
-            # By default, Felix accepts established connections before the rules of faults see them:
+            # By default, Felix accepts established connections before the fault injection rules see
+            # them:
             # https://github.com/projectcalico/calico/blob/v3.32.1/felix/rules/static.go#L1011
             - name: FELIX_IPTABLESMANGLEALLOWACTION
               value: RETURN

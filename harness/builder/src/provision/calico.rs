@@ -1,4 +1,4 @@
-//! Installs Calico. The health check waits until it is ready on every node.
+//! Installs Calico. The cluster health check later waits until it is ready on every node.
 
 use std::time::Duration;
 
@@ -8,17 +8,17 @@ use quorate_remote::template::render;
 
 use crate::provisioner::{Provisioner, Result};
 
-const DEADLINE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// The directory for the manifest on the first master.
 const DIRECTORY: &str = "/etc/kubernetes/calico";
 
-/// Applies the manifest of the release with our settings.
+/// Applies Calico's release manifest, customized with Kustomize.
 pub(super) async fn install(provisioner: &Provisioner, calico: &Calico) -> Result {
     let first = provisioner.first_master();
     let work = |_| async {
         let manifest = std::fs::read_to_string(&calico.manifest)
             .map_err(|error| format!("cannot read {}: {error}", calico.manifest.display()))?;
-        let customised = kustomization(provisioner, &calico.images)?;
+        let overlay = kustomization(provisioner, &calico.images)?;
         provisioner
             .upload(first, &format!("{DIRECTORY}/calico.yaml"), "644", &manifest)
             .await?;
@@ -27,7 +27,7 @@ pub(super) async fn install(provisioner: &Provisioner, calico: &Calico) -> Resul
                 first,
                 &format!("{DIRECTORY}/kustomization.yaml"),
                 "644",
-                &customised,
+                &overlay,
             )
             .await?;
         provisioner
@@ -35,12 +35,12 @@ pub(super) async fn install(provisioner: &Provisioner, calico: &Calico) -> Resul
             .await
     };
     provisioner
-        .step("install Calico", Some(first), DEADLINE, work)
+        .step("install Calico", Some(first), TIMEOUT, work)
         .await
         .map(drop)
 }
 
-/// The settings that differ from the release's manifest.
+/// Renders the Kustomization that adapts the release manifest to this cluster.
 fn kustomization(provisioner: &Provisioner, images: &[CalicoImage]) -> Result<String> {
     let repository = |name: &str| {
         name.rsplit_once(':')
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn the_kustomization_has_the_networks_and_renamed_images() {
+    fn kustomization_sets_networks_and_renames_images() {
         let provisioner = testing::provisioner("stacked-3", "1.36.2");
         let same = image("quay.io/calico/cni:v3.32.1", "quay.io/calico/cni:v3.32.1");
         insta::assert_snapshot!(

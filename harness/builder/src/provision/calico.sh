@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Applies Calico's manifest with our settings: calico.sh DIRECTORY
+# Applies the Calico Kustomization.
+# Usage: calico.sh DIRECTORY
 set -euo pipefail
 export KUBECONFIG=/etc/kubernetes/admin.conf
 
-# Requests fail while an etcd member is added.
+# Retry, because API requests fail while an etcd member is being added.
 for _ in $(seq 40); do
-  # Server-side, because the definitions are too large for the annotation that a client-side apply adds.
+  # The CRDs are too large for the annotation that client-side apply adds.
   if kubectl apply --server-side --force-conflicts --kustomize "$1"; then exit 0; fi
   sleep 1
 done

@@ -1,4 +1,5 @@
-//! Gives etcd's data a disk of its own if the scenario fills it: see docs/decisions/0011.
+//! Puts etcd's data on a small dedicated disk in scenarios that use `fill-disk`. Filling the root
+//! disk would also break kubelet and containerd, and a tmpfs would lose its data on power loss.
 
 use std::time::Duration;
 
@@ -8,10 +9,10 @@ use quorate_providers::machine::disk::Disk;
 
 use crate::provisioner::{Provisioner, Result};
 
-const DEADLINE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Creates and mounts the file system on all machines with an etcd member. kubeadm must run
-/// afterwards.
+/// Creates and mounts the file system on every machine with an etcd member. Must run before
+/// kubeadm.
 pub(super) async fn create(provisioner: &Provisioner) -> Result {
     let members = provisioner
         .cluster
@@ -28,7 +29,7 @@ async fn create_on(provisioner: &Provisioner, machine: &Machine) -> Result {
         provisioner.logged(machine, "etcd-disk", add).await
     };
     provisioner
-        .step("create the etcd disk", Some(machine), DEADLINE, work)
+        .step("create the etcd disk", Some(machine), TIMEOUT, work)
         .await
         .map(drop)
 }

@@ -1,5 +1,7 @@
-//! Fences each machine in from the inside. This fence works with every provider, and knows which pod
-//! has sent a packet. Containers get a second one on the host: see docs/decisions/0050.
+//! Installs the egress firewall inside each machine.
+//!
+//! This layer works with every provider, and can attribute a blocked packet to a pod. The Docker
+//! provider adds a second layer on the host, which nothing inside a machine can disable.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -13,10 +15,11 @@ use quorate_remote::template::render;
 
 use crate::provisioner::{Provisioner, Result};
 
-const DEADLINE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The `allowed` destinations and the networks `inside` the cluster, each with whether it is allowed. The
-/// most specific one comes first, because a server of the user's may have an address in the range of Services.
+/// Returns the `allowed` destinations (paired with `true`) and the networks `inside` the cluster
+/// (`false`), most specific first. The order matters because an allowed server may have an address
+/// in the Service subnet.
 fn rules(allowed: &[Destination], inside: &[Ipv4Net]) -> Vec<(Destination, bool)> {
     let inside = inside.iter().map(|&network| Destination {
         network,
@@ -28,7 +31,7 @@ fn rules(allowed: &[Destination], inside: &[Ipv4Net]) -> Vec<(Destination, bool)
     rules
 }
 
-/// Raises the fence on all machines, now and after each boot.
+/// Enables the firewall on all machines, immediately and at every boot.
 pub(super) async fn enable(provisioner: &Provisioner) -> Result {
     let cluster = &provisioner.cluster;
     let kubernetes = &provisioner.recipe.kubernetes;
@@ -42,11 +45,12 @@ pub(super) async fn enable(provisioner: &Provisioner) -> Result {
     let rules = render(include_str!("firewall.nft"), values)?;
     let files = [rules.as_str(), include_str!("firewall.service")];
     let machines = cluster.machines.values();
-    let each =
-        machines.map(|it| provisioner.script(it, "firewall", include_str!("firewall.sh"), &files));
+    let tasks = machines.map(|machine| {
+        provisioner.script(machine, "firewall", include_str!("firewall.sh"), &files)
+    });
     provisioner
-        .step("fence the machines in", None, DEADLINE, |_| {
-            try_join_all(each)
+        .step("enable the egress firewall", None, TIMEOUT, |_| {
+            try_join_all(tasks)
         })
         .await
         .map(drop)
@@ -104,8 +108,8 @@ mod tests {
     }
 
     #[test]
-    fn a_server_in_the_range_of_services_can_be_allowed_without_opening_that_range() {
-        let allowed = ["0.0.0.0/0:443", "10.100.0.5"].map(|it| Destination::parse(it).unwrap());
+    fn rules_allow_one_address_in_the_service_subnet_without_opening_it() {
+        let allowed = ["0.0.0.0/0:443", "10.100.0.5"].map(|text| Destination::parse(text).unwrap());
         let rules = rules(&allowed, &["10.96.0.0/12".parse().unwrap()]);
         let order = Vec::from_iter(rules.iter().map(|(to, _)| to.to_string()));
         assert_eq!(order, ["10.100.0.5", "10.96.0.0/12", "0.0.0.0/0:443"]);

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Raises the fence of a machine, now and after each boot: firewall.sh RULES UNIT
+# Enables the egress firewall, immediately and at every boot.
+# Usage: firewall.sh RULES UNIT
 set -euo pipefail
 
 die() {

@@ -1,45 +1,48 @@
 #!/usr/bin/env bash
-# Checks the configuration of keepalived, and starts it: keepalived.sh VERB VIRTUAL-IP/PREFIX OWN-ADDRESS API-PORT SECONDS
+# Validates, starts and tests keepalived. See the end of this file for the verbs.
+# Usage: keepalived.sh VERB VIRTUAL-IP/PREFIX OWN-ADDRESS API-PORT SECONDS
 set -euo pipefail
-verb=$1 address=$2 own=$3 port=$4 patience=$5
+verb=$1 address=$2 own=$3 port=$4 timeout=$5
 interface=$(ip -o -4 address show to "$own" | awk '{ print $2; exit }')
 
 check() {
-  # The check also fails for mere advice, such as `enable_script_security`. Errors name a line or a disabled script.
-  said=$(keepalived -t 2>&1) || true
-  echo "$said"
-  if grep -E 'Line [0-9]+\)|^Disabling track script' <<< "$said" | sed 's|^(Line|(/etc/keepalived/keepalived.conf: Line|' | grep . >&2; then exit 1; fi
+  # `keepalived -t` also fails on advisory warnings, such as `enable_script_security`. Only messages
+  # that name a line or a disabled script are errors.
+  output=$(keepalived -t 2>&1) || true
+  echo "$output"
+  if grep -E 'Line [0-9]+\)|^Disabling track script' <<< "$output" | sed 's|^(Line|(/etc/keepalived/keepalived.conf: Line|' | grep . >&2; then exit 1; fi
 }
 
-# Runs a command with the limits of the unit.
+# Runs a command with the same network restrictions as the keepalived unit.
 confined() {
   systemd-run --quiet --wait --pipe --collect --property RuntimeMaxSec=10 --property IPAddressDeny=any \
     --property "$(systemctl show --property IPAddressAllow keepalived)" "$@" < /dev/null
 }
 
-# systemd ignores IPAddressDeny if the kernel cannot do it. The test packet never leaves the machine.
+# systemd silently ignores IPAddressDeny without kernel support, so test it with a loopback packet.
 check_confinement() {
   systemd-run --quiet --wait --collect --property IPAddressDeny=any bash -c '! echo > /dev/udp/127.0.0.1/9' && return
-  echo 'this kernel cannot keep the scripts of keepalived inside the cluster: use virtual machines' >&2
+  echo 'this kernel does not support IPAddressDeny, which is required to isolate keepalived scripts: use virtual machines' >&2
   exit 1
 }
 
-# Fails with the output of the first check script that does not succeed.
+# Runs each check script, and fails with the output of the first one that fails.
 try_scripts() {
-  local script said
+  local script output
   while read -r script; do
-    # systemd would expand the variables.
-    if ! said=$(confined bash -c "${script//\$/\$\$}" 2>&1) || [[ $said == *'command not found'* ]]; then
-      echo "the script ${script%% *} of keepalived fails although nothing is broken: $(tail -n 1 <<< "${said:-it printed nothing}")" >&2
+    # Escape `$`, which systemd would otherwise expand.
+    if ! output=$(confined bash -c "${script//\$/\$\$}" 2>&1) || [[ $output == *'command not found'* ]]; then
+      echo "the keepalived script ${script%% *} fails before any fault was injected: $(tail -n 1 <<< "${output:-no output}")" >&2
       return 1
     fi
   done < <(sed -nE 's/^([^#!]*\{)?\s*script\s+("((\\.|[^"\\])*)"|\x27([^\x27]*)\x27|(\S+)).*/\3\5\6/p' /etc/keepalived/keepalived.conf)
 }
 
-# Repeats a command until it succeeds. If that takes too long, a script is the likely reason.
+# Retries a command until it succeeds. After the timeout, also tests the check scripts, which are
+# the most likely cause.
 await_or_try_scripts() {
   until "$@" 2> /dev/null; do
-    if ((SECONDS > patience)); then try_scripts; fi
+    if ((SECONDS > timeout)); then try_scripts; fi
     sleep 0.3
   done
 }

@@ -1,15 +1,17 @@
 #!/usr/bin/env bash
-# Adds kube-vip as a static pod, with the manifest that kube-vip itself suggests: kube-vip.sh VIRTUAL-IP OWN-ADDRESS
+# Installs kube-vip as a static pod, using the manifest that kube-vip generates.
+# Usage: kube-vip.sh VIRTUAL-IP OWN-ADDRESS
 set -euo pipefail
 address=$1 own=$2
 program=/usr/local/bin/kube-vip
 interface=$(ip -o -4 address show to "$own" | awk '{ print $2; exit }')
 kubeconfig=/etc/kubernetes/admin.conf
 if [ -e "$kubeconfig" ]; then has_joined=true; else has_joined=false; fi
-# `kubeadm init` needs the address to give admin.conf its rights: https://github.com/kube-vip/kube-vip/issues/684
+# admin.conf has no permissions until `kubeadm init` grants them through the virtual IP:
+# https://github.com/kube-vip/kube-vip/issues/684
 if ! $has_joined && [[ $(kubeadm init --help) == *super-admin* ]]; then kubeconfig=/etc/kubernetes/super-admin.conf; fi
 
-# There is no registry, so the program is mounted into the smallest image that the machine has.
+# Avoid pulling an image by mounting the binary into the preloaded pause image.
 image=$(grep -o '[^"]*/pause:[^"]*' /etc/containerd/config.toml)
 patch=$(jq --null-input --arg image "$image" --arg program "$program" '{ spec: {
   containers: [{ name: "kube-vip", $image, imagePullPolicy: "Never", command: [$program], volumeMounts: [{ name: "program", mountPath: $program }] }],

@@ -1,13 +1,13 @@
-//! Gives the nodes their labels and taints. A kubelet may not give its node all labels, so an
-//! administrator does it.
+//! Applies the topology's node labels and taints. This uses kubectl with admin credentials, because
+//! a kubelet is not allowed to set every label on its own node.
 
 use std::time::Duration;
 
 use crate::provisioner::{Provisioner, Result};
 
-const DEADLINE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Applies the labels and taints of the topology, if it has any.
+/// Labels and taints the nodes. Does nothing if the topology defines neither.
 pub(super) async fn apply(provisioner: &Provisioner) -> Result {
     let mut args = Vec::new();
     for node in provisioner.cluster.nodes() {
@@ -25,7 +25,7 @@ pub(super) async fn apply(provisioner: &Provisioner) -> Result {
     let first = provisioner.first_master();
     let work = |_| provisioner.script(first, "labels", include_str!("labels.sh"), &args);
     provisioner
-        .step("label and taint the nodes", Some(first), DEADLINE, work)
+        .step("label and taint the nodes", Some(first), TIMEOUT, work)
         .await
         .map(drop)
 }

@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
-# Starts logind, through which kubelet delays a shutdown until the pods have ended: logind.sh SECONDS
+# Starts systemd-logind, which kubelet needs for graceful node shutdown.
+# Usage: logind.sh SECONDS
 set -euo pipefail
 mkdir -p /etc/systemd/logind.conf.d
-# kubelet would raise the delay itself, but does not wait long until logind has read it. The keys and consoles may be those of the host.
+# kubelet can raise the delay itself, but waits only briefly for logind to reload. Ignore hardware
+# keys and consoles, because in a container they belong to the host.
 cat > /etc/systemd/logind.conf.d/zz-quorate.conf << END
 [Login]
 InhibitDelayMaxSec=$1
@@ -16,5 +18,6 @@ HandleLidSwitch=ignore
 END
 systemctl unmask systemd-logind.service dbus-org.freedesktop.login1.service
 systemctl restart systemd-logind
-# Without this, kubelet would only log a warning, and pods would be killed without notice.
+# Verify that inhibitor locks work. Otherwise, kubelet would only log a warning, and pods would be
+# killed without a grace period.
 systemd-inhibit --what=shutdown --mode=delay true

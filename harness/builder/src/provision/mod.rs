@@ -1,24 +1,26 @@
-//! Forms a cluster out of running machines. [`Provisioner::run`] is the list of steps. Each has a
-//! module with its scripts and templates, and can be repeated.
+//! Builds a Kubernetes cluster on running machines. [`Provisioner::run`] lists the steps in order.
+//! Each step is idempotent and has its own module, next to its scripts and templates.
 
 mod balancer;
 mod calico;
-use crate::kubeadm::{dns, etcd};
 mod etcd_disk;
-use crate::kubeadm::{init, join, validate};
 mod firewall;
 mod labels;
 mod network;
 mod node;
-use crate::kubeadm::shortcuts;
 mod software;
 
 use futures::future::{try_join, try_join3};
 
+use crate::kubeadm::{cluster_info, dns, etcd, init, join, validate};
 use crate::provisioner::{Provisioner, Result};
 
 impl Provisioner {
-    /// Forms the cluster.
+    /// Runs all provisioning steps.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a step fails, times out or is canceled. The error names the step.
     pub async fn run(&self) -> Result {
         software::install(self).await?;
         firewall::enable(self).await?;
@@ -30,17 +32,17 @@ impl Provisioner {
         .await?;
         validate::validate(self, &driver).await?;
         etcd::start(self, &driver).await?;
-        balancer::hold_address(self).await?;
+        balancer::pin_virtual_ip(self).await?;
         let ca_hash = init::init(self, &driver).await?;
-        shortcuts::take(self).await;
+        cluster_info::presign(self).await;
         let join = async {
             join::join(self, &ca_hash).await?;
-            try_join(balancer::extend(self), dns::start(self)).await
+            try_join(balancer::finish_masters(self), dns::start(self)).await
         };
         try_join(network::connect(self), join).await?;
         labels::apply(self).await?;
-        balancer::hand_over(self).await?;
-        balancer::try_scripts(self).await?;
+        balancer::unpin_virtual_ip(self).await?;
+        balancer::test_check_scripts(self).await?;
         balancer::verify_backends(self).await?;
         software::stage(self).await
     }

@@ -1,7 +1,7 @@
-//! Connects pods: with Calico, or with a bridge on each machine and routes between the machines. If
-//! the workload brings a plugin, only prepares the machines for it.
+//! Sets up pod networking: either Calico, or a bridge on each node with static routes between
+//! nodes. If the workload installs its own network plugin, this step only prepares the machines.
 //!
-//! A node gets its pod subnet when it joins.
+//! Bridges are configured while nodes join, because a node's pod subnet is unknown until then.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,34 +19,31 @@ use quorate_remote::template::render;
 use super::calico;
 use crate::provisioner::{Provisioner, Result};
 
-const DEADLINE: Duration = Duration::from_secs(420);
-/// The pause before a broken watch is resumed. It breaks when an etcd member is added.
-const PAUSE: Duration = Duration::from_millis(200);
+const TIMEOUT: Duration = Duration::from_secs(420);
+/// The delay before resuming a failed watch. Adding an etcd member interrupts watches.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Connects the pods of all nodes.
+/// Sets up pod networking on all nodes.
 pub(super) async fn connect(provisioner: &Provisioner) -> Result {
     if let Some(calico) = &provisioner.image.software.calico {
         return calico::install(provisioner, calico).await;
     }
     if provisioner.recipe.kubernetes.network_plugin.is_workload() {
-        let each = provisioner
+        let tasks = provisioner
             .cluster
             .nodes()
             .map(|node| prepare_for_plugin(provisioner, node));
-        let work = |_| futures::future::try_join_all(each);
+        let work = |_| futures::future::try_join_all(tasks);
         let title = "prepare the machines for the network plugin";
-        return provisioner
-            .step(title, None, DEADLINE, work)
-            .await
-            .map(drop);
+        return provisioner.step(title, None, TIMEOUT, work).await.map(drop);
     }
     let work = |span| connect_all(provisioner, span);
     provisioner
-        .step("connect the pods", None, DEADLINE, work)
+        .step("set up the pod network", None, TIMEOUT, work)
         .await
 }
 
-/// Makes a node use the private network for everything, now and after each boot.
+/// Points a node's default route at the private network, immediately and at every boot.
 async fn prepare_for_plugin(provisioner: &Provisioner, node: &Machine) -> Result {
     let values = context! { gateway => provisioner.cluster.host_address().to_string() };
     let unit = render(include_str!("one-network.service"), values)?;
@@ -67,7 +64,7 @@ async fn prepare_for_plugin(provisioner: &Provisioner, node: &Machine) -> Result
     start.await.map(drop)
 }
 
-/// Gives each node its bridge as soon as it has joined, and then connects them all.
+/// Configures each node's bridge as soon as the node joins, then adds the routes between nodes.
 async fn connect_all(provisioner: &Provisioner, span: Arc<Span>) -> Result {
     let mut waiting: BTreeMap<&str, &Machine> = provisioner
         .cluster
@@ -95,7 +92,7 @@ async fn connect_all(provisioner: &Provisioner, span: Arc<Span>) -> Result {
             Some(Ok(_)) => {}
             Some(Err(error)) => {
                 span.progress(format!("the watch on nodes was interrupted: {error}"));
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
             None => break,
         }
@@ -103,7 +100,7 @@ async fn connect_all(provisioner: &Provisioner, span: Arc<Span>) -> Result {
     set_routes(provisioner, &joined).await
 }
 
-/// Gives a node the bridge for its pods.
+/// Writes the CNI configuration for a node's pod subnet.
 async fn install_bridge(provisioner: &Provisioner, node: &Machine, subnet: &str) -> Result {
     let bridge = render(
         include_str!("bridge.conflist"),
@@ -114,17 +111,17 @@ async fn install_bridge(provisioner: &Provisioner, node: &Machine, subnet: &str)
         .await
 }
 
-/// Sets the routes between nodes with these pod subnets.
+/// Installs a unit on each node that adds routes to the other nodes' pod subnets.
 async fn set_routes(provisioner: &Provisioner, nodes: &[(&Machine, String)]) -> Result {
     let pod_subnet = provisioner.recipe.kubernetes.pod_subnet.to_string();
-    let each = nodes.iter().map(async |(node, own)| {
+    let tasks = nodes.iter().map(async |(node, node_subnet)| {
         let others = nodes.iter().filter(|(other, _)| other.name != node.name);
         let routes: Vec<_> = others
             .map(|(other, subnet)| context! { to => subnet.as_str(), via => other.ip.to_string() })
             .collect();
         let unit = render(
             include_str!("pod-routes.service"),
-            context! { routes, own => own.as_str(), pod_subnet => pod_subnet.as_str() },
+            context! { routes, own => node_subnet.as_str(), pod_subnet => pod_subnet.as_str() },
         )?;
         provisioner
             .upload(node, "/etc/systemd/system/pod-routes.service", "644", &unit)
@@ -133,5 +130,5 @@ async fn set_routes(provisioner: &Provisioner, nodes: &[(&Machine, String)]) -> 
             .script(node, "network", include_str!("network.sh"), &["pod-routes"])
             .await
     });
-    futures::future::try_join_all(each).await.map(drop)
+    futures::future::try_join_all(tasks).await.map(drop)
 }

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Starts a new unit that sets routes, now and after each boot: network.sh UNIT
+# Enables and starts a newly installed unit that configures routes.
+# Usage: network.sh UNIT
 set -euo pipefail
 systemctl enable --quiet --no-reload "$1"
 systemctl restart "$1"

@@ -1,5 +1,5 @@
-//! Prepares every machine with a kubelet for kubeadm: iptables, no swap, a container
-//! runtime, and the right node address.
+//! Prepares each machine that runs a kubelet: configures iptables, containerd and the node IP, and
+//! disables swap.
 
 use std::time::Duration;
 
@@ -12,8 +12,8 @@ use quorate_remote::template::render;
 use crate::provisioner::{Provisioner, Result};
 use crate::registry;
 
-const DEADLINE: Duration = Duration::from_secs(90);
-/// Tells containerd where to pull images from, whatever their registry is.
+const TIMEOUT: Duration = Duration::from_secs(90);
+/// containerd's default registry configuration, which applies to all images.
 const HOSTS: &str = "/etc/containerd/certs.d/_default/hosts.toml";
 
 /// Prepares all nodes and etcd machines. Returns the cgroup driver, which is the same on all
@@ -34,7 +34,7 @@ async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<Str
             context! { port => registry::PORT },
         )?;
         provisioner.upload(machine, HOSTS, "644", &hosts).await?;
-        follow_settings(provisioner, machine).await?;
+        install_patch_dependencies(provisioner, machine).await?;
         let address = machine.ip.to_string();
         let slowness = slowness().to_string();
         let output = provisioner
@@ -48,13 +48,13 @@ async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<Str
         Ok(output.lines().last().unwrap_or_default().to_owned())
     };
     provisioner
-        .step("prepare the machine", Some(machine), DEADLINE, work)
+        .step("prepare the machine", Some(machine), TIMEOUT, work)
         .await
 }
 
-/// Gives a machine what the user's settings for kubeadm need. Files may contain keys, so they do
-/// not become evidence.
-async fn follow_settings(provisioner: &Provisioner, machine: &Machine) -> Result {
+/// Installs the files and services that the user's kubeadm patches require. The files may contain
+/// keys, so they are not saved as artifacts.
+async fn install_patch_dependencies(provisioner: &Provisioner, machine: &Machine) -> Result {
     let user = &provisioner.recipe.kubernetes.kubeadm;
     for file in user.files.iter().filter(|_| machine.role == Role::Master) {
         provisioner

@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
-# Prepares a machine for kubeadm, and prints its cgroup driver: node.sh ADDRESS SLOWNESS
+# Prepares a machine for kubeadm, and prints its cgroup driver.
+# Usage: node.sh ADDRESS TIMEOUT-MULTIPLIER
 set -euo pipefail
-address=$1 slowness=$2
+address=$1 multiplier=$2
 
-# Old versions of kube-proxy duplicate their rules if other tools use nft. A container has chosen at its boot.
+# Older kube-proxy versions duplicate their rules if other tools use the nft backend. Containers
+# select their backend at boot.
 for tool in iptables ip6tables arptables ebtables; do
   if [ ! -e /.dockerenv ] && [ -x "/usr/sbin/$tool-legacy" ]; then update-alternatives --set "$tool" "/usr/sbin/$tool-legacy" >/dev/null; fi
 done
 
-# A container must not turn off the swap of its host. There, kubelet is configured to tolerate it.
+# A container must not disable the host's swap, so its kubelet is configured to tolerate swap.
 if [ ! -e /.dockerenv ] && ! systemd-detect-virt --quiet --container; then
   swapoff -a
   sed -i '/\sswap\s/s/^\([^#]\)/#\1/' /etc/fstab
@@ -27,12 +29,14 @@ else
 fi
 sed -i "s/SystemdCgroup = .*/SystemdCgroup = $systemd_cgroup/" /etc/containerd/config.toml
 
-# Network plugins are installed to /opt/cni/bin, but Debian and the runtime use /usr/lib/cni. The box may already contain some.
+# CNI plugins install to /opt/cni/bin, but Debian's containerd uses /usr/lib/cni. Move aside any
+# plugins that came with the box.
 mkdir -p /opt/cni
 if [ -d /opt/cni/bin ] && [ ! -L /opt/cni/bin ]; then mv /opt/cni/bin /opt/cni/bin.box; fi
 ln -sfn /usr/lib/cni /opt/cni/bin
 
-# systemd-networkd would delete the routes to the pods whenever it configures an interface, and when the cable is pulled.
+# By default, systemd-networkd deletes the pod routes when it reconfigures an interface or loses the
+# link.
 if systemctl is-active --quiet systemd-networkd; then
   interface=$(ip -o -4 address show to "$address" | awk '{ print $2; exit }')
   file=$(networkctl status --full "$interface" | sed -n 's|^ *Network File: /.*/||p')
@@ -44,23 +48,25 @@ if systemctl is-active --quiet systemd-networkd; then
   fi
 fi
 
-# Without this, kubelet would use the address of the provider's interface.
+# kubelet would otherwise use the address of the provider's interface.
 echo "KUBELET_EXTRA_ARGS=--node-ip=$address" >/etc/default/kubelet
 
-# On an emulated host, the timers of idle Go programs take half of the processor, and kubelet takes the API server's share while that starts.
-if [ "$slowness" -gt 1 ]; then
+# Under emulation, timers in idle Go processes consume half of the CPU, and kubelet starves the API
+# server during startup. Coalesce timers and lower the priority of system services.
+if [ "$multiplier" -gt 1 ]; then
   mkdir -p /etc/systemd/system.conf.d
-  printf '[Manager]\nTimerSlackNSec=%sus\n' "$((slowness * 100))" >/etc/systemd/system.conf.d/slowness.conf
+  printf '[Manager]\nTimerSlackNSec=%sus\n' "$((multiplier * 100))" >/etc/systemd/system.conf.d/slowness.conf
   systemctl daemon-reexec
   systemctl set-property system.slice CPUWeight=5
 fi
 
-# A reload takes long, and systemd finds new units without one.
+# Skip the slow reload, which systemd does not need to find new units.
 systemctl enable --quiet --no-reload kubelet containerd
 systemctl restart containerd
 ctr version >/dev/null
 
-# No registry has these images, so kubelet must not delete them when the disk is full. In a container, it deletes none.
+# Pin the preloaded images, which cannot be pulled again if kubelet garbage-collects them. In
+# containers, image garbage collection is already disabled.
 if [ ! -e /.dockerenv ]; then
   for image in $(ctr --namespace k8s.io images list --quiet | grep -v '^sha256:'); do
     ctr --namespace k8s.io images label "$image" io.cri-containerd.pinned=pinned >/dev/null

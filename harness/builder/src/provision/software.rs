@@ -1,5 +1,5 @@
-//! Installs software on machines that start as a bare Debian, from an archive that needs no
-//! network.
+//! Installs software from offline bundles: the node software on machines that boot plain Debian,
+//! and the target Kubernetes version for upgrade scenarios.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use quorate_model::{Machine, Role};
 
 use crate::provisioner::{Provisioner, Result};
 
-const DEADLINE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 /// The directory for the unpacked archive.
 const DIRECTORY: &str = "/var/lib/quorate/bundle";
 
@@ -42,13 +42,12 @@ pub(super) async fn install(provisioner: &Provisioner) -> Result {
         .map(drop)
 }
 
-/// Brings the Kubernetes that steps upgrade to onto all nodes, so that an upgrade needs no
-/// downloads.
+/// Copies the target version of an upgrade to all nodes, so that the upgrade needs no downloads.
 pub(super) async fn stage(provisioner: &Provisioner) -> Result {
     let Some(bundle) = &provisioner.image.next else {
         return Ok(());
     };
-    let title = "unpack the next Kubernetes";
+    let title = "stage the Kubernetes upgrade";
     let script = include_str!("stage.sh");
     let stage_on = |machine| unpack(provisioner, machine, bundle, "stage", title, script);
     try_join_all(provisioner.cluster.nodes().map(stage_on))
@@ -56,7 +55,7 @@ pub(super) async fn stage(provisioner: &Provisioner) -> Result {
         .map(drop)
 }
 
-/// Runs a script on a machine that reads a bundle from its standard input.
+/// Runs `script` on a machine, with `bundle` as its standard input.
 async fn unpack(
     provisioner: &Provisioner,
     machine: &Machine,
@@ -74,7 +73,7 @@ async fn unpack(
         provisioner.logged(machine, name, command).await
     };
     provisioner
-        .step(title, Some(machine), DEADLINE, work)
+        .step(title, Some(machine), TIMEOUT, work)
         .await
         .map(drop)
 }

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Unpacks the programs and the container images of another Kubernetes from a bundle on the standard input: stage.sh
+# Unpacks the binaries and container images for a Kubernetes upgrade.
+# Usage: stage.sh < BUNDLE
 set -euo pipefail
 next=/var/lib/quorate/next
 mkdir -p "$next"

@@ -8,8 +8,8 @@ use jiff::SignedDuration;
 use quorate_model::Role;
 use serde_json::Value as Json;
 
-/// Patches for the generated kubeadm configuration, merged by kind. Each has the shape of v1beta4,
-/// or is `null` if the user wrote none.
+/// Patches for the generated kubeadm configuration, merged by kind. Each is a v1beta4 document, or
+/// `null` if the user supplied none.
 #[derive(Debug, Clone, Default)]
 pub struct Kubeadm {
     /// The ClusterConfiguration.
@@ -26,7 +26,7 @@ pub struct Kubeadm {
     pub files: Vec<UploadedFile>,
 }
 
-/// A user's file that is copied to machines. It may contain keys.
+/// A user-provided file to copy to the masters. It may contain keys.
 #[derive(Debug, Clone)]
 pub struct UploadedFile {
     /// The destination, an absolute path.
@@ -36,8 +36,8 @@ pub struct UploadedFile {
 }
 
 impl Kubeadm {
-    /// The InitConfiguration or JoinConfiguration of a node. Without one of their own, workers get
-    /// that of the masters.
+    /// Returns the InitConfiguration or JoinConfiguration patch for a role. Workers fall back to
+    /// the masters' patch if they have none.
     pub(crate) fn node(&self, role: Role) -> &Json {
         if role == Role::Worker && !self.workers.is_null() {
             &self.workers
@@ -46,8 +46,8 @@ impl Kubeadm {
         }
     }
 
-    /// Every patch, with the kind of document that it applies to. `InitConfiguration` stands for
-    /// masters and `JoinConfiguration` for workers.
+    /// Returns every patch with its document kind. The masters' patch is listed as
+    /// `InitConfiguration`, and the workers' as `JoinConfiguration`.
     pub fn documents(&self) -> [(&'static str, &Json); 5] {
         [
             ("ClusterConfiguration", &self.cluster),
@@ -58,26 +58,29 @@ impl Kubeadm {
         ]
     }
 
-    /// The DNS domain of Services.
+    /// Returns the cluster's DNS domain.
     pub(crate) fn dns_domain(&self) -> &str {
         let domain = self.cluster["networking"]["dnsDomain"].as_str();
         domain.unwrap_or("cluster.local")
     }
 
-    /// The network of the cluster IPs of Services.
+    /// Returns the subnet for Service cluster IPs.
     pub fn service_subnet(&self) -> Ipv4Net {
         const DEFAULT: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(10, 96, 0, 0), 12);
         let subnet = self.cluster["networking"]["serviceSubnet"].as_str();
-        subnet.and_then(|it| it.parse().ok()).unwrap_or(DEFAULT)
+        subnet
+            .and_then(|subnet| subnet.parse().ok())
+            .unwrap_or(DEFAULT)
     }
 
-    /// How often a kubelet renews its lease: four times within its duration.
+    /// Returns the interval at which kubelet renews its node Lease: a quarter of the Lease
+    /// duration.
     pub(crate) fn lease_renewal(&self) -> Duration {
         let seconds = self.kubelet["nodeLeaseDurationSeconds"].as_u64();
         Duration::from_secs(seconds.filter(|seconds| *seconds > 0).unwrap_or(40)) / 4
     }
 
-    /// How long kubelet delays the shutdown of its machine to stop the pods, if it does.
+    /// Returns kubelet's graceful node shutdown period, or `None` if the feature is disabled.
     pub(crate) fn shutdown_grace(&self) -> Option<Duration> {
         let whole = self.kubelet["shutdownGracePeriod"].as_str();
         let parts = self.kubelet["shutdownGracePeriodByPodPriority"].as_array();
@@ -89,7 +92,7 @@ impl Kubeadm {
     }
 }
 
-/// Reads a duration as programs in Go write it, such as `1m30s`.
+/// Parses a Go duration, such as `1m30s`.
 fn go_duration(text: &str) -> Option<Duration> {
     text.parse::<SignedDuration>().ok()?.try_into().ok()
 }
@@ -101,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shutdown_is_graceful_only_if_it_has_time() {
+    fn shutdown_grace_is_none_unless_a_period_is_configured() {
         let part = json!({ "shutdownGracePeriodSeconds": 10 });
         for (kubelet, seconds) in [
             (Json::Null, None),

@@ -1,4 +1,7 @@
-//! [`Recipe`], the part of a topology that only the builder needs.
+//! [`Recipe`]: the parts of a topology that only the builder needs.
+//!
+//! A recipe is stored as an opaque value in [`Cluster`], so that the tester does not depend on this
+//! crate.
 
 mod kubeadm;
 
@@ -15,18 +18,18 @@ use quorate_model::{
 use quorate_providers::artifact::images::LocalImage;
 use quorate_providers::machine::firewall::Destination;
 
-/// What the builder installs on the machines of a cluster.
+/// The software and settings that the builder installs on a cluster's machines.
 #[derive(Debug, Clone)]
 pub struct Recipe {
-    /// The version and settings of Kubernetes.
+    /// The Kubernetes version and settings.
     pub kubernetes: Kubernetes,
-    /// The settings of the load balancer.
+    /// The load balancer settings.
     pub load_balancer: LoadBalancer,
-    /// The images that no registry has.
+    /// Local container images, which are not available from any registry.
     pub images: Vec<Placed<LocalImage>>,
-    /// What machines and pods may reach outside of the cluster.
+    /// Destinations outside the cluster that the egress firewall allows.
     pub allowed_egress: Vec<Destination>,
-    /// Whether etcd's data gets its own small file system, which a scenario can fill.
+    /// Whether etcd's data is on a small dedicated file system, for the `fill-disk` fault.
     pub etcd_disk: bool,
 }
 
@@ -51,43 +54,42 @@ impl Recipe {
     }
 }
 
-/// The Kubernetes of a topology.
+/// A topology's Kubernetes version and settings.
 #[derive(Debug, Clone)]
 pub struct Kubernetes {
-    /// If absent, the run chooses the default version.
+    /// The version to install, or to upgrade to. `None` selects the default version at run time.
     pub version: Option<KubernetesVersion>,
-    /// The version that the cluster starts with if steps upgrade it to `version`. If absent, it is
-    /// the minor release before that.
+    /// The initial version in upgrade scenarios. `None` selects the minor release before `version`.
     pub upgraded_from: Option<KubernetesVersion>,
-    /// The network of the pods.
+    /// The subnet from which pod addresses are allocated.
     pub pod_subnet: Ipv4Net,
-    /// What connects the pods.
+    /// The CNI plugin.
     pub network_plugin: NetworkPlugin,
-    /// The user's settings for kubeadm.
+    /// The user's kubeadm patches.
     pub kubeadm: Box<Kubeadm>,
 }
 
 impl Kubernetes {
-    /// Whether the cluster has kube-proxy. Some network plugins do its job.
+    /// Returns whether kube-proxy is enabled. Some network plugins replace it.
     pub(crate) fn kube_proxy(&self) -> bool {
         self.kubeadm.cluster["proxy"]["disabled"] != true
     }
 }
 
-/// The settings of the balancer.
+/// A topology's load balancer settings.
 #[derive(Debug, Clone)]
 pub struct LoadBalancer {
-    /// HAProxy's settings, by the names of the template's variables.
+    /// Template variables for the proxy, such as `fall` and `connect_timeout_ms`.
     pub settings: minijinja::Value,
-    /// HAProxy or nginx. Without one, the virtual address leads straight to an API server.
+    /// HAProxy or nginx. If `None`, the virtual IP points directly at an API server.
     pub process: Option<Service>,
-    /// The user's configuration template for that program.
+    /// The user's configuration template for the proxy.
     pub file: Option<Arc<Source>>,
-    /// The user's keepalived templates: one file for all balancers, or one for each.
+    /// The user's keepalived templates: one shared by all load balancers, or one for each.
     pub keepalived: Vec<KeepalivedFile>,
-    /// Whether each worker has its own balancer, and each master uses its own API server.
+    /// Whether each worker runs its own proxy, while each master uses its local API server.
     pub on_workers: bool,
-    /// The program of kube-vip on this host, if that takes the place of HAProxy and keepalived.
+    /// The host path of the kube-vip binary, if kube-vip replaces HAProxy and keepalived.
     pub kube_vip: Option<PathBuf>,
 }
 
@@ -106,19 +108,20 @@ impl LoadBalancer {
         self.process.is_none() && !self.keepalived.is_empty()
     }
 
-    /// All files of the user.
+    /// Returns all user-supplied templates and scripts.
     pub fn files(&self) -> impl Iterator<Item = &Arc<Source>> {
         let keepalived = self.keepalived.iter();
-        let keepalived = keepalived.flat_map(|it| [&it.file].into_iter().chain(&it.scripts));
+        let keepalived = keepalived
+            .flat_map(|keepalived| [&keepalived.file].into_iter().chain(&keepalived.scripts));
         self.file.iter().chain(keepalived)
     }
 }
 
-/// A configuration of keepalived.
+/// A keepalived configuration template and its scripts.
 #[derive(Debug, Clone)]
 pub struct KeepalivedFile {
-    /// The file.
+    /// The `keepalived.conf` template.
     pub file: Arc<Source>,
-    /// The scripts beside it that it names.
+    /// The scripts that the template refers to, read from the same directory.
     pub scripts: Vec<Arc<Source>>,
 }

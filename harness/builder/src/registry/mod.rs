@@ -1,8 +1,9 @@
-//! The registry that machines pull all images from. It is read-only, and serves [`Images`].
+//! A read-only container registry that serves [`Images`] from the host to all machines.
 //!
-//! It listens on a socket that only the user can open. ssh forwards a port on the loopback
-//! interface of each machine to it, so it works with every provider, and no network fault cuts it
-//! off. docs/decisions/0035-images.md has the reasons.
+//! Images are fetched on demand, because operators start pods that no manifest lists. The registry
+//! listens on a Unix socket that only the current user can open, and SSH forwards a loopback port
+//! on each machine to that socket. This works with every provider, is unaffected by network faults,
+//! and does not expose private images on a host port.
 
 mod protocol;
 
@@ -12,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures::future::{join, join_all};
-use protocol::{Answer, RegistryResource, Request};
+use protocol::{RegistryResource, Request, Response};
 use quorate_model::ImageName;
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
@@ -23,22 +24,22 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// The port of the registry on every machine. It is above those that Linux and Kubernetes assign.
+/// The registry's port on every machine. It is above the ephemeral and NodePort ranges.
 pub(crate) const PORT: u16 = 61500;
-/// The name of the socket. No machine can have this name.
+/// The socket's file name. The leading dot prevents a collision with a machine's SSH socket.
 const SOCKET: &str = ".registry";
-/// The pause before the next attempt to connect to a machine.
-const RETRY: Duration = Duration::from_millis(500);
-/// How long a machine may refuse to forward the port. It does so until it notices that an earlier
-/// connection has ended.
+/// The delay between attempts to connect to a machine.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// How long to tolerate port forwarding failures. sshd keeps the port bound until it notices that
+/// the previous connection has closed.
 const FORWARDING_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A registry that is running. It stops when it is dropped.
+/// A handle to a running registry, which stops when the handle is dropped.
 #[derive(Debug)]
 pub struct Registry {
     server: Arc<Server>,
     task: JoinHandle<()>,
-    stops: DropGuard,
+    cancel_on_drop: DropGuard,
 }
 
 #[derive(Debug)]
@@ -47,13 +48,13 @@ struct Server {
     recorder: Recorder,
     socket: PathBuf,
     cancel: CancellationToken,
-    /// What keeps machines from getting images now, by the name of the image or the machine.
+    /// Conditions that currently block image pulls, keyed by image or machine name.
     problems: Mutex<BTreeMap<String, String>>,
 }
 
 impl Registry {
-    /// Serves images to machines, whenever they are running. `logins` and `sockets` are the directories
-    /// of their ssh connections, which may not exist yet.
+    /// Starts the registry and keeps a tunnel open to each running machine. `logins` and `sockets`
+    /// are the directories for SSH configurations and control sockets, and need not exist yet.
     pub fn start(
         images: &Images,
         machines: impl IntoIterator<Item = impl AsRef<str>>,
@@ -81,20 +82,20 @@ impl Registry {
         Self {
             server,
             task,
-            stops: cancel.drop_guard(),
+            cancel_on_drop: cancel.drop_guard(),
         }
     }
 
-    /// Why a machine has not got an image that it asked for, if that is so.
+    /// Returns a condition that is currently blocking an image pull, if there is one.
     pub fn problem(&self) -> Option<String> {
         self.server.problems().values().next().cloned()
     }
 
-    /// Stops, and waits until all its programs have ended.
+    /// Stops the registry and waits for its child processes to exit.
     pub async fn stop(self) {
-        drop(self.stops);
+        drop(self.cancel_on_drop);
         if let Err(error) = self.task.await {
-            tracing::warn!(%error, "the registry ended early");
+            tracing::warn!(%error, "the registry task failed");
         }
     }
 }
@@ -110,8 +111,8 @@ impl Server {
                 while connections.try_join_next().is_some() {}
             }
         };
-        let ended: Option<std::io::Result<()>> = self.cancel.run_until_cancelled(accepting).await;
-        if let Some(Err(error)) = ended {
+        let result: Option<std::io::Result<()>> = self.cancel.run_until_cancelled(accepting).await;
+        if let Some(Err(error)) = result {
             let socket = self.socket.display();
             self.report(SOCKET, format!("cannot serve images at {socket}: {error}"));
         }
@@ -124,10 +125,10 @@ impl Server {
             .parent()
             .is_some_and(|directory| !directory.exists())
         {
-            sleep(RETRY).await;
+            sleep(RETRY_DELAY).await;
         }
         match UnixStream::connect(&self.socket).await {
-            // An earlier run on this cluster has left it.
+            // Remove a stale socket left by an earlier run on this cluster.
             Err(error) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
                 std::fs::remove_file(&self.socket)?;
             }
@@ -136,13 +137,13 @@ impl Server {
         UnixListener::bind(&self.socket)
     }
 
-    /// Keeps the port of a machine forwarded, across restarts and pauses.
+    /// Keeps a machine's port forwarded, reconnecting after reboots and pauses.
     async fn tunnel(&self, ssh: &Ssh) {
         let machine = ssh.machine();
         let mut refused_since = None;
         while self
             .cancel
-            .run_until_cancelled(sleep(RETRY))
+            .run_until_cancelled(sleep(RETRY_DELAY))
             .await
             .is_some()
         {
@@ -150,7 +151,11 @@ impl Server {
                 continue;
             }
             let forward = ssh.forward(PORT, &self.socket).run_async(&self.cancel);
-            let Some(error) = forward.await.err().filter(|it| it.mentions("forwarding")) else {
+            let Some(error) = forward
+                .await
+                .err()
+                .filter(|error| error.mentions("forwarding"))
+            else {
                 refused_since = None;
                 continue;
             };
@@ -168,39 +173,39 @@ impl Server {
             let Some(request) = request.await.transpose()? else {
                 return Ok(());
             };
-            let answer = self.answer(&request.wanted).await?;
-            answer.send(stream, request.wants_body).await
+            let response = self.respond(&request.resource).await?;
+            response.send(stream, request.wants_body).await
         };
         if let Err(error) = served.await {
-            tracing::debug!(%error, "a machine has not got its answer from the registry");
+            tracing::debug!(%error, "cannot serve a registry request");
         }
     }
 
-    async fn answer(&self, wanted: &RegistryResource) -> std::io::Result<Answer> {
-        let digest = match wanted {
-            RegistryResource::Unknown => return Ok(Answer::not_found()),
+    async fn respond(&self, resource: &RegistryResource) -> std::io::Result<Response> {
+        let digest = match resource {
+            RegistryResource::Unknown => return Ok(Response::not_found()),
             RegistryResource::Blob(digest) => digest.clone(),
             RegistryResource::Manifest(name) => match self.pull(name).await {
                 Ok(digest) => digest,
-                Err(problem) => return Ok(Answer::failed(&problem)),
+                Err(problem) => return Ok(Response::failed(&problem)),
             },
         };
         match self.images.file(&digest) {
-            Some(file) if matches!(wanted, RegistryResource::Blob(_)) => {
-                Answer::blob(&file, &digest)
+            Some(file) if matches!(resource, RegistryResource::Blob(_)) => {
+                Response::blob(&file, &digest)
             }
-            Some(file) => Answer::manifest(&file, &digest),
+            Some(file) => Response::manifest(&file, &digest),
             None => {
-                let problem = format!("{digest} of an image was deleted from the cache");
+                let problem = format!("the image content {digest} was deleted from the cache");
                 self.report(&digest, problem.clone());
-                Ok(Answer::failed(&problem))
+                Ok(Response::failed(&problem))
             }
         }
     }
 
-    /// The digest of an image, or why there is none.
+    /// Fetches an image into the cache if necessary, and returns its digest or an error message.
     async fn pull(&self, name: &ImageName) -> Result<String, String> {
-        // A machine asks for the parts of an image by their digests.
+        // containerd requests the components of an image by digest.
         if let Some(digest) = self.images.part(name) {
             return Ok(digest);
         }
@@ -217,10 +222,10 @@ impl Server {
         pulled
     }
 
-    /// Notes a problem, and tells the user unless it is known: machines keep trying.
-    fn report(&self, about: &str, problem: String) {
-        let before = self.problems().insert(about.to_owned(), problem.clone());
-        if before.as_ref() != Some(&problem) {
+    /// Records a problem and notifies the user. Repeats are suppressed, because containerd retries.
+    fn report(&self, key: &str, problem: String) {
+        let previous = self.problems().insert(key.to_owned(), problem.clone());
+        if previous.as_ref() != Some(&problem) {
             self.recorder.notice(problem);
         }
     }

@@ -1,6 +1,7 @@
-//! The two requests that a container runtime needs to pull an image, and their answers:
-//! <https://github.com/opencontainers/distribution-spec/blob/v1.1.1/spec.md#pull>.
-//! Each connection carries one request.
+//! The subset of the OCI distribution protocol that a container runtime needs to pull an image:
+//! manifest and blob requests. Each connection carries one request.
+//!
+//! See <https://github.com/opencontainers/distribution-spec/blob/v1.1.1/spec.md#pull>.
 
 use std::fs::File;
 use std::io;
@@ -12,28 +13,28 @@ use quorate_model::ImageName;
 use tokio::io::AsyncReadExt;
 use tokio::net::UnixStream;
 
-/// The size limit of a request.
-const REQUEST: u64 = 16 << 10;
-/// How long a machine may take to accept more of an answer.
-const STALL: Duration = Duration::from_secs(120);
+/// The maximum size of a request, in bytes.
+const MAX_REQUEST_BYTES: u64 = 16 << 10;
+/// How long a write may block before the response is abandoned.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum RegistryResource {
     Manifest(ImageName),
-    /// A layer or a configuration, by its digest.
+    /// A layer or image configuration, identified by its digest.
     Blob(String),
     Unknown,
 }
 
 #[derive(Debug)]
 pub(super) struct Request {
-    pub(super) wanted: RegistryResource,
+    pub(super) resource: RegistryResource,
     pub(super) wants_body: bool,
 }
 
 impl Request {
     pub(super) async fn read(stream: &mut UnixStream) -> io::Result<Self> {
-        let mut stream = stream.take(REQUEST);
+        let mut stream = stream.take(MAX_REQUEST_BYTES);
         let mut bytes = Vec::new();
         while stream.read_buf(&mut bytes).await? > 0 {
             let mut headers = [httparse::EMPTY_HEADER; 32];
@@ -43,10 +44,12 @@ impl Request {
                 .map_err(io::Error::other)?
                 .is_complete()
             {
-                let reads = matches!(request.method, Some("GET" | "HEAD"));
-                let target = request.path.filter(|_| reads);
+                let is_read = matches!(request.method, Some("GET" | "HEAD"));
+                let target = request.path.filter(|_| is_read);
                 return Ok(Self {
-                    wanted: target.and_then(wanted).unwrap_or(RegistryResource::Unknown),
+                    resource: target
+                        .and_then(parse_target)
+                        .unwrap_or(RegistryResource::Unknown),
                     wants_body: request.method == Some("GET"),
                 });
             }
@@ -55,15 +58,17 @@ impl Request {
     }
 }
 
-/// Reads a target such as `/v2/a/b/manifests/1?ns=ghcr.io`. containerd adds `ns` to say which
-/// registry it means.
-fn wanted(target: &str) -> Option<RegistryResource> {
+/// Parses a request target such as `/v2/a/b/manifests/1?ns=ghcr.io`. containerd adds the `ns`
+/// parameter to identify the upstream registry.
+fn parse_target(target: &str) -> Option<RegistryResource> {
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     let (path, reference) = path.strip_prefix("/v2/")?.rsplit_once('/')?;
     match path.rsplit_once('/')? {
         (_, "blobs") => Some(RegistryResource::Blob(reference.to_owned())),
         (repository, "manifests") => {
-            let registry = query.split('&').find_map(|it| it.strip_prefix("ns="))?;
+            let registry = query
+                .split('&')
+                .find_map(|parameter| parameter.strip_prefix("ns="))?;
             let registry = registry.replace("%3A", ":");
             let separator = if reference.contains(':') { '@' } else { ':' };
             ImageName::parse(&format!("{registry}/{repository}{separator}{reference}"))
@@ -74,19 +79,20 @@ fn wanted(target: &str) -> Option<RegistryResource> {
 }
 
 #[derive(Debug)]
-pub(super) struct Answer {
-    /// The status and the headers.
+pub(super) struct Response {
+    /// The status line and headers.
     head: String,
     body: Option<File>,
 }
 
-impl Answer {
+impl Response {
     pub(super) fn not_found() -> Self {
         Self::empty("404 Not Found")
     }
 
-    /// containerd shows only the status line of an answer, so that carries the problem into the
-    /// events of the pod. It would hide the line of 404, and retry at once after 5xx.
+    /// Reports `problem` in the status line, the only part of a response that containerd includes
+    /// in pod events. The status is 424, because containerd hides the text of a 404 and immediately
+    /// retries a 5xx.
     pub(super) fn failed(problem: &str) -> Self {
         let line = problem.replace('\n', ";");
         let words: Vec<&str> = line.split_whitespace().collect();
@@ -99,7 +105,7 @@ impl Answer {
 
     pub(super) fn manifest(file: &Path, digest: &str) -> io::Result<Self> {
         let manifest: serde_json::Value = serde_json::from_slice(&std::fs::read(file)?)?;
-        // Only OCI lets a manifest leave out its type.
+        // Only OCI manifests may omit their media type.
         let kind = match manifest["mediaType"].as_str() {
             Some(kind) if !kind.contains(char::is_control) => kind,
             _ if manifest["manifests"].is_array() => "application/vnd.oci.image.index.v1+json",
@@ -126,11 +132,12 @@ impl Answer {
         }
     }
 
-    /// Sends it on another thread: reading a layer must not delay the observers.
+    /// Sends the response on a blocking thread, so that reading a layer does not delay the
+    /// observers.
     pub(super) async fn send(self, stream: UnixStream, with_body: bool) -> io::Result<()> {
         let mut stream = stream.into_std()?;
         stream.set_nonblocking(false)?;
-        stream.set_write_timeout(Some(STALL))?;
+        stream.set_write_timeout(Some(WRITE_TIMEOUT))?;
         let send = move || {
             let head = format!("HTTP/1.1 {}\r\nConnection: close\r\n\r\n", self.head);
             stream.write_all(head.as_bytes())?;
@@ -148,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_target_names_the_image_with_its_registry() {
+    fn parse_target_includes_the_upstream_registry() {
         let digest = format!("sha256:{}", "0a".repeat(32));
         let manifest = |name: &str| ImageName::parse(name).map(RegistryResource::Manifest);
         for (target, expected) in [
@@ -167,7 +174,7 @@ mod tests {
             ("/v2/a/tags/list?ns=ghcr.io", None),
             ("/v2/_catalog", None),
         ] {
-            assert_eq!(wanted(target), expected, "{target}");
+            assert_eq!(parse_target(target), expected, "{target}");
         }
     }
 }

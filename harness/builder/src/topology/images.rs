@@ -1,4 +1,4 @@
-//! `images` in a topology or a scenario: images that no registry has.
+//! Parses `images` in a topology or scenario: local images that are not in any registry.
 
 use std::path::Path;
 
@@ -12,15 +12,16 @@ use serde_json::{Value as Json, json};
 
 use super::LoadOptions;
 
-/// How the names of archives end. Compressed ones are refused with a fix.
-const ARCHIVES: [&str; 5] = [".tar", ".tgz", ".tar.gz", ".tar.xz", ".tar.zst"];
+/// File extensions of image archives. Compressed archives are recognized only to reject them with a
+/// helpful error.
+const ARCHIVE_EXTENSIONS: [&str; 5] = [".tar", ".tgz", ".tar.gz", ".tar.xz", ".tar.zst"];
 
 /// The schema of `images`.
 pub(super) fn schema() -> Json {
     json!({ "type": "array", "items": text_schema() })
 }
 
-/// Reads `images`.
+/// Parses `images`. With an existing cluster, warns and returns an empty list.
 pub(super) fn decode(
     node: &Node,
     options: &LoadOptions,
@@ -29,7 +30,7 @@ pub(super) fn decode(
     let items = list(node, problems)?;
     if options.cluster.is_some() && !items.is_empty() {
         problems
-            .warning(&node.place, "`images` has no effect on your own cluster")
+            .warning(&node.place, "`images` has no effect on an existing cluster")
             .fix("push the images to a registry that the cluster can reach");
         return Some(Vec::new());
     }
@@ -39,7 +40,10 @@ pub(super) fn decode(
 
 fn decode_one(node: &Node, problems: &mut Problems) -> Option<Placed<LocalImage>> {
     let written = text(node, problems)?;
-    let image = if ARCHIVES.iter().any(|end| written.ends_with(end)) {
+    let image = if ARCHIVE_EXTENSIONS
+        .iter()
+        .any(|extension| written.ends_with(extension))
+    {
         in_archive(written, node.place.source.directory())
     } else {
         in_docker(written)
@@ -54,8 +58,8 @@ fn in_archive(written: &str, directory: &Path) -> Result<LocalImage, Problem> {
     let path = directory.join(written);
     if !may_read(&path, directory) {
         return Err(Problem::new(
-            "this is outside the repository or directory",
-            "copy it into the directory of this file",
+            "the image archive is outside the repository or directory",
+            "copy the archive into the directory of this file",
         ));
     }
     archive::images(&path)?;
@@ -65,13 +69,14 @@ fn in_archive(written: &str, directory: &Path) -> Result<LocalImage, Problem> {
 fn in_docker(written: &str) -> Result<LocalImage, Problem> {
     match ImageName::parse(written) {
         Some(name) if name.has_digest() => Err(Problem::new(
-            "an image in Docker on this host needs a tag, not a digest",
-            "write its tag. If it is in a registry, remove it from `images`: machines pull it by its name",
+            "a local Docker image must be referenced by tag, not by digest",
+            "use the image's tag. If the image is in a registry, remove it from `images`, because \
+             the machines pull it on demand",
         )),
         Some(name) => Ok(LocalImage::Docker(name)),
         None => Err(Problem::new(
-            format!("{} is not the name of an image", quoted(written)),
-            "write a name that `docker images` lists, such as `shop:dev`, or the path of an archive that ends with `.tar`",
+            format!("{} is not a valid image name", quoted(written)),
+            "use a name from `docker images`, such as `shop:dev`, or the path of a `.tar` archive",
         )),
     }
 }

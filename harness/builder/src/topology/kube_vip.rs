@@ -1,4 +1,4 @@
-//! `kube-vip` in a topology: a program that Quorate copies to the masters and runs there.
+//! Parses `load-balancer.kube-vip`: the path of a binary that Quorate runs on the masters.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,8 @@ use quorate_syntax::{Node, Problems, Scope, file, text};
 pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<PathBuf> {
     let written = text(node, problems)?;
     if scope.roles().balancer != Role::Master {
-        let problem = "kube-vip runs on the masters, but this topology has a balancer";
+        let problem =
+            "kube-vip runs on the masters, but this topology has a dedicated load balancer";
         problems
             .error(&node.place, problem)
             .fix("extend `stacked-3-vip-on-masters`");

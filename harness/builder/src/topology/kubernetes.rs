@@ -1,4 +1,4 @@
-//! The Kubernetes version and settings of a topology.
+//! Parses the `kubernetes` section of a topology.
 
 use std::net::Ipv4Addr;
 
@@ -17,30 +17,33 @@ pub(super) static KUBERNETES: Table = Table {
     fields: &[
         Field::optional(
             "version: 1.34.3",
-            "Kubernetes version: `1.34.3`, or `1.34` for any patch release. Default: `kubernetesVersion` of `kubeadm`. \
-             Otherwise 1.37, or 1.34 if it cannot be downloaded",
+            "Kubernetes version, such as `1.34.3`, or `1.34` for any patch release. Default: \
+             `kubernetesVersion` from the `kubeadm` patches; otherwise 1.37, or 1.34 if it cannot \
+             be downloaded",
             version::schema,
         ),
         Field::optional(
             "pod-subnet: 10.244.0.0/16",
-            "Network of the pods, /8 to /24; each node takes a /24 of it. Default: `podSubnet` of `kubeadm`, or 10.244.0.0/16",
+            "Subnet for pod addresses, from /8 to /24. Each node is allocated a /24. Default: \
+             `podSubnet` from the `kubeadm` patches, or 10.244.0.0/16",
             network::schema,
         ),
         Field::optional(
             "network-plugin: bridge",
-            "Network plugin: `bridge`, `calico`, `calico:VERSION`, `calico:VERSION@sha256:SUM`, or `workload` if the workload installs yours. \
-             Default: bridge",
+            "CNI plugin: `bridge`, `calico`, `calico:VERSION` or `calico:VERSION@sha256:SUM`. Use \
+             `workload` if your workload installs its own plugin. Default: bridge",
             network_plugin::schema,
         ),
         Field::optional(
             "kubeadm: kubeadm-patches.yaml",
-            "[Patches for the kubeadm configuration](kubeadm.md): a path relative to this file, an inline document, or a list of these",
+            "[Patches](../guides/clusters.md) for the generated kubeadm configuration: a path \
+             relative to this file, an inline document, or a list of these",
             patch::schema,
         ),
     ],
 };
 
-/// Reads `kubernetes`. Options of the command line override it.
+/// Parses `kubernetes`. Command-line options take precedence over the file.
 pub(super) fn decode(
     node: &Node,
     network: Ipv4Net,
@@ -93,7 +96,13 @@ fn check_patches(
     }
     if !kubernetes.kube_proxy() && !kubernetes.network_plugin.is_workload() {
         problems
-            .error(place, "the network plugin of the topology needs kube-proxy")
-            .fix("keep kube-proxy, or install a plugin that replaces it with `network-plugin: workload`");
+            .error(
+                place,
+                "kube-proxy is disabled, but the topology's network plugin needs kube-proxy",
+            )
+            .fix(
+                "keep kube-proxy, or install a plugin that replaces it with \
+                  `network-plugin: workload`",
+            );
     }
 }

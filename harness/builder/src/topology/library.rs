@@ -1,4 +1,4 @@
-//! Merges topologies with those that they extend.
+//! Holds the built-in topologies, and resolves `extends` by merging a topology into its base.
 
 use std::mem;
 use std::path::PathBuf;
@@ -11,8 +11,8 @@ use quorate_model::source::{MAX_BYTES, Source};
 use quorate_syntax::catalog::Catalog;
 use quorate_syntax::{MapEntry, Node, Problems, Value, yaml};
 
-/// The name and the text of a file in `scenarios/topologies/`. This crate links to that directory,
-/// so the files are part of its package.
+/// Expands to the name and contents of a file in `scenarios/topologies/`. The crate has a symlink
+/// to that directory, so that the files are included in its package.
 macro_rules! shipped {
     ($name:literal) => {
         (
@@ -41,26 +41,27 @@ static TOPOLOGIES: Catalog = Catalog {
 
 const DEFAULT: &str = "stacked-3";
 
-/// The most files in a chain of `extends`.
+/// The maximum number of files in an `extends` chain.
 const MAX_CHAIN_LENGTH: usize = 10;
 
-/// A topology merged with the one that it extends.
+/// A topology merged with all of its bases.
 pub(super) struct MergedTopology {
     pub(super) node: Node,
-    /// Whether all topologies that it extends were found. Otherwise keys may be missing.
+    /// Whether every base was found. If not, required keys may be missing.
     pub(super) complete: bool,
 }
 
-/// Reads the topology that a file refers to. `trail` has the files that led to it.
+/// Loads the topology that `reference` names. `chain` holds the files visited so far, to detect
+/// cycles.
 pub(super) fn find(
     reference: &Node,
-    trail: &mut Vec<PathBuf>,
+    chain: &mut Vec<PathBuf>,
     problems: &mut Problems,
 ) -> Option<MergedTopology> {
     let Some(name) = reference.scalar() else {
         reference
             .expected("a topology", problems)
-            .fix("write its name or path, for example `topology: stacked-3`");
+            .fix("use a topology's name or path, for example `topology: stacked-3`");
         return None;
     };
     let source = TOPOLOGIES.find(name, &reference.place, problems)?;
@@ -68,33 +69,33 @@ pub(super) fn find(
         .path
         .canonicalize()
         .unwrap_or_else(|_| source.path.clone());
-    if trail.contains(&file) {
+    if chain.contains(&file) {
         problems
             .error(
                 &reference.place,
-                "this topology extends itself, or one that extends it",
+                "this topology extends itself, directly or indirectly",
             )
-            .fix("remove `extends`, or name another topology, such as `stacked-3`");
+            .fix("remove `extends`, or extend a different topology, such as `stacked-3`");
         return None;
     }
-    if trail.len() == MAX_CHAIN_LENGTH {
+    if chain.len() == MAX_CHAIN_LENGTH {
         problems
             .error(
                 &reference.place,
-                format!("more than {MAX_CHAIN_LENGTH} topologies extend each other"),
+                format!("the `extends` chain has more than {MAX_CHAIN_LENGTH} topologies"),
             )
             .fix("merge some of them into one file");
         return None;
     }
-    trail.push(file);
+    chain.push(file);
     let node = yaml::parse(&source, problems)?;
-    Some(expand(&node, trail, problems))
+    Some(expand(&node, chain, problems))
 }
 
-/// Merges a topology with the one that it extends.
+/// Merges a topology with its base, if it has an `extends` key.
 pub(super) fn expand(
     node: &Node,
-    trail: &mut Vec<PathBuf>,
+    chain: &mut Vec<PathBuf>,
     problems: &mut Problems,
 ) -> MergedTopology {
     let Some(reference) = node.get("extends") else {
@@ -106,7 +107,7 @@ pub(super) fn expand(
     let Some(MergedTopology {
         node: mut base,
         complete,
-    }) = find(reference, trail, problems)
+    }) = find(reference, chain, problems)
     else {
         return MergedTopology {
             node: node.clone(),
@@ -128,7 +129,7 @@ pub(super) fn expand(
     }
 }
 
-/// Moves the addresses of a topology to the network of one that extends it.
+/// Moves the addresses in `base` to the network of the topology that extends it.
 fn move_addresses(base: &mut Node, network: Ipv4Net) {
     let move_one = |ip: &mut Node| {
         if let Some(Ok(address)) = ip.scalar().map(str::parse) {
@@ -148,31 +149,31 @@ fn move_addresses(base: &mut Node, network: Ipv4Net) {
     }
 }
 
-/// Whether a topology with this name ships with Quorate.
+/// Returns whether a built-in topology has this name.
 pub(super) fn has(name: &str) -> bool {
     TOPOLOGIES.shipped(name).is_some()
 }
 
-/// The file of the default topology.
+/// Returns the source of the default topology.
 pub(super) fn default() -> Option<Arc<Source>> {
     TOPOLOGIES.shipped(DEFAULT)
 }
 
-/// Overrides the keys of a mapping with those of another, and merges the mappings in them.
-fn merge(base: Value, over: &Node) -> Node {
-    let Value::Map(below) = base else {
-        return over.clone();
+/// Recursively merges mappings. Other values in `overlay` replace those in `base`.
+fn merge(base: Value, overlay: &Node) -> Node {
+    let Value::Map(inherited) = base else {
+        return overlay.clone();
     };
-    let Some(above) = over.entries() else {
-        return over.clone();
+    let Some(overrides) = overlay.entries() else {
+        return overlay.clone();
     };
-    let mut entries: IndexMap<String, MapEntry> = below
+    let mut entries: IndexMap<String, MapEntry> = inherited
         .into_iter()
         .map(|entry| (entry.key.clone(), entry))
         .collect();
-    for MapEntry { key, place, value } in above {
+    for MapEntry { key, place, value } in overrides {
         let value = match entries.get_mut(key) {
-            Some(below) => merge(mem::replace(&mut below.value.value, Value::Null), value),
+            Some(inherited) => merge(mem::replace(&mut inherited.value.value, Value::Null), value),
             None => value.clone(),
         };
         entries.insert(
@@ -185,7 +186,7 @@ fn merge(base: Value, over: &Node) -> Node {
         );
     }
     Node {
-        place: over.place.clone(),
+        place: overlay.place.clone(),
         value: Value::Map(entries.into_values().collect()),
     }
 }

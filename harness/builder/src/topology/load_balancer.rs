@@ -1,4 +1,5 @@
-//! The balancer of a topology: the settings of HAProxy, the user's own files, or kube-vip.
+//! Parses and validates the `load-balancer` section of a topology: settings for the built-in
+//! HAProxy configuration, custom templates, or kube-vip.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -18,7 +19,7 @@ use super::kube_vip;
 use crate::balancer::{self, TemplateError};
 use crate::recipe::{KeepalivedFile, LoadBalancer};
 
-/// The most files of keepalived.
+/// The maximum number of keepalived templates.
 const MAX_FILES: usize = 16;
 
 static ON: Keywords<()> = Keywords {
@@ -31,7 +32,7 @@ static CHECK: Keywords<&str> = Keywords {
     keywords: &[("tcp", "tcp"), ("readyz", "readyz")],
 };
 
-/// HAProxy's algorithms that make sense for API servers.
+/// The HAProxy balancing algorithms that are suitable for API servers.
 static BALANCE: Keywords<&str> = Keywords {
     what: "a balancing algorithm",
     keywords: &[
@@ -51,23 +52,26 @@ pub(super) static LOAD_BALANCER: Table = Table {
     fields: &[
         Field::optional(
             "check: readyz",
-            "Health check: `tcp` opens a connection, `readyz` asks the API server for `/readyz`. Default: tcp",
+            "How HAProxy checks each API server: `tcp` opens a connection, and `readyz` requests \
+             `/readyz`. Default: tcp",
             || CHECK.schema(),
         ),
         Field::optional(
             "fall: 3",
-            "Failed health checks in a row that take a server out. Default: 3",
+            "Number of consecutive failed health checks before a server is marked down. Default: 3",
             count_schema,
         ),
         Field::optional(
             "rise: 2",
-            "Successful health checks in a row that bring a server back. Default: 2",
+            "Number of consecutive successful health checks before a server is marked up. \
+             Default: 2",
             count_schema,
         ),
         Field::optional(
             "shutdown-sessions: true",
-            "Close open connections to a server that is taken out (`on-marked-down shutdown-sessions`). Default: true with \
-             `check: readyz`, otherwise false",
+            "Whether to close a server's open connections when it is marked down \
+             (`on-marked-down shutdown-sessions`). Default: true with `check: readyz`, otherwise \
+             false",
             || json!({ "type": "boolean" }),
         ),
         Field::optional(
@@ -75,49 +79,55 @@ pub(super) static LOAD_BALANCER: Table = Table {
             "HAProxy's balancing algorithm. Default: roundrobin",
             || BALANCE.schema(),
         ),
-        Field::optional("retries: 2", "HAProxy's `retries`. Default: 2", || {
-            number_schema(0, 100)
-        }),
+        Field::optional(
+            "retries: 2",
+            "Number of retries after a failed connection to a server. Default: 2",
+            || number_schema(0, 100),
+        ),
         Field::optional(
             "connect-timeout: 3s",
-            "HAProxy's `timeout connect`. Default: 3s",
+            "Timeout for connecting to an API server (`timeout connect`). Default: 3s",
             duration::schema,
         ),
         Field::optional(
             "client-timeout: 5s",
-            "HAProxy's `timeout client`. Default: 5s",
+            "Client inactivity timeout (`timeout client`). Default: 5s",
             duration::schema,
         ),
         Field::optional(
             "server-timeout: 5s",
-            "HAProxy's `timeout server`. Default: 5s",
+            "API server inactivity timeout (`timeout server`). Default: 5s",
             duration::schema,
         ),
         Field::optional(
             "haproxy: haproxy.cfg",
-            "Path of an HAProxy configuration [template](#templates), relative to this file. Default: built in",
+            "Path of an HAProxy configuration [template](../guides/load-balancers.md), relative \
+             to this file. Default: the built-in template",
             text_schema,
         ),
         Field::optional(
             "nginx: nginx.conf",
-            "Path of an nginx configuration template. nginx then runs instead of HAProxy",
+            "Path of an nginx configuration template, to run nginx instead of HAProxy",
             text_schema,
         ),
         Field::optional(
             "keepalived: keepalived.conf",
-            "Path of a keepalived configuration template, or one path per balancer. Scripts go in the same directory. Needs a \
-             `virtual-ip`. On the masters, it runs without a proxy unless you also name `haproxy` or `nginx`. Default: built in",
+            "Path of a keepalived configuration template, or a list with one per load balancer. \
+             Requires `virtual-ip`. Put check scripts in the template's directory. On masters, \
+             keepalived runs without a proxy unless `haproxy` or `nginx` is also set. Default: \
+             the built-in template",
             || json!({ "oneOf": [text_schema(), { "type": "array", "items": text_schema(), "minItems": 1 }] }),
         ),
         Field::optional(
             "on: workers",
-            "Each worker runs its own balancer on localhost, by default nginx, and each master uses its own API server",
+            "Runs a proxy (nginx by default) on each worker's localhost instead of on a dedicated \
+             machine. Masters use their local API server",
             || ON.schema(),
         ),
         Field::optional(
             "kube-vip: bin/kube-vip",
-            "The kube-vip program, statically linked: a path relative to this file. It runs on the masters instead of HAProxy and \
-             keepalived, and the other keys have no effect",
+            "Path of a statically linked kube-vip binary, relative to this file. kube-vip runs on \
+             the masters in place of HAProxy and keepalived, so their settings do not apply",
             text_schema,
         ),
     ],
@@ -130,9 +140,9 @@ pub(super) fn decode(
 ) -> Option<LoadBalancer> {
     check_keys(node, problems);
     let fields = LOAD_BALANCER.open(node, problems)?;
-    let count = |name, least, default: u32, problems: &mut Problems| {
+    let count = |name, min, default: u32, problems: &mut Problems| {
         fields
-            .read(name, problems, |n, p| number(n, least, 100, p))
+            .read(name, problems, |n, p| number(n, min, 100, p))
             .unwrap_or(default)
     };
     let milliseconds = |name, default, problems: &mut Problems| {
@@ -162,7 +172,7 @@ pub(super) fn decode(
     let balancer = LoadBalancer {
         settings,
         process,
-        file: process.and_then(|it| fields.read(it.as_str(), problems, decode_file)),
+        file: process.and_then(|proxy| fields.read(proxy.as_str(), problems, decode_file)),
         keepalived: fields
             .read("keepalived", problems, decode_keepalived)
             .unwrap_or_default(),
@@ -173,8 +183,8 @@ pub(super) fn decode(
     Some(balancer)
 }
 
-/// The proxy in front of the API servers. Quorate adds none to the user's keepalived on the masters:
-/// it would hide a stopped API server.
+/// Selects the proxy in front of the API servers. A custom keepalived configuration on the masters
+/// gets no default proxy, because a proxy would mask a stopped API server.
 fn proxy(node: &Node, on_workers: bool, scope: &Scope) -> Option<Service> {
     let has = |key| node.get(key).is_some();
     if has("nginx") || on_workers && !has("haproxy") {
@@ -184,8 +194,8 @@ fn proxy(node: &Node, on_workers: bool, scope: &Scope) -> Option<Service> {
     (has("haproxy") || !is_direct).then_some(Service::Haproxy)
 }
 
-/// Reports settings for an HAProxy that keepalived runs without. Also reports settings of the
-/// command line that this balancer ignores: they would compare a cluster with itself.
+/// Reports HAProxy settings on a cluster that only runs keepalived. Also reports command-line
+/// overrides that the template ignores, because `--vary` would then compare identical clusters.
 fn check_unused(node: &Node, balancer: &LoadBalancer, problems: &mut Problems) {
     let in_use = balancer::settings_in_use(balancer);
     for entry in node.entries().unwrap_or_default() {
@@ -196,29 +206,32 @@ fn check_unused(node: &Node, balancer: &LoadBalancer, problems: &mut Problems) {
         if !balancer
             .settings
             .get_attr(&variable)
-            .is_ok_and(|it| !it.is_undefined())
+            .is_ok_and(|value| !value.is_undefined())
         {
             continue;
         }
         let is_used = in_use.keys().any(|key| *key == entry.key);
         if balancer.is_keepalived_alone() {
             let problem = format!(
-                "{} is a setting of HAProxy, but this cluster has only keepalived",
+                "{} is an HAProxy setting, but this cluster runs keepalived without a proxy",
                 quoted(&entry.key)
             );
             problems
                 .error(&entry.value.place, problem)
-                .fix("remove it, or name your file with `haproxy: haproxy.cfg`");
+                .fix("remove this setting, or add a proxy with `haproxy: haproxy.cfg`");
         } else if !is_used && overrides::is_overridden(&entry.value) {
-            let problem = format!("this balancer does not use {}", quoted(&entry.key));
+            let problem = format!(
+                "the load balancer's template does not use {}",
+                quoted(&entry.key)
+            );
             problems.error(&entry.value.place, problem).fix(
-                "change a copy of the balancer's own file, and name its topology with `--topology`",
+                "edit a copy of the template instead, and select its topology with `--topology`",
             );
         }
     }
 }
 
-/// Reports keys that exclude each other.
+/// Reports mutually exclusive keys.
 fn check_keys(node: &Node, problems: &mut Problems) {
     let entries = node.entries().unwrap_or_default();
     let find = |key: &str| entries.iter().find(|entry| entry.key == key);
@@ -253,7 +266,7 @@ fn decode_keepalived(node: &Node, problems: &mut Problems) -> Option<Vec<Keepali
         let names: BTreeSet<_> = balancer::script_paths(&file.text)
             .filter_map(|(_, path)| Path::new(path).file_name())
             .collect();
-        // A path without a local file may be a system program. `validate` reports the others.
+        // A path with no local file may be a system binary. `validate` reports any that are not.
         let paths = names.iter().map(|name| file.directory().join(name));
         let scripts = paths
             .filter(|path| path.is_file())
@@ -271,7 +284,7 @@ pub(super) fn validate(
     settings: &LoadBalancer,
     problems: &mut Problems,
 ) {
-    if let Some((key, problem, fix)) = misfit(cluster, settings) {
+    if let Some((key, problem, fix)) = find_conflict(cluster, settings) {
         let place = &node.get(key).unwrap_or(node).place;
         problems.error(place, problem).fix(fix);
     } else if settings.files().next().is_some() {
@@ -281,8 +294,8 @@ pub(super) fn validate(
     }
 }
 
-/// The key that does not suit the machines of the topology, with the problem and the fix.
-fn misfit(
+/// Returns the first key that conflicts with the topology's machines, with the error and its fix.
+fn find_conflict(
     cluster: &Cluster,
     settings: &LoadBalancer,
 ) -> Option<(&'static str, String, &'static str)> {
@@ -292,18 +305,22 @@ fn misfit(
     let files = settings.keepalived.len();
     let balancers = cluster.balancers().count();
     if settings.on_workers && (has_address || has(Role::Balancer)) {
-        let problem =
-            "with a balancer on each worker, there is no other balancer and no virtual address";
+        let problem = "`on: workers` cannot be combined with a balancer machine or a virtual IP";
         Some(("on", problem.to_owned(), LOCAL))
     } else if settings.on_workers && !has(Role::Worker) {
-        Some(("on", "the topology has no worker".to_owned(), LOCAL))
+        Some((
+            "on",
+            "`on: workers` requires at least one worker".to_owned(),
+            LOCAL,
+        ))
     } else if files > 0 && !has_address {
-        let problem = "the topology has no virtual address that keepalived could move";
+        let problem = "keepalived requires a `virtual-ip`, but the topology has none";
         let fix = "extend `stacked-3-vip` or `stacked-3-vip-on-masters`";
         Some(("keepalived", problem.to_owned(), fix))
     } else if files > 1 && files != balancers {
-        let problem = format!("there are {files} files for {balancers} balancers");
-        let fix = "name one file for all balancers, or one for each, in the order of the machines";
+        let problem =
+            format!("there are {files} keepalived templates for {balancers} load balancers");
+        let fix = "use one template for all load balancers, or list one for each in machine order";
         Some(("keepalived", problem, fix))
     } else {
         None

@@ -1,4 +1,7 @@
-//! Reads topologies, and plans their clusters. [`LoadOptions`] is the entry point.
+//! Parses a topology file into a planned [`Cluster`] and its [`Recipe`].
+//!
+//! The entry point is [`LoadOptions`], which the engine calls through its `Resolver` trait. The
+//! field descriptions in this module and its submodules generate the JSON Schema and the reference.
 
 mod images;
 mod kube_vip;
@@ -31,28 +34,31 @@ static TOPOLOGY: Table = Table {
     fields: &[
         Field::optional(
             "name: stacked-3",
-            "Name of the topology. Default: the name of the file, or of the scenario if it is inline",
+            "Name of the topology. Default: the file name, or the scenario's name for an inline \
+             topology",
             name::label_schema,
         ),
         Field::optional(
             "extends: stacked-3",
-            "Topology to start from, by name or path; the keys of this file override it, and machines are merged by \
-             name",
+            "Name or path of a base topology. Keys in this file override the base, and machines \
+             are merged by name",
             text_schema,
         ),
         Field::optional(
             "network: 10.0.5.0/24",
-            "Private network of the machines, /8 to /29. Default: 172.27.11.0/24, or another one if that is in use",
+            "Private network for the machines, from /8 to /29. Default: 172.27.11.0/24, or a free \
+             network if that one is in use",
             network::schema,
         ),
         Field::optional(
             "allow-egress: [192.0.2.7:5432, 198.51.100.0/24]",
-            "Addresses and networks outside of the cluster that machines and pods may connect to, each with or without a port. Default: none",
+            "External addresses and networks that machines and pods may connect to, each with an \
+             optional port. The egress firewall blocks all others. Default: none",
             || json!({ "type": "array", "items": text_schema() }),
         ),
         Field::required(
             "machines: { master1: { role: master } }",
-            "Machines by name: masters, balancers, workers and etcd machines",
+            "The cluster's masters, workers, load balancers and etcd machines, keyed by name",
             || machine::schema(true),
         ),
         Field::optional(
@@ -62,28 +68,33 @@ static TOPOLOGY: Table = Table {
         ),
         Field::optional(
             "virtual-ip: 172.27.11.200",
-            "Address of the API that keepalived moves between several balancers. Without balancers, the masters share it",
+            "Virtual IP for the API, which keepalived moves between the load balancers. If the \
+             topology has no balancer machines, it moves between the masters",
             network::address_schema,
         ),
         Field::optional(
             "load-balancer: { check: tcp }",
-            "Configures HAProxy, or names your own files for HAProxy, nginx and keepalived",
+            "Settings for the API load balancer, or custom configuration templates for HAProxy, \
+             nginx and keepalived",
             || load_balancer::LOAD_BALANCER.schema(),
         ),
         Field::optional(
             "images: [shop:dev]",
-            "Images that no registry has: names in Docker on this host, or paths of archives relative to this file",
+            "Container images that are not in a registry: names of local Docker images, or paths \
+             of image archives relative to this file",
             images::schema,
         ),
         Field::optional(
             "workload: [operator.yaml, deploy/staging]",
-            "What to install, in order: manifests, Kustomize directories, Helm charts and commands. Default: the DaemonSet `sh-cgi`",
+            "Manifests, Kustomize directories, Helm charts and commands to install, in order. \
+             Default: the `sh-cgi` DaemonSet",
             workload::schema,
         ),
     ],
 };
 
-/// Reads a topology, or the name or path of one. Adds what scenarios can refer to.
+/// Parses an inline topology, or loads one by name or path. Adds its machines and workload to
+/// `scope`, so that scenarios can refer to them.
 fn decode(
     node: &Node,
     options: &LoadOptions,
@@ -104,7 +115,7 @@ fn decode(
     });
     let network = match fields.get("network") {
         Some(node) => network::decode(node, 29, problems),
-        // A base that was not found may have another network.
+        // If the base topology is missing, the network is unknown.
         None => complete.then_some(DEFAULT_NETWORK),
     };
     let virtual_ip = fields.read("virtual-ip", problems, |n, p| {
@@ -146,7 +157,7 @@ fn decode(
         Some(node) => workload::decode(node, problems),
         None => workload::default(problems),
     };
-    // A base that was not found may have another workload.
+    // If the base topology is missing, the workload is unknown.
     scope.workload = workload.clone().filter(|_| complete);
     let recipe = Recipe {
         kubernetes: kubernetes?,
@@ -195,17 +206,24 @@ fn decode(
             .is_none_or(WorkloadPart::is_shipped)
     {
         problems
-            .error(&fields.get("workload").unwrap_or(node).place, "the workload has no network plugin")
-            .fix("list its manifest or chart first in `workload`, or remove `network-plugin: workload`");
+            .error(
+                &fields.get("workload").unwrap_or(node).place,
+                "`network-plugin: workload` is set, but the workload has no network plugin",
+            )
+            .fix(
+                "list the plugin's manifest or chart first in `workload`, or remove \
+                  `network-plugin: workload`",
+            );
     }
     let balancer = fields.get("load-balancer").unwrap_or(defaults);
     load_balancer::validate(balancer, &cluster, &recipe.load_balancer, problems);
     Some(cluster)
 }
 
-/// Reads `allow-egress`.
+/// Parses `allow-egress`.
 fn decode_destinations(node: &Node, problems: &mut Problems) -> Option<Vec<Destination>> {
-    let fix = "write it as `192.0.2.7`, `192.0.2.7:5432` or `192.0.2.0/24`. The cluster cannot look up outside names";
+    let fix = "use a form such as `192.0.2.7`, `192.0.2.7:5432` or `192.0.2.0/24`. The cluster \
+               cannot resolve external names";
     let items = list(node, problems)?.iter();
     let decode = |item: &Node| {
         item.parse(
@@ -218,7 +236,7 @@ fn decode_destinations(node: &Node, problems: &mut Problems) -> Option<Vec<Desti
     Some(items.filter_map(decode).collect())
 }
 
-/// Moves all machines to the network from the command line.
+/// Moves all machines to the network given with `--network`, if any.
 fn relocate(cluster: &mut Cluster, options: &LoadOptions, problems: &mut Problems) {
     let Some(network) = options.network.map(|network| network.trunc()) else {
         return;
@@ -229,7 +247,7 @@ fn relocate(cluster: &mut Cluster, options: &LoadOptions, problems: &mut Problem
     } else {
         problems
             .option_error(format!(
-                "the network {network} does not have the size of {old}"
+                "the network {network} is not the same size as the topology's network {old}"
             ))
             .fix(format!(
                 "use a network with the prefix length /{}",
@@ -239,7 +257,7 @@ fn relocate(cluster: &mut Cluster, options: &LoadOptions, problems: &mut Problem
 }
 
 fn check_pod_subnet(cluster: &Cluster, subnet: Ipv4Net, place: &Place, problems: &mut Problems) {
-    const FIX: &str = "use another `pod-subnet`, for example `10.244.0.0/16`";
+    const FIX: &str = "use a different `pod-subnet`, for example `10.244.0.0/16`";
     if network::overlap(subnet, cluster.network) {
         problems
             .error(
@@ -252,8 +270,8 @@ fn check_pod_subnet(cluster: &Cluster, subnet: Ipv4Net, place: &Place, problems:
             .fix(FIX);
     }
     let nodes = cluster.nodes().count();
-    let room = 1usize << (24 - subnet.prefix_len());
-    if nodes > room {
+    let capacity = 1usize << (24 - subnet.prefix_len());
+    if nodes > capacity {
         problems
             .error(
                 place,
@@ -263,7 +281,7 @@ fn check_pod_subnet(cluster: &Cluster, subnet: Ipv4Net, place: &Place, problems:
     }
 }
 
-/// The JSON Schema of a topology. With `extends`, no other key is required.
+/// Returns the JSON Schema of a topology. A topology with `extends` has no other required keys.
 pub fn schema() -> Json {
     let mut schema = TOPOLOGY.schema();
     let required = std::mem::replace(&mut schema["required"], json!([]));

@@ -1,4 +1,4 @@
-//! Reads the network plugin of a topology.
+//! Parses `kubernetes.network-plugin`.
 
 use quorate_model::{CALICO, NetworkPlugin, NotAPlugin};
 use quorate_syntax::{Node, Problems};

@@ -16,10 +16,11 @@ pub struct LoadOptions {
     pub kubernetes_version: Option<KubernetesVersion>,
     /// The Kubernetes version before an upgrade.
     pub upgraded_from: Option<KubernetesVersion>,
-    /// The file of a cluster that somebody else built, to run on instead of the topology.
+    /// The path of a cluster file. Selects an existing cluster instead of the scenario's topology.
     pub cluster: Option<PathBuf>,
-    /// The name or the file of a topology, to run on instead of the scenario's.
+    /// The name or path of a topology that replaces the scenario's.
     pub topology: Option<PathBuf>,
-    /// Changes values of the topology, or of the scenario's own workload if it has one.
+    /// Values from `--set` and `--vary`. They apply to the topology, except that workload values
+    /// apply to the scenario's own workload if it has one.
     pub overrides: Vec<Override>,
 }

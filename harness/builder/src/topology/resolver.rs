@@ -1,4 +1,5 @@
-//! The builder's [`Resolver`]: plans the cluster of a scenario, with the changes from the command line.
+//! Implements [`Resolver`] for [`LoadOptions`]: plans a scenario's cluster and applies the
+//! command-line options to it.
 
 use std::sync::Arc;
 
@@ -27,21 +28,22 @@ impl Resolver for LoadOptions {
     ) -> Option<Cluster> {
         let mut options = self.clone();
         if scenario.get("workload").is_some() {
-            // These change the scenario's own workload instead.
+            // Workload overrides apply to the scenario's own workload instead.
             options
                 .overrides
                 .retain(|change| !change.is_about_workload());
         }
-        let mut cluster = options.written(scenario, scope, problems);
+        let mut cluster = options.declared_topology(scenario, scope, problems);
         if self.cluster.is_some() || self.topology.is_some() {
             *scope = Scope::default();
             let found = options.replacement(scope, problems);
-            // The scenario's own topology says how many machines it needs.
-            if let (Some(wanted), Some(found), Some(node)) =
+            // The scenario's original topology defines how many machines it needs.
+            if let (Some(required), Some(found), Some(node)) =
                 (&cluster, &found, scenario.get("topology"))
-                && check_size(wanted, found, &node.place, problems).is_none()
+                && check_size(required, found, &node.place, problems).is_none()
             {
-                // Steps that name the missing machines would only repeat the error.
+                // Clear the scope, so that steps that refer to missing machines do not repeat the
+                // error.
                 *scope = Scope::default();
                 return None;
             }
@@ -59,7 +61,7 @@ impl Resolver for LoadOptions {
     fn require(&self, cluster: &mut Cluster, requirements: &Requirements, problems: &mut Problems) {
         if self.upgraded_from.is_some() && requirements.upgrades.is_empty() {
             let problem = format!(
-                "`--from` is for upgrades, but {} has no step `upgrade`",
+                "`--from` applies only to upgrades, but {} has no `upgrade` step",
                 requirements.scenario.value
             );
             problems
@@ -96,8 +98,8 @@ impl Resolver for LoadOptions {
 }
 
 impl LoadOptions {
-    /// Plans the topology that the scenario names or contains.
-    fn written(
+    /// Plans the topology that the scenario references or defines inline.
+    fn declared_topology(
         &self,
         scenario: &Node,
         scope: &mut Scope,
@@ -121,7 +123,7 @@ impl LoadOptions {
         Some(cluster)
     }
 
-    /// Reads the cluster file or the topology that the command line names.
+    /// Loads the replacement given with `--cluster` or `--topology`.
     fn replacement(&self, scope: &mut Scope, problems: &mut Problems) -> Option<Cluster> {
         if let Some(path) = &self.cluster {
             return cluster_file::decode_file(path, scope, problems);
@@ -139,7 +141,7 @@ impl LoadOptions {
         decode(&node, self, scope, problems)
     }
 
-    /// Keeps the machines on their network if the scenario repeats the default address of one.
+    /// Pins the cluster to its network if the scenario hard-codes a machine's default address.
     fn pin_addresses(
         &self,
         cluster: &mut Cluster,
@@ -156,10 +158,11 @@ impl LoadOptions {
         };
         if self.network.is_some() && machine.ip != address {
             let problem = format!(
-                "the scenario names {address}, but the address of {} is now {}",
+                "the scenario hard-codes {address}, but the address of {} is now {}",
                 machine.name, machine.ip
             );
-            let fix = "name the machine instead; scripts have its address in a variable, such as `$IP_MASTER1`";
+            let fix = "refer to the machine by name; in scripts, use a variable such as \
+                       `$IP_MASTER1`";
             problems
                 .warning(&requirements.scenario.place, problem)
                 .fix(fix);
@@ -170,21 +173,22 @@ impl LoadOptions {
 
 /// Reports a cluster that is too small for a scenario.
 fn check_size(
-    wanted: &Cluster,
+    required: &Cluster,
     found: &Cluster,
     place: &Place,
     problems: &mut Problems,
 ) -> Option<()> {
     for role in [Role::Master, Role::Worker, Role::Etcd] {
-        let [wanted, found] = [wanted, found].map(|cluster| cluster.of_role(role).count());
-        // The owner of a cluster with fewer than three masters should see it fail.
-        let is_usual = role == Role::Master && wanted <= 3;
-        if found < wanted && !is_usual {
+        let [required, found] = [required, found].map(|cluster| cluster.of_role(role).count());
+        // Allow fewer than three masters, so that the scenario exposes the lack of redundancy.
+        let is_exempt = role == Role::Master && required <= 3;
+        if found < required && !is_exempt {
             let problem = format!(
-                "this scenario needs {wanted} {}, but the cluster has {found}",
+                "this scenario needs {required} {}, but the cluster has {found}",
                 role.plural()
             );
-            let fix = "name a smaller topology, such as `stacked-3`, or run `kill-each-master`, which fits any number of masters";
+            let fix = "give the scenario a smaller topology, such as `stacked-3`, or run \
+                       `kill-each-master`, which works with any number of masters";
             problems.error(place, problem).fix(fix);
             return None;
         }

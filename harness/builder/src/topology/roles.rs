@@ -7,8 +7,8 @@ use ipnet::Ipv4Net;
 use quorate_model::{Machine, MachineName, Role};
 use quorate_syntax::{Node, Problems, Scope, network};
 
-/// Reports missing or extra machines, an even number of etcd members, and a virtual address that
-/// cannot move.
+/// Reports missing or surplus roles, an even number of etcd members, and a virtual IP that has no
+/// machine to fail over to.
 pub(super) fn check(
     node: &Node,
     scope: &Scope,
@@ -18,8 +18,8 @@ pub(super) fn check(
     problems: &mut Problems,
 ) {
     let balancers = scope.of(&[Role::Balancer]);
-    if let Some((address, own)) = virtual_ip {
-        network::check_address(address, net, true, &own.place, problems);
+    if let Some((address, ip_node)) = virtual_ip {
+        network::check_address(address, net, true, &ip_node.place, problems);
         if let Some(machine) = machines
             .into_iter()
             .flat_map(IndexMap::values)
@@ -27,17 +27,17 @@ pub(super) fn check(
         {
             let problem = format!("{} already has the address {address}", machine.name);
             problems
-                .error(&own.place, problem)
+                .error(&ip_node.place, problem)
                 .fix("use a free address");
         }
         let role = scope.roles().balancer;
         if scope.knows_roles() && scope.of(&[role]).len() < 2 {
             let problem = format!(
-                "the virtual address cannot move: there are fewer than two {}",
+                "a virtual IP requires at least two {} to fail over between",
                 role.plural()
             );
             problems
-                .error(&own.place, problem)
+                .error(&ip_node.place, problem)
                 .fix("extend `stacked-3-vip` or `stacked-3-vip-on-masters`");
         }
     } else if let [first, second, ..] = &balancers[..] {
@@ -46,13 +46,17 @@ pub(super) fn check(
             .map_or(&node.place, |second| &second.place);
         let address = network::address(net, 200);
         problems
-            .error(place, format!("there is already a balancer: {first}"))
+            .error(
+                place,
+                format!("the topology already has the load balancer {first}, and no virtual IP"),
+            )
             .fix(format!(
-                "keep one of them, or add `virtual-ip: {address}`, which moves between them"
+                "keep only one, or add `virtual-ip: {address}` to fail over between them"
             ));
     }
     for role in [Role::Balancer, Role::Master] {
-        // With a virtual address, the masters can be their own balancers. So can the workers.
+        // No balancer machine is needed if the masters share a virtual IP or the workers run
+        // proxies.
         let is_needed = role == Role::Master || virtual_ip.is_none() && !scope.balancers_on_workers;
         if is_needed && scope.knows_roles() && scope.of(&[role]).is_empty() {
             let problem = format!("the topology has no {role}");

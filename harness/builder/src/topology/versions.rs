@@ -1,4 +1,4 @@
-//! The two versions of Kubernetes that a scenario with the step `upgrade` needs.
+//! Determines the initial and target Kubernetes versions for scenarios with an `upgrade` step.
 
 use quorate_model::Requirements;
 use quorate_model::problem::Problem;
@@ -7,8 +7,8 @@ use quorate_syntax::Problems;
 use super::LoadOptions;
 use crate::recipe::Kubernetes;
 
-/// Sets both versions, as far as they are known before a run. Options of the command line override
-/// the file.
+/// Sets `upgraded_from` and `version`, as far as they are known before the run. Command-line
+/// options take precedence over the file.
 pub(super) fn choose(
     kubernetes: &mut Kubernetes,
     requirements: &Requirements,
@@ -25,12 +25,12 @@ pub(super) fn choose(
     if let Some((step, to)) = first {
         if let Some((other, _)) = named.find(|(_, version)| *version != to) {
             let problem = format!(
-                "a scenario can only upgrade to one version, and line {} names {to}",
+                "all `upgrade` steps must target the same version, but line {} targets {to}",
                 step.place.line_number()
             );
-            problems
-                .error(&other.place, problem)
-                .fix(format!("write `to: {to}`, or use another scenario"));
+            problems.error(&other.place, problem).fix(format!(
+                "use `to: {to}`, or move this step to a separate scenario"
+            ));
         }
         kubernetes.upgraded_from = kubernetes
             .version
@@ -62,8 +62,9 @@ mod tests {
     use crate::recipe::Recipe;
 
     #[test]
-    fn the_file_and_the_options_choose_both_versions() {
-        // The topology's version, `to` of two steps, `--from` and `--kubernetes-version`.
+    fn choose_combines_the_topology_steps_and_options() {
+        // Inputs: the topology's version, `to` in each of two steps, `--from`,
+        // `--kubernetes-version`.
         for (given, expected) in [
             (["", "", "", "", ""], " to "),
             (["1.33", "", "", "", ""], " to 1.33"),
@@ -74,7 +75,7 @@ mod tests {
             (["", "", "", "1.34.1", "1.34.3"], "1.34.1 to 1.34.3"),
             (
                 ["", "1.33", "1.34", "", ""],
-                "a scenario can only upgrade to one version, and line 4 names 1.33",
+                "all `upgrade` steps must target the same version, but line 4 targets 1.33",
             ),
             (
                 ["1.31", "1.33", "", "", ""],
@@ -93,11 +94,11 @@ mod tests {
                 "Quorate does not support Kubernetes 1.39",
             ),
         ] {
-            let key = |key: &str, at: usize| {
-                if given[at].is_empty() {
+            let key = |key: &str, index: usize| {
+                if given[index].is_empty() {
                     String::new()
                 } else {
-                    format!("{key}: {}", given[at])
+                    format!("{key}: {}", given[index])
                 }
             };
             let topology = format!(
@@ -105,7 +106,7 @@ mod tests {
                 key("version", 0)
             );
             let steps = [1, 2]
-                .map(|at| format!("- upgrade: {{ on: master1, {} }}\n", key("to", at)))
+                .map(|index| format!("- upgrade: {{ on: master1, {} }}\n", key("to", index)))
                 .concat();
             let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
             std::fs::write(
@@ -113,7 +114,7 @@ mod tests {
                 format!("name: up\ntopology: {topology}\nsteps:\n{steps}"),
             )
             .unwrap();
-            let [upgraded_from, kubernetes_version] = [3, 4].map(|at| given[at].parse().ok());
+            let [upgraded_from, kubernetes_version] = [3, 4].map(|index| given[index].parse().ok());
             let found = match load(
                 file.path(),
                 &LoadOptions {
@@ -128,7 +129,7 @@ mod tests {
                         .kubernetes
                         .clone();
                     [chosen.upgraded_from, chosen.version]
-                        .map(|it| it.map(|it| it.to_string()).unwrap_or_default())
+                        .map(|known| known.map(|version| version.to_string()).unwrap_or_default())
                         .join(" to ")
                 }
                 Err(problems) => problems.iter().next().unwrap().message().to_owned(),

@@ -101,7 +101,7 @@ fn proxy_settings_and_faults_are_rejected_without_proxy() {
     let directory = keepalived("pgrep kube-apiserver");
     assert_one(
         &directory.errors("load-balancer: { keepalived: k.conf, fall: 1 }"),
-        "a setting of HAProxy",
+        "is an HAProxy setting",
     );
     for (step, message) in [
         (

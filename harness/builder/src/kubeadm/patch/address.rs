@@ -1,5 +1,5 @@
-//! Rejects the addresses of other machines, so that a test cluster is never configured to contact
-//! the user's real servers. The egress firewall stops whatever this check does not recognize.
+//! Rejects external addresses in patches, so that a test cluster is never configured to contact the
+//! user's real servers. The egress firewall blocks any address that this check misses.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -22,7 +22,7 @@ pub(super) fn check_setting(name: &str, value: &Node, problems: &mut Problems) -
     check(value, problems)
 }
 
-/// Reports the first address of another machine anywhere in `node`, and then returns `None`.
+/// Reports the first external address anywhere in `node`. Returns `None` if there is one.
 pub(super) fn check(node: &Node, problems: &mut Problems) -> Option<()> {
     match &node.value {
         Value::Null => Some(()),
@@ -31,22 +31,19 @@ pub(super) fn check(node: &Node, problems: &mut Problems) -> Option<()> {
             .iter()
             .try_for_each(|entry| check(&entry.value, problems)),
         Value::Scalar(text) => {
-            let Some(host) = of_another_machine(text) else {
+            let Some(host) = external_host(text) else {
                 return Some(());
             };
             problems
-                .error(
-                    &node.place,
-                    format!("{host} is the address of another machine"),
-                )
+                .error(&node.place, format!("{host} is an external address"))
                 .fix("remove this setting: a test cluster must not contact your servers");
             None
         }
     }
 }
 
-/// The first host in `text` that is not the local machine: in a URL, an IP address or `HOST:PORT`.
-fn of_another_machine(text: &str) -> Option<&str> {
+/// Returns the first non-local host in `text`, written as a URL, an IP address or `HOST:PORT`.
+fn external_host(text: &str) -> Option<&str> {
     text.split([',', ';', '=', '#', ' ', '\n', '"', '\''])
         .filter_map(host)
         .find(|host| !is_local(host))
@@ -80,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_other_machines_are_found() {
+    fn external_host_ignores_local_addresses_and_non_addresses() {
         for (text, found) in [
             ("https://me:secret@auth.example/x", Some("auth.example")),
             (
@@ -94,7 +91,7 @@ mod tests {
             ("http://localhost:80 0.0.0.0:10249 :: [::1]:1", None),
             ("unix:///run/a.sock 10.96.0.0/12 v1.34.3 system:nodes", None),
         ] {
-            assert_eq!(of_another_machine(text), found, "{text}");
+            assert_eq!(external_host(text), found, "{text}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Collects the files that flags in patches refer to. Patches
-//! give their paths on the masters, so Quorate looks for them next to the patch.
+//! Collects the files that patched flags refer to, such as an audit policy. A flag gives the file's
+//! path on the masters, and Quorate looks for a local copy next to the patch.
 
 use std::path::{Path, PathBuf};
 
@@ -13,8 +13,8 @@ use crate::recipe::UploadedFile;
 /// The directory that kubeadm mounts into the API server without an extra volume.
 const PKI: &str = "/etc/kubernetes/pki";
 
-/// Whether a flag in the list at `path` names a file that the user provides. Certificates, keys and
-/// kubeconfigs are excluded: kubeadm creates new ones, and those of a real cluster must not be
+/// Returns whether a flag in the list at `path` refers to a user-provided file. Certificates, keys
+/// and kubeconfigs are excluded: kubeadm generates them, and production credentials must not be
 /// copied.
 pub(super) fn is_upload(path: &str, flag: &str, value: &str) -> bool {
     let is_control_plane = ["apiServer.", "controllerManager.", "scheduler."]
@@ -29,7 +29,7 @@ pub(super) fn is_upload(path: &str, flag: &str, value: &str) -> bool {
     is_control_plane && names_file && !is_credential
 }
 
-/// Reads the file that a flag names. `component` is the mapping with the flag's `extraVolumes`.
+/// Reads the file that a flag refers to. `component` is the mapping that holds `extraVolumes`.
 pub(super) fn read_for_flag(
     flag: &str,
     value: &Node,
@@ -61,8 +61,8 @@ pub(super) fn read_for_flag(
     })
 }
 
-/// Reads a file and rejects the addresses of other machines in it. The file may contain encryption
-/// keys or tokens, so errors do not show its lines.
+/// Reads a file and rejects external addresses in it. The file may contain encryption keys or
+/// tokens, so errors do not quote its contents.
 fn read(path: &Path, referrer: &Place, problems: &mut Problems) -> Option<String> {
     let source = file::read_named(path, referrer, "file", problems)?.into_secret();
     for document in yaml::documents(&source, problems)? {
@@ -84,10 +84,10 @@ fn host_path(path: &Path, component: &Node) -> Option<PathBuf> {
         .or_else(|| path.starts_with(PKI).then(|| path.to_owned()))
 }
 
-/// Local paths to try for a path on a master: for `/etc/a/b`, these are `etc/a/b`, `a/b` and `b`,
-/// relative to the file at `place`.
+/// Returns the local paths to try for a path on a master. For `/etc/a/b`, these are `etc/a/b`,
+/// `a/b` and `b`, relative to the file at `place`.
 fn candidates(place: &Place, path: &Path) -> impl Iterator<Item = PathBuf> {
-    // Without `..`, so that an untrusted file cannot list other directories of this host.
+    // Drop `..`, so that an untrusted patch cannot probe other directories on the host.
     let parts: Vec<_> = path
         .iter()
         .filter(|part| *part != "/" && *part != "..")

@@ -1,8 +1,8 @@
-//! Reads `kubernetes.kubeadm`: patches for the kubeadm configuration that Quorate generates.
+//! Parses `kubernetes.kubeadm`: patches for the kubeadm configuration that Quorate generates.
 //!
-//! Fields are passed on without being interpreted, and kubeadm validates them later. This module
-//! only rejects [`reserved`] fields and the [`address`] of another machine, and collects the
-//! [`files`] that the patches refer to.
+//! Most fields are passed through uninterpreted, and kubeadm validates them later. This module only
+//! rejects [`reserved`] fields and any external [`address`], and collects the [`files`] that the
+//! patches refer to.
 
 mod address;
 mod files;
@@ -52,7 +52,7 @@ pub(crate) fn schema() -> Json {
     json!({ "anyOf": [one, { "type": "array", "items": one }] })
 }
 
-/// Reads the path of a file, an inline document, or a list of these. Later documents win.
+/// Parses a file path, an inline document, or a list of these. Later documents take precedence.
 pub(crate) fn decode(node: &Node, problems: &mut Problems) -> Option<Patches> {
     let mut documents = Vec::new();
     for node in node.items().unwrap_or(std::slice::from_ref(node)) {
@@ -133,8 +133,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Returns the value of a field for the patch, or `None` if the field is empty, is invalid, or
-    /// reaches the cluster in another way.
+    /// Returns a field's value for the patch, or `None` if the field is empty, invalid, or applied
+    /// through a topology setting instead.
     fn field(&mut self, kind: &str, path: &str, entry: &MapEntry, parent: &Node) -> Option<Json> {
         let node = &entry.value;
         if matches!(node.value, Value::Null) || reserved::check(kind, path, entry, self.problems) {
@@ -180,7 +180,7 @@ impl Reader<'_> {
         }
         let mut flags = Vec::new();
         for (name, node) in written {
-            let fix = "write one value, with commas between its parts";
+            let fix = "use a single value, and separate multiple items with commas";
             let Some(value) = node.parse("the value of a flag", fix, self.problems, Some) else {
                 continue;
             };
@@ -194,8 +194,8 @@ impl Reader<'_> {
         Some(flags.into())
     }
 
-    /// Quorate passes `--skip-phases` itself, which would silently override `skipPhases`. The only
-    /// phase that a cluster can do without is kube-proxy.
+    /// Handles `skipPhases`, which Quorate's own `--skip-phases` flag would silently override. Only
+    /// the kube-proxy phase can be skipped.
     fn skip_phases(&mut self, node: &Node) {
         for phase in list(node, self.problems).unwrap_or_default() {
             if phase.scalar() == Some("addon/kube-proxy") {
@@ -209,8 +209,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Reads a version such as `v1.33.4`, or a label such as `stable-1.33`. It selects the software
-    /// of the machines, and kubeadm then gets the version that they really have.
+    /// Parses a version such as `v1.33.4`, or a label such as `stable-1.33`. The value selects the
+    /// software to install; kubeadm then receives the exact version that was installed.
     fn kubernetes_version(&mut self, node: &Node) -> Option<()> {
         let written = text(node, self.problems)?;
         if matches!(written, "stable" | "latest") {
@@ -220,7 +220,7 @@ impl Reader<'_> {
             .into_iter()
             .find_map(|prefix| written.strip_prefix(prefix))
             .unwrap_or(written);
-        // Vendors add their build, as in `1.33.4+vendor.1`.
+        // Strip vendor build metadata, as in `1.33.4+vendor.1`.
         let version = version.split('+').next()?;
         match version.parse::<KubernetesVersion>() {
             Ok(version) => self.patches.version = Some(version),
@@ -234,7 +234,7 @@ impl Reader<'_> {
     }
 }
 
-/// Gives a scalar the type that kubeadm, which reads YAML 1.1, would give it.
+/// Converts a scalar to the type that kubeadm's YAML 1.1 parser would infer.
 fn typed(text: &str, is_unquoted: bool) -> Json {
     if !is_unquoted {
         return text.into();

@@ -3,7 +3,7 @@
 
 use quorate_syntax::{MapEntry, Problems, Value};
 
-/// A dotted path, and the value that is accepted anyway because the cluster has it.
+/// A dotted field path, and the value that a patch may still set because Quorate uses it too.
 type Reserved = (&'static str, Option<&'static str>);
 
 const CLUSTER: &[Reserved] = &[
@@ -32,10 +32,10 @@ const NODE: &[Reserved] = &[
     ("patches", None),
 ];
 
-/// The driver must match that of containerd, which depends on the host.
+/// The cgroup driver must match containerd's, which depends on the host.
 const KUBELET: &[Reserved] = &[("cgroupDriver", None)];
 
-/// The image of kube-proxy only has the tools for this mode.
+/// Quorate's kube-proxy image only contains the tools for iptables mode.
 const PROXY: &[Reserved] = &[("mode", Some("iptables"))];
 
 /// Returns whether the field at `path` is reserved, and reports an error if the patch changes it.
@@ -57,10 +57,14 @@ pub(super) fn check(kind: &str, path: &str, field: &MapEntry, problems: &mut Pro
     };
     if !changes_nothing {
         let fix = match path {
-            "etcd.external" => "remove it. To test external etcd, use `extends: external-etcd`",
-            "nodeRegistration.taints" => "remove it, and set `taints` on machines in the topology",
+            "etcd.external" => {
+                "remove this field. To test external etcd, use `extends: external-etcd`"
+            }
+            "nodeRegistration.taints" => {
+                "remove this field, and set `taints` on machines in the topology"
+            }
             "controlPlane" => "write `controlPlane: {}`, which applies the document to masters",
-            _ => "remove it",
+            _ => "remove this field",
         };
         problems
             .error(

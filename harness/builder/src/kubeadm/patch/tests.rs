@@ -5,14 +5,14 @@ use serde_json::json;
 use crate::recipe::{Kubernetes, Recipe};
 use crate::topology::LoadOptions;
 
-/// Loads a topology with these extra keys in `kubernetes`, these patches, and other files next to them.
+/// Loads a topology with extra `keys` under `kubernetes`, a patch file, and additional `files`.
 fn load_patches(keys: &str, patches: &str, files: &[(&str, &str)]) -> Result<Kubernetes, Problems> {
     let directory = tempfile::tempdir().unwrap();
     let scenario = format!(
         "name: a\ntopology: {{ extends: single, workload: {{ command: install }}, kubernetes: {{ kubeadm: k.yaml, {keys} }} }}\nsteps: [kill: master1]\n"
     );
-    let own = [("a.yaml", scenario.as_str()), ("k.yaml", patches)];
-    for (name, text) in files.iter().chain(&own) {
+    let inputs = [("a.yaml", scenario.as_str()), ("k.yaml", patches)];
+    for (name, text) in files.iter().chain(&inputs) {
         std::fs::write(directory.path().join(name), text).unwrap();
     }
     let loaded = load(&directory.path().join("a.yaml"), &LoadOptions::default())?;
@@ -80,15 +80,15 @@ fn decode_rejects_invalid_patches_at_their_line() {
         ("kind: JoinConfiguration\ndiscovery: { file: a }", none, 2, "`discovery`"),
         ("kind: KubeProxyConfiguration\nmode: ipvs", none, 2, "`mode`"),
         ("kind: InitConfiguration\nskipPhases: [etcd]", none, 2, "can be skipped"),
-        ("apiServer:\n  extraArgs: { a: 'https://a.example' }", none, 2, "another machine"),
-        ("kind: KubeletConfiguration\nclusterDNS: [192.0.2.53]", none, 2, "another machine"),
+        ("apiServer:\n  extraArgs: { a: 'https://a.example' }", none, 2, "external address"),
+        ("kind: KubeletConfiguration\nclusterDNS: [192.0.2.53]", none, 2, "external address"),
         ("apiServer:\n  extraArgs: [{ name: v, vaule: 2 }]", none, 2, "`name` and `value`"),
         ("apiServer:\n  extraArgs: { v: [2] }", none, 2, "the value of a flag"),
         ("etcd: { local: { imageTag: latest } }", none, 1, "Quorate manages"),
         ("networking: { serviceSubnet: 10.244.0.0/16 }", none, 2, "overlaps"),
         ("apiServer:\n  extraArgs: { audit-policy-file: /a }", none, 2, "no volume"),
         (ENCRYPTION, none, 2, "cannot find the file"),
-        (ENCRYPTION, ("keys.yaml", "a: b\nc: [d: 'https://a.example']"), 2, "another machine"),
+        (ENCRYPTION, ("keys.yaml", "a: b\nc: [d: 'https://a.example']"), 2, "external address"),
     ];
     for (patches, file, line, message) in cases {
         let problems = load_patches("", patches, &[file]).unwrap_err();
@@ -113,7 +113,7 @@ fn kube_proxy_can_be_disabled_only_with_a_network_plugin_in_the_workload() {
 }
 
 #[test]
-fn the_pod_subnet_of_the_topology_overrides_the_patch() {
+fn topology_pod_subnet_overrides_the_patch() {
     let patches = "networking: { podSubnet: 10.2.0.0/16 }";
     for (keys, expected) in [
         ("", "10.2.0.0/16"),
@@ -125,7 +125,7 @@ fn the_pod_subnet_of_the_topology_overrides_the_patch() {
 }
 
 #[test]
-fn errors_in_referenced_files_show_no_key() {
+fn errors_in_referenced_files_do_not_leak_secrets() {
     for text in ["{ a: hunter2, b: 192.0.2.1 }", "secret: [hunter2"] {
         let problems = load_patches("", ENCRYPTION, &[("keys.yaml", text)]).unwrap_err();
         let shown = problems.render(Rendering::Plain);

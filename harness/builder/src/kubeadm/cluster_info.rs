@@ -1,4 +1,5 @@
-//! Spares joining nodes a long pause. Nodes also join without this, so an error is only logged.
+//! Signs the `cluster-info` ConfigMap early, so that nodes can join without waiting for the
+//! controller manager. This is only an optimization, so errors are logged and ignored.
 
 use std::time::Duration;
 
@@ -12,37 +13,42 @@ use serde_json::json;
 
 use crate::provisioner::{Provisioner, Result};
 
-/// After this time, the shortcut would save nothing.
-const LIMIT: Duration = Duration::from_secs(3);
+/// Beyond this timeout, signing early would no longer save time.
+const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Prepares the cluster for the other nodes.
-pub(crate) async fn take(provisioner: &Provisioner) {
+/// Signs `cluster-info` with the bootstrap token, on a best-effort basis.
+pub(crate) async fn presign(provisioner: &Provisioner) {
     let work = async {
         let first = provisioner.first_master();
         let client = provisioner.access.directly(first.ip).await?;
         sign_cluster_info(&client, &provisioner.secrets.token).await
     };
-    let ended = tokio::time::timeout(provisioner.fleet.timeout(LIMIT), work).await;
-    if let Err(error) = ended.unwrap_or_else(|late| Err(late.into())) {
-        tracing::debug!(%error, "nodes will take longer to join");
+    let result = tokio::time::timeout(provisioner.fleet.timeout(TIMEOUT), work).await;
+    if let Err(error) = result.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+        tracing::debug!(%error, "cannot sign cluster-info; nodes will take longer to join");
     }
 }
 
-/// `kubeadm join` looks for this signature every five seconds. The controller manager would write
-/// it, but it is still starting.
+/// Adds the signature that `kubeadm join` polls for every five seconds. The controller manager
+/// normally adds it, but is still starting at this point.
 async fn sign_cluster_info(client: &Client, token: &str) -> Result {
     const NAME: &str = "cluster-info";
     let maps: Api<ConfigMap> = Api::namespaced(client.clone(), "kube-public");
     let data = maps.get(NAME).await?.data.unwrap_or_default();
-    let kubeconfig = data.get("kubeconfig").ok_or("there is nothing to sign")?;
-    let (id, secret) = token.split_once('.').ok_or("the token has no id")?;
+    let kubeconfig = data
+        .get("kubeconfig")
+        .ok_or("cluster-info has no kubeconfig")?;
+    let (id, secret) = token
+        .split_once('.')
+        .ok_or("the bootstrap token has no ID")?;
     let key = format!("jws-kubeconfig-{id}");
     let patch = Patch::Merge(json!({ "data": { key: signature(kubeconfig, id, secret) } }));
     maps.patch(NAME, &PatchParams::default(), &patch).await?;
     Ok(())
 }
 
-/// <https://kubernetes.io/docs/reference/access-authn-authz/bootstrap-tokens/#configmap-signing>
+/// Computes a detached JWS, as specified in
+/// <https://kubernetes.io/docs/reference/access-authn-authz/bootstrap-tokens/#configmap-signing>.
 fn signature(content: &str, id: &str, secret: &str) -> String {
     let header = BASE64.encode(format!(r#"{{"alg":"HS256","kid":"{id}"}}"#));
     let signed = format!("{header}.{}", BASE64.encode(content));
@@ -56,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_signature_is_that_of_kubernetes() {
+    fn signature_matches_the_kubernetes_test_vector() {
         // From staging/src/k8s.io/cluster-bootstrap/token/jws/jws_test.go.
         assert_eq!(
             signature(
