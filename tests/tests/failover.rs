@@ -10,7 +10,7 @@ use quorate::{Check, Cluster, Fault, Requests, Service, Writes};
 const MINUTE: Duration = Duration::from_secs(60);
 
 #[tokio::test]
-async fn the_cluster_recovers_when_a_master_loses_power() -> quorate::Result {
+async fn cluster_recovers_when_a_master_loses_power() -> quorate::Result {
     quorate::test("stacked-3")
         // Open connections to a dead master hang for 45 s.
         .always(Requests::api().outage_below(MINUTE))
@@ -28,7 +28,7 @@ async fn the_cluster_recovers_when_a_master_loses_power() -> quorate::Result {
 }
 
 #[tokio::test]
-async fn the_cluster_recovers_when_an_etcd_member_stops() -> quorate::Result {
+async fn cluster_recovers_when_an_etcd_member_stops() -> quorate::Result {
     quorate::test("stacked-3")
         // Open connections to master2 hang until its etcd is back.
         .always(Requests::api().outage_below(3 * MINUTE))
@@ -64,8 +64,8 @@ async fn all_nodes_are_ready(client: Client) -> quorate::Result {
         let ready = conditions
             .into_iter()
             .flatten()
-            .find(|it| it.type_ == "Ready");
-        if ready.is_none_or(|it| it.status != "True") {
+            .find(|condition| condition.type_ == "Ready");
+        if ready.is_none_or(|ready| ready.status != "True") {
             return Err(format!("{name} is not Ready").into());
         }
     }
@@ -83,8 +83,8 @@ async fn each_master_has_one_pod(client: Client) -> quorate::Result {
         let ready = conditions
             .into_iter()
             .flatten()
-            .find(|it| it.type_ == "Ready");
-        if ready.is_some_and(|it| it.status == "True") {
+            .find(|condition| condition.type_ == "Ready");
+        if ready.is_some_and(|ready| ready.status == "True") {
             ready_on.extend(pod.spec.and_then(|spec| spec.node_name));
         }
     }

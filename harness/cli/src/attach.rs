@@ -1,4 +1,4 @@
-//! `quorate attach`: describes a cluster that somebody else built, so that scenarios can run on it.
+//! `quorate attach`: discovers an existing cluster and writes a cluster file for it.
 
 use std::fs::File;
 use std::io::Write;
@@ -12,67 +12,72 @@ use quorate_runner::attach;
 
 use crate::Exit;
 
-/// Describe your own cluster in a file, so that scenarios can run on it
+/// Generate a cluster file for an existing cluster
 ///
-/// Looks at the machines of the Vagrantfile in this directory, changes nothing, and writes what it
-/// finds to a cluster file for `quorate run --cluster`. Quorate injects no faults until you set
-/// `allow-disruption: true` there.
+/// Inspects the machines of a Vagrantfile, or those listed with --ssh, without modifying them. Pass
+/// the resulting file to `quorate run --cluster`. Quorate refuses to inject faults until you set
+/// `allow-disruption: true` in the file.
 #[derive(Debug, clap::Args)]
+#[command(after_long_help = "\
+Examples:
+  quorate attach                                      # use ./Vagrantfile
+  quorate attach --ssh root@10.0.0.11,root@10.0.0.12  # use any machines reachable over SSH")]
 pub(crate) struct Args {
-    /// Directory with the Vagrantfile of the cluster
+    /// Directory that contains the cluster's Vagrantfile
     #[arg(value_name = "DIRECTORY", default_value = ".")]
     directory: PathBuf,
-    /// Log in to these machines instead, for example root@10.0.0.11,root@10.0.0.12
+    /// Comma-separated SSH destinations to inspect instead of a Vagrantfile's machines
     #[arg(long, value_name = "DESTINATION", value_delimiter = ',', num_args = 1.., conflicts_with = "directory")]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     ssh: Vec<String>,
-    /// Kubeconfig of an administrator [default: the one on a master]
+    /// Path to an admin kubeconfig [default: read from a master]
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
-    /// File to write
+    /// Path of the cluster file to create
     #[arg(long, short, value_name = "FILE", default_value = "cluster.yaml")]
     output: PathBuf,
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
-    let found = attach::look(&args.directory, &args.ssh, args.kubeconfig.as_deref()).await;
-    let mut found = found.map_err(|error| error.to_string())?;
-    let here = |path: &Path| {
+    let discovered = attach::look(&args.directory, &args.ssh, args.kubeconfig.as_deref()).await;
+    let mut found = discovered.map_err(|error| error.to_string())?;
+    let canonical = |path: &Path| {
         std::path::absolute(path)
             .and_then(std::fs::canonicalize)
             .ok()
     };
-    let own_directory = std::path::absolute(&args.output)
+    let output_directory = std::path::absolute(&args.output)
         .ok()
-        .and_then(|path| here(path.parent()?));
+        .and_then(|path| canonical(path.parent()?));
     found.directory = found
         .directory
-        .and_then(|directory| here(&directory))
-        .filter(|directory| Some(directory) != own_directory.as_ref());
-    found.kubeconfig = found.kubeconfig.and_then(|path| here(&path));
+        .and_then(|directory| canonical(&directory))
+        .filter(|directory| Some(directory) != output_directory.as_ref());
+    found.kubeconfig = found.kubeconfig.and_then(|path| canonical(&path));
     let path = args.output.display();
-    // An existing file may have been corrected by hand.
     let text = found
-        .to_yaml(&name(&args.output))
+        .to_yaml(&cluster_name(&args.output))
         .map_err(|error| error.to_string())?;
+    // Never overwrite a cluster file, which may contain manual corrections.
     File::create_new(&args.output)
         .and_then(|mut file| file.write_all(text.as_bytes()))
         .map_err(|error| {
             Problem::new(
                 format!("cannot write {path}: {error}"),
-                "name another file with `--output`",
+                "choose a different path with `--output`",
             )
         })?;
     let _ = write!(
         output::stdout(),
-        "{text}\nwrote {path}. Next steps:\n  1. Read it, and write `allow-disruption: true` if you can afford to lose the cluster.\n  \
+        "{text}\nwrote {path}. Next steps:\n  1. Review the file. Set `allow-disruption: true` only if you can \
+         afford to lose the cluster.\n  \
          2. quorate run SCENARIO --cluster {path}\n"
     );
     Ok(ExitCode::SUCCESS)
 }
 
-/// The cluster gets the name of the directory that its file is in.
-fn name(path: &Path) -> String {
+/// Derives the cluster's name from the directory that contains the cluster file.
+fn cluster_name(path: &Path) -> String {
     let path = std::path::absolute(path).unwrap_or_default();
     let directory = path
         .parent()

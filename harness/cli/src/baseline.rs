@@ -1,4 +1,4 @@
-//! `quorate compare --save`: saves the numbers of runs as a baseline for later runs.
+//! `quorate compare --save`: saves the metrics of past runs as a baseline.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -14,7 +14,7 @@ use quorate_reports::report::Summary;
 
 use crate::{Exit, run_lookup};
 
-/// `path` is a file, or a directory that gets one for each scenario.
+/// Writes a baseline to `path`. If `path` is a directory, writes one file per scenario.
 pub(crate) fn save(path: &Path, runs: &[String]) -> Exit {
     if !path.is_dir() && !path.to_string_lossy().ends_with('/') {
         return save_file(path, runs);
@@ -30,7 +30,7 @@ pub(crate) fn save(path: &Path, runs: &[String]) -> Exit {
     std::fs::create_dir_all(path)
         .map_err(|error| format!("cannot create {}: {error}", path.display()))?;
     for (scenario, runs) in by_scenario {
-        // The name comes from a log, which may be somebody else's.
+        // The name comes from an untrusted event log, so it must not escape the directory.
         save_file(&Baseline::file(path, &scenario.replace('/', "-")), &runs)?;
     }
     Ok(ExitCode::SUCCESS)
@@ -38,8 +38,12 @@ pub(crate) fn save(path: &Path, runs: &[String]) -> Exit {
 
 fn save_file(file: &Path, runs: &[String]) -> Exit {
     if !file.exists() && run_lookup::find(&file.to_string_lossy()).is_ok() {
-        let fix = "name the file first: `quorate compare --save FILE RUN…`";
-        return Err(Problem::new(format!("{} is a run, not a file", file.display()), fix).into());
+        let fix = "put the baseline file before the runs: `quorate compare --save FILE RUN…`";
+        return Err(Problem::new(
+            format!("{} is a run, not a baseline file", file.display()),
+            fix,
+        )
+        .into());
     }
     let mut baseline = run_lookup::baseline(runs.iter().map(String::as_str))?;
     if file.exists() {
@@ -49,8 +53,8 @@ fn save_file(file: &Path, runs: &[String]) -> Exit {
             let old = old.scenario;
             let new = baseline.scenario;
             return Err(Problem::new(
-                format!("{file} is a baseline of {old}, not of {new}"),
-                "write to another file",
+                format!("{file} is a baseline for scenario {old}, but the runs are of {new}"),
+                "save the baseline to a different file",
             )
             .into());
         }

@@ -20,7 +20,7 @@ use quorate_reports::report::terminal::{Mode, Terminal};
 use quorate_runner::cluster::software;
 use tokio_util::sync::CancellationToken;
 
-/// The options that `quorate run` and `quorate setup fetch` share, apart from `--provider`.
+/// Options that `quorate run` and `quorate setup fetch` share, apart from `--provider`.
 const FETCH_OPTIONS: [&str; 5] = [
     "--topology",
     "--box",
@@ -67,7 +67,7 @@ pub(super) async fn build_all(
                 let fetch = fetch_command(provider.name(), &options.as_written, selection);
                 return Err(Problem::new(
                     format!("a Vagrant box is missing, and building it needs root ({reason})"),
-                    format!("run `{fetch}` or this command once in a terminal, as the same user"),
+                    format!("run `{fetch}` (or this command) once in a terminal, as the same user"),
                 )
                 .into());
             }
@@ -77,7 +77,8 @@ pub(super) async fn build_all(
     Ok(())
 }
 
-/// The command line that builds the boxes of a run. `options` alternates names and values.
+/// Returns the `quorate setup fetch` command that builds a run's boxes. `options` is a flat list of
+/// flags and their values.
 fn fetch_command(provider: &str, options: &[String], selection: &[String]) -> String {
     let shared = options
         .chunks(2)
@@ -139,7 +140,7 @@ impl Builder {
         let session = match artifact::check_root(&CancellationToken::new()).await {
             Ok(()) => SudoSession::keep_alive(),
             Err(ArtifactError::NeedsRoot(_)) if std::io::stdin().is_terminal() => {
-                SudoSession::authenticate("build the image of the machines")
+                SudoSession::authenticate("build the node image")
                     .map_err(|problem| ArtifactError::Failed(problem.into()))?
             }
             Err(error) => return Err(error),
@@ -170,7 +171,7 @@ impl Builder {
         };
         drop(recorder);
         if let Err(error) = terminal.await {
-            tracing::warn!(%error, "the output ended early");
+            tracing::warn!(%error, "the progress display exited early");
         }
         result
     }
@@ -183,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fetch_command_is_valid_and_keeps_the_options_that_select_software() {
+    fn fetch_command_is_valid_and_keeps_software_options() {
         let options = "--topology my.yaml --provider virtualbox --network 10.0.0.0/24 --from 1.33 \
                        --box debian/13 --kubernetes-version 1.34 --source etcd";
         let options: Vec<String> = options.split(' ').map(str::to_owned).collect();

@@ -1,4 +1,4 @@
-//! `quorate check`: predicts what breaks if a machine fails or reboots.
+//! `quorate check`: predicts the impact of a machine failure or reboot on a live cluster.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -13,58 +13,59 @@ use quorate_syntax::{Scope, cluster_file, finish};
 
 use crate::{Exit, print_problems, print_text};
 
-/// Predict what breaks if a machine fails or reboots, without changing anything
+/// Predict what breaks if a machine fails or reboots (read-only)
 ///
-/// Reads the cluster of your kubeconfig through the API. With a cluster file, or on the cluster of
-/// `quorate up`, it also reads the machines over ssh. It reads no Secrets.
+/// Inspects the cluster in your current kubeconfig context through the Kubernetes API. With
+/// --cluster, or on a cluster created by `quorate up`, it also inspects the machines over SSH.
+/// Secrets are never read.
 ///
-/// If you may create pods, it also sends a server-side dry run for each Deployment and StatefulSet.
-/// A dry run calls admission webhooks, but stores nothing. examples/check/role.yaml has a read-only
-/// ClusterRole.
+/// If you have permission to create pods, Quorate also submits a server-side dry run of one pod per
+/// Deployment and StatefulSet. Dry runs call admission webhooks but persist nothing. For a
+/// read-only ClusterRole, see examples/check/role.yaml.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:
-  quorate check                          # the current context, through the API only
-  quorate check --cluster cluster.yaml   # also the machines, over ssh
+  quorate check                          # inspect the current context through the API
+  quorate check --cluster cluster.yaml   # also inspect the machines over SSH
   quorate check --format json --fail-on warning
 
 Exit codes:
-  0  no finding reaches the severity of --fail-on
-  1  a finding reaches it
-  2  the input is invalid, or the pods could not be read")]
+  0  no findings at or above the --fail-on severity
+  1  at least one finding at or above the --fail-on severity
+  2  invalid input, or pods could not be listed")]
 pub(crate) struct Args {
-    /// Use this kubeconfig [default: as kubectl, or as in the cluster file]
+    /// Path to a kubeconfig [default: from the cluster file, or the same as kubectl]
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
-    /// Use this context of the kubeconfig
+    /// Kubeconfig context to use
     #[arg(long, value_name = "NAME")]
     context: Option<String>,
-    /// Also inspect the machines in this cluster file, which `quorate attach` creates
+    /// Also inspect the machines listed in this cluster file (see `quorate attach`)
     #[arg(long, value_name = "FILE")]
     cluster: Option<PathBuf>,
-    /// Print the report in this format
+    /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
-    /// List all findings and machines, even if many are similar
+    /// List every finding and machine instead of abbreviating long lists
     #[arg(long)]
     all: bool,
-    /// Exit with 1 if a finding has at least this severity
+    /// Minimum severity that causes exit code 1
     #[arg(long, value_enum, default_value_t, value_name = "SEVERITY")]
     fail_on: Threshold,
-    /// Also save the data that was read, for example for a bug report
+    /// Save the collected cluster snapshot to a file, for example for a bug report
     #[arg(long, value_name = "FILE")]
     save: Option<PathBuf>,
-    /// Evaluate the data from an earlier --save instead of a live cluster
+    /// Evaluate a snapshot from --save instead of a live cluster
     #[arg(long, value_name = "FILE", conflicts_with_all = ["kubeconfig", "context", "cluster", "save"])]
     load: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, Default, clap::ValueEnum)]
 enum Format {
-    /// For terminals
+    /// Human-readable text
     #[default]
     Text,
-    /// For programs; `quorate setup schema check` describes it
+    /// JSON (see `quorate setup schema check`)
     Json,
 }
 
@@ -100,9 +101,10 @@ pub(crate) async fn run(args: Args) -> Exit {
         Ok(ExitCode::from(1))
     } else if snapshot.pods.is_empty() {
         // Exit code 0 would let a CI job succeed with expired credentials.
-        let fix = "see \"Not checked\" in the report; examples/check/role.yaml has the required permissions";
+        let fix = "see \"Not checked\" in the report; examples/check/role.yaml has the required \
+                   permissions";
         Err(Problem::new(
-            "the check is incomplete, because no pods could be read",
+            "the check is incomplete, because no pods could be listed",
             fix,
         )
         .into())
@@ -133,7 +135,7 @@ fn load(file: &Path) -> Result<Snapshot, Problem> {
     let problem = |error: &dyn Error| {
         Problem::new(
             format!("cannot load {}: {error}", file.display()),
-            "name a file that `quorate check --save FILE` has written",
+            "pass a file created by `quorate check --save FILE`",
         )
     };
     let json = std::fs::read(file).map_err(|error| problem(&error))?;

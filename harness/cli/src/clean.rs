@@ -1,4 +1,4 @@
-//! `quorate clean`: removes what runs left behind.
+//! `quorate clean`: reverts faults and removes machines left behind by earlier runs.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -10,20 +10,21 @@ use quorate_runner::state::{Owner, RunDirectory, StoreError};
 
 use crate::{Exit, fail};
 
-/// Revert faults and remove machines that runs left behind
+/// Revert faults and remove machines left behind by earlier runs
 ///
-/// Without options, this only cleans up after runs that were killed. Reports and logs stay.
+/// By default, only cleans up after runs that were killed. Reports and logs are kept.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Remove the machines of these runs, even if they were kept
+    /// Full IDs of the runs to clean up, even if their machines were kept on purpose
     #[arg(value_name = "RUN")]
     runs: Vec<String>,
-    /// Remove the machines of all runs, including those of `quorate up` and of tests
+    /// Also remove the persistent cluster and clusters that tests kept for reuse
     #[arg(long, conflicts_with = "runs")]
     all: bool,
 }
 
-/// Continues after errors of single runs, and reports them in the exit code.
+/// Cleans up the selected runs. An error in one run sets the exit code but does not stop the
+/// others.
 pub(crate) async fn run(args: Args) -> Exit {
     let directories = RunDirectory::all()?;
     if let Some(unknown) = args
@@ -31,7 +32,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         .iter()
         .find(|run| !directories.iter().any(|directory| directory.run() == *run))
     {
-        let fix = "`quorate runs --machines` lists the runs that left something behind";
+        let fix = "run `quorate runs --machines` to list the runs that have resources to clean up";
         return Err(Problem::new(format!("no run `{unknown}`"), fix).into());
     }
     let mut out = output::stdout();
@@ -55,7 +56,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     Ok(code)
 }
 
-/// Removes the machines of a run if it has any and the arguments select it. Returns whether it did.
+/// Cleans up a run if it has resources and `args` selects it. Returns `true` if it was cleaned up.
 async fn remove_machines(
     args: &Args,
     directory: &RunDirectory,
@@ -69,7 +70,7 @@ async fn remove_machines(
         Owner::Nothing => false,
         Owner::Orphaned => true,
         Owner::Up | Owner::Left => named || args.all,
-        // The removal below fails, and its error says why.
+        // Removing an active run fails below, with an error that explains why.
         Owner::Alive => named,
     };
     if remove {

@@ -1,4 +1,4 @@
-//! The options that say which cluster to build.
+//! Command-line options that select and configure the cluster to build.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -20,17 +20,17 @@ pub(super) const CLUSTER: &str = "Cluster";
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 pub(super) struct BuildArgs {
-    /// Create the machines with this provider: docker, libvirt or virtualbox
+    /// Provider that creates the machines: docker, libvirt or virtualbox
     ///
-    /// Default: the first one that works on this host.
+    /// Defaults to the first provider that works on this host.
     #[arg(long, env = "QUORATE_PROVIDER", value_name = "NAME", value_parser = crate::provider, help_heading = CLUSTER)]
     pub(super) provider: Option<String>,
-    /// Use this network for the machines, such as 172.27.12.0/24
+    /// Private network for the machines, such as 172.27.12.0/24
     ///
-    /// It replaces the network in the topology and must have the same size.
+    /// Overrides the topology's network, and must have the same prefix length.
     #[arg(long, env = "QUORATE_NETWORK", value_name = "CIDR", value_parser = crate::network, help_heading = CLUSTER)]
     network: Option<Ipv4Net>,
-    /// Start virtual machines from this Vagrant box, instead of building one
+    /// Boot virtual machines from this Vagrant box instead of building one
     #[arg(long = "box", env = "QUORATE_BOX", value_name = "BOX", help_heading = CLUSTER, hide_short_help = true)]
     vm_box: Option<String>,
 
@@ -43,12 +43,14 @@ impl BuildArgs {
         self.software.load_options(self.network)
     }
 
-    /// The options that influence how a cluster is built, to repeat a run.
+    /// Returns the flags and values that reproduce this cluster, for use in a rerun command.
     pub(super) fn written(&self, load: &LoadOptions) -> Result<Vec<String>, Problem> {
         let options = [
             (
                 "--topology",
-                load.topology.as_ref().map(|it| it.display().to_string()),
+                load.topology
+                    .as_ref()
+                    .map(|path| path.display().to_string()),
             ),
             ("--provider", self.provider.clone()),
             ("--network", self.network.map(|network| network.to_string())),
@@ -61,7 +63,7 @@ impl BuildArgs {
         let overrides = load
             .overrides
             .iter()
-            .map(|it| ("--set", Some(it.to_string())));
+            .map(|setting| ("--set", Some(setting.to_string())));
         let options = options
             .into_iter()
             .chain(overrides)
@@ -72,7 +74,8 @@ impl BuildArgs {
             .collect())
     }
 
-    /// The options of a run. `ending` is what happens to a cluster that Quorate builds.
+    /// Returns the runner's options. `ending` applies only to clusters that Quorate builds; an
+    /// existing cluster is always restored.
     pub(super) fn options(&self, load: &LoadOptions, ending: Ending) -> Result<Options, Problem> {
         Ok(Options {
             provider: self.provider.clone(),
@@ -90,24 +93,27 @@ impl BuildArgs {
     }
 }
 
-// The cluster of `quorate up` and `quorate console`.
+// Arguments shared by `quorate up` and `quorate console`. Not a doc comment, because clap would
+// treat that as help text.
 #[derive(Debug, Parser)]
 #[group(skip)]
-pub(super) struct Subject {
-    /// A topology, or a scenario with a workload: a name or a file
+pub(super) struct ClusterArgs {
+    /// Name or path of a topology, or of a scenario whose cluster and workload to use
     ///
-    /// Default: that of the cluster that is up, or else stacked-3.
+    /// Defaults to the configuration of the persistent cluster if there is one, otherwise to
+    /// stacked-3.
     #[arg(value_name = "TOPOLOGY_OR_SCENARIO")]
     file: Option<PathBuf>,
-    /// Change a value of the topology, such as load-balancer.check=readyz
+    /// Override a topology value, such as load-balancer.check=readyz
     #[arg(long, value_name = "KEY=VALUE", help_heading = CLUSTER)]
     set: Vec<Override>,
     #[command(flatten)]
     build: BuildArgs,
 }
 
-impl Subject {
-    /// Reads its files, for the command with this name. `cluster` is the file of the user's own.
+impl ClusterArgs {
+    /// Loads the selected topology or scenario. `command` is the subcommand's name, and `cluster`
+    /// is the path of a cluster file, if any.
     pub(super) fn load(
         self,
         command: &str,
@@ -119,20 +125,20 @@ impl Subject {
         } else {
             "stacked-3"
         };
-        let subject = if cluster.is_some() {
+        let args = if cluster.is_some() {
             self
         } else {
             self.or_persistent_defaults()?
         };
         let load = LoadOptions {
             cluster,
-            ..subject.load_options()
+            ..args.load_options()
         };
-        let file = subject.file.as_deref().unwrap_or(Path::new(default));
+        let file = args.file.as_deref().unwrap_or(Path::new(default));
         let loaded = quorate_console::load(file, &load)?;
         print_problems(&loaded.warnings);
-        let mut options = subject.build.options(&load, ending)?;
-        // A later command may run in another directory.
+        let mut options = args.build.options(&load, ending)?;
+        // Record an absolute path, because later commands may run in a different directory.
         let file = if file.is_file() {
             &std::path::absolute(file)?
         } else {
@@ -152,19 +158,20 @@ impl Subject {
         }
     }
 
-    /// Without a file, these options come after those of the latest `quorate up`.
+    /// If no file was given, starts from the arguments that created the persistent cluster, and
+    /// applies these arguments on top.
     fn or_persistent_defaults(self) -> Result<Self, Box<dyn Error>> {
-        let record = PersistentCluster::find()?.and_then(|it| it.record());
+        let record = PersistentCluster::find()?.and_then(|cluster| cluster.record());
         let (None, Some(record)) = (&self.file, record) else {
             return Ok(self);
         };
-        let words = record
+        let arguments = record
             .command
             .into_iter()
             .chain(self.build.written(&self.load_options())?);
         let matches = Self::command()
             .args_override_self(true)
-            .try_get_matches_from(words)?;
+            .try_get_matches_from(arguments)?;
         Ok(Self::from_arg_matches(&matches)?)
     }
 }

@@ -11,26 +11,30 @@ use quorate_runner::results::REGRESSED;
 
 use crate::{Exit, run_lookup};
 
-/// Compare runs with a baseline or with other runs, or save a baseline
+/// Compare runs with a baseline, or save a new baseline
 ///
-/// Only runs that passed are used.
+/// Runs that did not pass, and interactive runs, are ignored.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
+Examples:
+  quorate compare --save baseline.yaml RUN1,RUN2,RUN3  # save a baseline
+  quorate compare baseline.yaml RUN4,RUN5,RUN6         # compare later runs with it
+
 Exit codes:
-  0  no regression, or too few runs to tell
+  0  no regression, or too few runs to detect one
   2  the runs cannot be compared
-  3  regression")]
+  3  a metric regressed")]
 pub(crate) struct Args {
-    /// Baseline file (.yaml), or earlier runs separated by commas
+    /// Baseline file (.yaml), or a comma-separated list of earlier runs
     #[arg(value_name = "BASELINE")]
     before: String,
-    /// New runs, separated by commas: ids or their beginnings, `last`, or directories
+    /// Comma-separated list of runs: IDs, ID prefixes, `last`, or run directories
     #[arg(value_name = "RUN", required = true, value_delimiter = ',')]
     after: Vec<String>,
-    /// Save the numbers of the runs in the file BASELINE, instead of comparing them
+    /// Save the runs' metrics to BASELINE instead of comparing
     ///
-    /// If the file exists, its samples are replaced and its limits are kept. If BASELINE ends with `/`, it is a
-    /// directory, and gets a file for each scenario.
+    /// If the file exists, its samples are replaced and its tolerances are kept. If BASELINE is a
+    /// directory or ends with `/`, one file is written per scenario.
     #[arg(long)]
     save: bool,
 }
@@ -43,7 +47,7 @@ pub(crate) fn run(args: &Args) -> Exit {
     let is_file = path.is_file() && run_lookup::find(&args.before).is_err()
         || path
             .extension()
-            .is_some_and(|end| end == "yaml" || end == "yml");
+            .is_some_and(|extension| extension == "yaml" || extension == "yml");
     let (before, file) = if is_file {
         (Baseline::read(path)?, Some(args.before.clone()))
     } else {

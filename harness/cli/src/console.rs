@@ -1,34 +1,34 @@
-//! `quorate console`: takes the steps that a person types.
+//! `quorate console`: runs scenario steps interactively.
 
 use std::path::PathBuf;
 
 use quorate_runner::Ending;
 
-use crate::cluster::{CLUSTER, Subject};
+use crate::cluster::{CLUSTER, ClusterArgs};
 use crate::{Exit, driver};
 
-/// Type steps, watch the cluster, and save them as a scenario
+/// Run steps interactively and save them as a scenario
 ///
-/// The console uses the cluster of `quorate up`. Without one, it builds a cluster and removes it at the
-/// end. When you quit, it ends all faults and writes a report.
+/// Uses the persistent cluster from `quorate up` if there is one. Otherwise, builds a temporary
+/// cluster and deletes it on exit. When you quit, Quorate reverts all faults and writes a report.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:
   quorate console                          # then type `kill: etcd-leader`, or `help`
-  quorate console shop.yaml                # with the workload and the clients of your scenario
-  quorate console --cluster cluster.yaml   # on your own cluster
-  quorate console < steps.txt              # one step in each line
+  quorate console shop.yaml                # use a scenario's workload and clients
+  quorate console --cluster cluster.yaml   # use an existing cluster
+  quorate console < steps.txt              # read one step per line from a file
 
-The exit codes are those of `quorate run`.")]
+Exit codes are the same as for `quorate run`.")]
 pub(crate) struct Args {
-    /// Use your own cluster, described in this file (see `quorate attach`)
+    /// Use the existing cluster described by this file (see `quorate attach`)
     #[arg(long, value_name = "FILE", conflicts_with = "set", help_heading = CLUSTER)]
     cluster: Option<PathBuf>,
     #[command(flatten)]
-    subject: Subject,
+    target: ClusterArgs,
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
-    let (scenario, options) = args.subject.load("console", args.cluster, Ending::Remove)?;
+    let (scenario, options) = args.target.load("console", args.cluster, Ending::Remove)?;
     driver::run_once(scenario, options).await
 }

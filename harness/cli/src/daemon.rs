@@ -1,4 +1,5 @@
-//! The hidden command that looks after the cluster of `quorate up` in the background.
+//! The hidden `quorate daemon` command. Between runs, this background process serves images and
+//! volumes to the persistent cluster, and cleans up after runs that were killed.
 
 use std::error::Error;
 use std::io::Write;
@@ -9,12 +10,13 @@ use quorate_runner::cluster::persistent::PersistentCluster;
 
 use crate::Exit;
 
-/// Starts it if a cluster is up and has none, for example after a reboot.
+/// Starts the daemon if a persistent cluster exists without one. Failure is only a warning.
 pub(crate) fn start() {
     if let Err(error) = try_start() {
         let _ = writeln!(
             output::stderr(),
-            "warning: the cluster that is up can pull images only during runs: {error}"
+            "warning: cannot start the background daemon, so the persistent cluster can pull \
+             images only during runs: {error}"
         );
     }
 }
@@ -24,7 +26,7 @@ fn try_start() -> Result<(), Box<dyn Error>> {
         return Ok(());
     };
     if persistent.needs_daemon()? {
-        // Unlike all other programs that Quorate starts, it must outlive this process and its terminal.
+        // Unlike other child processes, the daemon must outlive this process and its terminal.
         Command::new("setsid")
             .arg("--fork")
             .arg(std::env::current_exe()?)

@@ -17,22 +17,22 @@ use crate::software::SoftwareArgs;
 
 /// Check whether this host can run scenarios
 ///
-/// Shows what is missing for each provider, and how to fix it. Changes nothing.
+/// Reports missing dependencies and conflicts for each provider, with suggested fixes. Does not
+/// modify the host.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Exit codes:
-  0  a run can start
-  1  no provider works, or the one that you chose does not
-  2  the input is invalid")]
+  0  the host can run scenarios
+  1  no provider is usable, or the selected provider is not
+  2  invalid input")]
 pub(crate) struct Args {
-    /// Check the host for this scenario or topology: a name from `quorate scenarios`, or a file
-    /// [default: three masters and a balancer]
+    /// Name or path of the scenario or topology to check against [default: stacked-3]
     #[arg(value_name = "SCENARIO")]
     file: Option<PathBuf>,
     /// Check only this provider: docker, libvirt or virtualbox
     #[arg(long, env = "QUORATE_PROVIDER", value_name = "NAME", value_parser = crate::provider)]
     provider: Option<String>,
-    /// Check whether the machines can use this network, such as 172.27.12.0/24
+    /// Check that this network is available for the machines, such as 172.27.12.0/24
     #[arg(long, env = "QUORATE_NETWORK", value_name = "CIDR", value_parser = crate::network)]
     network: Option<Ipv4Net>,
     #[command(flatten, next_help_heading = "Software")]

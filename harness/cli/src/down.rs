@@ -1,4 +1,4 @@
-//! `quorate down`: removes the cluster of `quorate up`.
+//! `quorate down`: deletes the persistent cluster.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -8,9 +8,9 @@ use quorate_runner::cluster::persistent::PersistentCluster;
 
 use crate::Exit;
 
-/// Remove the cluster of `up`
+/// Delete the persistent cluster
 ///
-/// Its volumes go with it. Reports and logs stay.
+/// Deletes the machines and volumes created by `quorate up`. Reports and logs are kept.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {}
 
@@ -18,11 +18,11 @@ pub(crate) async fn run() -> Exit {
     match PersistentCluster::find()? {
         Some(persistent) => {
             persistent.hold(print_message).await?.remove().await?;
-            print_message("the cluster is removed");
+            print_message("deleted the persistent cluster");
         }
         None => {
             PersistentCluster::check_ledgers()?;
-            print_message("no cluster is up");
+            print_message("no persistent cluster to delete");
         }
     }
     Ok(ExitCode::SUCCESS)

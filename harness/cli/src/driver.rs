@@ -1,5 +1,5 @@
-//! Runs a batch, and handles Ctrl-C meanwhile. Also has the options that `quorate run` and
-//! `quorate explore` share.
+//! Executes a batch of runs and handles Ctrl-C. Also defines the options shared by `quorate run`
+//! and `quorate explore`.
 
 use std::error::Error;
 use std::io::Write;
@@ -19,19 +19,21 @@ use tokio_util::sync::CancellationToken;
 use crate::cluster::{BuildArgs, CLUSTER};
 use crate::{Exit, boxes, daemon};
 
-pub(super) const BATCH: &str = "Several runs";
+pub(super) const BATCH: &str = "Batch";
 const OUTPUT: &str = "Output";
 
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 pub(super) struct Args {
-    /// Do only one part of the work, such as 1/3. `quorate report --batch` merges the parts
+    /// Run only part N of M, such as 1/3, to split a batch across CI jobs
+    ///
+    /// Merge the results with `quorate report --batch`.
     #[arg(long, value_name = "N/M", default_value_t, hide_default_value = true, help_heading = BATCH)]
     pub(super) partition: Partition,
 
-    /// Run on your own cluster, described in this file (see `quorate attach`)
+    /// Run on the existing cluster described by this file (see `quorate attach`)
     ///
-    /// Options for creating machines are then ignored.
+    /// Options for creating machines, such as --provider, are ignored.
     #[arg(long, value_name = "FILE", conflicts_with = "topology", help_heading = CLUSTER)]
     pub(super) cluster: Option<PathBuf>,
     #[command(flatten)]
@@ -40,7 +42,7 @@ pub(super) struct Args {
     /// Print only the verdict
     #[arg(long, short, conflicts_with = "verbose", help_heading = OUTPUT)]
     quiet: bool,
-    /// Print every task, and every change in the cluster
+    /// Print every task and every observed change in the cluster
     #[arg(long, short, help_heading = OUTPUT)]
     verbose: bool,
     /// Write a Markdown summary to this file
@@ -62,7 +64,8 @@ impl Args {
         }
     }
 
-    /// The options for loading scenarios, on this topology if there is one.
+    /// Returns the options for loading scenarios. `topology`, if given, replaces each scenario's
+    /// own.
     pub(super) fn load_options(&self, topology: Option<&Path>) -> LoadOptions {
         LoadOptions {
             cluster: self.cluster.clone(),
@@ -71,14 +74,14 @@ impl Args {
         }
     }
 
-    /// Empties the report files of an earlier command, so that they cannot be mistaken for new
-    /// results.
+    /// Truncates existing `--summary` and `--junit` files, so that stale results are not mistaken
+    /// for new ones if this command fails early.
     pub(super) fn clear_reports(&self) -> Result<(), Box<dyn Error>> {
         for file in self
             .summary
             .iter()
             .chain(&self.junit)
-            .filter(|it| it.is_file())
+            .filter(|file| file.is_file())
         {
             std::fs::write(file, "")
                 .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
@@ -141,14 +144,14 @@ fn open_session(
     Ok(Session::open(scenario, options, cancel)?.with_console(console))
 }
 
-/// Cancels all runs at the first signal, and ends the process at the third.
+/// Cancels all runs on the first signal, and exits without cleaning up on the third.
 async fn handle_signals(mut signals: Signals, cancel: CancellationToken) {
-    let say = |line: &str| drop(writeln!(output::stderr(), "{line}"));
+    let notify = |line: &str| drop(writeln!(output::stderr(), "{line}"));
     signals.next().await;
-    say("interrupted: collecting the evidence and cleaning up");
+    notify("interrupted: collecting artifacts and cleaning up");
     cancel.cancel();
     signals.next().await;
-    say("still cleaning up; press Ctrl-C again to leave that to `quorate clean`");
+    notify("still cleaning up; press Ctrl-C again to exit now, then run `quorate clean`");
     signals.next().await;
     std::process::exit(i32::from(Verdict::Interrupted.exit_code()));
 }

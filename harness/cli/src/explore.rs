@@ -1,4 +1,4 @@
-//! `quorate explore`: looks for sequences of faults that a cluster does not survive.
+//! `quorate explore`: searches for fault sequences that violate a scenario's invariants.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,39 +14,40 @@ use crate::cluster::CLUSTER;
 use crate::driver::BATCH;
 use crate::{Exit, driver, print_problems};
 
-/// The scenario for users who name none, without its topology.
+/// The default scenario. [`base`] adds the topology.
 const DEFAULT: &str = include_str!("explore.yaml");
 
-/// Search for sequences of faults that a cluster does not survive
+/// Search for fault sequences that the cluster does not survive
 ///
-/// Quorate tries all pairs of faults that the cluster should survive. It repeats
-/// and shrinks each failure, and writes it as a scenario file.
+/// Tries every pair of faults that the cluster should tolerate. When a sequence violates an
+/// invariant, Quorate reruns it, minimizes it, and saves it as a scenario file.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:
-  quorate explore --for 1h                        # the default cluster
-  quorate explore --topology topology.yaml        # your settings, for a night
-  quorate explore shop.yaml --partition 1/2       # your application, on the first of two hosts
+  quorate explore --for 1h                        # explore the default cluster for an hour
+  quorate explore --topology topology.yaml        # explore your topology for up to 8 hours
+  quorate explore shop.yaml --partition 1/2       # run the first half of a search on this host
 
 Exit codes:
-  0    no schedule has failed
-  1    a schedule has failed
-  2    a run was broken: Quorate or the host could not do its job, or the input is invalid
+  0    no fault sequence failed
+  1    a fault sequence failed
+  2    error: invalid input, or a problem with Quorate or the host
   130  interrupted")]
 pub(crate) struct Args {
-    /// Take the cluster, the clients and the invariants from this scenario
+    /// Scenario that provides the topology, clients and invariants
     ///
-    /// Its steps before the first fault run too. Default: stacked-3, where the API must not be down
-    /// for 30 s, no write may be lost, and no container may crash unless its machine was hit.
+    /// The scenario's steps before its first fault also run. The default uses stacked-3 with these
+    /// invariants: API outages stay below 30s for new connections and 3m for open ones, no write is
+    /// lost, and containers do not crash unless their machine has a fault.
     #[arg(value_name = "SCENARIO")]
     scenario: Option<PathBuf>,
-    /// Start no more runs after this time
+    /// Stop starting new runs after this duration
     #[arg(long = "for", value_name = "TIME", default_value = "8h", value_parser = time_limit, help_heading = BATCH)]
     limit: Duration,
-    /// Try the schedules in the order of an earlier search
+    /// Random seed, to repeat the order of an earlier search
     #[arg(long, value_name = "NUMBER", help_heading = BATCH)]
     seed: Option<u64>,
-    /// Use this topology instead of the scenario's: a name or a file
+    /// Name or path of a topology to use instead of the scenario's
     #[arg(long, value_name = "TOPOLOGY", help_heading = CLUSTER)]
     topology: Option<PathBuf>,
     #[command(flatten)]
@@ -58,7 +59,7 @@ fn time_limit(text: &str) -> Result<Duration, &'static str> {
     let limit = quorate_runner::state::retention::age(text).ok();
     limit
         .filter(|limit| !limit.is_zero() && *limit != Duration::MAX)
-        .ok_or("write it as `30m` or `8h`")
+        .ok_or("expected a duration such as `30m` or `8h`")
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
@@ -75,13 +76,14 @@ pub(crate) async fn run(args: Args) -> Exit {
     common.run(batch, &selection).await
 }
 
-/// Loads the scenario that has the invariants.
+/// Loads the scenario that provides the invariants, or the default scenario if `file` is `None`.
 fn base(file: Option<&Path>, load: &LoadOptions) -> Result<LoadedScenario, Problems> {
     if let Some(file) = file {
         return plan::load(file, load);
     }
     let directory = Path::new("<shipped>");
-    // `single` fits every cluster. `stacked-3` would reject smaller ones.
+    // A replacement cluster must be at least as large as the scenario's topology, and any cluster
+    // is as large as `single`.
     let is_replaced = load.cluster.is_some() || load.topology.is_some();
     let topology = if is_replaced { "single" } else { "stacked-3" };
     let text = format!("topology: {topology}\n{DEFAULT}");

@@ -1,4 +1,4 @@
-//! `quorate setup fetch`: downloads and builds everything that runs need.
+//! `quorate setup fetch`: downloads software and builds node images or boxes ahead of a run.
 
 use std::error::Error;
 use std::path::PathBuf;
@@ -24,26 +24,25 @@ use crate::boxes::Builder;
 use crate::software::SoftwareArgs;
 use crate::{Exit, fail};
 
-/// Download and build everything that runs need
+/// Download software and build node images in advance
 ///
-/// Later runs then work offline. If this is interrupted, the next `quorate setup fetch` continues where
-/// it stopped.
+/// Later runs can then work offline. An interrupted fetch resumes where it stopped.
 ///
-/// Building a box needs root, so sudo may ask for your password. Later runs on virtual machines do
-/// not need root. Before you enable a nightly run, use `--suite` with the same provider and
-/// Kubernetes version.
+/// Building a Vagrant box requires root, so sudo may prompt for your password. Once the box exists,
+/// runs on virtual machines do not need root. Before you enable a nightly run, fetch with --suite
+/// and the same provider and Kubernetes version.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Prepare for these scenarios instead of the default cluster: names or files
+    /// Names or paths of the scenarios to fetch for [default: the default cluster]
     #[arg(value_name = "SCENARIO", conflicts_with = "suite")]
     scenarios: Vec<PathBuf>,
-    /// Prepare for every scenario of `quorate run --suite`
+    /// Fetch for every scenario in `quorate run --suite`
     #[arg(long)]
     suite: bool,
-    /// Use this topology instead of the scenarios': a name or a file
+    /// Name or path of a topology to use instead of each scenario's
     #[arg(long, value_name = "TOPOLOGY")]
     topology: Option<PathBuf>,
-    /// Prepare for this provider: docker, libvirt or virtualbox
+    /// Provider to fetch for: docker, libvirt or virtualbox
     #[arg(
         long,
         env = "QUORATE_PROVIDER",
@@ -51,7 +50,7 @@ pub(crate) struct Args {
         default_value = "docker"
     )]
     provider: String,
-    /// Download this Vagrant box for virtual machines, instead of building one
+    /// Download this Vagrant box instead of building one
     #[arg(
         long = "box",
         env = "QUORATE_BOX",
@@ -61,8 +60,7 @@ pub(crate) struct Args {
     vm_box: Option<String>,
     #[command(flatten, next_help_heading = "Software")]
     software: SoftwareArgs,
-    /// Prepare an upgrade from this Kubernetes version, as `quorate run upgrade --from VERSION`
-    /// needs it
+    /// Also fetch this Kubernetes version, for `quorate run upgrade --from VERSION`
     #[arg(long, value_name = "VERSION")]
     from: Option<KubernetesVersion>,
 }
@@ -101,7 +99,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     Ok(code)
 }
 
-/// The software of a cluster that only the command line describes.
+/// Returns the software for the default cluster, as modified by the command-line options.
 fn default_request(args: &Args) -> Result<SoftwareRequest, Box<dyn Error>> {
     let wanted = args.software.kubernetes_version.clone();
     let upgraded = args
@@ -120,7 +118,7 @@ fn default_request(args: &Args) -> Result<SoftwareRequest, Box<dyn Error>> {
     })
 }
 
-/// The software that the selected scenarios need, without duplicates.
+/// Returns the software that the selected scenarios need, without duplicates.
 fn scenario_requests(args: &Args) -> Result<Vec<SoftwareRequest>, Box<dyn Error>> {
     let options = LoadOptions {
         topology: args.topology.clone(),
@@ -137,7 +135,7 @@ fn scenario_requests(args: &Args) -> Result<Vec<SoftwareRequest>, Box<dyn Error>
         scenarios.push(plan::load(file, &options)?);
     }
     if scenarios.is_empty() {
-        // This scenario fits every topology. If the options are invalid, it reports why.
+        // `single` runs on any topology, so loading it fails only if the options are invalid.
         scenarios.push(plan::load("single".as_ref(), &options)?);
     }
     let sources = args.software.sources()?;
@@ -146,7 +144,10 @@ fn scenario_requests(args: &Args) -> Result<Vec<SoftwareRequest>, Box<dyn Error>
         let scenario = loaded.scenario;
         let recipe = Recipe::of(&scenario.cluster).ok_or_else(|| {
             let problem = format!("{} runs on an existing cluster", scenario.name);
-            Problem::new(problem, "omit this scenario: it needs no box or node image")
+            Problem::new(
+                problem,
+                "omit this scenario, which needs no box or node image",
+            )
         })?;
         let request = software::request(&scenario, &recipe.kubernetes, &sources);
         if !requests.contains(&request) {
@@ -181,7 +182,9 @@ fn print(
         ..
     }: &NodeImage,
 ) -> Exit {
-    let line = |name: &str, it: &Binaries| format!("  {name} {} from {}\n", it.version, it.source);
+    let line = |name: &str, binaries: &Binaries| {
+        format!("  {name} {} from {}\n", binaries.version, binaries.source)
+    };
     let mut text = format!(
         "{reference}\n{}",
         line("Kubernetes", &software.kubernetes.binaries)

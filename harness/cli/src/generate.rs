@@ -1,4 +1,4 @@
-//! The subcommands of `quorate setup` that make JSON Schemas, shell completions and manual pages.
+//! The `quorate setup` subcommands that generate JSON Schemas, shell completions and man pages.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -13,18 +13,18 @@ use crate::{Cli, Exit};
 pub(crate) enum Output {
     /// Print the JSON Schema of a file format
     Schema {
-        /// Format
+        /// File format to describe
         #[arg(value_enum, default_value = "scenario")]
         kind: SchemaKind,
     },
-    /// Print the completions for a shell
+    /// Print a shell completion script
     Completions {
-        /// Your shell
+        /// Shell to generate completions for
         shell: Shell,
     },
-    /// Write a manual page for each command
+    /// Write a man page for each command
     Manual {
-        /// The directory for the pages, such as ~/.local/share/man/man1
+        /// Output directory, such as ~/.local/share/man/man1
         directory: PathBuf,
     },
 }
@@ -38,21 +38,21 @@ pub(crate) fn run(output: &Output) -> Exit {
 }
 
 fn print_completions(shell: Shell) -> Exit {
-    // clap_complete panics if it cannot write, for example to a closed pipe.
+    // Buffer the script, because clap_complete panics on write errors such as a closed pipe.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "quorate", &mut script);
     crate::print_text(&String::from_utf8(script)?)
 }
 
-/// clap_mangen would leave out the description of every option that `-h` hides.
-fn without_hidden_options(command: clap::Command) -> clap::Command {
+/// Unhides the options that `-h` omits, because clap_mangen would drop their descriptions.
+fn unhide_options(command: clap::Command) -> clap::Command {
     command
         .mut_args(|arg| arg.hide_short_help(false))
-        .mut_subcommands(without_hidden_options)
+        .mut_subcommands(unhide_options)
 }
 
 fn write_manual(directory: &Path) -> Exit {
-    let cli = without_hidden_options(Cli::command());
+    let cli = unhide_options(Cli::command());
     std::fs::create_dir_all(directory)
         .and_then(|()| clap_mangen::generate_to(cli, directory))
         .map_err(|error| format!("cannot write to {}: {error}", directory.display()))?;
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_manual_describes_every_command_and_its_rare_options() {
+    fn write_manual_covers_all_commands_and_hidden_options() {
         let directory = tempfile::tempdir().unwrap();
         let pages = directory.path().join("man1");
         write_manual(&pages).unwrap();
@@ -72,7 +72,7 @@ mod tests {
         assert!(overview.contains("survives failures"), "{overview}");
         for command in Cli::command()
             .get_subcommands()
-            .filter(|it| !it.is_hide_set())
+            .filter(|command| !command.is_hide_set())
         {
             let page = format!("quorate-{}.1", command.get_name());
             assert!(pages.join(&page).exists(), "{page} is missing");
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_cannot_be_created_is_named() {
+    fn write_manual_error_names_the_directory() {
         let error = write_manual(Path::new("/dev/null/man1")).unwrap_err();
         assert!(error.to_string().contains("/dev/null/man1"), "{error}");
     }

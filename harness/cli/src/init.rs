@@ -10,38 +10,39 @@ use quorate_model::problem::Problem;
 
 use crate::Exit;
 
-/// The first scenario, which ships with Quorate.
-const FIRST: &str = "kill-one-master";
+/// The built-in scenario that `init` copies as a starting point.
+const STARTER: &str = "kill-one-master";
 
-/// The topology that the user makes look like their cluster.
+/// Path of the topology that users edit to match their production cluster.
 const TOPOLOGY: &str = "failover/scenarios/topologies/replica.yaml";
 
-/// The workflow that runs the scenarios.
+/// Path of the GitHub Actions workflow that runs the scenarios.
 const WORKFLOW: &str = ".github/workflows/failover.yml";
 
-/// Where Quorate's releases are. It is empty until there is such a place.
+/// URL of the repository that hosts Quorate's releases. Empty until the project is published.
 const REPOSITORY: &str = env!("CARGO_PKG_REPOSITORY");
 
-/// Set up scenarios in your own repository
+/// Add failover tests and a CI workflow to a repository
 ///
-/// Writes a first scenario, a topology, and a GitHub Actions workflow that runs your scenarios for
-/// every push and every night. If one of the files exists, nothing is written.
+/// Creates a starter scenario and topology in failover/, and a GitHub Actions workflow that runs
+/// your scenarios on every push and, optionally, nightly. If any of these files already exists,
+/// nothing is written.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Directory of the repository
+    /// Root directory of the repository
     #[arg(value_name = "DIRECTORY", default_value = ".")]
     directory: PathBuf,
-    /// The https:// URL of the Quorate release that the workflow installs
+    /// HTTPS URL of the Quorate release that the workflow installs
     #[arg(long, value_name = "URL")]
     from: Option<String>,
-    /// Also write tests in Rust, which use the library in this checkout of Quorate
+    /// Also create Rust tests that use the library in this Quorate checkout
     ///
-    /// After an earlier `quorate init`, this adds only the tests.
+    /// In a repository that is already initialized, only the Rust tests are added.
     #[arg(long, value_name = "CHECKOUT")]
     rust: Option<PathBuf>,
 }
 
-/// A path in the repository, and the text of that file.
+/// A path relative to the repository root, and the file's contents.
 type File = (String, String);
 
 fn file(path: &str, text: &str) -> File {
@@ -82,7 +83,8 @@ fn next_steps(args: &Args, only_adds_rust: bool) -> String {
         return format!("Next steps:\n  {enter}\n  cargo nextest run\n");
     }
     let mut text = format!(
-        "Next steps:\n  {enter}\n  quorate doctor scenarios/{FIRST}.yaml\n  quorate run scenarios/{FIRST}.yaml\n"
+        "Next steps:\n  {enter}\n  quorate doctor scenarios/{STARTER}.yaml\n  quorate run \
+         scenarios/{STARTER}.yaml\n"
     );
     if args.from.is_none() && REPOSITORY.is_empty() {
         text += &format!("\nSet QUORATE_RELEASE in {WORKFLOW} to the URL of a Quorate release.\n");
@@ -91,12 +93,11 @@ fn next_steps(args: &Args, only_adds_rust: bool) -> String {
 }
 
 fn scenarios() -> Vec<File> {
-    let first = ShippedScenario::all().filter(|scenario| scenario.name == FIRST);
+    let first = ShippedScenario::all().filter(|scenario| scenario.name == STARTER);
     let first = first.map(|scenario| {
-        // The user describes the cluster in `topologies/replica.yaml`. The spaces keep the
-        // comments aligned.
+        // The trailing spaces keep the comments in the scenario aligned.
         let text = scenario.text().replace("stacked-3", "replica  ");
-        file(&format!("failover/scenarios/{FIRST}.yaml"), &text)
+        file(&format!("failover/scenarios/{STARTER}.yaml"), &text)
     });
     let others = [
         file(TOPOLOGY, include_str!("init/topology.yaml")),
@@ -114,11 +115,12 @@ fn release_url(from: &str) -> Result<&str, Problem> {
         return Ok(url);
     }
     let fix = if is_vagrantfile || Path::new(from).join("Vagrantfile").is_file() {
-        "to test the cluster of a Vagrantfile, run `vagrant up` and then `quorate attach` in its directory"
+        "to test the cluster of a Vagrantfile, run `vagrant up` and then `quorate attach` in its \
+         directory"
             .to_owned()
     } else {
         format!(
-            "write for example `--from https://example.com/quorate/0.1.0`. To describe your cluster, \
+            "use a URL such as `--from https://example.com/quorate/0.1.0`. To describe your cluster, \
              run `quorate init` without `--from` and edit {TOPOLOGY}"
         )
     };
@@ -128,7 +130,7 @@ fn release_url(from: &str) -> Result<&str, Problem> {
     ))
 }
 
-/// The URL of this version's release, or an empty string if the project has no public address.
+/// Returns the URL of this version's release, or an empty string if [`REPOSITORY`] is unset.
 fn default_release() -> String {
     if REPOSITORY.is_empty() {
         return String::new();
@@ -137,7 +139,7 @@ fn default_release() -> String {
     format!("{REPOSITORY}/releases/download/v{version}")
 }
 
-/// The workflow, which installs Quorate from the URL `release`.
+/// Returns the workflow file, configured to install Quorate from the URL `release`.
 fn workflow(release: &str) -> File {
     let text = include_str!("init/workflow.yml").replace(
         "QUORATE_RELEASE: \"\"",
@@ -146,9 +148,9 @@ fn workflow(release: &str) -> File {
     file(WORKFLOW, &text)
 }
 
-/// A Rust package with tests of its own, which also runs the scenarios.
+/// Returns the files of a Rust package that runs both the example tests and the YAML scenarios.
 fn package(library: &Path) -> Vec<File> {
-    // Cargo would treat the directory of a `Cargo.toml` as a package.
+    // The template ends in `.txt`, because Cargo would treat `init/` as a separate package.
     let manifest =
         include_str!("init/Cargo.toml.txt").replace("LIBRARY", &quoted(&library.to_string_lossy()));
     let tests =
@@ -168,13 +170,13 @@ fn package(library: &Path) -> Vec<File> {
     ]
 }
 
-/// A JSON string, which is also valid in TOML and YAML.
+/// Quotes `text` as a JSON string, which is also valid in TOML and YAML.
 fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-/// The directory of the crate `quorate` in a checkout. If the checkout is in the repository, the path
-/// is relative to the package, so that it works on other hosts too.
+/// Returns the path of the `quorate` crate in a checkout. If the checkout is inside the repository,
+/// the path is relative to the generated package, so that it also works on other hosts.
 fn library(checkout: &Path, repository: &Path) -> Result<PathBuf, Problem> {
     let directory = checkout.join("harness/quorate");
     let library = directory.canonicalize().map_err(|error| {
@@ -183,15 +185,15 @@ fn library(checkout: &Path, repository: &Path) -> Result<PathBuf, Problem> {
                 "cannot find the library in {}: {error}",
                 directory.display()
             ),
-            "clone Quorate, and name that directory with `--rust`",
+            "clone the Quorate repository and pass its path to `--rust`",
         )
     })?;
     let repository = repository.canonicalize().ok();
-    let inside = repository.and_then(|top| library.strip_prefix(top).ok());
+    let inside = repository.and_then(|root| library.strip_prefix(root).ok());
     Ok(inside.map_or_else(|| library.clone(), |path| Path::new("..").join(path)))
 }
 
-/// Creates all files, or none if one of them exists.
+/// Creates all files, or none if any of them already exists.
 fn create_all(directory: &Path, files: &[File]) -> Result<(), String> {
     for (name, _) in files {
         let path = directory.join(name);
@@ -200,7 +202,7 @@ fn create_all(directory: &Path, files: &[File]) -> Result<(), String> {
             Ok(()) if path.exists() => "File exists".to_owned(),
             Ok(()) => continue,
         };
-        let fix = "move it away, or name another directory";
+        let fix = "move the conflicting file, or choose a different directory";
         return Err(Problem::new(
             format!(
                 "cannot create {}, so nothing was written: {problem}",

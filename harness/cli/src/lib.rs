@@ -1,10 +1,11 @@
-//! The command `quorate`, with a module for each subcommand.
+//! The `quorate` command-line interface, with one module per subcommand.
 //!
-//! It is a library too, so that the tests on real machines can build their own copy of the command.
+//! This crate is also a library, so that the real-cluster tests can build their own copy of the
+//! binary.
 
 #![allow(
     rustdoc::private_intra_doc_links,
-    reason = "maintainers read it with `--document-private-items`"
+    reason = "these docs are built with `--document-private-items`"
 )]
 
 use std::error::Error;
@@ -53,7 +54,7 @@ mod ssh;
 mod up;
 mod validate;
 
-/// clap cannot group subcommands.
+/// The top-level help is written by hand, because clap cannot group subcommands.
 const HELP: &str = include_str!("help.txt");
 
 /// Test whether a highly available Kubernetes cluster survives failures
@@ -89,26 +90,27 @@ enum Command {
     Clean(clean::Args),
 }
 
-/// The exit code of a command, or the error that it ended with.
+/// The outcome of a subcommand: an exit code, or an error for [`fail`] to print.
 type Exit = Result<ExitCode, Box<dyn Error>>;
 
-/// Reads `--provider`.
+/// Parses `--provider`.
 fn provider(name: &str) -> Result<String, MachineError> {
     providers::by_name(name).map(|provider| provider.name().to_owned())
 }
 
-/// Reads `--network`.
+/// Parses `--network`.
 fn network(text: &str) -> Result<Ipv4Net, &'static str> {
     text.parse()
-        .map_err(|_| "write an address and a prefix length, such as `172.27.12.0/24`")
+        .map_err(|_| "expected a network in CIDR notation, such as `172.27.12.0/24`")
 }
 
-/// Runs the command with the arguments of the process.
+/// Parses the process's arguments, runs the subcommand, and returns its exit code.
 pub fn main() -> ExitCode {
-    // `eval "$(quorate up)"` has the exit code of the last line that it reads. This line comes first,
-    // because the process may be killed. Without the quotes, `eval` joins the lines, so a `;` separates them.
-    let is_up = std::env::args_os().nth(1).is_some_and(|it| it == "up");
-    let is_help = std::env::args_os().any(|it| it == "--help" || it == "-h");
+    // `eval "$(quorate up)"` returns the status of the last command that it evaluates. Print a
+    // failing command first, so that `eval` fails unless the exports follow, even if this process
+    // is killed. The `;` is needed because an unquoted substitution joins the lines.
+    let is_up = std::env::args_os().nth(1).is_some_and(|arg| arg == "up");
+    let is_help = std::env::args_os().any(|arg| arg == "--help" || arg == "-h");
     if is_up && !is_help && !std::io::stdout().is_terminal() {
         let _ = print_text("! true;\n");
     }
@@ -154,7 +156,7 @@ pub fn main() -> ExitCode {
     exit.unwrap_or_else(fail)
 }
 
-/// Runs a command that may use machines.
+/// Runs an async subcommand, after activating any groups that `quorate setup` added the user to.
 fn block_on(command: impl Future<Output = Exit>) -> Exit {
     enter_new_groups();
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -165,7 +167,8 @@ fn block_on(command: impl Future<Output = Exit>) -> Exit {
         .block_on(command)
 }
 
-/// Prints an error. The exit code is that of `run_error`, unless the user interrupted a build.
+/// Prints an error and returns the exit code: 2 normally, 130 if the user interrupted an image
+/// build, and 0 for a closed output pipe.
 fn fail(error: impl Into<Box<dyn Error>>) -> ExitCode {
     let error = error.into();
     if let Some(problems) = error.downcast_ref() {
@@ -174,7 +177,7 @@ fn fail(error: impl Into<Box<dyn Error>>) -> ExitCode {
         .downcast_ref()
         .is_some_and(|error: &std::io::Error| error.kind() == ErrorKind::BrokenPipe)
     {
-        // The reader closed the pipe early, like `head`.
+        // The reader, such as `head`, closed the pipe early.
         return ExitCode::SUCCESS;
     } else {
         let _ = writeln!(
@@ -192,7 +195,7 @@ fn fail(error: impl Into<Box<dyn Error>>) -> ExitCode {
     ExitCode::from(Verdict::Error.exit_code())
 }
 
-/// Prints what is wrong with scenario and topology files.
+/// Prints errors and warnings about input files to stderr.
 fn print_problems(problems: &Problems) {
     if !problems.is_empty() {
         let _ = output::stderr().write_all(
@@ -213,10 +216,13 @@ mod tests {
     use clap::CommandFactory;
 
     #[test]
-    fn the_help_lists_every_command_with_its_description() {
+    fn help_lists_every_command_with_its_summary() {
         let cli = crate::Cli::command();
         cli.clone().debug_assert();
-        for command in cli.get_subcommands().filter(|it| !it.is_hide_set()) {
+        for command in cli
+            .get_subcommands()
+            .filter(|command| !command.is_hide_set())
+        {
             let line = format!(
                 "  {:<9}  {}\n",
                 command.get_name(),

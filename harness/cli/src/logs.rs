@@ -1,4 +1,4 @@
-//! `quorate logs`: shows the logs of a machine around a step.
+//! `quorate logs`: shows machine logs from around a failure or a step.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -14,28 +14,33 @@ use quorate_syntax::duration::parse_duration;
 
 use crate::{Exit, run_lookup};
 
-/// Show the logs of a machine around a step
+/// Show machine logs from around a failure or a step
 ///
-/// Merges the journal of the machine, the logs of its pods, and the events of the run by time.
+/// Merges the systemd journal, pod logs and run events into one timeline.
 #[derive(Debug, clap::Args)]
+#[command(after_long_help = "\
+Examples:
+  quorate logs --errors                     # errors on all machines when the last run failed
+  quorate logs master2 --component kubelet  # kubelet's log on master2
+  quorate logs --around 4 --margin 30s      # all logs around step 4")]
 pub(crate) struct Args {
-    /// Machine, such as master2 [default: all, around the moment of the failure]
+    /// Machine to show logs for, such as master2 [default: all machines]
     machine: Option<String>,
-    /// Show only the units and pods that have this in their names, such as kubelet
+    /// Show only units and pods whose name contains NAME, such as kubelet
     #[arg(long, value_name = "NAME")]
     component: Option<String>,
     /// Show only errors and warnings
     #[arg(long)]
     errors: bool,
-    /// Run: its id or the beginning of it, `last`, the name of its scenario, its directory, or its
-    /// events.jsonl
+    /// Run to read: an ID or ID prefix, `last`, a scenario name, a run directory, or an
+    /// events.jsonl file
     #[arg(long, value_name = "RUN", default_value = "last")]
     run: String,
-    /// Moment to show: a step number from `quorate report`, or a time since the first step began,
-    /// such as 81.2s [default: where the failure probably began]
+    /// Step number from `quorate report`, or a time since the first step, such as 81.2s [default:
+    /// the estimated start of the failure]
     #[arg(long, value_name = "STEP", allow_hyphen_values = true)]
     around: Option<LogFocus>,
-    /// Show this much time before and after it [default: 2s, or 10s with a filter]
+    /// Time to show before and after that point [default: 2s, or 10s with a filter]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     margin: Option<Duration>,
 }
@@ -55,26 +60,26 @@ pub(crate) fn run(args: &Args) -> Exit {
     };
     let around = args.around.or_else(failure).ok_or_else(|| {
         Problem::new(
-            "the run did not fail, so which moment?",
-            "name a step, for example with `--around 4`",
+            "the run did not fail, so `--around` is required",
+            "select a step or a time, such as `--around 4` or `--around 81.2s`",
         )
     })?;
-    let usual = if args.errors || args.component.is_some() {
+    let default_margin = if args.errors || args.component.is_some() {
         Duration::from_secs(10)
     } else {
         Duration::from_secs(2)
     };
-    let window = window(&log, around, args.margin.unwrap_or(usual))?;
+    let window = window(&log, around, args.margin.unwrap_or(default_margin))?;
     let mut lines = match &args.machine {
         Some(machine) => read(&log, &directory, machine, &window)?,
         None => read_all(&log, &directory, &window)?,
     };
-    lines.retain(|it| {
-        (!args.errors || it.is_error())
+    lines.retain(|line| {
+        (!args.errors || line.is_error())
             && args
                 .component
                 .as_ref()
-                .is_none_or(|name| it.source.contains(name))
+                .is_none_or(|name| line.source.contains(name))
     });
     let mut out = output::stdout();
     if lines.is_empty() {

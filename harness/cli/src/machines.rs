@@ -1,4 +1,4 @@
-//! `quorate runs --machines`: lists the machines that runs use or left behind.
+//! `quorate runs --machines`: lists the machines that runs are using or have left behind.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -10,7 +10,7 @@ use quorate_runner::state::{Owner, RunDirectory};
 
 use crate::Exit;
 
-/// Lists all runs with machines. Errors of one run do not hide the others.
+/// Lists every run that still has resources. An unreadable run does not hide the others.
 pub(crate) async fn list() -> Exit {
     let mut out = output::stdout();
     let mut empty = true;
@@ -53,7 +53,7 @@ pub(crate) async fn list() -> Exit {
         }
     }
     if empty {
-        let _ = writeln!(out, "nothing: no run has machines on this host");
+        let _ = writeln!(out, "no run has machines on this host");
     }
     Ok(code)
 }

@@ -1,4 +1,4 @@
-//! The command `quorate`.
+//! Entry point of the `quorate` binary.
 
 use std::process::ExitCode;
 

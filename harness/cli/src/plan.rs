@@ -1,4 +1,4 @@
-//! `quorate plan`: shows what a run would do.
+//! `quorate plan`: prints the cluster, invariants and steps of a run without executing it.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -16,9 +16,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{Exit, run};
 
-/// Show what a run would do
+/// Preview a run without executing it
 ///
-/// This takes the same options as `quorate run`.
+/// Prints the machines, invariants and steps of each scenario. Accepts the same options as
+/// `quorate run`.
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 #[command(after_long_help = "")]
@@ -27,9 +28,10 @@ pub(crate) struct Args {
     run: run::Args,
 }
 
-/// What remains open where the host has no fence of its own.
-const VM_FIREWALL_NOTE: &str = ". Virtual machines have this fence only inside: it is missing during their first boot, \
-                            `nft flush ruleset` removes it, and network plugins that use eBPF can bypass it";
+/// Limitations of the egress firewall on virtual machines, which have no second layer on the host.
+const VM_FIREWALL_NOTE: &str = ". On virtual machines, the firewall runs only inside the guest: it is \
+    inactive during the first boot, `nft flush ruleset` removes it, and eBPF network plugins can \
+    bypass it";
 
 pub(crate) async fn run(Args { run: args }: Args) -> Exit {
     let Some(batch) = args.batch().await? else {
@@ -48,16 +50,19 @@ pub(crate) async fn run(Args { run: args }: Args) -> Exit {
             None => crate::print_text(&format!("{outline}\n")),
         }?;
     }
-    // An existing cluster has neither a provider nor a version to choose.
+    // The provider and version do not apply to existing clusters.
     if !versions.is_empty() {
-        crate::print_text(&pins(args.common.build.provider.as_deref(), &versions))?;
+        crate::print_text(&format_pins(
+            args.common.build.provider.as_deref(),
+            &versions,
+        ))?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Names the provider and the Kubernetes versions of the runs. `None` means that the choice is left
-/// to the host, so it can change between runs.
-fn pins(provider: Option<&str>, versions: &BTreeSet<Option<String>>) -> String {
+/// Formats the provider and Kubernetes versions of the runs. `None` means that the value is
+/// selected at run time, and can therefore change between runs.
+fn format_pins(provider: Option<&str>, versions: &BTreeSet<Option<String>>) -> String {
     let provider = provider.unwrap_or("not pinned (set --provider or QUORATE_PROVIDER)");
     let unpinned = "not pinned (set --kubernetes-version or QUORATE_KUBERNETES_VERSION)";
     let versions: Vec<&str> = versions
@@ -70,22 +75,23 @@ fn pins(provider: Option<&str>, versions: &BTreeSet<Option<String>>) -> String {
     )
 }
 
-/// The plan of one scenario. Fails if the chosen provider or cluster cannot take its steps.
+/// Returns the outline of one scenario. Fails if the selected provider or the existing cluster does
+/// not support one of its steps.
 async fn outline<'a>(
     scenario: &'a mut Scenario,
     provider: Option<&str>,
 ) -> Result<Outline<'a>, Box<dyn Error>> {
     let machines = providers::by_name(provider.unwrap_or("docker"))?;
-    let is_chosen = provider.is_some() || scenario.cluster.attachment().is_some();
+    let is_pinned = provider.is_some() || scenario.cluster.attachment().is_some();
     match unsupported(scenario, Some(machines.name()), &CancellationToken::new()).await {
         Ok(problems) if !problems.has_errors() => crate::print_problems(&problems),
-        Ok(problems) if is_chosen => return Err(problems.into()),
-        // The run may use another provider.
+        Ok(problems) if is_pinned => return Err(problems.into()),
+        // No provider was selected, so the run may use one that supports these steps.
         Ok(_) => {}
         Err(error) if scenario.cluster.attachment().is_some() => {
             let _ = writeln!(
                 output::stderr(),
-                "warning: this plan is not checked against the machines: {error}"
+                "warning: cannot verify this plan against the machines: {error}"
             );
         }
         Err(error) => return Err(error.to_string().into()),

@@ -1,4 +1,4 @@
-//! `quorate run`: runs scenarios, or one scenario on several variants of a cluster.
+//! `quorate run`: runs a list of scenarios, or compares cluster variants using one scenario.
 
 use std::error::Error;
 use std::num::NonZeroUsize;
@@ -21,78 +21,80 @@ use crate::{Exit, driver, print_problems};
 
 /// Run scenarios on a real cluster
 ///
-/// Quorate builds a cluster, runs the steps of the scenario, and removes the cluster again. It
-/// uses the cluster of `quorate up` instead if that fits, or your own with `--cluster`. Several scenarios
-/// share a cluster if they need the same one. Several runs end with one page for all of them.
+/// Builds a cluster, runs the scenario's steps, and deletes the cluster. If the persistent cluster
+/// from `quorate up` matches the scenario, it is used instead. To run on an existing cluster, pass
+/// --cluster.
+///
+/// Multiple runs form a batch. They reuse clusters where possible and produce a combined report.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:
-  quorate run kill-master2                                     # cut the power to a master
-  quorate run --console my-test.yaml                           # stop at a failure, to look around
-  quorate run -n 10 kill-master2                               # how often does it fail?
-  quorate run --suite --topology topology.yaml                 # what should I fix first?
-  quorate run --suite --jobs 2                                 # two clusters at a time
-  quorate run stop-etcd --vary load-balancer.check=tcp,readyz  # which is better?
+  quorate run kill-master2                                     # power off a master
+  quorate run --console my-test.yaml                           # debug a failure interactively
+  quorate run -n 10 kill-master2                               # repeat a scenario 10 times
+  quorate run --suite --topology topology.yaml                 # run the suite on your topology
+  quorate run --suite --jobs 2                                 # use two clusters in parallel
+  quorate run stop-etcd --vary load-balancer.check=tcp,readyz  # compare two health checks
 
 Exit codes:
   0    all runs passed
-  1    a run failed: the cluster misbehaved
-  2    a run was broken: Quorate or the host could not do its job, a download failed, or the input is invalid
-  3    all runs passed, but they are worse than the baseline allows
+  1    a run failed: the cluster did not meet an expectation or invariant
+  2    error: invalid input, a failed download, or a problem with Quorate or the host
+  3    all runs passed, but a metric regressed from the baseline
   130  interrupted")]
 pub(crate) struct Args {
-    /// Names from `quorate scenarios`, or files
+    /// Scenario files, or names of built-in scenarios (see `quorate scenarios`)
     #[arg(value_name = "SCENARIO", conflicts_with = "suite")]
     scenarios: Vec<PathBuf>,
-    /// Run the suite: one scenario for each common failure
+    /// Run the built-in suite, which has one scenario per common failure
     #[arg(long)]
     suite: bool,
-    /// If the run fails, open the console while its faults are still active
+    /// On failure, open the console while the faults are still active
     ///
-    /// There you can correct the file and take the step again. The run stays failed.
+    /// You can then inspect the cluster and run further steps. The verdict remains `failed`.
     #[arg(long, conflicts_with_all = ["suite", "count", "baseline", "quiet"])]
     console: bool,
-    /// Repeat the random choices of an earlier run: its report shows the seed
+    /// Random seed, to reproduce the selections of an earlier run (shown in its report)
     #[arg(long, value_name = "NUMBER")]
     seed: Option<u64>,
 
     /// Run each scenario or variant N times
     ///
-    /// Default: once. With --baseline, as often as it takes to detect a regression. With variants,
-    /// until the answer is clear, but for at most two hours.
+    /// Defaults to 1. With --baseline, defaults to enough runs to detect a regression. Variants are
+    /// repeated until the comparison is conclusive, for at most two hours.
     #[arg(short = 'n', long, value_name = "N", value_parser = count, help_heading = BATCH)]
     count: Option<usize>,
-    /// Run up to N scenarios at a time, each on a separate cluster
+    /// Run up to N scenarios in parallel, each on its own cluster
     ///
-    /// Default: up to 4, depending on the cores and the free memory of this host, and 1 with --count.
-    /// Variants, comparisons with a baseline, and scenarios on an existing cluster, a persistent
-    /// cluster or a fixed network always run one at a time.
+    /// Defaults to between 1 and 4, depending on the host's cores and free memory, or to 1 with
+    /// --count. Runs are always sequential with variants, --baseline, a fixed network, or an
+    /// existing or persistent cluster.
     #[arg(short = 'j', long, env = "QUORATE_JOBS", value_name = "N", help_heading = BATCH)]
     jobs: Option<NonZeroUsize>,
-    /// Compare the runs with this baseline, which `quorate compare --save` creates
+    /// Compare the runs with a baseline created by `quorate compare --save`
     ///
-    /// For several scenarios, name a directory with a file SCENARIO.yaml for each.
+    /// For multiple scenarios, pass a directory that contains a SCENARIO.yaml file for each.
     #[arg(long, value_name = "PATH", conflicts_with = "partition", help_heading = BATCH)]
     baseline: Option<PathBuf>,
-    /// Compare variants that differ in one value of the topology or workload, such as load-balancer.fall=3,1
+    /// Compare variants of one topology or workload value, such as load-balancer.fall=3,1
     #[arg(long, value_name = "KEY=A,B", conflicts_with = "cluster", help_heading = BATCH)]
     vary: Option<Override>,
 
-    /// Use this topology instead of the scenario's: a name or a file
+    /// Name or path of a topology to use instead of the scenario's
     ///
-    /// Give it several times to compare topologies as variants.
+    /// Repeat this option to compare topologies as variants.
     #[arg(long, value_name = "TOPOLOGY", help_heading = CLUSTER)]
     topology: Vec<PathBuf>,
-    /// Change a value of the topology or workload, such as load-balancer.check=readyz
+    /// Override a topology or workload value, such as load-balancer.check=readyz
     #[arg(long, value_name = "KEY=VALUE", conflicts_with = "cluster", help_heading = CLUSTER)]
     set: Vec<Override>,
-    /// Build a new cluster for every run, even if one is up
+    /// Build a new cluster for every run, even if a persistent cluster exists
     #[arg(long, conflicts_with = "cluster", help_heading = CLUSTER)]
     fresh: bool,
 
-    /// Start an upgrade from this Kubernetes version, instead of the previous minor release
+    /// Kubernetes version to upgrade from [default: the previous minor release]
     ///
-    /// --kubernetes-version selects the version to upgrade to.
+    /// Use --kubernetes-version to select the version to upgrade to.
     #[arg(
         long,
         value_name = "VERSION",
@@ -105,18 +107,20 @@ pub(crate) struct Args {
     pub(super) common: driver::Args,
 }
 
-/// A cluster that scenarios run on.
+/// A named cluster configuration, selected with `--topology` or `--vary`.
 struct Variant {
     name: String,
     load: LoadOptions,
 }
 
 impl Args {
-    /// The runs that the command line asks for. `None` after printing the errors in their files.
+    /// Builds the batch that the arguments describe. Returns `None` if a file is invalid, after
+    /// printing its errors.
     pub(super) async fn batch(&self) -> Result<Option<Batch>, Box<dyn Error>> {
         if self.scenarios.is_empty() && !self.suite {
-            let fix = "`quorate run kill-one-master` cuts the power to a master, and `quorate scenarios` lists all others";
-            return Err(Problem::new("which scenario?", fix).into());
+            let fix = "try `quorate run kill-one-master`, or list the built-in scenarios with \
+                       `quorate scenarios`";
+            return Err(Problem::new("no scenario was specified", fix).into());
         }
         match &self.variants()?[..] {
             [only] => list(self, &only.load).await,
@@ -124,7 +128,7 @@ impl Args {
         }
     }
 
-    /// The arguments that select the scenarios.
+    /// Returns the arguments that select the scenarios.
     fn selection(&self) -> Vec<String> {
         if self.suite {
             return vec!["--suite".to_owned()];
@@ -133,7 +137,7 @@ impl Args {
         files.map(|file| file.display().to_string()).collect()
     }
 
-    /// The clusters that the command line names. Usually there is one.
+    /// Returns the cluster configurations to run on: one, unless variants are being compared.
     fn variants(&self) -> Result<Vec<Variant>, Problem> {
         let load = |topology: Option<&PathBuf>| LoadOptions {
             upgraded_from: self.from.clone(),
@@ -144,8 +148,8 @@ impl Args {
         match (&self.vary, &self.topology[..]) {
             (None, []) => variants.push((String::new(), load(None))),
             (None, topologies) => {
-                let each = topologies.iter();
-                variants.extend(each.map(|it| (it.display().to_string(), load(Some(it)))));
+                let paths = topologies.iter();
+                variants.extend(paths.map(|path| (path.display().to_string(), load(Some(path)))));
             }
             (Some(Override { key, value }), [] | [_]) if value.contains(',') => {
                 for value in value.split(',') {
@@ -161,14 +165,15 @@ impl Args {
             (Some(_), _) => {
                 return Err(Problem::new(
                     "`--vary` needs two or more values, and at most one topology",
-                    "write it as `--vary load-balancer.check=tcp,readyz`",
+                    "separate the values with commas, as in \
+                     `--vary load-balancer.check=tcp,readyz`",
                 ));
             }
         }
         let mut named: Vec<Variant> = Vec::new();
         for (mut name, load) in variants {
             check_overrides(&load)?;
-            if named.iter().any(|it| it.name == name) {
+            if named.iter().any(|variant| variant.name == name) {
                 name = format!("{name} ({})", named.len() + 1);
             }
             named.push(Variant { name, load });
@@ -193,7 +198,7 @@ fn check_overrides(load: &LoadOptions) -> Result<(), Problem> {
     if load.kubernetes_version.is_some() && sets_version {
         return Err(Problem::new(
             "--kubernetes-version overrides `kubernetes.version`",
-            "remove that option, and unset QUORATE_KUBERNETES_VERSION",
+            "remove `--kubernetes-version` and unset QUORATE_KUBERNETES_VERSION",
         ));
     }
     Ok(())
@@ -203,7 +208,7 @@ fn count(text: &str) -> Result<usize, &'static str> {
     text.parse()
         .ok()
         .filter(|count| (1..=10_000).contains(count))
-        .ok_or("write a whole number, at least 1")
+        .ok_or("expected a whole number from 1 to 10000")
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
@@ -215,10 +220,10 @@ pub(crate) async fn run(args: Args) -> Exit {
     args.common.run(batch, &args.selection()).await
 }
 
-/// The named scenarios or the suite, on one kind of cluster.
+/// Builds a batch that runs the selected scenarios, or the suite, with one cluster configuration.
 async fn list(args: &Args, load: &LoadOptions) -> Result<Option<Batch>, Box<dyn Error>> {
     let options = Options {
-        // A baseline is about new clusters.
+        // Baseline comparisons are only meaningful on newly built clusters.
         uses_persistent: !args.fresh && args.baseline.is_none(),
         ..args.options(load)?
     };
@@ -233,8 +238,8 @@ async fn list(args: &Args, load: &LoadOptions) -> Result<Option<Batch>, Box<dyn 
     };
     if scenarios.len() > 1 && args.console {
         return Err(Problem::new(
-            "`--console` works with one scenario only",
-            "name one scenario",
+            "`--console` supports only one scenario",
+            "pass a single scenario, or remove `--console`",
         )
         .into());
     }
@@ -252,17 +257,17 @@ async fn list(args: &Args, load: &LoadOptions) -> Result<Option<Batch>, Box<dyn 
     Ok(Some(batch))
 }
 
-/// One scenario on each variant in turn, every time on a new cluster.
+/// Builds a batch that runs one scenario on each variant in turn, always on a new cluster.
 fn comparison(args: &Args, variants: &[Variant]) -> Result<Option<Batch>, Box<dyn Error>> {
     let is_plain = !args.console && args.baseline.is_none();
     let ([file], true) = (&args.scenarios[..], is_plain) else {
         return Err(Problem::new(
-            "variants are compared with one scenario, on new clusters",
-            "name one scenario, and leave out `--console` and `--baseline`",
+            "comparing variants requires exactly one scenario, without `--console` or `--baseline`",
+            "pass a single scenario, and remove those options",
         )
         .into());
     };
-    let Some(scenarios) = load_all(variants.iter().map(|it| (file, &it.load))) else {
+    let Some(scenarios) = load_all(variants.iter().map(|variant| (file, &variant.load))) else {
         return Ok(None);
     };
     let mut specs = Vec::new();
@@ -278,7 +283,7 @@ fn comparison(args: &Args, variants: &[Variant]) -> Result<Option<Batch>, Box<dy
     Ok(Some(Batch::variants(names, specs, args.count, partition)))
 }
 
-/// Loads all files before giving up, to report all problems at once.
+/// Loads every file even if one is invalid, so that all problems are reported together.
 fn load_all<'a>(
     files: impl Iterator<Item = (&'a PathBuf, &'a LoadOptions)>,
 ) -> Option<Vec<Scenario>> {
@@ -286,7 +291,7 @@ fn load_all<'a>(
     scenarios.into_iter().collect()
 }
 
-/// Loads a scenario, and prints all problems.
+/// Loads a scenario and prints its errors and warnings. Returns `None` if it is invalid.
 pub(super) fn load(file: &Path, options: &LoadOptions) -> Option<Scenario> {
     let (loaded, mut problems) = match plan::load(file, options) {
         Ok(loaded) => (Some(loaded.scenario), loaded.warnings),
@@ -297,9 +302,9 @@ pub(super) fn load(file: &Path, options: &LoadOptions) -> Option<Scenario> {
             .any(|scenario| [scenario.path().as_path(), Path::new(scenario.name)].contains(&file))
     {
         problems
-            .option_error("this scenario does not fit your cluster")
+            .option_error("this built-in scenario is not compatible with your cluster")
             .fix(format!(
-                "run those that fit: `quorate run --suite --cluster {}`",
+                "run the compatible scenarios with `quorate run --suite --cluster {}`",
                 cluster.display()
             ));
     }

@@ -1,4 +1,4 @@
-//! Finds a run by its id, the start of its id, `last`, a path, or the name of its scenario.
+//! Resolves references to runs: an ID or ID prefix, `last`, a path, or a scenario name.
 
 use std::error::Error;
 use std::io::Write;
@@ -13,7 +13,7 @@ use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::Summary;
 use quorate_runner::state::{RunDirectory, StoreError};
 
-/// Finds the directory of a run, or of the newest run of a scenario.
+/// Returns the directory of a run. A scenario name refers to that scenario's latest run.
 pub(super) fn find(run: &str) -> Result<PathBuf, Box<dyn Error>> {
     if let Ok(path) = Path::new(run).canonicalize() {
         let directory = if path.is_file() {
@@ -29,12 +29,12 @@ pub(super) fn find(run: &str) -> Result<PathBuf, Box<dyn Error>> {
     let ids: Vec<&str> = directories.iter().map(RunDirectory::run).collect();
     let is_of_scenario =
         |directory: &RunDirectory| directory.scenario().is_some_and(|scenario| scenario == run);
-    let found = choose(&ids, run)
+    let found = resolve_id(&ids, run)
         .or_else(|error| directories.iter().position(is_of_scenario).ok_or(error))?;
     Ok(directories[found].path().to_owned())
 }
 
-/// All runs with an event log, newest first.
+/// Returns all runs that have an event log, newest first.
 pub(super) fn all() -> Result<Vec<RunDirectory>, StoreError> {
     Ok(RunDirectory::all()?
         .into_iter()
@@ -43,7 +43,7 @@ pub(super) fn all() -> Result<Vec<RunDirectory>, StoreError> {
         .collect())
 }
 
-/// The baseline of some runs. Warns about those that did not pass, because it ignores them.
+/// Computes a baseline from `runs`, and prints a warning for each run that the baseline ignores.
 pub(super) fn baseline<'a>(
     runs: impl IntoIterator<Item = &'a str>,
 ) -> Result<Baseline, Box<dyn Error>> {
@@ -53,7 +53,7 @@ pub(super) fn baseline<'a>(
         if summary.run.is_interactive {
             let _ = writeln!(
                 output::stderr(),
-                "ignoring run {}, whose steps were taken by hand",
+                "ignoring run {}, which was interactive",
                 summary.run.id
             );
         } else if summary.verdict != Verdict::Passed {
@@ -73,21 +73,23 @@ fn has_log(directory: &Path) -> bool {
     directory.join(EVENTS).is_file()
 }
 
-/// The index of the run that `run` refers to. The ids are sorted, newest first.
-fn choose(ids: &[&str], run: &str) -> Result<usize, String> {
-    let begins = |id: &str| run == "last" || !run.is_empty() && id.starts_with(run);
-    let found: Vec<usize> = (0..ids.len()).filter(|index| begins(ids[*index])).collect();
+/// Returns the index in `ids` of the run that `run` refers to. `ids` is sorted newest first.
+fn resolve_id(ids: &[&str], run: &str) -> Result<usize, String> {
+    let is_match = |id: &str| run == "last" || !run.is_empty() && id.starts_with(run);
+    let found: Vec<usize> = (0..ids.len())
+        .filter(|index| is_match(ids[*index]))
+        .collect();
     match found[..] {
         [] if run == "last" => Err(Problem::new(
             "there are no runs yet",
             "start one, for example with `quorate run kill-one-master`",
         )
         .into()),
-        [] => Err(Problem::new(format!("no run `{run}`"), "`quorate runs` lists all runs").into()),
+        [] => Err(Problem::new(format!("no run `{run}`"), "list runs with `quorate runs`").into()),
         [newest, ..] if run == "last" || found.len() == 1 => Ok(newest),
         _ => Err(Problem::new(
-            format!("{} runs begin with `{run}`", found.len()),
-            "write more of the id, or `last`; `quorate runs` lists all runs",
+            format!("the prefix `{run}` matches {} runs", found.len()),
+            "use a longer prefix or `last`; list runs with `quorate runs`",
         )
         .into()),
     }
@@ -98,22 +100,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_is_found_by_the_start_of_its_id_or_by_last() {
+    fn resolve_id_accepts_unique_prefixes_and_last() {
         let ids = ["20260103-a", "20260102-b", "20260102-a"];
         for (run, expected) in [
             ("20260103-a", Ok(0)),
             ("20260103", Ok(0)),
             ("last", Ok(0)),
             ("20260102-a", Ok(2)),
-            ("20260102", Err("2 runs begin with `20260102`")),
+            ("20260102", Err("`20260102` matches 2 runs")),
             ("2025", Err("no run `2025`")),
             ("", Err("no run ``")),
         ] {
-            match (choose(&ids, run), expected) {
+            match (resolve_id(&ids, run), expected) {
                 (Err(error), Err(message)) => assert!(error.contains(message), "{error}"),
                 (found, expected) => assert_eq!(found, expected.map_err(str::to_owned), "{run}"),
             }
         }
-        assert!(choose(&[], "last").unwrap_err().contains("no runs yet"));
+        assert!(resolve_id(&[], "last").unwrap_err().contains("no runs yet"));
     }
 }

@@ -12,13 +12,13 @@ use quorate_reports::report::Summary;
 
 use crate::{Exit, run_lookup};
 
-/// List past runs, or the machines and faults that runs still have
+/// List past runs, or their remaining machines and faults
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// List at most this many runs, newest first
+    /// Maximum number of runs to list, newest first
     #[arg(short = 'n', long, value_name = "N", default_value_t = 20)]
     limit: usize,
-    /// List machines and active faults instead, including those that runs left behind
+    /// List machines and active faults instead, including those left behind by earlier runs
     #[arg(long, conflicts_with = "limit")]
     machines: bool,
 }
@@ -36,7 +36,7 @@ pub(crate) fn run(Args { limit, machines }: &Args) -> Exit {
     let width = console::Term::stdout()
         .size_checked()
         .map_or(usize::MAX, |(_, columns)| columns.into());
-    let cut = |line: String| console::truncate_str(&line, width, "…").into_owned();
+    let truncate = |line: String| console::truncate_str(&line, width, "…").into_owned();
     writeln!(
         out,
         "{}",
@@ -47,12 +47,12 @@ pub(crate) fn run(Args { limit, machines }: &Args) -> Exit {
             Ok(log) => writeln!(
                 out,
                 "{}",
-                cut(row(directory.run(), &Summary::of(&log.events)))
+                truncate(row(directory.run(), &Summary::of(&log.events)))
             )?,
             Err(error) => writeln!(
                 out,
                 "{}",
-                cut(line(
+                truncate(line(
                     directory.run(),
                     "unreadable",
                     "-",
@@ -68,7 +68,7 @@ pub(crate) fn run(Args { limit, machines }: &Args) -> Exit {
     Ok(ExitCode::SUCCESS)
 }
 
-/// A run with its longest outage, and with the first line of the reason if it did not pass.
+/// Formats a table row with the run's longest API outage and, unless it passed, the failure reason.
 fn row(run: &str, summary: &Summary) -> String {
     let regressed = summary
         .comparisons
@@ -117,9 +117,9 @@ mod tests {
     }
 
     #[test]
-    fn only_runs_that_did_not_pass_have_a_reason() {
-        let why = "impatient: the etcd member on master2 is unhealthy";
-        assert!(row("r", &recorded("failed")).contains(why));
+    fn row_shows_a_reason_only_for_runs_that_did_not_pass() {
+        let reason = "impatient: the etcd member on master2 is unhealthy";
+        assert!(row("r", &recorded("failed")).contains(reason));
         let summary = recorded("passed");
         assert!(row("r", &summary).ends_with(&summary.run.scenario));
     }

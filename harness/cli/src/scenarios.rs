@@ -1,4 +1,4 @@
-//! `quorate scenarios`: lists the scenarios that ship with Quorate, and prints their files.
+//! `quorate scenarios`: lists the built-in scenarios, or prints one of them.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -9,10 +9,10 @@ use quorate_syntax::Problems;
 
 use crate::Exit;
 
-/// List the scenarios that come with Quorate, or print one
+/// List the built-in scenarios, or print one
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Scenario to print, for example to copy and change it
+    /// Print this scenario's YAML, for example as a starting point for your own
     #[arg(value_name = "NAME")]
     name: Option<String>,
 }
@@ -49,8 +49,8 @@ fn list() -> Exit {
         out,
         "\
 quorate run NAME                    run a scenario
-quorate run --suite                 run those with a *
-quorate scenarios NAME > FILE.yaml  copy a scenario, to change it
+quorate run --suite                 run all scenarios marked with *
+quorate scenarios NAME > FILE.yaml  copy a scenario to customize it
 "
     )?;
     Ok(ExitCode::SUCCESS)

@@ -1,4 +1,4 @@
-//! The JSON Schemas of the files that Quorate reads, and of its output for programs.
+//! JSON Schemas for Quorate's input files and machine-readable output.
 
 use clap::ValueEnum;
 use quorate_builder::topology::schema as topology_schema;
@@ -12,15 +12,20 @@ use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::{Value as Json, json};
 
-/// What has a schema.
+/// A file format that has a JSON Schema.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum SchemaKind {
+    /// A scenario file
     Scenario,
+    /// A topology file
     Topology,
+    /// A cluster file, which describes an existing cluster
     Cluster,
+    /// The report.json of a run
     Report,
+    /// A baseline file
     Baseline,
-    /// report.json of a batch of runs
+    /// The report.json of a batch
     Batch,
     /// The output of `quorate check --format json`
     Check,
@@ -56,7 +61,7 @@ mod tests {
 
     use super::*;
 
-    /// Asserts that a file of this repository has this text, or writes it if `UPDATE_DOCS` is set.
+    /// Asserts that a checked-in file contains `text`. If `UPDATE_DOCS` is set, rewrites the file.
     fn assert_current(file: &str, text: &str) {
         let path = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("../..")
@@ -64,7 +69,7 @@ mod tests {
         if std::env::var_os("UPDATE_DOCS").is_some() {
             return std::fs::write(path, text).unwrap();
         }
-        let is_current = std::fs::read_to_string(path).is_ok_and(|there| there == text);
+        let is_current = std::fs::read_to_string(path).is_ok_and(|actual| actual == text);
         assert!(
             is_current,
             "{file} is out of date: run this test with UPDATE_DOCS=1"

@@ -1,4 +1,4 @@
-//! `quorate setup`: installs what this host lacks.
+//! `quorate setup`: installs the host's missing dependencies.
 
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
@@ -16,38 +16,39 @@ use quorate_remote::process::Command;
 
 use crate::{Exit, fetch, generate};
 
-/// Install what this host needs to build clusters
+/// Install the dependencies for building clusters
 ///
-/// Lists what is missing and what runs will change on this host, and asks for your approval. Then
-/// installs the packages with `sudo` and starts Docker. On systems other
-/// than Debian and Ubuntu, it only lists the packages. You do not need this to test a cluster that
-/// you already have.
+/// Lists the missing packages and the changes that runs will make to this host, and asks for
+/// confirmation. It then installs the packages with sudo and starts Docker. On distributions other
+/// than Debian and Ubuntu, it only lists the packages.
+///
+/// Setup is not required to test an existing cluster.
 #[derive(Debug, clap::Args)]
 #[command(
     args_conflicts_with_subcommands = true,
     after_long_help = "\
 Exit codes:
   0  this host is ready
-  1  everything is installed, but `quorate doctor` finds a problem
-  2  something could not be installed, or you did not agree"
+  1  all dependencies are installed, but `quorate doctor` reports a problem
+  2  installation failed or was declined"
 )]
 pub(crate) struct Args {
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(long, short)]
     yes: bool,
-    /// Prepare for this provider: docker, libvirt or virtualbox
+    /// Provider to install dependencies for: docker, libvirt or virtualbox
     ///
-    /// For virtualbox, this installs all but VirtualBox itself, and says where to get that.
+    /// VirtualBox itself is not installed; Quorate tells you where to download it.
     #[arg(long, env = "QUORATE_PROVIDER", value_name = "NAME", default_value = "docker", value_parser = provider)]
     provider: SetupProvider,
-    /// Stop the Docker daemon if this command has started it, and install nothing
+    /// Stop the Docker daemon that an earlier `quorate setup` started, and exit
     #[arg(long)]
     stop: bool,
     #[command(subcommand)]
     extra: Option<Extra>,
 }
 
-/// What a host can have in addition to what it needs.
+/// Optional setup tasks.
 #[derive(Debug, clap::Subcommand)]
 enum Extra {
     Fetch(Box<fetch::Args>),
@@ -55,7 +56,7 @@ enum Extra {
     Generate(generate::Output),
 }
 
-/// Reads `--provider`.
+/// Parses `--provider`.
 fn provider(name: &str) -> Result<SetupProvider, &'static str> {
     let mut providers = [
         SetupProvider::Docker,
@@ -65,7 +66,7 @@ fn provider(name: &str) -> Result<SetupProvider, &'static str> {
     .into_iter();
     providers
         .find(|provider| provider.name() == name)
-        .ok_or("write docker, libvirt or virtualbox")
+        .ok_or("expected docker, libvirt or virtualbox")
 }
 
 pub(crate) fn run(args: Args) -> Exit {
@@ -100,17 +101,17 @@ async fn install(args: Args) -> Exit {
         approval.grant()?;
     }
     if plan.is_empty() {
-        return confirm(args.provider).await;
+        return report_readiness(args.provider).await;
     }
     plan.carry_out().await?;
-    // A new process, because only that can have a group that the user has just joined.
+    // Run the check in a new process, which picks up any group that the user was just added to.
     let doctor = Command::new(std::env::current_exe()?);
     let doctor = doctor.args(["doctor", "--provider", args.provider.name()]);
     Err(doctor.exec().into())
 }
 
-/// Says whether a host that has everything can run a scenario.
-async fn confirm(provider: SetupProvider) -> Exit {
+/// Reports whether a host with all dependencies installed can run a scenario.
+async fn report_readiness(provider: SetupProvider) -> Exit {
     let cluster = scenario::load_topology(None, &LoadOptions::default())?;
     let examination = examine(&Host::here(), Some(provider.name()), &cluster).await?;
     if examination.takes.is_some() {
@@ -120,11 +121,11 @@ async fn confirm(provider: SetupProvider) -> Exit {
     Ok(ExitCode::from(1))
 }
 
-/// Fails unless the user agrees.
+/// Asks for confirmation. Fails if the user declines or stdin is not a terminal.
 fn prompt() -> Result<(), Box<dyn std::error::Error>> {
-    let refusal = |why| Problem::new(why, "run `quorate setup --yes` to allow the changes");
+    let refusal = |reason| Problem::new(reason, "run `quorate setup --yes` to allow the changes");
     if !std::io::stdin().is_terminal() {
-        return Err(refusal("nothing was changed: there is no terminal to ask you").into());
+        return Err(refusal("nothing was changed: confirmation requires a terminal").into());
     }
     write!(output::stderr(), "Continue? [y/N] ")?;
     let mut answer = String::new();

@@ -1,4 +1,4 @@
-//! The options for the software of a cluster, which `run`, `doctor` and `fetch` share.
+//! Command-line options that select a cluster's Kubernetes version and download sources.
 
 use ipnet::Ipv4Net;
 use quorate_builder::topology::LoadOptions;
@@ -8,27 +8,28 @@ use quorate_providers::artifact::Sources;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct SoftwareArgs {
-    /// Use this Kubernetes version, such as 1.34.3, or 1.34 for its newest patch release
+    /// Kubernetes version, such as 1.34.3, or 1.34 for the latest patch release
     ///
-    /// Default: the version in the topology, or else 1.37, or 1.34 if it cannot be downloaded.
+    /// Defaults to the topology's version. If the topology sets none, uses 1.37, or 1.34 if it
+    /// cannot be downloaded.
     #[arg(long, env = "QUORATE_KUBERNETES_VERSION", value_name = "VERSION")]
     pub(super) kubernetes_version: Option<KubernetesVersion>,
-    /// Get software from here, such as kubernetes=upstream or etcd=cache,debian
+    /// Download sources for a component, such as kubernetes=upstream or etcd=cache,debian
     ///
-    /// NAME is kubernetes, etcd, containerd, coredns, crictl or calico. A SOURCE is cache, upstream,
-    /// mirror:URL, directory:PATH, conda-forge or debian. Quorate uses the first one that has the
-    /// version. The variable QUORATE_SOURCE sets the default.
+    /// NAME is kubernetes, etcd, containerd, coredns, crictl or calico. SOURCE is cache, upstream,
+    /// mirror:URL, directory:PATH, conda-forge or debian. Quorate uses the first source that has
+    /// the required version. Set QUORATE_SOURCE to change the default.
     #[arg(long, value_name = "NAME=SOURCE,…", hide_short_help = true)]
     source: Vec<String>,
 }
 
 impl SoftwareArgs {
-    /// Where to get the software.
+    /// Returns the download sources from `--source` and `QUORATE_SOURCE`.
     pub(super) fn sources(&self) -> Result<Sources, Problem> {
         Sources::chosen(&self.source)
     }
 
-    /// The options for loading a scenario or topology. `network` replaces the one in the topology.
+    /// Returns the options for loading a scenario or topology. `network` overrides the topology's.
     pub(super) fn load_options(&self, network: Option<Ipv4Net>) -> LoadOptions {
         let kubernetes_version = self.kubernetes_version.clone();
         LoadOptions {
@@ -38,14 +39,14 @@ impl SoftwareArgs {
         }
     }
 
-    /// Each option with its value, if it has one.
+    /// Returns each flag with its value, or with `None` if it is unset.
     pub(super) fn written(&self) -> Result<Vec<(&'static str, Option<String>)>, Problem> {
         let mut options = vec![(
             "--kubernetes-version",
             self.kubernetes_version.as_ref().map(ToString::to_string),
         )];
         let sources = self.sources()?.into_options();
-        options.extend(sources.into_iter().map(|it| ("--source", Some(it))));
+        options.extend(sources.into_iter().map(|source| ("--source", Some(source))));
         Ok(options)
     }
 }

@@ -1,4 +1,4 @@
-//! `quorate ssh`: opens a shell on a machine of a run.
+//! `quorate ssh`: opens a shell or runs a command on one of a run's machines.
 
 use quorate_model::problem::Problem;
 use quorate_remote::process::Command;
@@ -6,16 +6,16 @@ use quorate_runner::state::{Owner, RunDirectory};
 
 use crate::Exit;
 
-/// Open a shell on a machine
+/// Open a shell or run a command on a machine
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Machine, such as master1
+    /// Name of the machine, such as master1
     #[arg(value_name = "MACHINE")]
     machine: String,
-    /// Use this run instead of the newest one with machines
+    /// Full ID of the run that owns the machine [default: the latest run with machines]
     #[arg(long, value_name = "RUN")]
     run: Option<String>,
-    /// Run this command instead of a shell
+    /// Command to run instead of an interactive shell
     #[arg(
         trailing_var_arg = true,
         allow_hyphen_values = true,
@@ -25,20 +25,20 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> Exit {
-    let is_meant = |directory: &RunDirectory| match &args.run {
+    let is_selected = |directory: &RunDirectory| match &args.run {
         Some(run) => run == directory.run(),
         None => !directory.logins().is_empty(),
     };
-    // `quorate runs --machines` reports runs that cannot be read.
+    // Unreadable runs are skipped here; `quorate runs --machines` reports them.
     let has_machines =
         |directory: &RunDirectory| directory.owner().is_ok_and(|owner| owner != Owner::Nothing);
     let mut directories = RunDirectory::all()?.into_iter().rev();
     let directory = directories
-        .find(|directory| is_meant(directory) && has_machines(directory))
+        .find(|directory| is_selected(directory) && has_machines(directory))
         .ok_or_else(|| {
             Problem::new(
                 "there are no machines to log in to",
-                "build a cluster with `quorate up`",
+                "create a cluster with `quorate up`",
             )
         })?;
     let config = directory

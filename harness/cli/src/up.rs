@@ -1,4 +1,4 @@
-//! `quorate up`: builds a cluster that stays.
+//! `quorate up`: creates a persistent cluster.
 
 use std::fs::{DirBuilder, File};
 use std::io::Write;
@@ -10,66 +10,72 @@ use quorate_model::{output, paths};
 use quorate_runner::Ending;
 use quorate_runner::cluster::persistent::PersistentCluster;
 
-use crate::cluster::Subject;
+use crate::cluster::ClusterArgs;
 use crate::{Exit, driver, print_text};
 
-/// Build a cluster that stays
+/// Create a persistent cluster
 ///
-/// Runs, Rust tests and the console use this cluster if they need the same one. After you have
-/// changed its workload, if the cluster is unhealthy, or if this host has rebooted, run `quorate down`
-/// first. Rebuilt images need no new cluster.
+/// The cluster keeps running until `quorate down`. Scenarios, Rust tests and the console use it
+/// instead of building their own, if its configuration matches theirs.
+///
+/// Run `quorate down` and recreate the cluster if you change its workload, if it becomes unhealthy,
+/// or if the host reboots. Rebuilding a container image does not require a new cluster.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:
   quorate up                     # three masters behind a load balancer
-  quorate up stacked-3-workers   # with two workers
-  quorate up shop.yaml           # the cluster of your scenario, with its workload
-  eval \"$(quorate up)\"           # also point kubectl, Helm and k9s at it, in this shell")]
+  quorate up stacked-3-workers   # the same, plus two workers
+  quorate up shop.yaml           # a scenario's topology and workload
+  eval \"$(quorate up)\"           # also configure this shell for kubectl, Helm and k9s")]
 pub(crate) struct Args {
     #[command(flatten)]
-    subject: Subject,
+    target: ClusterArgs,
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
-    let (scenario, options) = args.subject.load("up", None, Ending::Persist)?;
+    let (scenario, options) = args.target.load("up", None, Ending::Persist)?;
     if scenario.upgrades() {
-        let fix = "use `quorate console` with this scenario, or name its topology";
-        return Err(Problem::new("an upgrade needs a new cluster each time", fix).into());
+        let fix = "use `quorate console` with this scenario, or pass its topology to `quorate up`";
+        return Err(
+            Problem::new("an upgrade scenario cannot use a persistent cluster", fix).into(),
+        );
     }
-    let _only_one = lock()?;
-    if PersistentCluster::find()?.is_some_and(|it| it.record().is_none()) {
+    let _lock = lock()?;
+    if PersistentCluster::find()?.is_some_and(|cluster| cluster.record().is_none()) {
         return Err(Problem::new(
-            "machines are up, but Quorate cannot use their cluster",
+            "an earlier `quorate up` left machines without a usable cluster",
             "run `quorate down` first",
         )
         .into());
     }
     let code = driver::run_once(scenario.into_cluster(), options).await?;
     let mut out = output::stderr();
-    match PersistentCluster::find()?.map(|it| it.record()) {
+    match PersistentCluster::find()?.map(|cluster| cluster.record()) {
         Some(Some(record)) => {
             writeln!(
                 out,
-                "\nThe cluster stays until `quorate down`. To break it, run `quorate console`.\nFor kubectl, Helm and k9s:"
+                "\nThe cluster keeps running until `quorate down`. To inject faults, run \
+                 `quorate console`.\nTo use kubectl, Helm or k9s, set:"
             )?;
             let exports = record.exports.join(";\n") + "\n";
             if code == ExitCode::SUCCESS {
                 print_text(&exports)?;
             } else {
-                // On the standard output, they would let an `eval` succeed.
+                // Print to stderr, because `eval "$(quorate up)"` must fail.
                 write!(out, "{exports}")?;
             }
         }
         Some(None) => writeln!(
             out,
-            "\nThe machines stay until `quorate down`. To look at one, run `quorate ssh MACHINE`."
+            "\nThe machines keep running until `quorate down`. To inspect one, run \
+             `quorate ssh MACHINE`."
         )?,
         None => {}
     }
     Ok(code)
 }
 
-/// Keeps a second `quorate up` from building a second cluster.
+/// Takes a lock that prevents concurrent `quorate up` commands from creating two clusters.
 fn lock() -> Result<File, Box<dyn std::error::Error>> {
     DirBuilder::new()
         .recursive(true)
@@ -82,7 +88,7 @@ fn lock() -> Result<File, Box<dyn std::error::Error>> {
     file.try_lock().map_err(|_| {
         Problem::new(
             "another `quorate up` is in progress",
-            "wait until it has ended",
+            "wait for it to finish",
         )
     })?;
     Ok(file)

@@ -12,15 +12,16 @@ use quorate_syntax::Problems;
 
 use crate::Exit;
 
-/// Check scenario and topology files
+/// Check scenario and topology files for errors
 ///
-/// Changes nothing on this host. The exit code is 0 if all files are valid, and 2 if not.
+/// Does not execute anything in the files or modify the host. Exits with 0 if all files are valid,
+/// and with 2 otherwise.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Scenario or topology files
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Check scenarios for your own cluster, described in this file (see `quorate attach`)
+    /// Validate against the existing cluster described by this file (see `quorate attach`)
     #[arg(long, value_name = "FILE")]
     cluster: Option<PathBuf>,
 }
@@ -31,16 +32,16 @@ pub(crate) fn run(args: &Args) -> Exit {
         ..LoadOptions::default()
     };
     let mut problems = Problems::default();
-    let mut good = Vec::new();
+    let mut valid = Vec::new();
     for file in &args.files {
         let found = check(file, &options);
         if found.is_empty() {
-            good.push(file);
+            valid.push(file);
         }
         problems.extend(found);
     }
     crate::print_problems(&problems);
-    for file in good {
+    for file in valid {
         let _ = writeln!(output::stdout(), "{}: ok", file.display());
     }
     Ok(if problems.has_errors() {
@@ -50,7 +51,7 @@ pub(crate) fn run(args: &Args) -> Exit {
     })
 }
 
-/// The errors and warnings about a file.
+/// Returns the errors and warnings for one file.
 fn check(file: &Path, options: &LoadOptions) -> Problems {
     let (scenario, mut problems) =
         scenario::validate(file, options).unwrap_or_else(|problems| (None, problems));

@@ -383,7 +383,7 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was(bench: Bench) {
     assert!(
         interrupted
             .output
-            .contains("collecting the evidence and cleaning up"),
+            .contains("collecting artifacts and cleaning up"),
         "{}",
         interrupted.output
     );
@@ -414,7 +414,7 @@ fn a_wrong_balancer_wrong_credentials_and_a_stopped_machine_are_noticed(bench: B
         .run_on(&fixture("portable-balanced.yaml"), &file)
         .finish();
     run.assert(Verdict::Failed)
-        .assert_reason(&["master3 has answered no request through the balancer"]);
+        .assert_reason(&["master3 has served no request through the load balancer"]);
 
     // So are credentials that the API rejects, and a machine that is off.
     let anonymous = tutorial.on(

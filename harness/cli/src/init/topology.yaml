@@ -1,13 +1,14 @@
-# The cluster that your scenarios break. Make it look like the one that you run. Everything you leave out has a default.
+# The test cluster for your scenarios. Edit it to match your production cluster. Omitted settings
+# use their defaults.
 name: replica
 machines:
   balancer: { role: balancer }
-  master1:  { role: master }        # also: ip, memory, cpus, labels, taints
+  master1:  { role: master }        # optional: ip, memory, cpus, labels, taints
   master2:  { role: master }
   master3:  { role: master }
 # kubernetes: { version: "1.34" }   # in CI, QUORATE_KUBERNETES_VERSION in the workflow overrides this
-load-balancer:                      # how the balancer checks the API servers; or `haproxy: FILE` with your own configuration
+load-balancer:                      # API server health checks; or use your own config with `haproxy: FILE`
   check: tcp
   fall: 3
   rise: 2
-# workload: [../../deploy]          # your manifests, Kustomize directories and Helm charts, instead of the DaemonSet sh-cgi
+# workload: [../../deploy]          # manifests, Kustomize directories or Helm charts (default: the sh-cgi DaemonSet)

@@ -1,7 +1,8 @@
-# Runs the failover scenarios on containers for every push and pull request, and on VirtualBox every night.
+# Runs the failover scenarios in containers on every push and pull request, and on VirtualBox
+# nightly.
 #
-# A scenario gets root access to its runner. Give this workflow no secrets, never use `pull_request_target`, and attach
-# a self-hosted runner only to a private repository.
+# Scenarios have root access to the runner. Do not give this workflow secrets or trigger it with
+# `pull_request_target`, and use self-hosted runners only with private repositories.
 name: failover
 
 on:
@@ -15,7 +16,7 @@ permissions:
   contents: read
 
 env:
-  # The URL of a Quorate release.
+  # URL of the Quorate release to install.
   QUORATE_RELEASE: ""
   # Overrides the version in your topologies.
   QUORATE_KUBERNETES_VERSION: "1.37.2"
@@ -29,7 +30,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # Each part runs a share of the scenarios. Add numbers to finish sooner.
+        # The scenarios are split across these jobs. Add parts to reduce the total time.
         part: [1, 2]
     env:
       QUORATE_PROVIDER: docker
@@ -55,7 +56,7 @@ jobs:
             !quorate-state/runs/*/credentials
             !quorate-state/runs/*/ssh
 
-  # Merges the parts into one summary, and into report.html in the artifact `reports`.
+  # Merges the results into one job summary, and into report.html in the `reports` artifact.
   report:
     needs: containers
     if: always() && needs.containers.result != 'skipped'
@@ -76,13 +77,13 @@ jobs:
           name: reports
           path: reports
           overwrite: true
-      # With this step, a branch protection rule needs only this job, however many parts there are.
-      - name: Fail unless all parts have passed
+      # This step lets branch protection require only this job, regardless of the number of parts.
+      - name: Require all parts to pass
         if: needs.containers.result != 'success'
         run: exit 1
 
-  # Needs no root. Prepare the runner as described in failover/README.md, then set the repository variable
-  # QUORATE_NIGHTLY to `true`.
+  # To enable this job, prepare the runner as described in failover/README.md and set the repository
+  # variable QUORATE_NIGHTLY to `true`. The job itself does not need root.
   nightly:
     if: vars.QUORATE_NIGHTLY == 'true' && (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch')
     runs-on: [self-hosted, linux, virtualbox]
@@ -90,7 +91,8 @@ jobs:
     env:
       QUORATE_PROVIDER: virtualbox
     steps:
-      # Removes the machines of a cancelled job, before the checkout deletes the state that lists them.
+      # Remove machines left by a canceled job before the checkout deletes the state that tracks
+      # them.
       - run: quorate clean
       - uses: actions/checkout@v6
         with:

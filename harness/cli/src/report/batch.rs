@@ -1,4 +1,4 @@
-//! `quorate report --batch`: shows the page of a batch, or of several parts together.
+//! `quorate report --batch`: shows the report of a batch, or merges the parts of a sharded batch.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -10,9 +10,9 @@ use quorate_reports::report::html::HTML_FILE;
 use super::Format;
 use crate::Exit;
 
-/// Prints the page of these batches, and also writes it into `out`.
+/// Prints the merged report of the batches in `parts`, and also writes it to `out` if given.
 pub(super) fn show(parts: &[String], format: Format, out: Option<&Path>) -> Exit {
-    let directories: Result<Vec<_>, _> = parts.iter().map(|it| find(it)).collect();
+    let directories: Result<Vec<_>, _> = parts.iter().map(|part| find(part)).collect();
     let directories = directories?;
     let base = out.unwrap_or(Path::new("."));
     let resolved = std::fs::create_dir_all(base).and_then(|()| base.canonicalize());
@@ -30,7 +30,8 @@ pub(super) fn show(parts: &[String], format: Format, out: Option<&Path>) -> Exit
     crate::print_text(&match format {
         Format::Text => {
             let lines = report.lines(written).join("\n");
-            let file = written.map(|it| format!("\n\nreport: {}", it.join(HTML_FILE).display()));
+            let file = written
+                .map(|directory| format!("\n\nreport: {}", directory.join(HTML_FILE).display()));
             lines + &file.unwrap_or_default() + "\n"
         }
         Format::Markdown => results.markdown(Some(report.markdown()))?,
@@ -44,17 +45,19 @@ pub(super) fn show(parts: &[String], format: Format, out: Option<&Path>) -> Exit
     })
 }
 
-/// The directory that a word of the command line stands for. Of several batches, it is the newest.
-fn find(word: &str) -> Result<PathBuf, Box<dyn Error>> {
-    if Path::new(word).is_dir() {
-        return Ok(word.into());
+/// Resolves a directory, a batch ID prefix or `last`. If several batches match, returns the newest.
+fn find(reference: &str) -> Result<PathBuf, Box<dyn Error>> {
+    if Path::new(reference).is_dir() {
+        return Ok(reference.into());
     }
-    let is_meant = |directory: &PathBuf| word == "last" || store::id(directory).starts_with(word);
-    let problem = match word {
-        "last" => "there is no batch yet".to_owned(),
-        _ => format!("`{word}` is neither a batch nor a directory"),
+    let is_match =
+        |directory: &PathBuf| reference == "last" || store::id(directory).starts_with(reference);
+    let problem = match reference {
+        "last" => "no batches have been run yet".to_owned(),
+        _ => format!("`{reference}` is neither a batch ID nor a directory"),
     };
-    let fix = "`quorate run --suite` starts a batch, and ends with the path of its page";
-    let found = store::all().into_iter().rfind(is_meant);
+    let fix = "start a batch, for example with `quorate run --suite`, which prints the path of \
+               its report";
+    let found = store::all().into_iter().rfind(is_match);
     Ok(found.ok_or(Problem::new(problem, fix))?)
 }

@@ -13,25 +13,25 @@ use quorate_reports::report::{Summary, html, json, junit, markdown, text};
 
 use crate::{Exit, run_lookup};
 
-/// Show the report of a run, or the page of a batch of runs
+/// Show the report of a run or a batch of runs
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:
-  quorate report                                  # the newest run
-  quorate report --batch                          # the newest batch
-  quorate report --batch artifacts/ --out merged  # all batches and runs below a directory")]
+  quorate report                                  # show the latest run
+  quorate report --batch                          # show the latest batch
+  quorate report --batch artifacts/ --out merged  # merge all batches and runs in a directory")]
 pub(crate) struct Args {
-    /// Run: its id or the beginning of it, `last`, the name of its scenario, its directory, or its
-    /// events.jsonl
+    /// Run to show: an ID or ID prefix, `last`, a scenario name, a run directory, or an
+    /// events.jsonl file
     #[arg(default_value = "last")]
     run: String,
-    /// Show these batches on one page: ids or their beginnings, or directories with batches or runs
+    /// Show a combined report of these batches: IDs, ID prefixes, or directories to search
     ///
-    /// A batch is what one `quorate explore` does, or one `quorate run` with several runs. Default:
-    /// the newest.
+    /// A batch is the set of runs started by one `quorate run` or `quorate explore` command.
+    /// Without a value, shows the latest batch.
     #[arg(long, num_args = 0.., default_missing_value = "last", conflicts_with = "run")]
     batch: Vec<String>,
-    /// Also write the page of the batch into this directory, as HTML, Markdown and JSON
+    /// Also write the batch report to this directory, as HTML, Markdown and JSON
     #[arg(
         long,
         value_name = "DIRECTORY",
@@ -39,27 +39,27 @@ pub(crate) struct Args {
         conflicts_with = "run"
     )]
     out: Option<PathBuf>,
-    /// Print the report in this format
+    /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
 enum Format {
-    /// For terminals
+    /// Human-readable text
     #[default]
     Text,
-    /// For the summary page of a CI job
+    /// Markdown, for CI job summaries
     Markdown,
-    /// For programs; `quorate setup schema` describes it
+    /// JSON (see `quorate setup schema report`)
     Json,
-    /// For CI systems, with one test case per step
+    /// JUnit XML, with one test case per step
     Junit,
-    /// For browsers. Links to logs only work in the directory of the run
+    /// HTML; links to logs work only if the file is in the run directory
     Html,
 }
 
-/// The exit code does not depend on the verdict of the run.
+/// Prints the report. The exit code is 0 regardless of the run's verdict.
 pub(crate) fn run(args: &Args) -> Exit {
     if !args.batch.is_empty() {
         return batch::show(&args.batch, args.format, args.out.as_deref());

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::common;
 
-/// Writes one scenario for each number of minutes, named `hold-MINUTES`, and returns their files.
+/// Writes a scenario named `hold-MINUTES` for each duration, and returns the file paths.
 fn write_scenarios(directory: &Path, minutes: &[u32]) -> Vec<String> {
     let write = |minutes: &u32| {
         let file = directory.join(format!("hold-{minutes}.yaml"));
@@ -21,7 +21,7 @@ fn write_scenarios(directory: &Path, minutes: &[u32]) -> Vec<String> {
     minutes.iter().map(write).collect()
 }
 
-/// `quorate run` with these options on three scenarios, with only the programs in `path`.
+/// Builds a `quorate run` command for three scenarios, with `PATH` set to `path`.
 fn run(directory: &Path, path: &str, options: &[&str]) -> Expression {
     let mut args = write_scenarios(directory, &[1, 3, 2]);
     args.insert(0, "run".to_owned());
@@ -36,7 +36,7 @@ fn read_json(file: &Path) -> Value {
     serde_json::from_slice(&fs::read(file).unwrap()).unwrap()
 }
 
-/// `NAME VERDICT` for each run in the report of a batch, sorted.
+/// Returns `NAME VERDICT` for each run in a batch report, sorted.
 fn rows(report: &Value) -> Vec<String> {
     let text = |row: &Value, key: &str| row[key].as_str().unwrap().to_owned();
     let rows = report["rows"].as_array().unwrap().iter();
@@ -45,7 +45,7 @@ fn rows(report: &Value) -> Vec<String> {
     rows
 }
 
-/// The rows of the only batch in the state directory below `directory`.
+/// Returns the [`rows`] of the only batch in `directory`'s state directory.
 fn rows_of_batch(directory: &Path) -> Vec<String> {
     let mut batches = fs::read_dir(directory.join("state/batches")).unwrap();
     let batch = batches.next().unwrap().unwrap().path();
@@ -53,7 +53,7 @@ fn rows_of_batch(directory: &Path) -> Vec<String> {
 }
 
 #[test]
-fn parallel_runs_are_labelled_and_end_in_one_report() {
+fn parallel_runs_are_labeled_and_share_one_report() {
     for (options, is_parallel) in [
         (&["--jobs", "2"][..], true),
         (&["--jobs", "2", "--network", "172.27.99.0/24"], false),
@@ -79,7 +79,7 @@ fn parallel_runs_are_labelled_and_end_in_one_report() {
 }
 
 #[test]
-fn ctrl_c_interrupts_all_runs_in_flight_and_starts_no_more() {
+fn ctrl_c_interrupts_runs_in_flight_and_starts_no_more() {
     let directory = tempfile::tempdir().unwrap();
     let hang = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stubs/hang");
     for program in ["docker", "ip", "ssh", "ssh-keygen", "vagrant"] {
@@ -111,7 +111,7 @@ fn ctrl_c_interrupts_all_runs_in_flight_and_starts_no_more() {
     );
 }
 
-/// A repository after `quorate init`, in which the commands of its workflow can run.
+/// A repository created by `quorate init`, in which tests run the workflow's commands.
 struct Repository(tempfile::TempDir);
 
 impl Repository {
@@ -130,7 +130,7 @@ impl Repository {
         Self(directory)
     }
 
-    /// Runs the `quorate` step of a job, with no other programs, and returns its exit code.
+    /// Runs a job's `quorate` step with nothing else on the `PATH`, and returns its exit code.
     fn run_job(&self, job: &str, part: usize) -> Option<i32> {
         let directory = self.0.path();
         let workflow =
@@ -141,7 +141,7 @@ impl Repository {
         let script = scripts
             .find(|script| script.starts_with("quorate "))
             .unwrap();
-        // The job `report` downloads the state directory of each part to this place.
+        // This is where the `report` job downloads each part's state directory.
         let state = directory.join(format!("reports/part-{part}"));
         let output = duct::cmd!("/bin/sh", "-c", script)
             .dir(directory)

@@ -14,19 +14,19 @@ use crate::common::command;
 const TOKEN: &str = "fake-token";
 const PASSWORD: &str = "planted-value";
 
-/// What the user of the fake API may do.
+/// The permissions that the fake API server grants.
 #[derive(Clone, Copy, PartialEq)]
 enum Access {
     Administrator,
-    /// Only what examples/check/role.yaml grants.
+    /// Only the permissions in examples/check/role.yaml.
     ReadOnly,
 }
 
-/// A cluster with two nodes and a hidden control plane. The Deployment `web` has one pod, and a
-/// policy rejects new ones. The Deployment `cart` has a pod on each node.
+/// Simulates a two-node cluster with a managed control plane. The `web` Deployment has one pod, and
+/// an admission policy rejects replacements. The `cart` Deployment has one pod per node.
 struct FakeApi {
     url: String,
-    /// The method and the target of each request.
+    /// The method and URL path of each request received.
     requests: Arc<Mutex<Vec<String>>>,
     directory: TempDir,
 }
@@ -107,16 +107,16 @@ fn serve(mut stream: &TcpStream, access: Access, log: &Mutex<Vec<String>>) {
     reader.read_exact(&mut body).unwrap();
     log.lock().unwrap().push(request.to_owned());
 
-    let (code, answer) = if header("authorization: Bearer ") == Some(TOKEN) {
-        answer(request, &String::from_utf8(body).unwrap(), access)
+    let (code, response) = if header("authorization: Bearer ") == Some(TOKEN) {
+        respond(request, &String::from_utf8(body).unwrap(), access)
     } else {
         failure(401, "Unauthorized")
     };
-    let answer = answer.to_string();
-    let length = answer.len();
+    let response = response.to_string();
+    let length = response.len();
     let head =
         format!("HTTP/1.1 {code} X\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n");
-    stream.write_all((head + &answer).as_bytes()).unwrap();
+    stream.write_all((head + &response).as_bytes()).unwrap();
 }
 
 fn failure(code: u16, message: &str) -> (u16, Value) {
@@ -126,7 +126,7 @@ fn failure(code: u16, message: &str) -> (u16, Value) {
     )
 }
 
-fn answer(request: &str, body: &str, access: Access) -> (u16, Value) {
+fn respond(request: &str, body: &str, access: Access) -> (u16, Value) {
     let (path, query) = request.split_once('?').unwrap();
     let resource = path.rsplit('/').next().unwrap();
     let list = |items: Value, next: &str| {
@@ -207,7 +207,7 @@ fn finding(report: &Value) -> &Value {
 }
 
 #[test]
-fn check_finds_a_pod_that_cannot_be_recreated_and_sends_only_lists_and_dry_runs() {
+fn check_finds_irreplaceable_pod_using_only_lists_and_dry_runs() {
     let api = FakeApi::start(Access::Administrator);
     let (code, report) = api.json(&["--save", "saved.json"]);
     assert_eq!((code, &report["pods"]), (1, &json!(3)));
@@ -237,7 +237,7 @@ fn check_finds_a_pod_that_cannot_be_recreated_and_sends_only_lists_and_dry_runs(
 }
 
 #[test]
-fn check_works_with_the_read_only_role_and_reports_the_dry_run_as_not_checked() {
+fn check_with_read_only_role_reports_dry_runs_as_not_checked() {
     let api = FakeApi::start(Access::ReadOnly);
     let (code, report) = api.json(&[]);
     assert_eq!(code, 0);

@@ -1,19 +1,19 @@
-//! Starts the command under test.
+//! Helpers for running the `quorate` binary.
 
 use std::ffi::OsString;
 
 use duct::Expression;
 
-/// `quorate` with arguments. Its output is captured, and any exit code will do.
+/// Builds a `quorate` command that captures its output and accepts any exit code.
 ///
-/// The machines in these tests are invented, so its `ssh` is a stand-in that connects to nothing.
+/// The machines in these tests do not exist, so `ssh` is replaced by a stub.
 pub(crate) fn command(args: impl IntoIterator<Item: Into<OsString>>) -> Expression {
-    let stand_ins = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stubs");
+    let stubs = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stubs");
     let path = std::env::var("PATH").unwrap();
-    command_with_path(format!("{stand_ins}:{path}"), args)
+    command_with_path(format!("{stubs}:{path}"), args)
 }
 
-/// The same with no other programs than those in `path`.
+/// Like [`command`], but with `PATH` set to exactly `path`.
 pub(crate) fn command_with_path(
     path: impl Into<OsString>,
     args: impl IntoIterator<Item: Into<OsString>>,

@@ -1,8 +1,8 @@
-//! No modules of a crate import each other in a circle. Cargo already forbids that for crates.
+//! Enforces that modules within a crate have no import cycles, as Cargo does for crates.
 //!
-//! The test compares modules that have the same parent, each with everything inside it. It follows
-//! re-exports to where an item is defined, and ignores tests. A module and its own submodules may
-//! use each other: `check` lists all checks, and each of them builds a `Check`.
+//! The test compares sibling modules, each including its descendants. It follows re-exports to an
+//! item's definition, and ignores test code. A module and its own submodules may use each other:
+//! for example, `check` lists all checks, and each of them builds a `Check`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
@@ -12,19 +12,19 @@ use syn::punctuated::Punctuated;
 use syn::visit::{self, Visit};
 use syn::{Attribute, Expr, Item, Token, UseTree};
 
-/// The segments of a path. The path of a module starts below the root of its crate.
+/// The segments of a Rust path. Module paths are relative to the crate root.
 type Segments = Vec<String>;
 
-/// What a module says about names.
+/// The names that a module defines, imports and uses.
 #[derive(Default)]
 struct Module {
-    /// The names of its own items.
+    /// Names of the items that the module defines.
     items: BTreeSet<String>,
-    /// The paths that it imports, by the name that they get.
+    /// Imported paths, keyed by their local name.
     imports: BTreeMap<String, Segments>,
-    /// The modules from which it imports everything.
+    /// Modules imported with `*`.
     globs: Vec<Segments>,
-    /// The paths in its code.
+    /// Paths that appear in the module's code.
     paths: BTreeSet<Segments>,
 }
 
@@ -60,7 +60,7 @@ impl Visit<'_> for Module {
     }
 
     fn visit_path(&mut self, path: &syn::Path) {
-        // A single name is local, or its import has been counted.
+        // A single segment is either local or already recorded by its import.
         if path.segments.len() > 1 {
             let segments = path.segments.iter().map(|part| part.ident.to_string());
             self.paths.insert(segments.collect());
@@ -80,8 +80,8 @@ impl Visit<'_> for Module {
 #[derive(Default)]
 struct Crate(BTreeMap<Segments, Module>);
 
-/// Where a path leads.
-enum Found {
+/// The result of resolving a path.
+enum Resolved {
     Module(Segments),
     ItemOf(Segments),
 }
@@ -118,54 +118,55 @@ impl Crate {
         self.0.insert(path, module);
     }
 
-    /// Follows a path that is written in the module `from`. None if it leaves the crate.
-    fn follow(&self, from: &[String], path: &[String]) -> Option<Found> {
+    /// Resolves a path that appears in the module `from`. Returns `None` if it leaves the crate.
+    fn resolve(&self, from: &[String], path: &[String]) -> Option<Resolved> {
         let Some((name, rest)) = path.split_first() else {
-            return Some(Found::Module(from.to_vec()));
+            return Some(Resolved::Module(from.to_vec()));
         };
         let next = match name.as_str() {
-            "crate" => Found::Module(Vec::new()),
-            "self" => Found::Module(from.to_vec()),
-            "super" => Found::Module(from.split_last()?.1.to_vec()),
+            "crate" => Resolved::Module(Vec::new()),
+            "self" => Resolved::Module(from.to_vec()),
+            "super" => Resolved::Module(from.split_last()?.1.to_vec()),
             _ => self.look_up(from, name)?,
         };
         match next {
-            Found::Module(module) => self.follow(&module, rest),
+            Resolved::Module(module) => self.resolve(&module, rest),
             item => Some(item),
         }
     }
 
-    fn look_up(&self, place: &[String], name: &str) -> Option<Found> {
+    fn look_up(&self, place: &[String], name: &str) -> Option<Resolved> {
         let child = [place, &[name.to_owned()]].concat();
         let module = &self.0[place];
         if self.0.contains_key(&child) {
-            return Some(Found::Module(child));
+            return Some(Resolved::Module(child));
         }
         if module.items.contains(name) {
-            return Some(Found::ItemOf(place.to_vec()));
+            return Some(Resolved::ItemOf(place.to_vec()));
         }
         if let Some(path) = module.imports.get(name) {
             // `use name::name` imports from another crate.
-            return (path[0] != name).then(|| self.follow(place, path))?;
+            return (path[0] != name).then(|| self.resolve(place, path))?;
         }
         // Other globs import the variants of an enum.
         let children = module.globs.iter().map(|glob| [place, glob].concat());
         children
             .filter(|child| self.0.contains_key(child))
             .find(|child| self.0[child].items.contains(name))
-            .map(Found::ItemOf)
+            .map(Resolved::ItemOf)
     }
 
-    /// Which modules use which of their siblings, each with an example.
+    /// Returns the dependency graph between sibling modules, with one example import per edge.
     fn uses(&self) -> Uses {
         let mut uses = Uses::new();
         for (from, module) in &self.0 {
             for path in module.paths.iter().chain(&module.globs) {
-                let (Some(Found::ItemOf(to)) | Some(Found::Module(to))) = self.follow(from, path)
+                let (Some(Resolved::ItemOf(to)) | Some(Resolved::Module(to))) =
+                    self.resolve(from, path)
                 else {
                     continue;
                 };
-                // Without a difference, one of the modules is inside the other.
+                // If one path is a prefix of the other, the modules are nested, not siblings.
                 let Some(depth) = from.iter().zip(&to).position(|(one, other)| one != other) else {
                     continue;
                 };
@@ -177,7 +178,7 @@ impl Crate {
         uses
     }
 
-    /// The shortest circle through each module that is in one.
+    /// Describes the shortest cycle through each module that is part of one.
     fn cycles(&self) -> BTreeSet<String> {
         let uses = self.uses();
         let cycles = uses.keys().filter_map(|start| cycle(&uses, start));
@@ -187,26 +188,31 @@ impl Crate {
 
 type Uses = BTreeMap<String, BTreeMap<String, String>>;
 
-/// The modules on the shortest way from `start` back to it.
+/// Returns the shortest cycle through `start`, using a breadth-first search.
 fn cycle<'a>(uses: &'a Uses, start: &'a str) -> Option<Vec<&'a str>> {
     let mut seen = BTreeSet::new();
-    let mut ways = VecDeque::from([vec![start]]);
-    while let Some(way) = ways.pop_front() {
-        for next in uses.get(*way.last()?).into_iter().flat_map(BTreeMap::keys) {
+    let mut queue = VecDeque::from([vec![start]]);
+    while let Some(route) = queue.pop_front() {
+        for next in uses
+            .get(*route.last()?)
+            .into_iter()
+            .flat_map(BTreeMap::keys)
+        {
             if next == start {
-                return Some(way);
+                return Some(route);
             }
             if seen.insert(next) {
-                ways.push_back([&way[..], &[next]].concat());
+                queue.push_back([&route[..], &[next]].concat());
             }
         }
     }
     None
 }
 
-/// A circle with an example of each import. The text is the same wherever the circle starts.
+/// Formats a cycle with an example of each import. The cycle is rotated to a canonical start, so
+/// that duplicates compare equal.
 fn describe(uses: &Uses, mut cycle: Vec<&str>) -> String {
-    let first = (0..cycle.len()).min_by_key(|at| cycle[*at]).unwrap();
+    let first = (0..cycle.len()).min_by_key(|index| cycle[*index]).unwrap();
     cycle.rotate_left(first);
     cycle.push(cycle[0]);
     let examples = cycle.windows(2).map(|pair| &*uses[pair[0]][pair[1]]);
@@ -239,7 +245,7 @@ fn name_of(item: &Item) -> Option<String> {
 }
 
 #[test]
-fn no_modules_import_each_other_in_a_circle() {
+fn modules_have_no_import_cycles() {
     let mut found = Vec::new();
     let mut modules = 0;
     for entry in fs::read_dir("..").unwrap() {
@@ -253,7 +259,7 @@ fn no_modules_import_each_other_in_a_circle() {
     assert!(modules > 200, "found only {modules} modules");
     assert!(
         found.is_empty(),
-        "modules import each other in a circle; move what they share into a module of its own:\n{}",
+        "found import cycles; move the shared items into a separate module:\n{}",
         found.join("\n")
     );
 }
@@ -261,14 +267,11 @@ fn no_modules_import_each_other_in_a_circle() {
 fn cycles_in(library: &str) -> Vec<String> {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("lib.rs"), library).unwrap();
-    Crate::read(directory.path())
-        .cycles()
-        .into_iter()
-        .collect()
+    Crate::read(directory.path()).cycles().into_iter().collect()
 }
 
 #[test]
-fn a_circle_is_named_with_its_imports() {
+fn cycles_lists_the_imports_in_a_cycle() {
     let library = r#"
         mod a { use crate::b::{self, B}; pub struct A; }
         mod b { mod inner { fn f() { println!("{}", crate::c::C); } } pub struct B; }
@@ -282,7 +285,7 @@ fn a_circle_is_named_with_its_imports() {
 }
 
 #[test]
-fn a_re_export_does_not_hide_a_circle() {
+fn cycles_follows_re_exports() {
     let library = "
         pub use a::A as Renamed;
         pub use b::*;
@@ -296,7 +299,7 @@ fn a_re_export_does_not_hide_a_circle() {
 }
 
 #[test]
-fn tests_and_submodules_may_use_anything() {
+fn cycles_ignores_tests_and_submodules() {
     let library = "
         mod a { use crate::b::B; use inner::Inner; pub struct A; mod inner { use super::A; } }
         mod b { pub struct B; #[cfg(test)] mod tests { use crate::a::A; } }

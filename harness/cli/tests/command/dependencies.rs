@@ -62,7 +62,7 @@ fn workspace() -> Graph {
     directories.map(read).collect()
 }
 
-/// Everything that a crate depends on, directly or through other crates of the workspace.
+/// Returns a crate's direct dependencies, and those reached through other workspace crates.
 fn reachable<'a>(graph: &'a Graph, name: &'a str) -> BTreeSet<&'a str> {
     let mut found = BTreeSet::new();
     let mut pending = vec![name];
@@ -76,7 +76,7 @@ fn reachable<'a>(graph: &'a Graph, name: &'a str) -> BTreeSet<&'a str> {
     found
 }
 
-/// What a crate must not depend on.
+/// Returns the dependencies that a crate must not have.
 fn forbidden(name: &str) -> Vec<&'static str> {
     let outside_tester = [BUILDER, RUNNER, LEAVES, OPTIONAL_LIBRARIES].concat();
     match name {

@@ -1,7 +1,7 @@
-//! `quorate doctor` on made-up hosts, each a directory with files and fake tools.
+//! Tests `quorate doctor` on fake hosts. Each host is a directory of files and stub commands.
 //!
-//! The output of the fake tools follows the documentation and sources of the real ones. It is not
-//! recorded.
+//! The stubs' output is based on the documentation and source code of the real tools, not on
+//! recordings.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -18,10 +18,10 @@ use tempfile::TempDir;
 
 use crate::common;
 
-/// A made-up host.
-struct Fake(TempDir);
+/// A temporary directory that stands in for a host's root file system and `PATH`.
+struct FakeHost(TempDir);
 
-impl Fake {
+impl FakeHost {
     /// A host with the tools that all providers need.
     fn new(vagrant: &str) -> Self {
         let fake = Self(tempfile::tempdir().unwrap());
@@ -150,20 +150,22 @@ impl Fake {
         examine(&self.host(), provider, &cluster()).await.unwrap()
     }
 
-    /// All problems with a provider.
+    /// Returns every finding for `provider` whose status is not OK.
     async fn problems(&self, provider: &str) -> Vec<Finding> {
         let examination = self.examine(Some(provider)).await;
-        let findings = examination
-            .host
-            .into_iter()
-            .chain(examination.providers.into_iter().flat_map(|it| it.findings));
+        let findings = examination.host.into_iter().chain(
+            examination
+                .providers
+                .into_iter()
+                .flat_map(|provider| provider.findings),
+        );
         findings
             .filter(|finding| finding.status != Status::Ok)
             .collect()
     }
 
-    /// Asserts that `part` has the only problem, and that its fix contains `fix`.
-    async fn has_problem(&self, provider: &str, part: &str, status: Status, fix: &str) {
+    /// Asserts that the only problem concerns `part`, and that its fix contains `fix`.
+    async fn assert_only_problem(&self, provider: &str, part: &str, status: Status, fix: &str) {
         assert_problem(&self.problems(provider).await, part, status, fix);
     }
 }
@@ -183,10 +185,12 @@ fn assert_problem(problems: &[Finding], part: &str, status: Status, fix: &str) {
     );
 }
 
-/// The part with the problem, its status, a part of the fix, and what causes the problem.
-type Case<'a> = (&'static str, Status, &'static str, &'a dyn Fn(&Fake));
+/// The affected part, its expected status, a substring of the fix, and a function that introduces
+/// the problem.
+type Case<'a> = (&'static str, Status, &'static str, &'a dyn Fn(&FakeHost));
 
-/// Its network is chosen, because runs on this host may have reserved others.
+/// Returns the default cluster. The network is fixed, because real runs on this host may have
+/// reserved networks that would affect the automatic choice.
 fn cluster() -> Cluster {
     let network = Some("172.27.11.0/24".parse().unwrap());
     load_topology(
@@ -200,24 +204,24 @@ fn cluster() -> Cluster {
 }
 
 #[tokio::test]
-async fn a_provider_with_everything_it_needs_is_chosen() {
+async fn examine_selects_a_provider_with_all_dependencies() {
     for (fake, provider) in [
-        (Fake::virtualbox("2.2.7", "6.1.50r161033"), "virtualbox"),
-        (Fake::virtualbox("2.3.4", "7.0.20r163906"), "virtualbox"),
-        (Fake::virtualbox("2.4.2", "7.1.4r165100"), "virtualbox"),
-        (Fake::virtualbox("2.4.9", "7.2.0r170228"), "virtualbox"),
-        (Fake::libvirt(), "libvirt"),
+        (FakeHost::virtualbox("2.2.7", "6.1.50r161033"), "virtualbox"),
+        (FakeHost::virtualbox("2.3.4", "7.0.20r163906"), "virtualbox"),
+        (FakeHost::virtualbox("2.4.2", "7.1.4r165100"), "virtualbox"),
+        (FakeHost::virtualbox("2.4.9", "7.2.0r170228"), "virtualbox"),
+        (FakeHost::libvirt(), "libvirt"),
     ] {
         assert_eq!(fake.problems(provider).await, [], "{provider}");
         assert_eq!(fake.examine(None).await.takes.as_deref(), Some(provider));
     }
-    Fake::docker()
-        .has_problem("docker", "skew-clock", Status::Limited, "virtual machines")
+    FakeHost::docker()
+        .assert_only_problem("docker", "skew-clock", Status::Limited, "virtual machines")
         .await;
 }
 
 #[tokio::test]
-async fn vagrant_must_support_the_version_of_virtualbox() {
+async fn examine_requires_vagrant_to_support_the_virtualbox_version() {
     for (vagrant, virtualbox, needed) in [
         ("2.2.6", "6.1.28r147628", "2.2.7"),
         ("2.3.1", "7.0.6r155176", "2.3.2"),
@@ -225,8 +229,8 @@ async fn vagrant_must_support_the_version_of_virtualbox() {
         ("2.4.1", "7.1.4_Ubuntur165100", "2.4.2"),
         ("2.4.7", "7.2.0r170228", "2.4.9"),
     ] {
-        let fake = Fake::virtualbox(vagrant, virtualbox);
-        fake.has_problem(
+        let fake = FakeHost::virtualbox(vagrant, virtualbox);
+        fake.assert_only_problem(
             "virtualbox",
             "Vagrant",
             Status::TooOld,
@@ -234,22 +238,22 @@ async fn vagrant_must_support_the_version_of_virtualbox() {
         )
         .await;
     }
-    Fake::virtualbox("2.4.9", "7.3.0r180000")
-        .has_problem(
+    FakeHost::virtualbox("2.4.9", "7.3.0r180000")
+        .assert_only_problem(
             "virtualbox",
             "VirtualBox",
             Status::Limited,
             "upgrade Quorate",
         )
         .await;
-    Fake::virtualbox("2.4.9", "6.0.24r139119")
-        .has_problem("virtualbox", "VirtualBox", Status::TooOld, "6.1 or newer")
+    FakeHost::virtualbox("2.4.9", "6.0.24r139119")
+        .assert_only_problem("virtualbox", "VirtualBox", Status::TooOld, "6.1 or newer")
         .await;
 }
 
 #[tokio::test]
-async fn doctor_finds_what_virtualbox_needs() {
-    let fake = || Fake::virtualbox("2.4.9", "7.0.20r163906");
+async fn examine_reports_virtualbox_problems() {
+    let fake = || FakeHost::virtualbox("2.4.9", "7.0.20r163906");
     let missing = Status::Missing;
     let unusable = Status::Unusable;
     let conflict = Status::Conflict;
@@ -302,14 +306,15 @@ async fn doctor_finds_what_virtualbox_needs() {
     for (part, status, fix, cause) in cases {
         let fake = fake();
         cause(&fake);
-        fake.has_problem("virtualbox", part, status, fix).await;
+        fake.assert_only_problem("virtualbox", part, status, fix)
+            .await;
     }
 }
 
 #[tokio::test]
 async fn module_advice_mentions_signing_only_with_secure_boot() {
     for (value, is_enabled) in [('\u{1}', true), ('\0', false)] {
-        let fake = Fake::virtualbox("2.4.9", "7.0.20r163906");
+        let fake = FakeHost::virtualbox("2.4.9", "7.0.20r163906");
         fake.remove("dev/vboxdrv");
         fake.file(
             "sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c",
@@ -321,9 +326,9 @@ async fn module_advice_mentions_signing_only_with_secure_boot() {
 }
 
 #[tokio::test]
-async fn virtualbox_conflicts_with_kvm() {
+async fn examine_reports_conflicts_between_virtualbox_and_kvm() {
     let host = |kernel: &str, at_load: Option<&str>, users: &str, virtualbox: &str| {
-        let fake = Fake::virtualbox("2.4.9", virtualbox);
+        let fake = FakeHost::virtualbox("2.4.9", virtualbox);
         fake.file("proc/sys/kernel/osrelease", kernel);
         fake.file("sys/module/kvm_amd/refcnt", users);
         if let Some(set) = at_load {
@@ -365,7 +370,7 @@ async fn virtualbox_conflicts_with_kvm() {
         match expected {
             None => assert_eq!(fake.problems("virtualbox").await, []),
             Some(fix) => {
-                fake.has_problem("virtualbox", "KVM", Status::Conflict, fix)
+                fake.assert_only_problem("virtualbox", "KVM", Status::Conflict, fix)
                     .await;
             }
         }
@@ -373,7 +378,7 @@ async fn virtualbox_conflicts_with_kvm() {
 }
 
 #[tokio::test]
-async fn doctor_finds_what_libvirt_needs() {
+async fn examine_reports_libvirt_problems() {
     let missing = Status::Missing;
     let unusable = Status::Unusable;
     let version = "echo 'Using library: libvirt 9.0.0'";
@@ -409,14 +414,14 @@ async fn doctor_finds_what_libvirt_needs() {
         ),
     ];
     for (part, status, fix, cause) in cases {
-        let fake = Fake::libvirt();
+        let fake = FakeHost::libvirt();
         cause(&fake);
-        fake.has_problem("libvirt", part, status, fix).await;
+        fake.assert_only_problem("libvirt", part, status, fix).await;
     }
 }
 
 #[tokio::test]
-async fn doctor_finds_what_docker_needs() {
+async fn examine_reports_docker_problems() {
     let missing = Status::Missing;
     let unusable = Status::Unusable;
     let limited = Status::Limited;
@@ -486,7 +491,7 @@ async fn doctor_finds_what_docker_needs() {
         ),
     ];
     for (part, status, fix, cause) in cases {
-        let fake = Fake::docker();
+        let fake = FakeHost::docker();
         cause(&fake);
         let mut problems = fake.problems("docker").await;
         problems.retain(|finding| finding.part != "skew-clock");
@@ -495,11 +500,11 @@ async fn doctor_finds_what_docker_needs() {
 }
 
 #[tokio::test]
-async fn findings_are_printed_as_text() {
-    let bare = Fake(tempfile::tempdir().unwrap());
+async fn findings_match_snapshots() {
+    let bare = FakeHost(tempfile::tempdir().unwrap());
     insta::assert_snapshot!("bare", bare.examine(None).await);
-    insta::assert_snapshot!("docker", Fake::docker().examine(None).await);
-    let old = Fake::virtualbox("2.3.4", "7.1.4r165100");
+    insta::assert_snapshot!("docker", FakeHost::docker().examine(None).await);
+    let old = FakeHost::virtualbox("2.3.4", "7.1.4r165100");
     old.remove("etc/vbox/networks.conf");
     old.remove("dev/vboxdrv");
     old.file("proc/meminfo", "MemAvailable: 3145728 kB\n");
@@ -509,8 +514,8 @@ async fn findings_are_printed_as_text() {
 }
 
 #[tokio::test]
-async fn a_provider_with_a_problem_is_never_chosen() {
-    let fake = Fake::virtualbox("2.3.4", "7.1.4r165100");
+async fn choose_rejects_a_provider_with_a_problem() {
+    let fake = FakeHost::virtualbox("2.3.4", "7.1.4r165100");
     fake.file("etc/vbox/networks.conf", "* 10.0.0.0/8\n");
     let error = providers::choose(&fake.host(), Some("virtualbox"), &cluster())
         .await
@@ -522,7 +527,7 @@ async fn a_provider_with_a_problem_is_never_chosen() {
     ] {
         assert!(error.contains(text), "{text} is not in {error}");
     }
-    let fake = Fake::docker();
+    let fake = FakeHost::docker();
     assert_eq!(
         providers::choose(&fake.host(), None, &cluster())
             .await
@@ -543,14 +548,14 @@ async fn a_provider_with_a_problem_is_never_chosen() {
 }
 
 #[tokio::test]
-async fn boxes_are_prepared_only_for_the_hypervisor_that_a_run_will_use() {
-    let working = || Fake::virtualbox("2.4.9", "7.2.6r1");
+async fn usable_hypervisor_returns_only_the_provider_that_a_run_would_use() {
+    let working = || FakeHost::virtualbox("2.4.9", "7.2.6r1");
     for (fake, requested, expected) in [
         (working(), None, Some("virtualbox")),
         (working(), Some("docker"), None),
-        (Fake::virtualbox("2.3.4", "7.2.6r1"), None, None),
-        (Fake::libvirt(), None, Some("libvirt")),
-        (Fake::docker(), None, None),
+        (FakeHost::virtualbox("2.3.4", "7.2.6r1"), None, None),
+        (FakeHost::libvirt(), None, Some("libvirt")),
+        (FakeHost::docker(), None, None),
     ] {
         let provider = providers::usable_hypervisor(&fake.host(), requested, &cluster()).await;
         assert_eq!(provider.map(|provider| provider.name()), expected);
@@ -558,8 +563,8 @@ async fn boxes_are_prepared_only_for_the_hypervisor_that_a_run_will_use() {
 }
 
 #[tokio::test]
-async fn a_run_says_why_it_skips_a_provider_that_is_installed() {
-    let fake = Fake::libvirt();
+async fn choose_explains_why_it_skips_an_installed_provider() {
+    let fake = FakeHost::libvirt();
     assert_eq!(
         providers::choose(&fake.host(), None, &cluster())
             .await
@@ -586,8 +591,8 @@ async fn a_run_says_why_it_skips_a_provider_that_is_installed() {
     );
 }
 
-/// Runs the real command. It uses the real host, except for the PATH.
-fn quorate(fake: &Fake, args: &[&str]) -> Output {
+/// Runs the `quorate` binary on the real host, with only the `PATH` taken from `fake`.
+fn quorate(fake: &FakeHost, args: &[&str]) -> Output {
     let system = fake.0.path().join("system");
     std::fs::create_dir_all(&system).unwrap();
     let path = std::env::var_os("PATH").unwrap();
@@ -606,8 +611,8 @@ fn quorate(fake: &Fake, args: &[&str]) -> Output {
 }
 
 #[test]
-fn the_exit_code_says_whether_a_run_can_start() {
-    let fake = Fake::docker();
+fn doctor_exit_code_distinguishes_host_problems_from_invalid_input() {
+    let fake = FakeHost::docker();
     fake.tool("docker", "echo Cannot connect >&2; exit 1");
     let output = quorate(&fake, &["doctor"]);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
@@ -628,8 +633,8 @@ fn the_exit_code_says_whether_a_run_can_start() {
 }
 
 #[test]
-fn a_run_on_an_unusable_host_creates_no_machine() {
-    let fake = Fake::virtualbox("2.3.4", "7.1.4r165100");
+fn run_creates_no_machines_on_an_unusable_host() {
+    let fake = FakeHost::virtualbox("2.3.4", "7.1.4r165100");
     let calls = fake.0.path().join("calls");
     fake.tool(
         "vagrant",

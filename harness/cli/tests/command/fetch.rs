@@ -1,4 +1,4 @@
-//! `quorate setup fetch` for a user who cannot become root.
+//! Tests `quorate setup fetch` as a user without root access.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};

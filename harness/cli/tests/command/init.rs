@@ -15,7 +15,7 @@ fn quorate(directory: &Path, args: &[&str]) -> Output {
     common::command(args).dir(directory).run().unwrap()
 }
 
-/// A new repository after `quorate init` with these options.
+/// Creates a repository and runs `quorate init` in it with `options`.
 fn init(options: &[&str]) -> TempDir {
     let repository = tempfile::tempdir().unwrap();
     let output = quorate(repository.path(), &[&["init"], options].concat());
@@ -24,15 +24,15 @@ fn init(options: &[&str]) -> TempDir {
 }
 
 fn checkout() -> PathBuf {
-    let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    top.canonicalize().unwrap()
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    root.canonicalize().unwrap()
 }
 
 fn yaml(directory: &Path, file: &str) -> Value {
     serde_saphyr::from_str(&std::fs::read_to_string(directory.join(file)).unwrap()).unwrap()
 }
 
-/// All files below a directory, with their contents.
+/// Returns every file under `directory`, with its contents.
 fn files(directory: &Path) -> BTreeMap<PathBuf, String> {
     let mut found = BTreeMap::new();
     for entry in std::fs::read_dir(directory).unwrap() {
@@ -47,7 +47,7 @@ fn files(directory: &Path) -> BTreeMap<PathBuf, String> {
 }
 
 #[test]
-fn all_created_files_are_listed_and_valid() {
+fn init_lists_every_created_file_and_all_are_valid() {
     let repository = tempfile::tempdir().unwrap();
     let output = quorate(repository.path(), &["init"]);
     assert!(output.status.success(), "{output:?}");
@@ -85,7 +85,7 @@ fn all_created_files_are_listed_and_valid() {
 }
 
 #[test]
-fn the_default_project_needs_no_rust_and_no_checkout() {
+fn init_needs_no_rust_or_checkout_by_default() {
     let repository = init(&[]);
     let checkout = checkout().display().to_string();
     for (path, text) in files(repository.path()) {
@@ -149,9 +149,9 @@ fn workflow_keeps_pull_requests_and_root_off_the_self_hosted_runner() {
 
 #[test]
 fn init_asks_for_a_release_url_only_if_it_has_none() {
-    let has_no_address = env!("CARGO_PKG_REPOSITORY").is_empty();
+    let is_unpublished = env!("CARGO_PKG_REPOSITORY").is_empty();
     for (args, is_shown) in [
-        (&["init"][..], has_no_address),
+        (&["init"][..], is_unpublished),
         (&["init", "--from", "https://example.com/v1"], false),
     ] {
         let repository = tempfile::tempdir().unwrap();
@@ -196,8 +196,8 @@ fn from_is_rejected_if_no_workflow_is_written() {
 }
 
 #[test]
-fn the_rust_package_depends_on_the_named_checkout() {
-    let manifest = |top: &Path| std::fs::read_to_string(top.join("failover/Cargo.toml")).unwrap();
+fn rust_package_depends_on_the_given_checkout() {
+    let manifest = |root: &Path| std::fs::read_to_string(root.join("failover/Cargo.toml")).unwrap();
     let outside = init(&["--rust", checkout().to_str().unwrap()]);
     let library = checkout().join("harness/quorate");
     assert!(manifest(outside.path()).contains(&format!("path = {library:?}")));
@@ -209,7 +209,7 @@ fn the_rust_package_depends_on_the_named_checkout() {
 }
 
 #[test]
-fn a_directory_that_is_no_checkout_is_refused() {
+fn rust_rejects_a_directory_that_is_not_a_checkout() {
     let repository = tempfile::tempdir().unwrap();
     let output = quorate(repository.path(), &["init", "--rust", "elsewhere"]);
     let printed = String::from_utf8(output.stderr).unwrap();
@@ -219,7 +219,7 @@ fn a_directory_that_is_no_checkout_is_refused() {
 }
 
 #[test]
-fn an_existing_file_is_named_and_nothing_is_written() {
+fn init_writes_nothing_if_a_file_exists() {
     let repository = tempfile::tempdir().unwrap();
     let directory = repository.path().join("new/directory");
     let directory = directory.to_str().unwrap();
@@ -250,7 +250,7 @@ fn an_existing_file_is_named_and_nothing_is_written() {
 }
 
 #[test]
-fn nothing_is_left_if_a_directory_cannot_be_created() {
+fn init_writes_nothing_if_a_directory_cannot_be_created() {
     let repository = tempfile::tempdir().unwrap();
     std::fs::write(repository.path().join(".github"), "a file, not a directory").unwrap();
     let output = quorate(repository.path(), &["init"]);

@@ -1,4 +1,4 @@
-//! Tests `quorate runs --machines` and `quorate clean` with the ledgers of runs that have no machines.
+//! Tests `quorate runs --machines`, `clean` and `down` against handwritten run ledgers.
 
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
@@ -20,10 +20,10 @@ fn quorate(state: &Path, args: &[&str]) -> (Option<i32>, String) {
 }
 
 #[test]
-fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
+fn damaged_ledger_does_not_block_listing_or_cleaning_other_runs() {
     let state = tempfile::tempdir().unwrap();
     let runs = state.path().join("runs");
-    let own = state
+    let intact = state
         .path()
         .file_name()
         .unwrap()
@@ -42,9 +42,9 @@ fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
         "0-damaged",
         "{\"kind\":\"machines\",\"provider\":\"docker\"}\n{\"kind\":\"mach\u{0}\u{0}\n",
     );
-    let sockets = format!("/tmp/quorate-{own}");
+    let sockets = format!("/tmp/quorate-{intact}");
     run(
-        own,
+        intact,
         &format!("{{\"kind\":\"directory\",\"path\":\"{sockets}\"}}\n"),
     );
     std::fs::create_dir(&sockets).unwrap();
@@ -57,7 +57,7 @@ fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
         "error: ",
         "0-damaged/ledger.jsonl is damaged",
         "at line 2 column",
-        &format!("{own}  orphaned "),
+        &format!("{intact}  orphaned "),
         &format!("directory {sockets}"),
     ] {
         assert!(output.contains(part), "{part} is missing in\n{output}");
@@ -71,7 +71,7 @@ fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
     );
     assert!(!Path::new(&sockets).exists());
 
-    // `down` must not say that no cluster is up if it cannot read the ledger of one.
+    // `down` must fail, not report that there is no cluster, if the cluster's ledger is unreadable.
     assert_eq!(quorate(state.path(), &["down"]).0, Some(0));
     std::fs::create_dir(runs.join("0-damaged/credentials")).unwrap();
     std::fs::write(runs.join("0-damaged/credentials/up.json"), "{}").unwrap();
@@ -79,9 +79,9 @@ fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
     assert!(code == Some(2) && output.contains("is damaged"), "{output}");
 
     // A single run can be removed despite the damaged one.
-    assert_eq!(quorate(state.path(), &["clean", own]).0, Some(0));
+    assert_eq!(quorate(state.path(), &["clean", intact]).0, Some(0));
     std::fs::remove_dir_all(runs.join("0-damaged")).unwrap();
     let (code, output) = quorate(state.path(), &["runs", "--machines"]);
     assert_eq!(code, Some(0), "{output}");
-    assert!(!output.contains(own), "{output}");
+    assert!(!output.contains(intact), "{output}");
 }

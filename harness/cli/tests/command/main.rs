@@ -1,14 +1,13 @@
-//! Tests of the command and the documentation that need no machines.
+//! Integration tests of the `quorate` binary and the documentation. None of them needs a cluster.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+#![allow(clippy::unwrap_used, reason = "test helpers may panic")]
 
 mod batch;
-mod resource_limits;
 mod check;
-mod cycles;
 mod cluster;
 mod common;
 mod compare;
+mod cycles;
 mod dependencies;
 mod doctor;
 mod documentation;
@@ -16,5 +15,6 @@ mod fetch;
 mod init;
 mod ledger;
 mod plan;
+mod resource_limits;
 mod scenarios;
 mod validate;

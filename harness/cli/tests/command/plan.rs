@@ -1,4 +1,4 @@
-//! Tests `quorate plan --provider`, which finds unsupported steps before a machine starts.
+//! Tests `quorate plan`, which detects unsupported steps before any machine starts.
 
 use std::process::Output;
 
@@ -18,7 +18,7 @@ fn plan(step: &str) -> Output {
 }
 
 #[test]
-fn an_unsupported_fault_is_refused_with_line_reason_and_alternative() {
+fn plan_rejects_an_unsupported_fault_with_position_and_fix() {
     let output = plan("skew-clock: { on: master1, by: 5m }");
     let printed = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2), "{printed}");
@@ -33,7 +33,7 @@ fn an_unsupported_fault_is_refused_with_line_reason_and_alternative() {
 }
 
 #[test]
-fn a_supported_fault_is_planned() {
+fn plan_accepts_a_supported_fault() {
     let output = plan("isolate: master1");
     let printed = String::from_utf8(output.stdout).unwrap();
     assert!(
@@ -43,7 +43,7 @@ fn a_supported_fault_is_planned() {
 }
 
 #[test]
-fn the_options_of_run_change_the_plan() {
+fn plan_applies_run_options() {
     let line = "plan kill-master2 --vary load-balancer.fall=1,7 -n 2";
     let output = common::command(line.split(' ')).run().unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();

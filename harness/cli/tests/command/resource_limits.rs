@@ -1,10 +1,10 @@
-//! Small files that would need huge amounts of memory or time. Each ends with a short message that
-//! has a position and a fix.
+//! Tests malicious inputs: small files that would consume excessive memory or CPU time. Each must
+//! be rejected with a short error that has a position and a fix.
 
 use std::fs;
 
-/// What a command prints about the first of these files. With its limits, a bomb that goes off
-/// harms nobody else.
+/// Runs `quorate COMMAND` on the first of `files`, and returns its output. Resource limits protect
+/// the host in case an input is not rejected.
 fn printed(command: &str, files: &[(&str, &str)]) -> String {
     let directory = tempfile::tempdir().unwrap();
     for (name, text) in files {
@@ -45,7 +45,7 @@ fn assert_reports(files: &[(&str, &str)], problem: &str) {
 }
 
 #[track_caller]
-fn assert_refused(scenario: &str, problem: &str) {
+fn assert_rejected(scenario: &str, problem: &str) {
     assert_reports(&[("x.yaml", scenario)], problem);
 }
 
@@ -55,7 +55,7 @@ const WITH_WORKLOAD: &str =
 const LISTEN: &str = "listen api\n  bind *:6443\n{% for m in masters %}  server {{ m.name }} {{ m.ip }}:6443 check\n{% endfor %}";
 
 #[track_caller]
-fn assert_haproxy_refused(text: &str, problem: &str) {
+fn assert_haproxy_rejected(text: &str, problem: &str) {
     assert_reports(&[("x.yaml", WITH_HAPROXY), ("x.cfg", text)], problem);
 }
 
@@ -75,13 +75,13 @@ fn scenario(steps: &str) -> String {
 }
 
 #[test]
-fn aliases_cannot_multiply_a_long_text() {
+fn validate_rejects_aliases_that_expand_too_far() {
     let bomb = format!(
         "a: &a {}\nb: [{}]\n",
         "x".repeat(500_000),
         "*a,".repeat(90_000)
     );
-    assert_refused(&bomb, "x.yaml:2:23: aliases make the YAML too large");
+    assert_rejected(&bomb, "x.yaml:2:23: aliases make the YAML too large");
     assert_reports(
         &[("x.yaml", WITH_WORKLOAD), ("web.yaml", &bomb)],
         "aliases make the YAML too large",
@@ -89,43 +89,46 @@ fn aliases_cannot_multiply_a_long_text() {
 }
 
 #[test]
-fn aliases_cannot_nest_values_without_limit() {
-    let level = |at| {
+fn validate_rejects_deeply_nested_aliases() {
+    let level = |index| {
         format!(
-            "a{}: &a{} {}*a{at}{}\n",
-            at + 1,
-            at + 1,
+            "a{}: &a{} {}*a{index}{}\n",
+            index + 1,
+            index + 1,
             "[".repeat(200),
             "]".repeat(200)
         )
     };
-    assert_refused(
+    assert_rejected(
         &format!("a0: &a0 x\n{}", numbered(20, level)),
         "too deeply nested",
     );
 }
 
 #[test]
-fn only_the_first_hundred_errors_are_shown() {
+fn validate_shows_at_most_100_errors() {
     let problem = "100 errors, and more that are not shown";
-    assert_refused(&numbered(45_000, |at| format!("key-{at}: 1\n")), problem);
-    assert_refused(&"a: 1\n".repeat(45_000), problem);
-    assert_refused(
+    assert_rejected(
+        &numbered(45_000, |index| format!("key-{index}: 1\n")),
+        problem,
+    );
+    assert_rejected(&"a: 1\n".repeat(45_000), problem);
+    assert_rejected(
         &scenario(&format!("- kill: [{}]\n", "x,".repeat(90_000))),
         problem,
     );
 }
 
 #[test]
-fn a_long_line_next_to_an_error_is_not_shown() {
-    assert_refused(
+fn validate_omits_long_lines_from_error_context() {
+    assert_rejected(
         &format!("# {}\nsteps: [{}]\n", "x".repeat(900_000), "a,".repeat(90)),
         "expected a step",
     );
 }
 
 #[test]
-fn long_names_are_not_searched_for_typos() {
+fn validate_skips_typo_suggestions_for_long_names() {
     let workload = format!(
         "apiVersion: apps/v1\nkind: Deployment\nmetadata: {{ name: {} }}\n",
         "a".repeat(100_000)
@@ -138,8 +141,9 @@ fn long_names_are_not_searched_for_typos() {
 }
 
 fn with_workers(count: usize) -> String {
-    let worker =
-        |at| format!("    w{at}: {{ role: worker, ip: 172.27.{at}.2, memory: 1GiB, cpus: 1 }}\n");
+    let worker = |index| {
+        format!("    w{index}: {{ role: worker, ip: 172.27.{index}.2, memory: 1GiB, cpus: 1 }}\n")
+    };
     format!(
         "name: x\ntopology:\n  extends: stacked-3\n  network: 172.27.0.0/16\n  machines:\n{}",
         numbered(count, worker)
@@ -147,89 +151,94 @@ fn with_workers(count: usize) -> String {
 }
 
 #[test]
-fn steps_invariants_and_machines_are_limited() {
-    assert_refused(
+fn validate_limits_steps_invariants_and_machines() {
+    assert_rejected(
         &scenario(&"- hold: 1s\n".repeat(1001)),
         "there are more than 1000 steps",
     );
     let always = format!("- hold: 1s\nalways:\n{}", "- nodes: ready\n".repeat(101));
-    assert_refused(&scenario(&always), "there are more than 100 invariants");
-    assert_refused(&with_workers(250), "there are more than 250 machines");
+    assert_rejected(&scenario(&always), "there are more than 100 invariants");
+    assert_rejected(&with_workers(250), "there are more than 250 machines");
 }
 
 #[test]
-fn active_faults_are_limited() {
-    let steps = numbered(1000, |at| {
-        format!("- stop-service: {{ on: workers, service: u{at} }}\n")
+fn validate_limits_active_faults() {
+    let steps = numbered(1000, |index| {
+        format!("- stop-service: {{ on: workers, service: u{index} }}\n")
     });
-    assert_refused(
+    assert_rejected(
         &format!("{}steps:\n{steps}", with_workers(200)),
         "more than 500 faults would be active",
     );
 }
 
 #[test]
-fn a_chain_of_topologies_is_limited() {
+fn validate_limits_the_depth_of_extends() {
     let chain: Vec<_> = (0..20)
-        .map(|at| (format!("{at}.yaml"), format!("extends: {}.yaml\n", at + 1)))
+        .map(|index| {
+            (
+                format!("{index}.yaml"),
+                format!("extends: {}.yaml\n", index + 1),
+            )
+        })
         .collect();
     let files: Vec<_> = chain
         .iter()
         .map(|(name, text)| (name.as_str(), text.as_str()))
         .collect();
-    assert_reports(&files, "more than 10 topologies extend each other");
+    assert_reports(&files, "chain has more than 10 topologies");
 }
 
 #[test]
-fn a_device_is_not_read() {
+fn validate_does_not_read_devices() {
     for scenario in [
         WITH_HAPROXY.replace("x.cfg", "/dev/zero"),
         WITH_WORKLOAD.replace("./web.yaml", "/dev/zero"),
     ] {
-        assert_refused(&scenario, "cannot read the");
+        assert_rejected(&scenario, "cannot read the");
     }
     assert!(printed("validate", &[("/dev/zero", "")]).contains("there is no file with this path"));
 }
 
 #[test]
-fn literal_address_errors_are_limited() {
-    assert_haproxy_refused(&"server a 192.0.2.1:6443\n".repeat(40_000), "20 errors");
+fn validate_limits_literal_address_errors() {
+    assert_haproxy_rejected(&"server a 192.0.2.1:6443\n".repeat(40_000), "20 errors");
 }
 
 #[test]
-fn tags_cannot_make_a_huge_file() {
+fn template_output_size_is_limited() {
     let repeated = |text: &str| {
         let ten_times = "{% for _ in '0123456789' %}";
         format!("{}{text}{}", ten_times.repeat(3), "{% endfor %}".repeat(3))
     };
-    assert_haproxy_refused(
+    assert_haproxy_rejected(
         &repeated(&"a\n".repeat(1000)),
-        "the tags make this file larger than 1MiB",
+        "the rendered template is larger than 1MiB",
     );
-    assert_haproxy_refused(
+    assert_haproxy_rejected(
         &repeated(&"a".repeat(100_000)),
-        "the tags need too much time or memory",
+        "exceeds the time or memory limit",
     );
 }
 
 #[test]
-fn long_tags_do_not_overflow_the_stack() {
+fn template_with_long_tags_does_not_overflow_the_stack() {
     for (start, link, end) in [
         ("{{ port", "-1", " }}"),
         ("{{ ", "not ", "1 }}"),
         ("{{ ", "- ", "1 }}"),
         ("{% if 0 %}", "{% elif 0 %}", "{% endif %}"),
     ] {
-        assert_haproxy_refused(
+        assert_haproxy_rejected(
             &format!("{start}{}{end}", link.repeat(50_000)),
-            "more than 1000 words and symbols",
+            "more than 1000 tokens",
         );
     }
     assert_haproxy_accepted(&format!("{LISTEN}# {{{{ {}port }}}}", "- ".repeat(960)));
 }
 
 #[test]
-fn tags_cannot_build_huge_values() {
+fn template_cannot_build_huge_values() {
     let doubled = format!(
         "{{% set x = 1 %}}{}{{{{ x }}}}",
         "{% set x = [x, x] %}".repeat(45)
@@ -254,14 +263,14 @@ fn tags_cannot_build_huge_values() {
         ("{{ range(99999) | last }}", "unknown function"),
         ("{{ masters | batch(9) }}", "unknown filter"),
         (&long_string, "longer than 200 bytes"),
-        ("{{ 'a' 'a' }}", "this string follows another one"),
+        ("{{ 'a' 'a' }}", "adjacent string literals"),
     ] {
-        assert_haproxy_refused(text, problem);
+        assert_haproxy_rejected(text, problem);
     }
 }
 
 #[test]
-fn ordinary_tags_work() {
+fn template_with_ordinary_tags_is_accepted() {
     let tags = "{% if check == 'tcp' or check == 'readyz' %}# {{ fall - 1 }} {{ masters[0].ip }}{% endif %}\
                 {% for master in masters[1:] | reverse %} {{ loop.index }} {{ master.name | upper }}{% endfor %}";
     assert_haproxy_accepted(&format!("{LISTEN}{tags}"));

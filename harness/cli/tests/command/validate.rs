@@ -9,7 +9,7 @@ fn quorate(args: &[&str]) -> Output {
 }
 
 #[test]
-fn valid_files_exit_with_zero_and_invalid_files_with_two() {
+fn validate_exits_with_0_for_valid_files_and_2_otherwise() {
     let good = "../../scenarios/kill-master2.yaml";
     for (files, code) in [
         (vec![good], 0),
@@ -24,7 +24,7 @@ fn valid_files_exit_with_zero_and_invalid_files_with_two() {
 }
 
 #[test]
-fn problems_in_all_files_are_printed_without_colors() {
+fn validate_prints_problems_in_all_files_without_color() {
     let output = quorate(&[
         "validate",
         "../engine/tests/bad/bom.yaml",
@@ -46,7 +46,7 @@ fn problems_in_all_files_are_printed_without_colors() {
 }
 
 #[test]
-fn problems_that_only_the_plan_finds_have_positions_and_count() {
+fn validate_includes_planning_errors_with_positions() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("scenario.yaml");
     std::fs::write(
@@ -72,7 +72,7 @@ fn problems_that_only_the_plan_finds_have_positions_and_count() {
 }
 
 #[test]
-fn files_outside_of_the_repository_are_refused_and_never_quoted() {
+fn validate_rejects_files_outside_the_repository_without_quoting_them() {
     const SECRET: &str = "hunter2";
     let directory = tempfile::tempdir().unwrap();
     let write = |path: &str, text: &str| {
@@ -166,7 +166,7 @@ fn files_outside_of_the_repository_are_refused_and_never_quoted() {
 }
 
 #[test]
-fn schemas_are_valid_json() {
+fn setup_schema_prints_valid_json() {
     for kind in ["scenario", "topology"] {
         let output = quorate(&["setup", "schema", kind]);
         let schema: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
