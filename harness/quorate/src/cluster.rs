@@ -109,7 +109,7 @@ impl Cluster {
     /// Returns a handle whose steps are expected to fail because of the open bug at `link`. The
     /// test passes if such a step is its only failure, and fails if the step passes.
     ///
-    /// For an invariant, use [`Invariant::known_failure`](quorate_steps::constructors::Invariant::known_failure).
+    /// For an invariant, use [`Invariant::known_failure`](crate::Invariant::known_failure).
     ///
     /// ```no_run
     /// # use std::time::Duration;

@@ -92,8 +92,8 @@ fn outages_are_reported_as_users_outside_and_in_pods_see_them(bench: Bench) {
         (run, user.join().unwrap())
     });
     let reason = [
-        "http://worker1:30082/ from a pod on worker2 did not work for",
-        "(limit 30s)",
+        "http://worker1:30082/ from a pod on worker2 was unavailable for",
+        "(threshold 30s)",
     ];
     run.assert(Verdict::Failed)
         .assert_reason(&reason)

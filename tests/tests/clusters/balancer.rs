@@ -134,6 +134,6 @@ fn keepalived_alone_passes_if_it_watches_the_api_server(bench: Bench) {
 fn a_worker_whose_balancer_knows_one_master_loses_the_api_with_it(bench: Bench) {
     run(&bench, "worker-knows-one-master.yaml")
         .assert(Verdict::Failed)
-        .assert_reason(&["the API through the balancer on worker"])
+        .assert_reason(&["the API through the load balancer on worker"])
         .assert_clean(&bench);
 }

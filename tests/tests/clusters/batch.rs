@@ -41,7 +41,10 @@ fn a_batch_continues_after_a_failed_run(bench: Bench) {
     ]);
     assert_eq!(results(&page), expected, "{}", batch.details());
     let why = page["rows"][0]["reason"].as_str().unwrap();
-    assert!(why.contains("the etcd member on master1 leads"), "{why}");
+    assert!(
+        why.contains("the etcd member on master1 is the leader"),
+        "{why}"
+    );
 }
 
 fn parallel_jobs_get_separate_clusters_and_reuse_them(bench: Bench) {

@@ -23,7 +23,7 @@ fn pods_that_a_network_policy_separates_are_reported(bench: Bench) {
     let reason = [
         "step 2",
         "the pods of sh-cgi connected",
-        "the pod on master1 does not reach",
+        "the pod on master1 cannot reach",
     ];
     run.assert(Verdict::Failed)
         .assert_reason(&reason)

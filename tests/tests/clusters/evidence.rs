@@ -104,7 +104,7 @@ fn a_short_freeze_is_an_outage(bench: Bench) {
         &bench,
         "short-freeze",
         Failed,
-        &["(limit 1s); the requests hung"],
+        &["(threshold 1s); the requests hung"],
     );
 }
 
@@ -160,7 +160,7 @@ fn a_watch_that_hangs_with_the_api_has_a_gap(bench: Bench) {
         &bench,
         "watch-frozen",
         Failed,
-        &["delivered nothing for", "(limit 10s)"],
+        &["delivered nothing for", "(threshold 10s)"],
     );
 }
 
@@ -219,7 +219,7 @@ fn a_rule_of_the_network_plugin_does_not_bypass_a_partition(bench: Bench) {
         &bench,
         "rule-ahead-of-the-partition",
         Failed,
-        &["(limit 20s)"],
+        &["(threshold 20s)"],
     );
 }
 
@@ -291,7 +291,7 @@ fn a_fault_of_the_users_cannot_hide_a_crash(bench: Bench) {
         &bench,
         "crash-while-runtime-hangs",
         Failed,
-        &["nobody has heard from worker1"],
+        &["no confirmed status from worker1"],
     );
 }
 

@@ -23,7 +23,7 @@ fn assert_fails(bench: &Bench, file: &str, reason: &[&str]) -> Finished {
 }
 
 fn another_master_replaces_each_part_of_the_control_plane(bench: Bench) {
-    let reason = ["step 7", "has answered no request through the balancer"];
+    let reason = ["step 7", "has served no request through the load balancer"];
     assert_fails(&bench, "faults/control-plane.yaml", &reason);
 }
 

@@ -50,7 +50,7 @@ fn the_users_custom_checks_pass_until_an_open_connection_hangs(bench: Bench) {
 }
 
 fn failed_requests_to_an_application_violate_its_error_rate(bench: Bench) {
-    let reason = ["% of the attempts to use http://master1:30081/ failed (limit 1 %)"];
+    let reason = ["% of the requests to http://master1:30081/ failed (threshold 1 %)"];
     let run = assert_fails(&bench, "half-of-the-pods.yaml", &reason);
     // The pods on the other worker keep answering.
     let apps = run.summary().apps;
@@ -114,7 +114,7 @@ fn controllers_must_work_after_the_last_step(bench: Bench) {
     let run = run.finish();
     let reason = [
         "after the last step",
-        "the controller manager on master1 holds the lease, but ignores a new Service",
+        "the controller manager on master1 holds the lease, but has not processed a new Service",
     ];
     run.assert(Verdict::Failed)
         .assert_reason(&reason)
@@ -224,8 +224,8 @@ fn a_partitioned_etcd_member_is_named(bench: Bench) {
 
 fn a_client_that_reuses_its_connection_hangs_while_new_clients_reach_another_master(bench: Bench) {
     let reason = [
-        "the API over a reused connection to master1 did not work for",
-        "(limit 20s); last error: no answer within",
+        "the API over a reused connection to master1 was unavailable for",
+        "(threshold 20s); last error: no answer within",
     ];
     let run = assert_fails(&bench, "reused-connection-hangs.yaml", &reason);
     run.assert_cause("on-marked-down shutdown-sessions");
@@ -270,7 +270,7 @@ fn a_statefulset_that_does_not_replace_a_pod_is_explained(bench: Bench) {
 fn two_balancers_with_the_virtual_ip_are_named(bench: Bench) {
     let reason = [
         "step 4",
-        "balancer1 and balancer2 have the virtual address at the same time",
+        "balancer1 and balancer2 hold the virtual IP at the same time",
     ];
     assert_fails(&bench, "two-holders.yaml", &reason);
 }
@@ -279,7 +279,7 @@ fn a_tcp_check_sends_requests_to_a_master_without_etcd(bench: Bench) {
     assert_fails(
         &bench,
         "tcp-check-without-etcd.yaml",
-        &["step 4", "the API does not answer through the balancer"],
+        &["step 4", "the API is unreachable through the load balancer"],
     );
 }
 
@@ -290,13 +290,13 @@ fn pods_that_cannot_reach_each_other_are_named(bench: Bench) {
         &[
             "step 3",
             "the pods of sh-cgi connected",
-            "the pod on master2 does not reach",
+            "the pod on master2 cannot reach",
         ],
     );
     let reason = run.reason();
     for pair in [
-        "the pod on master1 does not reach the pod on master3",
-        "the pod on master3 does not reach the pod on master1",
+        "the pod on master1 cannot reach the pod on master3",
+        "the pod on master3 cannot reach the pod on master1",
     ] {
         assert!(!reason.contains(pair), "{}", run.details());
     }
@@ -325,7 +325,7 @@ fn the_longest_pause_between_writes_is_reported(bench: Bench) {
         "writes-paused.yaml",
         &[
             "no write to the API was acknowledged for ",
-            "(limit 5s); last error: ",
+            "(threshold 5s); last error: ",
         ],
     );
 }

@@ -79,7 +79,7 @@ fn an_upgrade_reports_what_it_costs_and_loses_no_write(bench: Bench) {
 fn two_upgrades_at_once_cost_etcd_its_quorum(bench: Bench) {
     let run = bench.run(&fixture("two-upgrades-at-once.yaml"), &[]);
     run.assert(Verdict::Failed)
-        .assert_reason(&["the API did not answer"])
+        .assert_reason(&["the API was unreachable"])
         .assert_clean(&bench);
     for cause in [
         "etcd on master2",

@@ -49,8 +49,8 @@ fn a_watch_that_is_cut_for_too_long_fails_the_run(bench: Bench) {
         .run(&fixture("watch-cut-for-long.yaml"), &[])
         .assert(Failed)
         .assert_reason(&[
-            "the watch through the balancer delivered nothing for",
-            "(limit 5s)",
+            "the watch through the load balancer delivered nothing for",
+            "(threshold 5s)",
         ]);
 }
 

@@ -44,7 +44,7 @@ fn a_cluster_with_the_users_workload_is_reused_after_a_failure_and_without_the_r
     let [first, second, third] = run(&bench, ["fails", "works", "bypassed"], || drop(registry));
     first
         .assert_verdict(Verdict::Failed)
-        .assert_reason(&["step 2", "does not reach"]);
+        .assert_reason(&["step 2", "cannot reach"]);
 
     // It has the same workload of its own, so the first run must have removed that.
     second.assert_verdict(Verdict::Passed);

@@ -187,7 +187,7 @@ fn lease_moved_requires_a_new_holder() {
             Failed,
             "worker1 still holds the Lease",
         ),
-        ("workers", "my-lease", Failed, "nobody holds the Lease"),
+        ("workers", "my-lease", Failed, "has no holder"),
         ("worker1", "typo", Error, "did not exist before `kill`"),
     ] {
         let text = format!(
@@ -232,10 +232,10 @@ fn consistency_thresholds_detect_their_anomalies() {
         (
             (5.0..15.0, ReplicaStuck),
             Failed,
-            "behind (limit 8s): write 7",
+            "behind (threshold 8s): write 7",
         ),
         // The threshold is reached only after the last step.
-        ((29.0..99.0, ReplicaStuck), Failed, "behind (limit 8s)"),
+        ((29.0..99.0, ReplicaStuck), Failed, "behind (threshold 8s)"),
         ((5.0..6.0, TwoPrimaries), Failed, "two primaries of db"),
         ((FOREVER, WriteRepeated), Failed, "more than once"),
     ] {
@@ -245,8 +245,8 @@ fn consistency_thresholds_detect_their_anomalies() {
     // serves no stale read.
     let stuck = (27.0..99.0, ReplicaStuck);
     let silent = [stuck.clone(), (29.0..33.0, AppDown)];
-    assert_verdict(text, &silent, Failed, "behind (limit 8s)");
+    assert_verdict(text, &silent, Failed, "behind (threshold 8s)");
     assert_verdict(text, &[stuck, (29.0..999.0, AppDown)], Passed, "");
     let error = scenario(&text.replace("workers", "worker1")).unwrap_err();
-    assert!(error.contains("a single client"), "{error}");
+    assert!(error.contains("at least two clients"), "{error}");
 }

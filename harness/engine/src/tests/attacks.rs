@@ -133,7 +133,7 @@ fn stopped_containerd_makes_pod_status_stale() {
         let text = format!(
             "steps: [{{ {fault} }}, {{ expect: {{ deployment: web, pods: 4, within: 28s }} }}]"
         );
-        assert_verdict(&text, &[], Failed, "nobody has heard from");
+        assert_verdict(&text, &[], Failed, "no confirmed status from");
     }
 }
 
@@ -163,7 +163,7 @@ fn outage_continues_across_client_pause() {
     let text = "
         always: [{ tcp: { address: 'master1:80', from: worker1, outage-below: 8s } }]
         steps: [{ hold: 7s }, { pause: worker1 }, { hold: 5s }, { restore: worker1 }, { hold: 9s }]";
-    let summary = assert_verdict(text, &[(1.0..18.0, AppDown)], Failed, "(limit 8s)");
+    let summary = assert_verdict(text, &[(1.0..18.0, AppDown)], Failed, "(threshold 8s)");
     let measurement = summary.always[0].result.measurement.as_ref().unwrap();
     assert_eq!(
         quorate_model::seconds::of(summary.apps[0].requests.longest_outage),
@@ -176,7 +176,7 @@ fn none_crashed_fails_if_kubelet_stops_reporting() {
     let text = "
         always: [{ containers: { none-crashed: true } }]
         steps: [{ stop-service: { service: kubelet, on: worker1 } }]";
-    assert_verdict(text, &[], Failed, "nobody has heard from worker1");
+    assert_verdict(text, &[], Failed, "no confirmed status from worker1");
 }
 
 #[test]

@@ -64,7 +64,7 @@ fn outage_of_partitioned_client_counts_unless_excluded() {
         &outage_scenario("{ on: workers }", CUT),
         &[],
         Error,
-        "all of its requests are left out",
+        "all of its requests are excluded",
     );
 }
 
@@ -132,7 +132,7 @@ fn invalid_exceptions_are_rejected_with_a_fix() {
         ("{ plus: 1s }", "during: any-fault"),
         ("{}", "during: any-fault"),
         ("{ on: chosen }", "name the machines"),
-        ("{ on: master1 }", "leaves out nothing"),
+        ("{ on: master1 }", "excludes nothing"),
         ("{ containers: [etcd] }", "remove `containers`"),
     ] {
         let problems = super::scenario(&outage_scenario(except, CUT)).unwrap_err();
@@ -177,7 +177,7 @@ fn one_primary_needs_two_running_clients() {
         &one_primary("{ kill: worker1 }, { hold: 60s }"),
         &[],
         Error,
-        "it takes two clients",
+        "at least two running clients",
     );
 }
 

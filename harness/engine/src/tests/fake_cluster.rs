@@ -1140,7 +1140,7 @@ impl ClusterBackend for FakeCluster<'_> {
             machine: machine.to_string(),
             renewed: renewed.then(|| self.recorder.wall()),
         });
-        holder.ok_or_else(|| Unknown::new(Obstacle::Cluster, "nobody holds the Lease"))
+        holder.ok_or_else(|| Unknown::new(Obstacle::Cluster, "the Lease has no holder"))
     }
 
     async fn start_observer_pods(&self) -> Result<()> {

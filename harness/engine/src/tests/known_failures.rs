@@ -121,7 +121,7 @@ fn invalid_known_failures_are_rejected_with_a_fix() {
         ),
         (
             format!("always: [{{ {thresholds}, {LINK} }}]\nsteps: [{{ {TRUE} }}]"),
-            "an entry of its own",
+            "a separate entry",
         ),
     ] {
         let problems = scenario(&text).unwrap_err();

@@ -42,7 +42,7 @@ fn checks_have_readable_titles() {
     for (check, title) in [
         (
             "not: { api: unreachable }",
-            "the API reachable through the balancer",
+            "the API reachable through the load balancer",
         ),
         ("not: { etcd: leaderless }", "etcd with a leader"),
         ("not: { etcd: alarmed }", "no etcd alarm"),
@@ -94,8 +94,11 @@ fn invalid_invariants_are_explained() {
         ("lease: kube-scheduler, is: moved", "cannot be an invariant"),
         ("etcd: healthy, members: 4", "has only 3 etcd members"),
         ("node: balancer1, is: ready", "is not a master or a worker"),
-        ("watch: {}", "has no limit"),
-        ("api: { latency-p99-below: 4s }", "this limit always holds"),
+        ("watch: {}", "has no threshold"),
+        (
+            "api: { latency-p99-below: 4s }",
+            "this threshold always holds",
+        ),
         (
             "http: { url: 'ftp://master1/', outage-below: 5s }",
             "is not a valid url",

@@ -189,7 +189,7 @@ fn step_counts_even_if_not_awaited() {
 fn invariants_are_monitored_between_steps() {
     let code = async |_: &Code| tokio::time::sleep(MINUTE).await;
     assert_verdict(code, &[(5.0..10.0, ApiDown)], Passed, "");
-    assert_verdict(code, &[(5.0..30.0, ApiDown)], Failed, "(limit 15s)");
+    assert_verdict(code, &[(5.0..30.0, ApiDown)], Failed, "(threshold 15s)");
     assert_verdict(code, &[(5.0..6.0, Interrupt)], Interrupted, "");
 }
 

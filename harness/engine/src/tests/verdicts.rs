@@ -22,7 +22,7 @@ fn violation_ends_run_immediately() {
           - hold: 30s
           - restore: balancer
           - expect: { api: reachable, within: 1m }";
-    let reason = "the API did not answer through the balancer for at least 5.0 s (limit 5s); last error: connection refused; failed requests: 21 reached no server";
+    let reason = "the API was unreachable through the load balancer for at least 5.0 s (threshold 5s); last error: connection refused; failed requests: 21 reached no server";
     let summary = assert_verdict(text, &[], Failed, reason);
     assert_eq!(summary.reason, reason);
     assert!(
@@ -105,7 +105,7 @@ fn invariant_needs_fresh_final_observation() {
 fn nodes_ready_ignores_stale_status_of_dead_node() {
     let text =
         "always: [{ nodes: ready }]\nsteps: [{ kill: worker1 }, { hold: 40s }, { start: worker1 }]";
-    assert_verdict(text, &[], Failed, "nobody has heard from worker1 since");
+    assert_verdict(text, &[], Failed, "no confirmed status from worker1 since");
     let text = "steps: [{ kill: worker1 }, { expect: { deployment: web, pods: 4, within: 5s } }]";
     assert_verdict(
         text,
@@ -155,7 +155,7 @@ fn expect_errors_if_timeout_is_too_short_to_evaluate() {
         text,
         &[],
         Error,
-        "timed out before the check could be evaluated: nobody has heard from master1",
+        "timed out before the check could be evaluated: no confirmed status from master1",
     );
     assert_verdict(
         "steps: [{ expect: { writes: stopped, within: 1s } }]",
@@ -247,7 +247,7 @@ fn hung_requests_count_as_outage() {
         text,
         &[(5.0..8.0, ApiFrozen)],
         Failed,
-        "for 3.0 s (limit 1s); the requests hung",
+        "for 3.0 s (threshold 1s); the requests hung",
     );
     assert_eq!(
         summary.api.map(|api| (api.failed, api.longest_outage)),
@@ -274,7 +274,7 @@ fn intermittent_errors_are_not_an_outage() {
         text,
         &timeline,
         Failed,
-        "% of the requests to the API failed (limit 10 %): 13 of ",
+        "% of the requests to the API failed (threshold 10 %): 13 of ",
     );
 }
 
@@ -292,7 +292,7 @@ fn ongoing_outage_is_measured_past_last_step() {
             &text,
             &[(4.0..FOREVER, ApiDown)],
             Failed,
-            "for at least 90.0 s (limit 1m30s)",
+            "for at least 90.0 s (threshold 1m30s)",
         );
         assert_verdict(&text, &[(4.0..85.0, ApiDown)], Passed, "");
     }
@@ -310,12 +310,7 @@ fn latency_threshold_waits_for_enough_samples() {
         40
     );
     let text = "always: [{ api: { latency-p99-below: 3s } }]\nsteps: [{ kill: masters }]";
-    assert_verdict(
-        text,
-        &[],
-        Failed,
-        "of the 40 requests that it needs were answered",
-    );
+    assert_verdict(text, &[], Failed, "of the required 40 requests succeeded");
 }
 
 #[test]
@@ -605,9 +600,9 @@ fn invariant_on_chosen_applies_after_selection() {
         &text(", { kill: one-worker }, { hold: 1m }"),
         &[],
         Failed,
-        "nobody has heard from worker",
+        "no confirmed status from worker",
     );
-    assert_verdict(&text(""), &[], Error, "no machine has been chosen");
+    assert_verdict(&text(""), &[], Error, "no machine has been selected");
 }
 
 #[test]
@@ -619,7 +614,12 @@ fn violation_cancels_upgrade_but_not_command() {
         ("{ upgrade: master1 }", 10.0),
         ("{ run: { command: sleep 60, within: 2m } }", 60.0),
     ] {
-        let summary = assert_verdict(&text(step), &[(5.0..15.0, ApiDown)], Failed, "(limit 5s)");
+        let summary = assert_verdict(
+            &text(step),
+            &[(5.0..15.0, ApiDown)],
+            Failed,
+            "(threshold 5s)",
+        );
         assert_eq!(
             summary.steps[0]
                 .duration

@@ -1,4 +1,4 @@
-//! The result of an invariant. The engine measures it once, and all reports print that.
+//! Invariant results. The engine computes each result once, and every report displays that value.
 
 use std::fmt;
 use std::time::Duration;
@@ -10,27 +10,27 @@ use crate::Moment;
 use crate::named::named;
 use crate::text::{format_duration, time};
 
-/// The time that invariants and numbers cover, in seconds since the run started.
+/// The period that invariants and metrics cover, in seconds since the run started.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Window {
     /// When the first step began.
     pub from: Moment,
-    /// When the steps and the health check after them had ended.
+    /// When the steps and the final health check ended.
     pub steps_ended: Moment,
-    /// When Quorate stopped waiting for evidence.
+    /// When Quorate stopped waiting for observations.
     pub to: Moment,
 }
 
 named! {
-    /// What a run has shown about an invariant.
+    /// The outcome of evaluating an invariant over a run.
     #[derive(Default, JsonSchema)]
     pub enum InvariantOutcome {
-        /// There is evidence that it was never violated.
+        /// Observations show that the invariant was never violated.
         Held = "held",
-        /// There is evidence that it was violated.
+        /// Observations show that the invariant was violated.
         Violated = "violated",
-        /// The evidence is not enough for either.
+        /// There were not enough observations to decide.
         #[default]
         Inconclusive = "inconclusive",
     }
@@ -40,52 +40,52 @@ named! {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct InvariantResult {
-    /// Whether it has held.
+    /// Whether the invariant held.
     pub outcome: InvariantOutcome,
-    /// The number of a limit, if it could be measured.
+    /// The measured value, if the invariant has a threshold and could be measured.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub measurement: Option<Measurement>,
-    /// How it was violated, or why it was not judged.
+    /// A description of the violation, or the reason why the result is inconclusive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// When that began, in seconds since the run started, if that is known.
+    /// When the condition in `reason` began, in seconds since the run started, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Moment>,
-    /// The times that did not count.
+    /// The time that was excluded from the evaluation.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub excluded: Vec<Exclusion>,
-    /// The longest time without evidence, in seconds.
+    /// The longest gap in observations, in seconds.
     #[serde(with = "crate::seconds")]
     #[schemars(with = "f64")]
     pub unobserved: Duration,
 }
 
-/// Time that an invariant has left out.
+/// Time that was excluded from the evaluation of an invariant.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Exclusion {
-    /// The machine of the client or the containers, unless the client runs on the host.
+    /// The machine that ran the client or the containers. Null for a client on the host.
     pub machine: Option<String>,
-    /// Why it was left out.
+    /// The reason for the exclusion.
     pub why: String,
-    /// How many seconds were left out.
+    /// The excluded time, in seconds.
     #[serde(rename = "seconds", with = "crate::seconds")]
     #[schemars(with = "f64")]
     pub duration: Duration,
 }
 
-/// The one number of a limit.
+/// A measured value and the threshold that applies to it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Measurement {
-    /// What was measured, such as `longest outage`.
+    /// The name of the metric, such as `longest outage`.
     pub name: String,
-    /// The unit of `value` and `limit`.
+    /// The unit of `value` and `threshold`.
     pub unit: Unit,
-    /// The number.
+    /// The measured value.
     pub value: f64,
-    /// The number must be below this. A count must be 0, so its limit is 1.
+    /// The value must stay below this threshold. Counts must be 0, so their threshold is 1.
     pub threshold: f64,
-    /// Whether the number was still growing when the run ended.
+    /// Whether the value was still growing when the run ended, which makes it a lower bound.
     pub is_truncated: bool,
 }
 
@@ -96,28 +96,28 @@ pub struct Measurement {
 pub enum Unit {
     /// Seconds.
     Seconds,
-    /// Seconds, which reports show as milliseconds.
+    /// A latency in seconds. Reports display it in milliseconds.
     Latency,
-    /// Seconds by which a read was behind the writes.
+    /// The number of seconds by which a read lagged behind the writes.
     Staleness,
     /// Percent.
     Percent,
-    /// How often something went wrong.
+    /// A number of occurrences.
     Count,
 }
 
 impl Measurement {
-    /// Whether the number has reached its limit.
+    /// Returns true if the value reached or exceeded the threshold.
     pub fn is_violation(&self) -> bool {
-        // A limit of zero allows only zero.
+        // A threshold of zero still allows a value of zero.
         self.value >= self.threshold && self.value > 0.0
     }
 
-    /// The number with its unit, such as `at least 6.9 s`.
+    /// Formats the value with its unit, such as `at least 6.9 s`.
     pub fn amount(&self) -> String {
         let at_least = if self.is_truncated { "at least " } else { "" };
         let short = self.unit.short(self.value);
-        // A number below its limit must not look the same as the limit.
+        // Add decimal places if rounding would make a passing value look equal to the threshold.
         if !self.is_violation() && short == self.unit.short(self.threshold) {
             let unit = if self.unit == Unit::Percent { "%" } else { "s" };
             return format!("{at_least}{:.4} {unit}", self.value);
@@ -148,7 +148,7 @@ impl fmt::Display for Measurement {
                 format_duration(Duration::try_from_secs_f64(self.threshold).unwrap_or_default())
             }
         };
-        write!(f, "{} {} (limit {threshold})", self.name, self.amount())
+        write!(f, "{} {} (threshold {threshold})", self.name, self.amount())
     }
 }
 
@@ -157,11 +157,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_printed_number_never_contradicts_the_result() {
+    fn measurement_display_never_contradicts_outcome() {
         for (value, is_truncated, expected) in [
-            (6.94, false, "longest pause 6.9 s (limit 8s)"),
-            (7.9712, false, "longest pause 7.9712 s (limit 8s)"),
-            (8.01, true, "longest pause at least 8.0 s (limit 8s)"),
+            (6.94, false, "longest pause 6.9 s (threshold 8s)"),
+            (7.9712, false, "longest pause 7.9712 s (threshold 8s)"),
+            (8.01, true, "longest pause at least 8.0 s (threshold 8s)"),
         ] {
             let measurement = Measurement {
                 name: "longest pause".to_owned(),

@@ -112,7 +112,7 @@ mod tests {
         let mut xml = Vec::new();
         junit::write(&[(&Summary::of(&events), Path::new("x"))], &mut xml).unwrap();
         let log = Log { events };
-        let expected = "longest pause 6.9 s (limit 8s); left out 20.0 s on worker1 while cut off; no evidence for up to 3.0 s";
+        let expected = "longest pause 6.9 s (threshold 8s); left out 20.0 s on worker1 while cut off; no evidence for up to 3.0 s";
         for report in [
             text::report(&log, None, None).join("\n"),
             markdown::markdown(&log, None),

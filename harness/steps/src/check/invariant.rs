@@ -554,7 +554,7 @@ fn decode_threshold(
                         &node.place,
                         "`one-primary` needs at least two clients to detect a second primary",
                     )
-                    .fix("run the application's clients on several nodes, for example with `from: nodes` under `clients`");
+                    .fix("run several clients, for example with `from: nodes` under `clients`");
             }
             Invariant::OnePrimary(on)
         }
