@@ -1,4 +1,6 @@
-//! The identities of the clients that observe a cluster.
+//! Identifies the clients that send requests to a cluster during a run.
+//!
+//! An [`App`] is the key under which events, the history and baselines store a client's requests.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,70 +12,70 @@ use sha2::{Digest, Sha256};
 
 use crate::{Cluster, MachineName};
 
-/// A client. Events record this value, and `Display` gives its name in reports.
+/// The identity of a client. Events record this value, and `Display` gives its name in reports.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum App {
-    /// Sends the same request again and again.
+    /// Sends one kind of request at a fixed interval.
     Probe(Probe),
     /// Writes to the API through the load balancer.
     ApiWriter,
-    /// Asks the API from this machine, through its own balancer.
+    /// Reads from the API through the local load balancer of this worker.
     ApiFromWorker(MachineName),
-    /// Takes the same route to the API as the inner client, but keeps a connection open to this master.
+    /// Uses the route of the inner API client, but keeps a connection open to this master.
     ReusedApi(Box<App>, MachineName),
-    /// Writes to the application with this name, from a node or from this host.
+    /// Writes to the named application, from a node or (for `None`) from the host.
     Client(String, Option<MachineName>),
-    /// Reads those writes back all the time, from the same place.
+    /// Continuously reads back the writes to the named application, from a node or from the host.
     Reader(String, Option<MachineName>),
 }
 
-/// A client that sends the same request again and again.
+/// A client that sends one kind of request at a fixed interval.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Probe {
-    /// What it asks.
+    /// The destination of the requests.
     pub to: Destination,
-    /// The node whose pod sends the requests, unless this host does.
+    /// The node whose observer pod sends the requests, or `None` for the host.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<MachineName>,
-    /// Whether its requests share a connection, until that ends.
+    /// Whether requests reuse one connection until it closes.
     #[serde(rename = "reused", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_reused: bool,
-    /// Requests per second, if the scenario says so.
+    /// The number of requests per second, if the scenario overrides the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rate: Option<u32>,
-    /// The HTTP headers that it adds or replaces.
+    /// The HTTP headers to add or replace.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, Header>,
 }
 
-/// The value of an HTTP header. It may be a secret, so events and reports only get a fingerprint.
+/// An HTTP header value. It may be a secret, so events and reports contain only a fingerprint.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Header {
-    /// The value of `Host`, or a short hash of any other value.
+    /// The literal value for `Host`, and a short hash for any other header.
     fingerprint: String,
     /// The value to send. Empty if the header was read from an event log.
     #[serde(skip)]
     pub value: String,
 }
 
-/// What a [`Probe`] asks.
+/// The destination of a [`Probe`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Destination {
-    /// This URL, which must answer with a status below 400.
+    /// A URL that must respond with a status below 400.
     Http(String),
-    /// `HOST:PORT`, which must accept a connection.
+    /// A `HOST:PORT` that must accept a TCP connection.
     Tcp(String),
-    /// The DNS, which must have an address for this name.
+    /// A DNS name that must resolve to an address.
     Lookup(String),
-    /// The API: from this host through the balancer, and from a pod through the Service `kubernetes`.
+    /// The Kubernetes API. The host uses the load balancer, and pods use the `kubernetes` Service.
     Api,
 }
 
 impl Probe {
-    /// Requests from this host, each over a new connection.
+    /// Creates a probe that runs on the host and opens a new connection for each request.
     pub const fn to(destination: Destination) -> Self {
         Self {
             to: destination,
@@ -97,7 +99,7 @@ impl Probe {
             .insert(name.to_owned(), Header { fingerprint, value });
     }
 
-    /// The same client in a pod on this node.
+    /// Returns a copy of this probe that runs in a pod on `node`.
     pub fn on(&self, node: MachineName) -> App {
         App::Probe(Self {
             from: Some(node),
@@ -105,20 +107,20 @@ impl Probe {
         })
     }
 
-    /// The time between two requests. A reused connection hangs for many seconds or not at all, so
-    /// it needs fewer.
+    /// Returns the time between requests. Reused connections default to a lower rate, because they
+    /// either work or hang for many seconds.
     pub fn interval(&self) -> Duration {
-        let usual = if self.is_reused { 1 } else { 4 };
-        Duration::from_secs(1) / self.rate.unwrap_or(usual)
+        let default_rate = if self.is_reused { 1 } else { 4 };
+        Duration::from_secs(1) / self.rate.unwrap_or(default_rate)
     }
 }
 
 impl App {
-    /// The client of every run that reads from the API on this host, over new connections.
+    /// The built-in client that reads from the API on the host, with a new connection per request.
     pub const API: Self = Self::Probe(Probe::to(Destination::Api));
 
-    /// The long-lived API clients of every run: one per master, from this host or, if each worker
-    /// has its own load balancer, from each worker.
+    /// Returns the built-in API clients with long-lived connections, one per master. They run on
+    /// the host or, if workers have local load balancers, on every worker.
     pub fn reused_api_clients(cluster: &Cluster) -> Vec<Self> {
         let routes = if cluster.has_local_balancers() {
             let workers = cluster.balancers();
@@ -130,7 +132,7 @@ impl App {
         Self::reused_to_each(&routes, &masters)
     }
 
-    /// A [`Self::ReusedApi`] for each combination of an API client and a master.
+    /// Returns a [`Self::ReusedApi`] client for each combination of route and master.
     pub fn reused_to_each(routes: &[Self], masters: &[MachineName]) -> Vec<Self> {
         let mut clients = Vec::new();
         for route in routes {
@@ -140,8 +142,10 @@ impl App {
         clients
     }
 
-    /// The name under which baselines store the client's metrics, such as `api@worker1+reused`.
-    /// The reused connections of one route share it. Changing it invalidates saved baselines.
+    /// Returns the key under which baselines store this client's metrics, such as
+    /// `api@worker1+reused`. All reused connections of one route share a key.
+    ///
+    /// Changing this format invalidates saved baselines.
     pub fn metric_id(&self) -> String {
         let mut id = match self {
             Self::ReusedApi(route, _) => route.metric_id(),
@@ -168,7 +172,7 @@ impl App {
         id
     }
 
-    /// The request that this client repeats. `None` for writers, and for the readers of applications.
+    /// Returns the request that this client repeats, or `None` for writers and application readers.
     pub fn probe(&self) -> Option<Probe> {
         match self {
             Self::Probe(probe) => Some(probe.clone()),
@@ -181,12 +185,12 @@ impl App {
         }
     }
 
-    /// Whether it needs Quorate's pod on its node.
+    /// Returns true if the client needs Quorate's observer pod on its node.
     pub fn is_in_pod(&self) -> bool {
         self.probe().is_some_and(|probe| probe.from.is_some())
     }
 
-    /// The host in its address.
+    /// Returns the host part of the client's [`address`](Self::address).
     pub fn host(&self) -> String {
         self.address()
             .parse::<Uri>()
@@ -195,12 +199,12 @@ impl App {
             .unwrap_or_default()
     }
 
-    /// The port in its address, if that names one.
+    /// Returns the port in the client's [`address`](Self::address), if one is specified.
     pub fn port(&self) -> Option<u16> {
         self.address().parse::<Uri>().ok()?.port_u16()
     }
 
-    /// Whether it uses the Kubernetes API.
+    /// Returns true if the client uses the Kubernetes API.
     pub fn is_api(&self) -> bool {
         *self == Self::ApiWriter
             || self
@@ -208,7 +212,7 @@ impl App {
                 .is_some_and(|probe| probe.to == Destination::Api)
     }
 
-    /// The machine that sends the requests, unless that is the host of Quorate.
+    /// Returns the machine that sends the requests, or `None` for the host.
     pub fn machine(&self) -> Option<&MachineName> {
         match self {
             Self::ApiWriter => None,
@@ -220,12 +224,12 @@ impl App {
         }
     }
 
-    /// Whether its requests share a connection.
+    /// Returns true if the client's requests share a connection.
     pub fn is_reused(&self) -> bool {
         self.probe().is_some_and(|probe| probe.is_reused)
     }
 
-    /// The URL, `HOST:PORT` or name. Empty for the API, and for clients that write.
+    /// Returns the URL, `HOST:PORT` or DNS name. Empty for API clients, writers and readers.
     pub fn address(&self) -> &str {
         let Self::Probe(probe) = self else { return "" };
         match &probe.to {
@@ -241,7 +245,9 @@ impl fmt::Display for App {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Probe(probe) => probe.fmt(f),
-            Self::ApiFromWorker(machine) => write!(f, "the API through the balancer on {machine}"),
+            Self::ApiFromWorker(machine) => {
+                write!(f, "the API through the load balancer on {machine}")
+            }
             Self::ReusedApi(route, master) => {
                 write!(f, "{route} over a reused connection to {master}")
             }
@@ -265,7 +271,7 @@ impl fmt::Display for Probe {
             write!(f, " ({name} {})", header.fingerprint)?;
         }
         if let Some(rate) = self.rate {
-            write!(f, " ({rate} a second)")?;
+            write!(f, " ({rate} per second)")?;
         }
         if self.is_reused {
             f.write_str(" over a reused connection")?;
@@ -282,7 +288,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn header_values_distinguish_clients_without_being_revealed() {
+    fn set_header_distinguishes_clients_without_revealing_values() {
         let [first, second] = ["swordfish", "marlin"].map(|value| {
             let mut probe = Probe::to(Destination::Http("http://master1/".to_owned()));
             probe.set_header("X-Key", value);
@@ -299,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn reused_connections_of_one_route_share_a_metric_id() {
+    fn metric_id_is_shared_by_reused_connections_of_a_route() {
         let name = |name: &str| MachineName(name.to_owned());
         let routes = [App::API, Probe::to(Destination::Api).on(name("worker1"))];
         let clients = App::reused_to_each(&routes, &[name("master1"), name("master2")]);

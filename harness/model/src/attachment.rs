@@ -1,4 +1,4 @@
-//! How to reach a cluster that somebody else built.
+//! Connection details for an existing cluster, as read from its cluster file.
 
 use std::path::PathBuf;
 
@@ -6,52 +6,53 @@ use indexmap::IndexMap;
 
 use crate::MachineName;
 
-/// How to reach a cluster that somebody else built, and what may be done to it.
+/// The connection details and permissions for an existing cluster.
 #[derive(Debug, Clone)]
 pub struct Attachment {
-    /// The cluster file.
+    /// The path of the cluster file.
     pub file: PathBuf,
-    /// Its text.
+    /// The contents of the cluster file.
     pub text: String,
     /// Whether Quorate may inject faults.
     pub allow_disruption: bool,
-    /// The address that clients use for the API, such as `https://10.0.0.10:6443`. Without one, they use any API server.
+    /// The API URL that clients use, such as `https://10.0.0.10:6443`. If `None`, clients use any
+    /// API server.
     pub api: Option<String>,
-    /// An administrator's kubeconfig. By default, Quorate reads the one on the first master.
+    /// The path of an admin kubeconfig. If `None`, Quorate reads the one on the first master.
     pub kubeconfig: Option<PathBuf>,
-    /// The directory with the user's Vagrantfile.
+    /// The directory that contains the user's Vagrantfile.
     pub vagrant: PathBuf,
-    /// How to log in to each machine, and how to switch it.
+    /// The login and power control of each machine.
     pub handles: IndexMap<MachineName, MachineAccess>,
 }
 
-/// How to log in to a machine, and how to switch it.
+/// The login and power control of one machine in an existing cluster.
 #[derive(Debug, Clone)]
 pub struct MachineAccess {
     /// How to log in to the machine.
     pub login: Login,
-    /// The user's own commands. Without them, Quorate can only switch the machines of Vagrant.
+    /// Custom power commands. Without them, Quorate can control only Vagrant machines.
     pub power: Option<PowerCommands>,
 }
 
 /// How to log in to a machine.
 #[derive(Debug, Clone)]
 pub enum Login {
-    /// As `vagrant ssh` does, by Vagrant's name of the machine.
+    /// Like `vagrant ssh`, using this Vagrant machine name.
     Vagrant(String),
-    /// With `ssh` and this destination, such as `root@10.0.0.11`.
+    /// With `ssh`, using this destination, such as `root@10.0.0.11`.
     Ssh(String),
 }
 
-/// The commands that switch a machine on this host's shell.
+/// User-supplied shell commands that control a machine's power. They run on the host.
 #[derive(Debug, Clone)]
 pub struct PowerCommands {
-    /// Where they run: the directory of the cluster file.
+    /// The working directory, which is the directory of the cluster file.
     pub directory: PathBuf,
-    /// Cuts its power.
+    /// Cuts the power.
     pub off: String,
-    /// Switches it on.
+    /// Powers the machine on.
     pub on: String,
-    /// Prints its state.
+    /// Prints the power state.
     pub state: String,
 }

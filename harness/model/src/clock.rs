@@ -1,4 +1,4 @@
-//! The times of a run. A point in time is a [`Moment`], and a length of time is a [`Duration`].
+//! The run clock. A point in time is a [`Moment`], and a length of time is a [`Duration`].
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -10,9 +10,9 @@ use jiff::SignedDuration;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
-/// A point in time of a run. In JSON, it is the number of seconds since the run started.
+/// A point in time during a run, serialized as the number of seconds since the run started.
 ///
-/// Use a [`crate::history::StepClock`] to show it to people.
+/// Use [`crate::history::StepClock`] to display a moment.
 #[derive(Clone, Copy, Default, PartialEq, PartialOrd, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Moment(f64);
@@ -20,59 +20,58 @@ pub struct Moment(f64);
 impl Moment {
     /// Earlier than all other moments.
     pub const DISTANT_PAST: Self = Self(f64::NEG_INFINITY);
-    /// When the run started. This is the default.
+    /// The start of the run, and the default value.
     pub const START: Self = Self(0.0);
     /// Later than all other moments.
     pub const NEVER: Self = Self(f64::INFINITY);
 
-    /// The moment this many seconds after the run started.
+    /// Creates a moment from the number of seconds since the run started.
     pub const fn from_secs(seconds: f64) -> Self {
         Self(seconds)
     }
 
-    /// The seconds since the run started. Before that, they are negative.
+    /// Returns the number of seconds since the run started, which is negative for earlier moments.
     pub const fn since_start(self) -> f64 {
         self.0
     }
 
-    /// The earlier of the two.
+    /// Returns the earlier of two moments.
     pub fn min(self, other: Self) -> Self {
         Self(self.0.min(other.0))
     }
 
-    /// The later of the two.
+    /// Returns the later of two moments.
     pub fn max(self, other: Self) -> Self {
         Self(self.0.max(other.0))
     }
 
-    /// The nearest moment between two others. Panics if they are out of order.
+    /// Restricts this moment to a range. Panics if `earliest` is after `latest`.
     pub fn clamp(self, earliest: Self, latest: Self) -> Self {
         Self(self.0.clamp(earliest.0, latest.0))
     }
 
-    /// The order for sorting, earliest first.
+    /// Compares two moments for sorting, earliest first.
     pub fn total_cmp(&self, other: &Self) -> Ordering {
         self.0.total_cmp(&other.0)
     }
 
-    /// The latest moment that is earlier than this one.
+    /// Returns the latest representable moment before this one.
     pub fn just_before(self) -> Self {
         Self(self.0.next_down())
     }
 
-    /// Rounds it to the precision of events.
+    /// Rounds to the precision of the event log, 0.1 ms.
     pub fn rounded(self) -> Self {
         Self(rounded(self.0))
     }
 
-    /// Its position on an axis that starts at `zero`, in seconds. It is negative before that.
+    /// Returns the signed number of seconds from `zero` to this moment.
     pub fn offset_from(self, zero: Self) -> f64 {
         rounded(self.0 - zero.0)
     }
 }
 
-/// The time from an earlier moment to this one, with the precision of events. As with
-/// [`std::time::Instant`], it is zero if the other one is later.
+/// Returns the elapsed time, rounded to 0.1 ms. Like [`std::time::Instant`], saturates at zero.
 impl Sub for Moment {
     type Output = Duration;
 
@@ -97,7 +96,7 @@ impl Sub<Duration> for Moment {
     }
 }
 
-/// For an age that another clock has measured, which may be negative.
+/// Subtracts an age that was measured on another clock, and may therefore be negative.
 impl Sub<SignedDuration> for Moment {
     type Output = Self;
 
@@ -106,14 +105,14 @@ impl Sub<SignedDuration> for Moment {
     }
 }
 
-/// A plain number, as in the event log.
+/// Formats as a plain number, as in the event log.
 impl fmt::Debug for Moment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(&self.0, f)
     }
 }
 
-/// A plain number. A derived schema would publish the comment of this type.
+/// Uses the schema of `f64`. A derived schema would publish this type's doc comment.
 impl JsonSchema for Moment {
     fn inline_schema() -> bool {
         true
@@ -128,33 +127,33 @@ impl JsonSchema for Moment {
     }
 }
 
-/// Rounds seconds to the precision of events, a tenth of a millisecond.
+/// Rounds seconds to the precision of the event log, 0.1 ms.
 fn rounded(seconds: f64) -> f64 {
     (seconds * 1e4).round() / 1e4
 }
 
-/// A latency as events have it: in milliseconds, with one decimal.
+/// Converts a latency to the form stored in events: milliseconds, with one decimal place.
 pub fn milliseconds(latency: Duration) -> f64 {
     (latency.as_secs_f64() * 1e4).round() / 10.0
 }
 
-/// Durations as files and statistics have them: a number of seconds. Also for `#[serde(with = "…")]`.
+/// Converts durations to and from a number of seconds. Usable with `#[serde(with = "…")]`.
 pub mod seconds {
     use std::time::Duration;
 
     use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-    /// The seconds of a duration, with the precision of events.
+    /// Returns `duration` in seconds, rounded to 0.1 ms.
     pub fn of(duration: Duration) -> f64 {
         super::rounded(duration.as_secs_f64())
     }
 
-    /// Writes the number.
+    /// Serializes a duration as a number of seconds.
     pub fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_f64(of(*duration))
     }
 
-    /// Reads the number. Fails if it is negative, or too large for a duration.
+    /// Deserializes a number of seconds. Fails if it is negative or overflows a `Duration`.
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
         parse(f64::deserialize(deserializer)?)
     }
@@ -163,11 +162,11 @@ pub mod seconds {
         Duration::try_from_secs_f64(super::rounded(seconds)).map_err(E::custom)
     }
 
-    /// The same for a duration that may be absent.
+    /// The equivalent for `Option<Duration>`.
     pub mod optional {
         use super::*;
 
-        /// Writes the number, or `null`.
+        /// Serializes a number of seconds, or `null`.
         pub fn serialize<S: Serializer>(
             duration: &Option<Duration>,
             serializer: S,
@@ -175,7 +174,7 @@ pub mod seconds {
             duration.map(of).serialize(serializer)
         }
 
-        /// Reads the number, or `null`.
+        /// Deserializes a number of seconds, or `null`.
         pub fn deserialize<'de, D: Deserializer<'de>>(
             deserializer: D,
         ) -> Result<Option<Duration>, D::Error> {
@@ -190,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_time_between_moments_is_exact_and_never_negative() {
+    fn moment_subtraction_is_exact_and_saturates() {
         let [early, late] = [4.9, 5.0].map(Moment::from_secs);
         assert_eq!(late - early, Duration::from_millis(100));
         assert_eq!(early - late, Duration::ZERO);

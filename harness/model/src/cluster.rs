@@ -1,4 +1,7 @@
-//! [`Cluster`], the value that the builder or a cluster file hands to the tester.
+//! [`Cluster`], the description of the cluster under test.
+//!
+//! This type is the boundary between the two halves of Quorate: the *builder*, which creates
+//! clusters, and the *tester*, which runs scenarios against them.
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -12,73 +15,75 @@ use ipnet::Ipv4Net;
 use crate::named::named;
 use crate::{Attachment, Layout, Machine, MachineName, NetworkPlugin, Role, Roles, Workload};
 
-/// The network of a topology that names none. If it is in use, the machines move to another one.
+/// The default private network. If it is already in use, the machines move to another one.
 pub const DEFAULT_NETWORK: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(172, 27, 11, 0), 24);
 
-/// The usual port of API servers.
+/// The default port of the API servers.
 pub const API_PORT: u16 = 6443;
 
-/// The size in bytes of the separate file system for etcd's data, which machines get if a step
-/// fills it. It has room for a database and several write-ahead logs of 64 MB.
+/// The size in bytes of the separate file system that etcd gets if a step fills its disk. This fits
+/// a database and several 64 MB write-ahead logs.
 pub const ETCD_DISK: u64 = 512 << 20;
 
-/// How often a kubelet renews its node Lease by default.
+/// The default interval at which a kubelet renews its node Lease.
 pub const DEFAULT_LEASE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Everything that the tester knows about the cluster under test.
 ///
-/// The builder plans one from a topology before any machine exists, and a cluster file describes an
-/// existing one. The library's `quorate::Cluster` is a different type: a test's handle to a run.
+/// The builder plans a `Cluster` from a topology before any machine exists. For an existing
+/// cluster, the value is read from a cluster file, and facts that the file omits are `None`.
+///
+/// Not to be confused with the library's `quorate::Cluster`, which is a test's handle to a run.
 #[derive(Debug, Clone)]
 pub struct Cluster {
-    /// Its name in reports.
+    /// The name shown in reports.
     pub name: String,
     /// The private network that all machines share.
     pub network: Ipv4Net,
-    /// Whether the machines may still move to another network, because nothing depends on their
-    /// addresses yet.
+    /// Whether the machines can still move to another network, because nothing uses their
+    /// addresses.
     pub any_network: bool,
-    /// The machines in the order of the file, with at least one master.
+    /// The machines, in file order. At least one is a master.
     pub machines: IndexMap<MachineName, Machine>,
-    /// Where Kubernetes keeps its services and files.
+    /// The locations of the Kubernetes services and files.
     pub layout: &'static Layout,
     /// The port of the API servers.
     pub api_port: u16,
-    /// The address of the API, if it moves between machines.
+    /// The virtual IP of the API, if the API address moves between machines.
     pub virtual_ip: Option<Ipv4Addr>,
-    /// What runs in front of the API servers, if known.
+    /// The kind of load balancer in front of the API servers, if known.
     pub balancer: Option<BalancerKind>,
-    /// What connects the pods, if known.
+    /// The pod network plugin, if known.
     pub network_plugin: Option<NetworkPlugin>,
-    /// The network of the pods, if known.
+    /// The pod CIDR, if known.
     pub pod_subnet: Option<Ipv4Net>,
-    /// How often each kubelet renews its node Lease.
+    /// The interval at which each kubelet renews its node Lease.
     pub lease_period: Duration,
-    /// How long kubelet delays the shutdown of its machine to stop the pods, if it is known to.
+    /// The kubelet's graceful node shutdown period, if known to be configured.
     pub shutdown_grace: Option<Duration>,
     /// The workload that all scenarios on this cluster share. Empty for an existing cluster.
     pub workload: Workload,
-    /// Whether the cluster exists only for testing, so that Quorate may change and read anything
-    /// in it. Only the builder sets this.
+    /// Whether the cluster exists only for testing, in which case Quorate may read and modify
+    /// anything in it. Only the builder sets this.
     pub disposable: bool,
-    /// How the runner gets the cluster.
+    /// Whether the runner must build the cluster or attach to it.
     pub origin: Origin,
 }
 
-/// How the runner gets a cluster.
+/// The source of a cluster.
 #[derive(Debug, Clone)]
 pub enum Origin {
-    /// The builder creates it.
+    /// The builder creates the cluster from this recipe.
     Built(Arc<dyn OpaqueRecipe>),
-    /// It already exists.
+    /// The cluster already exists.
     Existing(Attachment),
 }
 
-/// The builder's instructions for creating a cluster. Only the builder knows the concrete type, so
-/// the tester cannot depend on them.
+/// The builder's instructions for creating a cluster. Only the builder knows the concrete type,
+/// which keeps the tester independent of it.
 pub trait OpaqueRecipe: Any + Debug + Send + Sync {}
 
-/// What runs in front of the API servers.
+/// The kind of load balancer in front of the API servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BalancerKind {
     /// HAProxy or nginx, shared by all nodes.
@@ -92,8 +97,8 @@ pub enum BalancerKind {
 }
 
 impl Cluster {
-    /// Creates a cluster that is not disposable, has kubeadm's layout and defaults, and is otherwise
-    /// unknown.
+    /// Creates a non-disposable cluster with kubeadm's layout and defaults. Optional facts are
+    /// `None`.
     pub fn new(
         name: String,
         network: Ipv4Net,
@@ -119,7 +124,8 @@ impl Cluster {
         }
     }
 
-    /// Moves all machines to another network of the same size, where they stay.
+    /// Moves all machines and the virtual IP to another network of the same size, and pins them
+    /// there.
     pub fn move_to(&mut self, network: Ipv4Net) {
         self.network = network;
         self.any_network = false;
@@ -129,85 +135,90 @@ impl Cluster {
         }
     }
 
-    /// The memory of all machines together, in bytes.
+    /// Returns the total memory of all machines, in bytes.
     pub fn memory(&self) -> u64 {
         self.machines.values().map(|machine| machine.memory).sum()
     }
 
-    /// The machines of a role, in the order of the file.
+    /// Returns the machines with `role`, in file order.
     pub fn of_role(&self, role: Role) -> impl Iterator<Item = &Machine> {
         self.machines
             .values()
             .filter(move |machine| machine.role == role)
     }
 
-    /// The masters, in the order of the file. The first initializes the cluster.
+    /// Returns the masters, in file order. The first master initializes the cluster.
     pub fn masters(&self) -> impl Iterator<Item = &Machine> {
         self.of_role(Role::Master)
     }
 
-    /// The machines with an etcd member, in the order of the file.
+    /// Returns the machines that run an etcd member, in file order.
     pub fn members(&self) -> impl Iterator<Item = &Machine> {
         self.of_role(self.roles().etcd)
     }
 
-    /// Which machines run etcd and the balancers.
+    /// Returns the roles of the machines that run etcd and the load balancers.
     pub fn roles(&self) -> Roles {
         let exists = |role| self.of_role(role).next().is_some();
         Roles::new(exists, self.has_local_balancers())
     }
 
-    /// Whether every node reaches the API at localhost: workers through their own balancers.
+    /// Returns true if every node reaches the API at localhost, workers through a local load
+    /// balancer.
     pub fn has_local_balancers(&self) -> bool {
         self.balancer == Some(BalancerKind::ProxyOnWorkers)
     }
 
-    /// Whether etcd has its own machines.
+    /// Returns true if etcd runs on dedicated machines.
     pub fn external_etcd(&self) -> bool {
         self.of_role(Role::Etcd).next().is_some()
     }
 
-    /// The nodes of the cluster, in the order of the file.
+    /// Returns the masters and workers, in file order.
     pub fn nodes(&self) -> impl Iterator<Item = &Machine> {
         self.machines
             .values()
             .filter(|machine| matches!(machine.role, Role::Master | Role::Worker))
     }
 
-    /// The machines that can have the virtual address. If the kind of load balancer is unknown,
-    /// masters may have it although there are balancers.
+    /// Returns the machines that can hold the virtual IP. If the kind of load balancer is unknown,
+    /// this includes the masters even when there are dedicated load balancer machines.
     pub fn address_candidates(&self) -> impl Iterator<Item = &Machine> {
-        let can_have =
+        let can_hold =
             |role| role == self.roles().balancer || role == Role::Master && self.balancer.is_none();
         self.machines
             .values()
-            .filter(move |machine| can_have(machine.role))
+            .filter(move |machine| can_hold(machine.role))
     }
 
-    /// The machines that run the pods of a DaemonSet.
+    /// Returns the machines that run a pod of a DaemonSet with the given placement.
     pub fn placed(&self, pods: Placement) -> impl Iterator<Item = &Machine> {
         self.nodes()
             .filter(move |machine| pods == Placement::OnePerNode || machine.role == Role::Master)
     }
 
-    /// The address of this host on the private network. With every provider, it is the first one.
+    /// Returns the host's address on the private network. Every provider uses the first address.
     pub fn host_address(&self) -> Ipv4Addr {
         self.network.hosts().next().unwrap_or(self.network.addr())
     }
 
-    /// The machine that the host in the address of an application stands for. `one-master` is the first master.
+    /// Resolves the host name in an application address to a machine. `one-master` is the first
+    /// master.
     pub fn machine_at(&self, host: &str) -> Option<&Machine> {
-        let named = self.machines.values().find(|it| it.name.as_str() == host);
+        let named = self
+            .machines
+            .values()
+            .find(|machine| machine.name.as_str() == host);
         named.or_else(|| self.masters().next().filter(|_| host == "one-master"))
     }
 
-    /// The machines in front of the API servers, which share the virtual address if there is one.
-    /// They may be the masters or the workers.
+    /// Returns the machines that run a load balancer and share the virtual IP, if any. Depending on
+    /// the topology, these are dedicated machines, masters or workers.
     pub fn balancers(&self) -> impl Iterator<Item = &Machine> {
         self.of_role(self.roles().balancer)
     }
 
-    /// The master whose own address clients use for the API, instead of a balancer's.
+    /// Returns the master that clients connect to directly, if the API URL bypasses load balancing.
     pub fn sole_api(&self) -> Option<&Machine> {
         let api = self.attachment()?.api.as_ref()?;
         self.masters().find(|master| {
@@ -216,7 +227,7 @@ impl Cluster {
         })
     }
 
-    /// How to reach the cluster, if somebody else built it.
+    /// Returns the connection details if this is an existing cluster.
     pub fn attachment(&self) -> Option<&Attachment> {
         if let Origin::Existing(attachment) = &self.origin {
             Some(attachment)
@@ -226,17 +237,17 @@ impl Cluster {
     }
 }
 
-/// Moves an address to another network of the same size.
+/// Replaces the network part of `ip` with that of `net`, keeping the host part.
 pub fn relocate(ip: Ipv4Addr, net: Ipv4Net) -> Ipv4Addr {
     Ipv4Addr::from_bits((ip.to_bits() & net.hostmask().to_bits()) | net.network().to_bits())
 }
 
 named! {
-    /// The machines that run the pods of a DaemonSet.
+    /// The set of machines on which a DaemonSet runs.
     pub enum Placement {
-        /// One on every master.
+        /// One pod on every master.
         OnePerMaster = "one-per-master",
-        /// One on every node.
+        /// One pod on every node.
         OnePerNode = "one-per-node",
     }
 }
@@ -246,7 +257,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn relocation_keeps_the_host_part() {
+    fn relocate_keeps_host_part() {
         for (ip, net, moved) in [
             ("172.27.11.10", "10.0.5.0/24", "10.0.5.10"),
             ("172.27.11.200", "10.1.0.0/16", "10.1.11.200"),

@@ -1,25 +1,25 @@
-//! The result of comparing runs with a baseline, as the event log stores it.
+//! The result of comparing runs with a baseline, as stored in the event log.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::named::named;
 
-/// New runs of a scenario compared with earlier ones.
+/// A comparison of new runs of a scenario with baseline runs.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Comparison {
-    /// Name of the scenario.
+    /// The name of the scenario.
     pub scenario: String,
-    /// The earlier runs.
+    /// The baseline runs.
     pub before: Side,
     /// The new runs.
     pub after: Side,
-    /// The settings that differ between them, sorted by name.
+    /// The settings that differ between the two sides, sorted by name.
     pub differences: Vec<Difference>,
-    /// Highest accepted probability of a false alarm, for all metrics together.
+    /// The significance level: the accepted probability of a false alarm across all metrics.
     pub alpha: f64,
-    /// How many new runs are needed to tell a change from chance. Only set if there are fewer.
+    /// The number of new runs required for statistical significance. Set only if there are too few.
     pub needed: Option<usize>,
     /// The result for each metric.
     pub findings: Vec<MetricResult>,
@@ -29,9 +29,9 @@ pub struct Comparison {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Side {
-    /// The baseline file that the runs come from, if any.
+    /// The baseline file that the runs were read from, if any.
     pub file: Option<String>,
-    /// The ids of the runs.
+    /// The run IDs.
     pub runs: Vec<String>,
 }
 
@@ -39,11 +39,11 @@ pub struct Side {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Difference {
-    /// Name of the setting.
+    /// The name of the setting.
     pub setting: String,
-    /// Its earlier value, if known.
+    /// The value in the baseline runs, if known.
     pub before: Option<String>,
-    /// Its new value, if known.
+    /// The value in the new runs, if known.
     pub after: Option<String>,
 }
 
@@ -52,36 +52,36 @@ pub struct Difference {
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "Finding")]
 pub struct MetricResult {
-    /// Id of the metric.
+    /// The metric ID.
     pub metric: String,
-    /// Unit of all values except `p`.
+    /// The unit of all values except `p`.
     pub unit: Unit,
-    /// The earlier values.
+    /// The distribution in the baseline runs.
     pub before: Option<Spread>,
-    /// The new values.
+    /// The distribution in the new runs.
     pub after: Option<Spread>,
-    /// How much the metric changed: the Hodges-Lehmann estimate.
+    /// The change in the metric (Hodges-Lehmann estimate).
     pub change: Option<f64>,
-    /// How much worse it may get.
+    /// The largest deterioration that is tolerated.
     pub allowed: f64,
-    /// Probability that chance alone makes any metric differ this much.
+    /// The p-value: the probability that chance alone makes any metric differ this much.
     pub p: Option<f64>,
-    /// The conclusion.
+    /// The conclusion for this metric.
     pub conclusion: Conclusion,
 }
 
 impl MetricResult {
-    /// The name of a metric such as `step-3.fault-to-not-ready`, without its step.
+    /// Strips the step from a metric ID such as `step-3.fault-to-not-ready`.
     fn without_step(&self) -> Option<&str> {
         Some(self.metric.strip_prefix("step-")?.split_once('.')?.1)
     }
 }
 
-/// The distribution of some values.
+/// Summary statistics for a set of values.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Spread {
-    /// Number of values.
+    /// The number of values.
     pub count: usize,
     /// The lowest value.
     pub min: f64,
@@ -107,7 +107,7 @@ named! {
 }
 
 impl Spread {
-    /// The distribution of some values. None if there are none.
+    /// Summarizes `values`. Returns `None` if there are no values.
     pub fn of(mut values: Vec<f64>) -> Option<Self> {
         values.sort_by(f64::total_cmp);
         let count = values.len();
@@ -122,50 +122,57 @@ impl Spread {
     }
 }
 
-/// What a comparison concludes about a metric.
+/// The conclusion of a comparison for one metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "Evaluation")]
 pub enum Conclusion {
-    /// Worse by more than is allowed, and not by chance.
+    /// Significantly worse, and beyond the tolerance.
     Regressed,
-    /// Worse, not by chance, but within the limit.
+    /// Significantly worse, but within the tolerance.
     Tolerated,
-    /// Better, and not by chance.
+    /// Significantly better.
     Improved,
-    /// Worse by more than is allowed, but perhaps by chance.
+    /// Worse beyond the tolerance, but not statistically significant.
     Unclear,
-    /// Any difference may be chance.
+    /// No significant difference.
     Same,
     /// One side has no values.
     Absent,
 }
 
 impl Comparison {
-    /// Why the baseline says nothing about these runs, with a fix.
+    /// Returns an error message with a fix if the baseline is not comparable with the new runs.
     pub fn mismatch(&self) -> Option<&'static str> {
-        if self.findings.iter().all(|it| it.change.is_none()) {
-            return Some("the baseline has none of the metrics of these runs: save it again");
+        if self.findings.iter().all(|result| result.change.is_none()) {
+            return Some(
+                "the baseline has no metrics in common with these runs: save a new baseline",
+            );
         }
         let is_in_all = |values: Option<Spread>, side: &Side| {
-            values.is_some_and(|it| it.count == side.runs.len())
+            values.is_some_and(|spread| spread.count == side.runs.len())
         };
         let mut old = self
             .findings
             .iter()
-            .filter(|it| it.after.is_none() && is_in_all(it.before, &self.before));
+            .filter(|result| result.after.is_none() && is_in_all(result.before, &self.before));
         let new = self
             .findings
             .iter()
-            .filter(|it| it.before.is_none() && is_in_all(it.after, &self.after));
+            .filter(|result| result.before.is_none() && is_in_all(result.after, &self.after));
         let new = Vec::from_iter(new.filter_map(MetricResult::without_step));
-        let has_moved = old.any(|it| it.without_step().is_some_and(|name| new.contains(&name)));
-        // In a few runs, chance decides which step hits a leader.
-        (has_moved && self.needed.is_none())
-            .then_some("the steps of the scenario have changed since the baseline: save it again")
+        let has_moved = old.any(|result| {
+            result
+                .without_step()
+                .is_some_and(|name| new.contains(&name))
+        });
+        // With only a few runs, chance can decide which step hits a leader.
+        (has_moved && self.needed.is_none()).then_some(
+            "the scenario's steps changed after the baseline was saved: save a new baseline",
+        )
     }
 
-    /// Whether any metric regressed.
+    /// Returns true if any metric regressed.
     pub fn regressed(&self) -> bool {
         self.findings
             .iter()
@@ -204,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_median_of_an_even_number_of_values() {
+    fn spread_averages_middle_values_for_even_count() {
         let spread = Spread::of(vec![3.0, 1.0, 2.0, 10.0]).unwrap();
         assert!((spread.median - 2.5).abs() < 1e-9 && spread.count == 4);
         assert!((spread.min - 1.0).abs() < 1e-9 && (spread.max - 10.0).abs() < 1e-9);

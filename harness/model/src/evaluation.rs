@@ -1,50 +1,53 @@
-//! The three answers to a check: it is true, it is false, or nobody could look. The third is never
-//! evidence for one of the others.
+//! The three-valued result of a check: true, false or unknown.
+//!
+//! A check is unknown when Quorate lacks the observations to decide it, for example while the API
+//! is down. An unknown result never counts as evidence that the check is true or false.
 
 use crate::{Mismatch, Moment, Symptom};
 
 use serde::{Deserialize, Serialize};
 
-/// The answer to a check.
+/// The result of evaluating a check.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "result", content = "reason", rename_all = "kebab-case")]
 pub enum Evaluation {
-    /// Quorate has seen that it is true.
+    /// Observations show that the check holds.
     True,
-    /// Quorate has seen that it is false, for this reason.
+    /// Observations show that the check does not hold.
     False(Mismatch),
-    /// Nobody could look.
+    /// There are not enough observations to decide.
     Unknown(Unknown),
 }
 
-/// Why nobody could look.
+/// The reason why a check could not be decided.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Unknown {
-    /// What keeps Quorate from looking.
+    /// The category of the reason, which determines the verdict.
     pub obstacle: Obstacle,
-    /// The details, for the user.
+    /// A human-readable explanation.
     pub reason: String,
-    /// When the last evidence arrived, if that is known.
+    /// The time of the last conclusive observation, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Moment>,
 }
 
-/// What keeps Quorate from looking. It decides the verdict if the doubt lasts. Of several
-/// obstacles, the last in this list counts.
+/// The cause of an unknown result, which determines the verdict if the result stays unknown.
+///
+/// Variants are in increasing order of precedence: [`Unknown::and`] keeps the greatest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Obstacle {
-    /// The evidence has not arrived yet. The run is broken.
+    /// The required observations have not arrived yet. Leads to the verdict `error`.
     TooEarly,
-    /// The cluster does not show its state, for example because its API is down. The run has
-    /// failed.
+    /// The cluster is not reporting its state, for example because the API is down. Leads to
+    /// `failed`.
     Cluster,
-    /// Quorate or its host has a problem. The run is broken.
+    /// Quorate or the host has a problem. Leads to `error`.
     Quorate,
 }
 
 impl Unknown {
-    /// A doubt without a time of the last evidence.
+    /// Creates an unknown result with no time of last observation.
     pub fn new(obstacle: Obstacle, reason: impl Into<String>) -> Self {
         Self {
             obstacle,
@@ -53,7 +56,7 @@ impl Unknown {
         }
     }
 
-    /// The same doubt, if the last evidence arrived at this time.
+    /// Sets the time of the last conclusive observation.
     pub fn since(self, at: Moment) -> Self {
         Self {
             since: Some(at),
@@ -61,7 +64,7 @@ impl Unknown {
         }
     }
 
-    /// Both doubts as one.
+    /// Merges two unknown results, keeping both reasons, the greater obstacle and the earlier time.
     pub fn and(
         self,
         Self {
@@ -85,17 +88,17 @@ impl From<Unknown> for Evaluation {
 }
 
 impl Evaluation {
-    /// Nobody could look.
+    /// Creates an unknown result.
     pub fn unknown(obstacle: Obstacle, reason: impl Into<String>) -> Self {
         Unknown::new(obstacle, reason).into()
     }
 
-    /// False for this reason.
+    /// Creates a false result with an empty symptom.
     pub fn fails(reason: impl Into<String>) -> Self {
         Self::False(Mismatch::new(reason))
     }
 
-    /// Adds to the symptom, if it is false.
+    /// Extends the symptom of a false result. Other results are returned unchanged.
     #[must_use]
     pub fn with(self, symptom: impl Into<Symptom>) -> Self {
         match self {
@@ -104,7 +107,7 @@ impl Evaluation {
         }
     }
 
-    /// Why it is false or unknown. `None` if it is true.
+    /// Returns the reason for a false or unknown result.
     pub fn reason(&self) -> Option<&str> {
         match self {
             Self::True => None,
@@ -114,12 +117,13 @@ impl Evaluation {
         }
     }
 
-    /// False if there is a problem, and true otherwise. Only for things that Quorate has seen.
+    /// Returns false if there is a `problem`, and true otherwise. Use this only with conclusive
+    /// observations, because it never returns unknown.
     pub fn unless(problem: Option<String>) -> Self {
         problem.map_or(Self::True, Self::fails)
     }
 
-    /// False if any part is false. Otherwise unknown if any part is unknown.
+    /// Three-valued AND: false if any part is false, else unknown if any is unknown, else true.
     pub fn all(parts: impl IntoIterator<Item = Self>) -> Self {
         parts
             .into_iter()
@@ -134,7 +138,7 @@ impl Evaluation {
             })
     }
 
-    /// The opposite, which is false for this reason. The opposite of unknown is unknown.
+    /// Three-valued NOT: true becomes false with `reason`, false becomes true, and unknown stays.
     pub fn negated(self, reason: impl FnOnce() -> String) -> Self {
         match self {
             Self::True => Self::fails(reason()),
@@ -149,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_false_part_decides_and_otherwise_an_unknown_one() {
+    fn all_prefers_false_over_unknown_over_true() {
         let wrong = |reason: &str| Evaluation::fails(reason);
         let early = || {
             Unknown::new(Obstacle::TooEarly, "early")

@@ -1,7 +1,7 @@
-//! Faults as data, as they are recorded in events and in the ledger of a run.
+//! Faults as data, in the form recorded in events and in a run's ledger.
 //!
-//! Each fault is declared in `quorate_steps::fault`. The rest of Quorate knows a fault only by the
-//! [`Effect`]s that it declares, and uses its name only for display.
+//! Each fault is declared in `quorate_steps::fault`. The rest of Quorate identifies a fault only by
+//! its declared [`Effect`]s, and uses the name only for display.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,7 +15,7 @@ use serde_json::Value as Json;
 use crate::named::named;
 use crate::{Machine, MachineName, PodSelector, Role, Service, Target};
 
-/// The action of a step that injects a fault into a machine, or reverts faults there.
+/// An action that injects a fault into a machine, or reverts the machine's faults.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct FaultAction {
@@ -28,27 +28,28 @@ pub struct FaultAction {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effects: Vec<Effect>,
     /// The service, process, certificate or pods that the fault acts on, or the name of a custom
-    /// fault. Faults with different subjects can be active on the same machine.
+    /// fault. Faults with different subjects can be active on one machine at the same time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
-    /// The parameters for display, such as `leaving 64MiB`.
+    /// The parameters formatted for display, such as `leaving 64MiB`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub details: String,
-    /// The parameters for the module that declares the fault: a JSON object, or null.
+    /// Fault-specific parameters, read by the module that declares the fault: a JSON object or
+    /// null.
     #[serde(default, skip_serializing_if = "Json::is_null")]
     pub parameters: Json,
-    /// The pods that the fault is confined to. It then spares the rest of the machine.
+    /// The pods that the fault is confined to. If set, the rest of the machine is unaffected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pods: Option<PodSelector>,
-    /// The index of the step that injected a fault in pods. In a later step, the same labels may
-    /// select other pods.
+    /// The index of the step that injected a fault in pods. This distinguishes faults with equal
+    /// labels, which may select different pods in different steps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub injected_by: Option<usize>,
-    /// The peers that the fault cuts its machine off from.
+    /// The peers that the machine is partitioned from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<Peers>,
-    /// The commands of a custom fault. They may contain secrets, so they are never recorded. The
-    /// machine keeps a copy for the revert.
+    /// The commands of a custom fault. They may contain secrets, so they are never recorded. A copy
+    /// is stored on the machine for the revert.
     #[serde(skip)]
     pub commands: Option<Box<CustomCommands>>,
 }
@@ -75,13 +76,13 @@ pub enum FaultMode {
 pub enum Effect {
     /// The machine is off until a step powers it on.
     PoweredOff,
-    /// The machine boots after being off.
+    /// The machine is powered on and boots.
     PoweredOn,
     /// The machine shuts down cleanly and boots again.
     Rebooted,
     /// The machine boots again without shutting down.
     Reset,
-    /// The machine is frozen, and keeps its memory.
+    /// The machine is frozen with its memory intact.
     Paused,
     /// The machine has no link to the private network.
     Unplugged,
@@ -100,24 +101,24 @@ pub enum Effect {
     ServiceRestarted(Service),
     /// The processes of the service are killed, and its supervisor may restart them.
     ServiceKilled(Service),
-    /// The systemd unit in [`FaultAction::subject`] is stopped. A boot starts it again.
+    /// The systemd unit in [`FaultAction::subject`] is stopped. A reboot starts it again.
     UnitStopped,
     /// The processes of the pods are frozen.
     PodsFrozen,
-    /// The processes of the pods are killed, and kubelet restarts their containers.
+    /// The processes of the pods are killed, and the kubelet restarts their containers.
     PodsKilled,
-    /// The clock of the machine is ahead by this duration, or behind if it is negative.
+    /// The machine's clock is shifted by this offset. A negative offset sets it back.
     ClockOffset(SignedDuration),
-    /// The kernel may kill any process for lack of memory.
+    /// The kernel's OOM killer may terminate any process.
     MemoryPressure,
-    /// The etcd member of the machine may drop out of its cluster, although nothing stops it.
+    /// The machine's etcd member keeps running, but may drop out of the etcd cluster.
     EtcdImpaired,
-    /// The etcd member of the machine is stopped and has lost its data.
+    /// The machine's etcd member is stopped and its data is lost.
     EtcdDataLost,
 }
 
 impl Effect {
-    /// The service that is stopped, restarted or killed.
+    /// Returns the service that is stopped, restarted or killed.
     pub fn service(&self) -> Option<Service> {
         match self {
             Self::ServiceStopped(service)
@@ -142,7 +143,7 @@ pub struct CustomCommands {
 }
 
 impl CustomCommands {
-    /// The commands and the contents of their files.
+    /// Returns the three commands, followed by the contents of their files.
     pub fn texts(&self) -> impl Iterator<Item = &String> {
         [&self.inject, &self.verify, &self.revert]
             .into_iter()
@@ -157,59 +158,59 @@ impl FaultAction {
         T::deserialize(&self.parameters[name]).ok()
     }
 
-    /// Whether the fault declares this effect.
+    /// Returns true if the fault declares `effect`.
     pub fn has(&self, effect: &Effect) -> bool {
         self.effects.contains(effect)
     }
 
-    /// Whether the fault stays active until a step reverts it.
+    /// Returns true if the fault stays active until a step reverts it.
     pub fn lasts(&self) -> bool {
         self.mode == FaultMode::Lasting
     }
 
-    /// Whether the action reverts faults instead of injecting one.
+    /// Returns true if the action reverts faults instead of injecting one.
     pub fn reverts(&self) -> bool {
         self.mode == FaultMode::Revert
     }
 
-    /// Whether the action is `restore`, which reverts faults of any kind.
+    /// Returns true for `restore`, as opposed to `start`, which only powers a machine on.
     pub fn is_restore(&self) -> bool {
         self.reverts() && !self.has(&Effect::PoweredOn)
     }
 
-    /// Whether the fault is confined to pods. It then does not count as a fault of their machine.
+    /// Returns true if the fault is confined to pods, and so does not count as a machine fault.
     pub fn hits_only_pods(&self) -> bool {
         self.pods.is_some()
     }
 
-    /// Whether nothing runs on the machine while the fault is active.
+    /// Returns true if the machine is off or paused while the fault is active.
     pub fn halts(&self) -> bool {
         self.has(&Effect::PoweredOff) || self.has(&Effect::Paused)
     }
 
-    /// Whether the machine is switched off, even if only for a restart.
+    /// Returns true if the machine goes down, even if only for a reboot or reset.
     pub fn powers_off(&self) -> bool {
         self.has(&Effect::PoweredOff) || self.has(&Effect::Rebooted) || self.has(&Effect::Reset)
     }
 
-    /// Whether the machine boots.
+    /// Returns true if the action causes the machine to boot.
     pub fn boots(&self) -> bool {
         self.has(&Effect::PoweredOn) || self.has(&Effect::Rebooted) || self.has(&Effect::Reset)
     }
 
-    /// Whether the fault keeps the machine, or one of its services or units, from running.
+    /// Returns true if the fault halts the machine, or stops one of its services or units.
     pub fn stops_machine_or_service(&self) -> bool {
         let is_stop =
             |effect: &Effect| matches!(effect, Effect::ServiceStopped(_) | Effect::UnitStopped);
         self.halts() || self.effects.iter().any(is_stop)
     }
 
-    /// The service that the fault stops, restarts or kills.
+    /// Returns the service that the fault stops, restarts or kills.
     pub fn service(&self) -> Option<Service> {
         self.effects.iter().find_map(Effect::service)
     }
 
-    /// Whether a service of the machine is unusable while the fault is active.
+    /// Returns true if `service` is unusable on the machine while the fault is active.
     pub fn disables(&self, service: Service) -> bool {
         self.halts()
             || self.has(&Effect::Unplugged)
@@ -217,17 +218,17 @@ impl FaultAction {
             || (service == Service::Etcd && self.has(&Effect::EtcdDataLost))
     }
 
-    /// Whether etcd may lose the member on the machine while the fault is active.
+    /// Returns true if etcd may lose the machine's member while the fault is active.
     pub fn takes_etcd(&self) -> bool {
         self.disables(Service::Etcd) || self.has(&Effect::EtcdImpaired)
     }
 
-    /// The peers that the whole machine is partitioned from.
+    /// Returns the peers that the machine is partitioned from.
     pub fn partitioned_from(&self) -> Option<&Peers> {
         self.from.as_ref()
     }
 
-    /// The ports that the fault blocks on the whole machine, and the direction.
+    /// Returns the ports that the fault blocks on the whole machine, and the direction.
     pub fn blocked_ports(&self) -> Option<(&[u16], Direction)> {
         self.effects.iter().find_map(|effect| match effect {
             Effect::PortsBlocked { ports, direction } => Some((ports.as_slice(), *direction)),
@@ -235,7 +236,7 @@ impl FaultAction {
         })
     }
 
-    /// Whether this action can end a fault that is active on the same machine.
+    /// Returns true if this action can end the fault `active` on the same machine.
     pub fn ends(&self, active: &Self) -> bool {
         if active.has(&Effect::PoweredOff) {
             self.has(&Effect::PoweredOn)
@@ -244,20 +245,21 @@ impl FaultAction {
         }
     }
 
-    /// Whether two faults have the same name and subject. A machine or pod can have only one of
-    /// them at a time.
+    /// Returns true if both faults have the same name and subject. Two such faults cannot be active
+    /// on one machine or pod at the same time.
     pub fn repeats(&self, other: &Self) -> bool {
         self.name == other.name && self.subject == other.subject
     }
 
-    /// The value of `only` that selects this fault in a `restore` step: the stopped service, the
-    /// name of a custom fault, or else the name of the step.
+    /// Returns the value of `only` that selects this fault in a `restore` step. This is the
+    /// subject, such as the stopped service, or the step's name for faults in pods or without a
+    /// subject.
     pub fn short_name(&self) -> &str {
         let subject = self.subject.as_ref().filter(|_| !self.hits_only_pods());
         subject.unwrap_or(&self.name)
     }
 
-    /// The fault as injected by the step with this index.
+    /// Returns a copy that records `step` as the injecting step, if the fault is confined to pods.
     #[must_use]
     pub fn in_step(&self, step: usize) -> Self {
         Self {
@@ -266,8 +268,8 @@ impl FaultAction {
         }
     }
 
-    /// The fault as injected into the machines `on`, with the peers of a partition listed by name.
-    /// `machines` are all machines of the cluster.
+    /// Returns a copy whose partition peers are resolved to machine names. `machines` lists the
+    /// whole cluster, and `on` lists the machines that receive the fault.
     #[must_use]
     pub fn with_named_peers<'a>(
         &self,
@@ -285,14 +287,14 @@ impl FaultAction {
         fault
     }
 
-    /// Describes the action on some machines, such as `stop-service etcd on master2` or
+    /// Describes the action applied to the machines `on`, such as `stop-service etcd on master2` or
     /// `partition master1 from master2, master3`.
     pub fn describe(&self, on: &impl fmt::Display) -> String {
         let preposition = if self.subject.is_some() { " on" } else { "" };
         format!("{self}{preposition} {on}{}", self.suffix())
     }
 
-    /// The end of a description: the peers and the details, each after a space.
+    /// Returns the end of a description: the peers and the details, each with a leading space.
     pub fn suffix(&self) -> String {
         let from = self.from.as_ref().map(|peers| format!(" from {peers}"));
         let space = if self.details.is_empty() { "" } else { " " };
@@ -300,7 +302,7 @@ impl FaultAction {
     }
 }
 
-/// Writes the name and the subject, such as `stop-service etcd`.
+/// Formats the name and the subject, such as `stop-service etcd`.
 impl fmt::Display for FaultAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.subject {
@@ -314,20 +316,21 @@ impl fmt::Display for FaultAction {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Peers {
-    /// All machines without the fault.
+    /// All machines that do not receive the fault.
     Others,
-    /// All masters without the fault.
+    /// All masters that do not receive the fault.
     OtherMasters,
-    /// Machines that are only known when the step runs. Events have their names instead.
+    /// A selector that is resolved when the step runs. Events contain the resolved names instead.
     #[serde(skip)]
     Selector(Target),
-    /// These machines.
+    /// An explicit list of machines.
     #[serde(untagged)]
     Machines(Vec<MachineName>),
 }
 
 impl Peers {
-    /// Whether they may include a machine without the fault.
+    /// Returns true if the peers may include `machine`, assuming that it does not receive the
+    /// fault.
     pub fn include(&self, machine: &MachineName, role: Role) -> bool {
         match self {
             Self::Others | Self::Selector(_) => true,
@@ -342,20 +345,20 @@ impl fmt::Display for Peers {
         match self {
             Self::Others => f.write_str("all others"),
             Self::OtherMasters => f.write_str("the other masters"),
-            Self::Selector(choice) => write!(f, "{choice}"),
+            Self::Selector(target) => write!(f, "{target}"),
             Self::Machines(machines) => f.write_str(&MachineName::list(machines)),
         }
     }
 }
 
 named! {
-    /// The direction of traffic, as seen from the machine with the fault.
+    /// The direction of traffic, relative to the machine with the fault.
     pub enum Direction {
-        /// To it and from it.
+        /// Incoming and outgoing traffic.
         Both = "both",
-        /// To it.
+        /// Incoming traffic.
         In = "in",
-        /// From it.
+        /// Outgoing traffic.
         Out = "out",
     }
 }

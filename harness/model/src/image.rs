@@ -1,23 +1,23 @@
-//! The names of container images.
+//! Parses and normalizes container image references.
 
 use std::fmt;
 
 const DOCKER_HUB: &str = "docker.io";
 
-/// The full name of an image, such as `docker.io/library/postgres:17`.
+/// A fully qualified image name, such as `docker.io/library/postgres:17`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImageName {
-    /// The host of its registry, perhaps with a port.
+    /// The registry host, with an optional port.
     pub registry: String,
-    /// Its path there.
+    /// The repository path within the registry.
     pub repository: String,
-    /// Its tag, or its digest: `sha256:` and 64 hexadecimal digits.
+    /// The tag, or the digest (`sha256:` followed by 64 hexadecimal digits).
     pub reference: String,
 }
 
 impl ImageName {
-    /// Reads a name as container runtimes do: a digest takes the place of a tag.
-    /// <https://github.com/distribution/reference/blob/v0.6.0/normalize.go>
+    /// Parses and normalizes a name as container runtimes do. A digest takes precedence over a tag.
+    /// See <https://github.com/distribution/reference/blob/v0.6.0/normalize.go>.
     pub fn parse(text: &str) -> Option<Self> {
         let (name, digest) = match text.split_once('@') {
             Some((name, digest)) => (name, Some(digest)),
@@ -46,7 +46,7 @@ impl ImageName {
         })
     }
 
-    /// Whether the name has a digest, so that its content never changes.
+    /// Returns true if the name is pinned to a digest, so that its content cannot change.
     pub fn has_digest(&self) -> bool {
         digits_of(&self.reference).is_some()
     }
@@ -64,20 +64,20 @@ impl fmt::Display for ImageName {
     }
 }
 
-/// The hexadecimal digits of a digest. `None` for any other text.
+/// Returns the hexadecimal part of a SHA-256 digest, or `None` if `digest` is not valid.
 pub fn digits_of(digest: &str) -> Option<&str> {
-    let is_digit = |it: char| matches!(it, '0'..='9' | 'a'..='f');
+    let is_digit = |c: char| matches!(c, '0'..='9' | 'a'..='f');
     digest
         .strip_prefix("sha256:")
         .filter(|digits| digits.len() == 64 && digits.chars().all(is_digit))
 }
 
-/// Whether a text starts with a letter or digit, and has only those and `others`.
+/// Returns true if `text` starts with an alphanumeric, and has only alphanumerics and `others`.
 fn is_word(text: &str, others: &str) -> bool {
-    text.starts_with(|it: char| it.is_ascii_alphanumeric())
+    text.starts_with(|c: char| c.is_ascii_alphanumeric())
         && text
             .chars()
-            .all(|it| it.is_ascii_alphanumeric() || others.contains(it))
+            .all(|c| c.is_ascii_alphanumeric() || others.contains(c))
 }
 
 #[cfg(test)]
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_completed_as_container_runtimes_do() {
+    fn parse_normalizes_names_like_container_runtimes() {
         let digest = format!("sha256:{}", "0a".repeat(32));
         let pinned = format!("ghcr.io/a/b:1@{digest}");
         let without_tag = format!("ghcr.io/a/b@{digest}");

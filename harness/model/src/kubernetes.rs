@@ -1,4 +1,4 @@
-//! The supported releases of Kubernetes, and the versions that users can ask for.
+//! The supported Kubernetes releases, and the parsing of user-specified versions.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,29 +7,31 @@ use semver::Version;
 
 use crate::problem::Problem;
 
-/// A minor release of Kubernetes, and what it needs.
+/// A minor release of Kubernetes and its requirements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Release {
-    /// Its number: 34 for Kubernetes 1.34.
+    /// The minor version number: 34 for Kubernetes 1.34.
     pub minor: u64,
-    /// The oldest etcd that works.
+    /// The minimum etcd version.
     pub etcd: &'static str,
-    /// The oldest containerd that works.
+    /// The minimum containerd version.
     pub containerd: &'static str,
-    /// Whether conda-forge has it.
+    /// Whether the release is available from conda-forge.
     pub conda_forge: bool,
 }
 
-/// The supported releases, oldest first. Each says what changed since the one before. To support a
-/// new one, add it here, test it, and record the result in docs/reference/support.md.
+/// The supported releases, oldest first. Each is defined by its differences from the previous one.
+///
+/// To support a new release, add it here, test it, and record the result in
+/// `docs/reference/support.md`.
 pub static RELEASES: [Release; 8] = [V31, V32, V33, V34, V35, V36, V37, V38];
 
-/// The newest release that was tested successfully: see docs/reference/support.md.
+/// The newest release that has been tested successfully. See `docs/reference/support.md`.
 pub(crate) const LATEST_TESTED: u64 = 37;
 
 const V31: Release = Release {
     minor: 31,
-    // It has the paths `/livez` and `/readyz`: <https://github.com/kubernetes/kubernetes/pull/124465>.
+    // Needs etcd's `/livez` and `/readyz`: <https://github.com/kubernetes/kubernetes/pull/124465>.
     etcd: "3.5.11",
     containerd: "1.6.0",
     conda_forge: true,
@@ -44,7 +46,7 @@ const V35: Release = Release {
 };
 const V36: Release = Release {
     minor: 36,
-    // It has the option `--feature-gates`: <https://github.com/kubernetes/kubernetes/pull/135701>.
+    // Needs etcd's `--feature-gates`: <https://github.com/kubernetes/kubernetes/pull/135701>.
     etcd: "3.6.0",
     ..V35
 };
@@ -56,32 +58,32 @@ const V38: Release = Release {
 };
 
 impl Release {
-    /// The release that a version belongs to, if it is supported.
+    /// Returns the release that `version` belongs to, or `None` if it is unsupported.
     pub fn of(version: &Version) -> Option<&'static Self> {
         RELEASES
             .iter()
             .find(|release| (1, release.minor) == (version.major, version.minor))
     }
 
-    /// The release that can be upgraded to this one, if it is supported.
+    /// Returns the previous minor release, or `None` if it is unsupported.
     pub fn before(&self) -> Option<&'static Self> {
         RELEASES
             .iter()
             .find(|release| release.minor + 1 == self.minor)
     }
 
-    /// The newest proven release for which a condition holds.
+    /// Returns the newest tested release that satisfies `condition`, or else the oldest release.
     pub fn newest(condition: impl Fn(&Self) -> bool) -> &'static Self {
-        let mut proven = RELEASES
+        let mut tested = RELEASES
             .iter()
             .rev()
             .filter(|release| release.minor <= LATEST_TESTED);
-        proven
+        tested
             .find(|release| condition(release))
             .unwrap_or(&RELEASES[0])
     }
 
-    /// The problem with a version that Quorate does not support.
+    /// Returns the error for an unsupported version.
     pub fn unsupported(version: impl fmt::Display) -> Problem {
         let [oldest, .., newest] = &RELEASES;
         let fix = format!("use Kubernetes {oldest} to {newest}");
@@ -98,19 +100,19 @@ impl fmt::Display for Release {
     }
 }
 
-/// A version of Kubernetes that a user asks for: an exact one, such as `1.34.3`, or the newest
-/// patch release of `1.34`.
+/// A requested Kubernetes version: either exact, such as `1.34.3`, or a minor release such as
+/// `1.34`, which means its newest patch release.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KubernetesVersion {
-    /// The minor release that it belongs to.
+    /// The minor release.
     pub release: &'static Release,
-    /// The exact version, if the user named one.
+    /// The exact version, if one was specified.
     pub exact: Option<Version>,
 }
 
 impl KubernetesVersion {
-    /// The version that this one is upgraded to: the wanted one if kubeadm allows that, by default
-    /// the next minor release.
+    /// Returns the target of an upgrade from this version: `wanted`, or by default the next minor
+    /// release. Fails unless the target is the next minor release or a later patch release.
     pub fn upgrade(&self, wanted: Option<&Self>) -> Result<Self, Problem> {
         let next = format!("1.{}", self.release.minor + 1);
         let Some(to) = wanted else {
@@ -121,7 +123,7 @@ impl KubernetesVersion {
             return Ok(to.clone());
         }
         let fix = format!(
-            "upgrade to {next}, or name two patch releases, such as {0}.1 and {0}.2",
+            "upgrade to {next}, or specify exact versions for a patch upgrade, such as {0}.1 to {0}.2",
             self.release
         );
         Err(Problem {
@@ -130,7 +132,7 @@ impl KubernetesVersion {
         })
     }
 
-    /// Whether this version is what the user asked for.
+    /// Returns true if `version` satisfies this request.
     pub fn accepts(&self, version: &Version) -> bool {
         match &self.exact {
             Some(exact) => exact == version,
@@ -148,13 +150,15 @@ impl FromStr for KubernetesVersion {
         let version = exact.clone().or_else(|| {
             Version::parse(&format!("{text}.0"))
                 .ok()
-                .filter(|it| it.pre.is_empty())
+                .filter(|version| version.pre.is_empty())
         });
         let Some(version) = version.filter(|version| version.build.is_empty()) else {
             let newest = Release::newest(|_| true);
-            let fix = format!("write it like {newest}.2, or {newest} for its newest patch release");
+            let fix = format!(
+                "use an exact version such as {newest}.2, or {newest} for the newest patch release"
+            );
             return Err(Problem {
-                what: format!("`{text}` is not a version of Kubernetes"),
+                what: format!("`{text}` is not a valid Kubernetes version"),
                 fix,
             });
         };
@@ -164,7 +168,7 @@ impl FromStr for KubernetesVersion {
 }
 
 impl From<Version> for KubernetesVersion {
-    /// Other versions than the supported ones must be refused first.
+    /// Panics if `version` is unsupported, so callers must validate it first.
     fn from(version: Version) -> Self {
         let release = Release::of(&version).expect("the version is supported");
         Self {
@@ -188,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_minor_version_accepts_its_patch_releases() {
+    fn accepts_matches_exact_versions_and_patch_releases() {
         for (wanted, offered, accepted) in [
             ("1.31", "1.31.2", true),
             ("v1.31", "1.31.15", true),
@@ -208,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn other_versions_are_refused_with_a_fix() {
+    fn parse_rejects_invalid_and_unsupported_versions() {
         let refusal = |text: &str| text.parse::<KubernetesVersion>().unwrap_err();
         for text in [
             "",
@@ -223,7 +227,7 @@ mod tests {
             "1.2/../..",
             "1.31-rc.1",
         ] {
-            assert!(refusal(text).what.contains("is not a version"), "{text:?}");
+            assert!(refusal(text).what.contains("is not a valid"), "{text:?}");
         }
         for text in ["1.14.10", "1.29", "1.99", "2.1", "0.20.2"] {
             assert_eq!(refusal(text), Release::unsupported(text));
@@ -232,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn releases_are_in_order() {
+    fn releases_are_sorted() {
         assert!(RELEASES.is_sorted_by_key(|release| release.minor));
     }
 }

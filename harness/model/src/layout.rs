@@ -1,24 +1,24 @@
-//! Where the distributions of Kubernetes keep their services and files.
+//! The file locations and service supervisors of each supported Kubernetes distribution.
 
 use crate::{Service, Supervisor};
 
-/// Where a distribution of Kubernetes keeps its services and files.
+/// Describes where a Kubernetes distribution keeps its files and how it runs its services.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Layout {
-    /// Its name in cluster files.
+    /// The value of `distribution` in cluster files.
     pub name: &'static str,
-    /// The directory with the manifests of static pods.
+    /// The directory of static pod manifests. Empty if the distribution has none.
     pub manifests: &'static str,
-    /// An administrator's kubeconfig on every master.
+    /// The path of the admin kubeconfig on every master.
     pub kubeconfig: &'static str,
-    /// The directory with the certificate of etcd's authority, and with the certificate and the key
-    /// of a client. `HOST` stands for the machine's host name.
+    /// The directory of etcd's credentials, and the CA certificate, client certificate and client
+    /// key within it. `HOST` in a file name is replaced with the machine's host name.
     pub etcd: (&'static str, [&'static str; 3]),
-    /// The services that do not run as kubeadm runs them.
-    keepers: &'static [(Supervisor, &'static [Service])],
+    /// The services whose supervisor differs from kubeadm's.
+    supervisors: &'static [(Supervisor, &'static [Service])],
 }
 
-/// All services of a master.
+/// All services that run on a master.
 const MASTER: &[Service] = &[
     Service::Etcd,
     Service::KubeApiserver,
@@ -38,10 +38,11 @@ impl Layout {
             "/etc/kubernetes/pki/etcd",
             ["ca.crt", "healthcheck-client.crt", "healthcheck-client.key"],
         ),
-        keepers: &[],
+        supervisors: &[],
     };
 
-    /// All layouts. Only kubeadm's was tried; the others are as documented by their projects.
+    /// All layouts. Only kubeadm's has been tested; the others follow their projects'
+    /// documentation.
     pub const ALL: [&'static Self; 5] = [
         Self::KUBEADM,
         &Self {
@@ -50,7 +51,7 @@ impl Layout {
                 "/etc/ssl/etcd/ssl",
                 ["ca.pem", "admin-HOST.pem", "admin-HOST-key.pem"],
             ),
-            keepers: &[(Supervisor::Unit, &[Service::Etcd])],
+            supervisors: &[(Supervisor::Unit, &[Service::Etcd])],
             ..*Self::KUBEADM
         },
         &Self {
@@ -61,7 +62,7 @@ impl Layout {
                 "/var/lib/rancher/rke2/server/tls/etcd",
                 ["server-ca.crt", "client.crt", "client.key"],
             ),
-            keepers: &[(
+            supervisors: &[(
                 Supervisor::Part("rke2-server"),
                 &[Service::Kubelet, Service::Containerd],
             )],
@@ -74,7 +75,7 @@ impl Layout {
                 "/var/lib/rancher/k3s/server/tls/etcd",
                 ["server-ca.crt", "client.crt", "client.key"],
             ),
-            keepers: &[(Supervisor::Part("k3s"), MASTER)],
+            supervisors: &[(Supervisor::Part("k3s"), MASTER)],
         },
         &Self {
             name: "k0s",
@@ -88,16 +89,16 @@ impl Layout {
                     "apiserver-etcd-client.key",
                 ],
             ),
-            keepers: &[(Supervisor::Part("k0scontroller"), MASTER)],
+            supervisors: &[(Supervisor::Part("k0scontroller"), MASTER)],
         },
     ];
 
-    /// What runs a service.
+    /// Returns the supervisor that runs `service` in this distribution.
     pub fn supervisor(&self, service: Service) -> Supervisor {
-        let own = self
-            .keepers
+        let custom = self
+            .supervisors
             .iter()
             .find(|(_, services)| services.contains(&service));
-        own.map_or_else(|| service.supervisor(), |(supervisor, _)| *supervisor)
+        custom.map_or_else(|| service.supervisor(), |(supervisor, _)| *supervisor)
     }
 }

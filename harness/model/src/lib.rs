@@ -1,9 +1,14 @@
-//! The plain data that all parts of Quorate share. Nothing here talks to a machine.
+//! The data types shared by all parts of Quorate. This crate never communicates with a machine.
 //!
-//! A run [`record`]s each [`event`], and the [`history`] computes the state of the cluster from
-//! them. The root has the [`Cluster`], targets and what steps do.
+//! Start with these:
 //!
-//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
+//! - [`Cluster`] describes the cluster under test.
+//! - [`event`] defines everything that a run can [`record`].
+//! - [`history`] computes the state of the cluster from those events.
+//! - [`Evaluation`] is the result of a check, and [`FaultAction`] describes a fault.
+//!
+//! This crate is internal to Quorate and has no stable API. To write tests, use the `quorate`
+//! crate.
 
 #![allow(
     rustdoc::private_intra_doc_links,

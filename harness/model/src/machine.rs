@@ -1,4 +1,4 @@
-//! One machine: its name, its role and its state.
+//! Machines, with their names, roles and power states.
 
 use std::fmt;
 use std::net::Ipv4Addr;
@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::named::named;
 
-/// The name of a machine and of its node: a lower-case DNS label.
+/// The name of a machine and of its node: a lowercase DNS label.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct MachineName(pub String);
 
 impl MachineName {
-    /// The name as text.
+    /// Returns the name as a string slice.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -34,22 +34,22 @@ impl fmt::Display for MachineName {
     }
 }
 
-/// One machine of a topology.
+/// A machine in a cluster.
 #[derive(Debug, Clone)]
 pub struct Machine {
-    /// Its name, which is also the name of its node.
+    /// The name of the machine and of its node.
     pub name: MachineName,
-    /// What it does in the cluster.
+    /// The machine's role in the cluster.
     pub role: Role,
-    /// Its address on the private network.
+    /// The address on the private network.
     pub ip: Ipv4Addr,
-    /// Its memory in bytes.
+    /// The memory in bytes. Zero in an existing cluster.
     pub memory: u64,
-    /// Its number of CPUs.
+    /// The number of CPUs. Zero in an existing cluster.
     pub cpus: u32,
-    /// The labels of its node, each as `KEY=VALUE`.
+    /// The node labels, each as `KEY=VALUE`.
     pub labels: Vec<String>,
-    /// The taints of its node, each as `KEY=VALUE:EFFECT` or `KEY:EFFECT`.
+    /// The node taints, each as `KEY=VALUE:EFFECT` or `KEY:EFFECT`.
     pub taints: Vec<String>,
 }
 
@@ -59,11 +59,11 @@ named! {
     pub enum Role {
         /// HAProxy or nginx in front of the API servers.
         Balancer = "balancer",
-        /// A control plane node, with an etcd member unless etcd has its own machines.
+        /// A control plane node. Also runs an etcd member, unless etcd has dedicated machines.
         Master = "master",
-        /// Only an etcd member. Not a node of the cluster.
+        /// A dedicated etcd machine, which is not a Kubernetes node.
         Etcd = "etcd",
-        /// A node without a control plane.
+        /// A node that runs no control plane components.
         Worker = "worker",
     }
 }
@@ -72,7 +72,7 @@ impl Role {
     /// All roles.
     pub const ALL: [Self; 4] = [Self::Balancer, Self::Master, Self::Etcd, Self::Worker];
 
-    /// What several machines with this role are called.
+    /// Returns the plural name of the role, for messages.
     pub fn plural(self) -> &'static str {
         match self {
             Self::Balancer => "balancers",
@@ -83,18 +83,17 @@ impl Role {
     }
 }
 
-/// The roles of the machines that run etcd and the balancers. Without machines of their own, both
-/// run on the masters.
+/// The roles of the machines that run etcd and the load balancers. Both default to the masters.
 #[derive(Debug, Clone, Copy)]
 pub struct Roles {
-    /// The role of the machines with an etcd member.
+    /// The role of the machines that run an etcd member.
     pub etcd: Role,
-    /// The role of the machines with a balancer.
+    /// The role of the machines that run a load balancer.
     pub balancer: Role,
 }
 
 impl Roles {
-    /// `exists` says whether the cluster has a machine with a role.
+    /// Derives the roles. `exists` returns whether the cluster has a machine with a given role.
     pub fn new(exists: impl Fn(Role) -> bool, balancers_on_workers: bool) -> Self {
         let or_master = |role| if exists(role) { role } else { Role::Master };
         Self {
@@ -108,15 +107,15 @@ impl Roles {
 }
 
 named! {
-    /// The state of a machine.
+    /// The power state of a machine.
     pub enum State {
-        /// It runs.
+        /// The machine is running.
         Running = "running",
-        /// It is off.
+        /// The machine is powered off.
         Stopped = "stopped",
-        /// It is frozen.
+        /// The machine is frozen.
         Paused = "paused",
-        /// It does not exist.
+        /// The machine does not exist.
         Absent = "absent",
     }
 }

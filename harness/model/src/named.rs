@@ -1,6 +1,6 @@
-//! Enums whose variants have a name in files.
+//! A macro for enums whose variants have a keyword in YAML and JSON files.
 
-/// Defines such an enum. The name of each variant is written once, and used by serde, `as_str`,
+/// Defines an enum from `Variant = "keyword"` pairs. The keywords are used by serde, `as_str`,
 /// `Display` and `KEYWORDS`.
 #[doc(hidden)]
 #[macro_export]
@@ -11,11 +11,11 @@ macro_rules! named {
         $visibility enum $type { $($(#[$variant_about])* #[serde(rename = $name)] $variant,)* }
 
         impl $type {
-            /// All variants with their names.
+            /// Every keyword with its variant.
             #[allow(dead_code, reason = "only some of these enums are read from files")]
             $visibility const KEYWORDS: &[(&str, Self)] = &[$(($name, Self::$variant)),*];
 
-            /// Its name in files.
+            /// Returns the variant's keyword.
             $visibility fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $name),* }
             }

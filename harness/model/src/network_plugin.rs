@@ -1,4 +1,4 @@
-//! The network plugin of a topology: `bridge`, `workload`, `calico`, `calico:3.32.1`,
+//! Parses a topology's network plugin: `bridge`, `workload`, `calico`, `calico:3.32.1` or
 //! `calico:3.32.1@sha256:…`.
 
 use std::fmt;
@@ -6,24 +6,24 @@ use std::str::FromStr;
 
 use semver::Version;
 
-/// What connects pods.
+/// The plugin that provides the pod network.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NetworkPlugin {
-    /// A bridge on each machine and static routes between them.
+    /// A bridge on each machine, with static routes between machines.
     Bridge,
-    /// The user's own, which the workload installs.
+    /// A user-supplied plugin that the workload installs.
     Workload,
-    /// This release of Calico.
+    /// A specific release of Calico.
     Calico(CalicoRelease),
 }
 
 impl NetworkPlugin {
-    /// Whether the workload installs it.
+    /// Returns true if the workload installs the plugin.
     pub fn is_workload(&self) -> bool {
         *self == Self::Workload
     }
 
-    /// The release of Calico, if it is Calico.
+    /// Returns the Calico release, or `None` for other plugins.
     pub fn into_calico(self) -> Option<CalicoRelease> {
         if let Self::Calico(release) = self {
             Some(release)
@@ -36,9 +36,10 @@ impl NetworkPlugin {
 /// A release of Calico.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CalicoRelease {
-    /// Its version, for example `3.32.1`.
+    /// The version, such as `3.32.1`.
     pub version: String,
-    /// The expected SHA-256 sum of its archive in lower-case hexadecimal. Not checked if missing.
+    /// The expected SHA-256 checksum of the archive, in lowercase hexadecimal. `None` skips the
+    /// check.
     pub sha256: Option<String>,
 }
 
@@ -48,7 +49,7 @@ pub const CALICO: &str = "3.32.1";
 /// The error for an invalid network plugin.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "write `bridge`, `calico` or `calico:{CALICO}`; for another plugin, write `workload` and list it first in `workload`"
+    "use `bridge`, `calico` or `calico:{CALICO}`; for any other plugin, use `workload` and make the plugin the first entry under `workload`"
 )]
 pub struct NotAPlugin;
 
@@ -114,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plugin_may_have_a_version_and_a_checksum() {
+    fn parse_accepts_optional_version_and_checksum() {
         let sum = "0123456789abcdef".repeat(4);
         for text in [
             "bridge",
@@ -138,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_rejected() {
+    fn parse_rejects_invalid_plugins() {
         for text in [
             "",
             "Calico",

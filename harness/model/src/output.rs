@@ -1,8 +1,8 @@
-//! Standard output and standard error, without secrets and without escape sequences other than colors.
+//! Sanitized stdout and stderr, which mask secrets and strip all escape sequences except colors.
 //!
-//! Reports quote machines, programs and files that nobody checked. Escape sequences in them could
-//! clear the screen or write to the clipboard. All output goes through this module, so the code
-//! that formats text does not have to care.
+//! Reports quote untrusted text from machines, processes and files. An escape sequence in that text
+//! could clear the screen or write to the clipboard. All output goes through this module, so
+//! formatting code does not need to escape anything.
 
 use std::fmt;
 use std::io::{Result, Write};
@@ -10,30 +10,30 @@ use std::sync::{Mutex, PoisonError};
 
 use crate::secret;
 
-/// Gets the text for standard error instead.
+/// A callback that receives the text written to stderr.
 pub type StderrRedirect = Box<dyn Fn(&str) + Send>;
 
 static STDERR_REDIRECT: Mutex<Option<StderrRedirect>> = Mutex::new(None);
 
-/// Standard error, unless it is diverted.
+/// A stderr handle that honors [`redirect_stderr`].
 pub struct Stderr(anstream::Stderr);
 
-/// Removes secrets, control characters and escape sequences from everything that is written, except colors.
+/// A writer that masks secrets, control characters and all escape sequences except colors.
 pub struct SanitizingWriter<W>(pub W);
 
-/// Standard output, with colors if the terminal supports them.
+/// Returns sanitized stdout, with colors if the terminal supports them.
 #[expect(clippy::disallowed_methods, reason = "wrapped in `SanitizingWriter`")]
 pub fn stdout() -> SanitizingWriter<anstream::Stdout> {
     SanitizingWriter(anstream::stdout())
 }
 
-/// Standard error, with colors if the terminal supports them.
+/// Returns sanitized stderr, with colors if the terminal supports them.
 #[expect(clippy::disallowed_methods, reason = "wrapped in `SanitizingWriter`")]
 pub fn stderr() -> SanitizingWriter<Stderr> {
     SanitizingWriter(Stderr(anstream::stderr()))
 }
 
-/// Diverts standard error while the console has the screen. `None` ends that.
+/// Redirects stderr to a callback while the console owns the screen. `None` restores stderr.
 pub fn redirect_stderr(to: Option<StderrRedirect>) {
     *STDERR_REDIRECT
         .lock()
@@ -46,7 +46,7 @@ impl Write for Stderr {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
         {
-            Some(diversion) => diversion(&String::from_utf8_lossy(bytes)),
+            Some(redirect) => redirect(&String::from_utf8_lossy(bytes)),
             None => self.0.write_all(bytes)?,
         }
         Ok(bytes.len())
@@ -57,8 +57,7 @@ impl Write for Stderr {
     }
 }
 
-/// An error message without the number that the standard library adds: `No such file or directory
-/// (os error 2)`.
+/// Strips the error number from a message such as `No such file or directory (os error 2)`.
 pub fn without_number(error: &str) -> String {
     let parts = error
         .split_once(" (os error ")
@@ -73,7 +72,8 @@ impl<W: Write> Write for SanitizingWriter<W> {
         Ok(bytes.len())
     }
 
-    /// Writes the text in one piece, because a color or a secret that is split would not be recognized.
+    /// Formats the whole text first, because a color code or secret split across writes would be
+    /// missed.
     fn write_fmt(&mut self, text: fmt::Arguments<'_>) -> Result<()> {
         self.write_all(text.to_string().as_bytes())
     }
@@ -83,7 +83,7 @@ impl<W: Write> Write for SanitizingWriter<W> {
     }
 }
 
-/// Replaces control characters and escape sequences with question marks, except colors.
+/// Replaces control characters with question marks, except for line breaks, tabs and color codes.
 pub fn safe(text: &str) -> String {
     let mut parts = text.split('\u{1b}');
     let mut safe: String = parts
@@ -99,7 +99,7 @@ pub fn safe(text: &str) -> String {
     safe
 }
 
-/// Whether the text after an escape character starts with a color, such as `[1;31m`.
+/// Returns true if the text after an escape character starts with a color code, such as `[1;31m`.
 fn is_color(text: &str) -> bool {
     let codes = text
         .strip_prefix('[')
@@ -112,7 +112,7 @@ fn is_color(text: &str) -> bool {
     })
 }
 
-/// Replaces a character that controls the terminal or changes the direction of text.
+/// Replaces a character that could control the terminal or change the text direction.
 pub(crate) fn visible(c: char) -> char {
     match c {
         '\n' | '\t' => c,
@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_colors_reach_the_terminal() {
+    fn sanitizing_writer_passes_only_color_escapes() {
         for (text, shown) in [
             ("a\tb\nü", "a\tb\nü"),
             (

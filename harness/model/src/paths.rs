@@ -1,16 +1,16 @@
-//! The directories of Quorate on this host: the cache, which can be deleted, and the state, which must
-//! be kept.
+//! Quorate's directories on the host. The cache is safe to delete, but the state must be kept.
 
 use std::path::PathBuf;
 
 use crate::problem::Problem;
 
-/// The cache for downloads and images: `QUORATE_CACHE`, or the user's cache directory.
+/// Returns the cache for downloads and images: `$QUORATE_CACHE`, by default `~/.cache/quorate`.
 pub fn cache() -> PathBuf {
     directory("QUORATE_CACHE", dirs::cache_dir(), ".cache")
 }
 
-/// The state directory with all runs: `QUORATE_STATE`, or the user's state directory.
+/// Returns the directory that holds all runs: `$QUORATE_STATE`, by default
+/// `~/.local/state/quorate`.
 pub fn state() -> PathBuf {
     directory("QUORATE_STATE", dirs::state_dir(), ".local/state")
 }
@@ -25,7 +25,7 @@ fn directory(variable: &str, base: Option<PathBuf>, fallback: &str) -> PathBuf {
         })
 }
 
-/// The message of an error in the state directory, with the fix if the disk is full.
+/// Formats an I/O error from the state directory, adding a fix if the disk is full.
 pub fn explain(error: &std::io::Error) -> String {
     let fix = "free some disk space, or set QUORATE_STATE to a directory on another disk";
     if error.kind() == std::io::ErrorKind::StorageFull {

@@ -1,26 +1,25 @@
-//! Errors that say how to fix them. Mistakes in files also have a line and a column: see
-//! `Problems` in the engine.
+//! Errors that suggest a fix. For errors at a position in a file, see `quorate_syntax::Problems`.
 
 use std::fmt::Display;
 
-/// Any error, where nobody needs to tell one kind from another.
+/// A boxed error, for callers that do not need to distinguish between kinds.
 pub type Error = Box<dyn std::error::Error + Send + Sync>;
 
-/// Separates a problem from its fix.
+/// Separates a problem from its fix. [`Problem::parse`] depends on this exact text.
 const FIX: &str = "\n  fix: ";
 
-/// Something that the user can fix.
+/// An error that the user can fix.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{what}{}{fix}", FIX)]
 pub struct Problem {
-    /// What is wrong, including the error that caused it.
+    /// A description of the error, including its cause.
     pub what: String,
-    /// What to do about it.
+    /// The suggested fix.
     pub fix: String,
 }
 
 impl Problem {
-    /// A problem and its fix, both as lowercase fragments.
+    /// Creates a problem. Both arguments should start in lowercase and have no final period.
     pub fn new(what: impl Display, fix: impl Display) -> Self {
         Self {
             what: what.to_string(),
@@ -28,7 +27,7 @@ impl Problem {
         }
     }
 
-    /// The inverse of `to_string`. `None` if the message has no fix.
+    /// Parses the output of `to_string`. Returns `None` if the message has no fix.
     pub fn parse(message: &str) -> Option<Self> {
         message
             .split_once(FIX)

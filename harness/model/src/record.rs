@@ -1,5 +1,7 @@
-//! Records events: writes them to the log at once, and sends them to all followers. Only the log is masked:
-//! a secret must not change a verdict.
+//! Records events by appending them to the log and sending them to all subscribers.
+//!
+//! Secrets are masked only in the log. Subscribers receive the original events, so that masking
+//! cannot change a verdict.
 
 use std::fs::File;
 use std::io::Write;
@@ -17,15 +19,16 @@ use crate::event::{Event, EventKind, FileRole, Phase, SpanId, Stage, Verdict};
 use crate::secret;
 use crate::text::format_duration;
 
-/// The event log, in the directory of a run.
+/// The file name of the event log in a run directory.
 pub const EVENTS: &str = "events.jsonl";
 
-/// Records events. Clones write to the same log.
+/// A handle for recording events. Clones share the same log and clock.
 #[derive(Debug, Clone)]
 pub struct Recorder {
     /// When the run started.
     epoch: Instant,
-    /// The same by the host's clock, if that must follow tokio's clock, which tests can pause.
+    /// In simulations, the wall-clock time of `epoch`. Wall time then follows tokio's pausable
+    /// clock.
     simulated: Option<Timestamp>,
     log: Arc<Mutex<LogWriter>>,
 }
@@ -39,18 +42,18 @@ struct LogWriter {
 }
 
 impl Recorder {
-    /// Creates the log at `path` and starts the run's clock.
+    /// Creates the log at `path` and starts the run clock. Fails if the file already exists.
     pub fn create(path: &Path) -> std::io::Result<Self> {
         let file = File::options().create_new(true).append(true).open(path)?;
         Ok(Self::with(Some(file)))
     }
 
-    /// A recorder without a log, for commands that are not runs.
+    /// Creates a recorder with no log file, for commands that do not start a run.
     pub fn unwritten() -> Self {
         Self::with(None)
     }
 
-    /// A recorder without a log, whose time passes only on tokio's clock.
+    /// Creates a recorder with no log file, whose wall clock begins at `start` and follows tokio's.
     pub fn simulated(start: Timestamp) -> Self {
         Self {
             simulated: Some(start),
@@ -69,31 +72,31 @@ impl Recorder {
         }
     }
 
-    /// Receives all events from now on. The channel closes when the last clone of the recorder is
-    /// dropped.
+    /// Subscribes to all future events. The channel closes when the last recorder clone is dropped.
     pub fn follow(&self) -> mpsc::UnboundedReceiver<Event> {
         let (sender, receiver) = mpsc::unbounded_channel();
         self.log().followers.push(sender);
         receiver
     }
 
-    /// The current time of the run, as precise as the times of events.
+    /// Returns the current time on the run clock, rounded to the precision of events.
     pub fn now(&self) -> Moment {
         Moment::from_secs(self.epoch.elapsed().as_secs_f64()).rounded()
     }
 
-    /// The time by the host's clock.
+    /// Returns the current time on the host clock.
     pub fn wall(&self) -> Timestamp {
         self.simulated
             .map_or_else(Timestamp::now, |start| start + self.epoch.elapsed())
     }
 
-    /// When the run started.
+    /// Returns the instant at which the run started.
     pub fn clock(&self) -> std::time::Instant {
         self.epoch.into_std()
     }
 
-    /// Records an event. Errors of the log are kept for [`Recorder::failure`].
+    /// Records an event. A write error is stored for [`Recorder::failure`] instead of being
+    /// returned.
     pub fn record(&self, what: EventKind) {
         let mut log = self.log();
         let event = Event {
@@ -108,19 +111,19 @@ impl Recorder {
             .retain(|follower| follower.send(event.clone()).is_ok());
     }
 
-    /// The first error of the log.
+    /// Returns the first error that occurred while writing the log.
     pub fn failure(&self) -> Option<Arc<std::io::Error>> {
         self.log().failure.clone()
     }
 
-    /// Records a notice.
+    /// Records an [`EventKind::Notice`].
     pub fn notice(&self, message: impl Into<String>) {
         self.record(EventKind::Notice {
             message: message.into(),
         });
     }
 
-    /// Records a log file at `path` in the run's directory.
+    /// Records that a log file exists at `path`, relative to the run directory.
     pub fn log_file(&self, path: impl Into<String>, role: FileRole, machine: Option<&str>) {
         let path = path.into();
         let machine = machine.map(str::to_owned);
@@ -132,7 +135,7 @@ impl Recorder {
         });
     }
 
-    /// Records a configuration file at `path` in the run's directory.
+    /// Records a configuration file and its contents. `path` is relative to the run directory.
     pub fn config_file(&self, path: impl Into<String>, machine: Option<&str>, text: &str) {
         let machine = machine.map(str::to_owned);
         let text = Some(text.to_owned());
@@ -144,7 +147,7 @@ impl Recorder {
         });
     }
 
-    /// Starts a span. It ends with [`Span::end`], or as interrupted when it is dropped.
+    /// Starts a span. Dropping the span without calling [`Span::end`] ends it as interrupted.
     pub fn span(&self, phase: Phase, title: impl Into<String>) -> Span {
         self.span_about(phase, title.into(), SpanOf::Nothing)
     }
@@ -187,13 +190,13 @@ impl Recorder {
 fn write(file: &mut File, event: &Event) -> std::io::Result<()> {
     let mut line = serde_json::to_vec(&secret::masked(event))?;
     line.push(b'\n');
-    // A partial line would corrupt the next one.
-    let whole = file.metadata()?.len();
+    // Roll back a partial write, which would corrupt the next line.
+    let length = file.metadata()?.len();
     file.write_all(&line)
-        .inspect_err(|_| drop(file.set_len(whole)))
+        .inspect_err(|_| drop(file.set_len(length)))
 }
 
-/// Adds an event to the log of a run that has ended, and returns it.
+/// Appends an event to the log of a finished run, and returns it. Its time is derived from `end`.
 pub fn append(path: &Path, end: &Event, what: EventKind) -> std::io::Result<Event> {
     let wall = Timestamp::now();
     let since = Duration::try_from(wall.duration_since(end.wall)).unwrap_or_default();
@@ -207,20 +210,20 @@ pub fn append(path: &Path, end: &Event, what: EventKind) -> std::io::Result<Even
     Ok(event)
 }
 
-/// The part of a run that a span belongs to.
+/// The subject of a span.
 #[derive(Debug, Clone)]
 pub enum SpanOf {
-    /// No particular part.
+    /// No specific subject.
     Nothing,
     /// The machine with this name.
     Machine(String),
-    /// The step with this index, from 0.
+    /// The step with this zero-based index.
     Step(usize),
-    /// A stage.
+    /// A stage that reports treat specially.
     Stage(Stage),
 }
 
-/// A span of work in progress.
+/// A timed unit of work in progress, such as a step. Created by [`Recorder::span`].
 #[derive(Debug)]
 pub struct Span {
     id: SpanId,
@@ -231,7 +234,7 @@ pub struct Span {
 }
 
 impl Span {
-    /// Reports what the span is doing or waiting for, if that has changed.
+    /// Reports the current activity. Consecutive identical messages are recorded only once.
     pub fn progress(&self, message: impl Into<String>) {
         let message = message.into();
         let mut last = self
@@ -251,7 +254,7 @@ impl Span {
         });
     }
 
-    /// The message for a span that exceeded its time limit, with its last progress.
+    /// Returns the error message for a span that timed out, including its last progress message.
     pub fn overdue(&self, limit: Duration) -> String {
         let progress = self
             .last_progress
@@ -260,10 +263,10 @@ impl Span {
         let progress = progress
             .as_ref()
             .map_or(String::new(), |progress| format!(": {progress}"));
-        format!("not done within {}{progress}", format_duration(limit))
+        format!("timed out after {}{progress}", format_duration(limit))
     }
 
-    /// Reports how much is done.
+    /// Reports numeric progress, such as the number of bytes downloaded.
     pub fn advance(&self, message: impl Into<String>, done: u64, total: Option<u64>, unit: &str) {
         let unit = Some(unit.to_owned());
         self.recorder.record(EventKind::Progress {
@@ -275,7 +278,7 @@ impl Span {
         });
     }
 
-    /// Ends the span. Only the first call counts.
+    /// Ends the span. Later calls have no effect.
     pub fn end(&self, verdict: Verdict, message: Option<String>) {
         if self.ended.swap(true, Ordering::Relaxed) {
             return;
@@ -302,7 +305,7 @@ mod tests {
     use crate::history::log;
 
     #[test]
-    fn every_event_is_written_and_sent_at_once() {
+    fn record_writes_and_sends_events_immediately() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("events.jsonl");
         let recorder = Recorder::create(&path).unwrap();
@@ -325,17 +328,17 @@ mod tests {
     }
 
     #[test]
-    fn an_overdue_span_reports_its_last_progress() {
+    fn overdue_includes_last_progress() {
         let span = Recorder::unwritten().span(Phase::BringUp, "a span");
         let within = Duration::from_secs(180);
-        assert_eq!(span.overdue(within), "not done within 3m");
+        assert_eq!(span.overdue(within), "timed out after 3m");
         span.progress("0 of 3 nodes");
         span.progress("2 of 3 nodes");
-        assert_eq!(span.overdue(within), "not done within 3m: 2 of 3 nodes");
+        assert_eq!(span.overdue(within), "timed out after 3m: 2 of 3 nodes");
     }
 
     #[test]
-    fn an_existing_log_is_never_overwritten() {
+    fn create_never_overwrites_existing_log() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("events.jsonl");
         let _recorder = Recorder::create(&path).unwrap();
@@ -352,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_is_reported_and_followers_still_get_events() {
+    fn record_reports_full_disk_and_still_sends_events() {
         let full = File::options().write(true).open("/dev/full").unwrap();
         let recorder = Recorder::with(Some(full));
         let mut followed = recorder.follow();
@@ -368,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn a_span_ends_once_and_as_interrupted_if_dropped() {
+    fn span_ends_once_and_is_interrupted_on_drop() {
         let recorder = Recorder::unwritten();
         let mut followed = recorder.follow();
         let one = recorder.span(Phase::Prepare, "one");

@@ -1,4 +1,4 @@
-//! What a scenario needs from the builder.
+//! The requirements that a scenario passes to the builder.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -11,11 +11,11 @@ use crate::source::Placed;
 pub struct Requirements {
     /// The name and position of the scenario, for error messages.
     pub scenario: Placed<String>,
-    /// Whether a step fills etcd's disk, which must then be a separate file system.
+    /// Whether a step fills etcd's disk, which requires a separate file system.
     pub etcd_disk: bool,
-    /// The steps that upgrade Kubernetes, each with its target version if it names one.
+    /// The steps that upgrade Kubernetes, each with its target version if specified.
     pub upgrades: Vec<Placed<Option<KubernetesVersion>>>,
-    /// The literal addresses in URLs, commands and manifests. Quorate cannot rewrite them, so
-    /// machines with these addresses must not move.
+    /// The literal IP addresses in URLs, commands and manifests. Quorate cannot rewrite them, so
+    /// machines that have these addresses must not move to another network.
     pub addresses: BTreeSet<Ipv4Addr>,
 }

@@ -1,15 +1,16 @@
-//! Pods by their labels.
+//! Selects pods by label.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The pods with some labels: `app=db`, or `app=db in shop`.
+/// A label selector for pods, with an optional namespace: `app=db` or `app=db in shop`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct PodSelector {
     /// A label selector, as for `kubectl get --selector`.
     pub labels: String,
-    /// Without it, the pods can be in any namespace, but must all be in the same one.
+    /// The namespace to search. If omitted, all namespaces are searched, and the matching pods must
+    /// all be in the same one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
 }

@@ -4,7 +4,7 @@ use crate::named::named;
 use crate::{Role, Roles};
 
 named! {
-    /// A service that a machine runs.
+    /// A Kubernetes or load balancer service that runs on a machine.
     #[derive(PartialOrd, Ord, Hash)]
     pub enum Service {
         /// etcd, a static pod on masters or on etcd machines.
@@ -17,12 +17,12 @@ named! {
         KubeScheduler = "kube-scheduler",
         /// A systemd unit on nodes and etcd machines.
         Kubelet = "kubelet",
-        /// The container runtime, a systemd unit on nodes and etcd machines.
+        /// The container runtime: a systemd unit on nodes and etcd machines.
         Containerd = "containerd",
-        /// A systemd unit on the machines with a balancer. In a cluster that Quorate builds with
-        /// nginx, it stands for nginx.
+        /// A systemd unit on load balancer machines. If Quorate builds the cluster with nginx, this
+        /// name refers to nginx.
         Haproxy = "haproxy",
-        /// The same, if the cluster has nginx instead of HAProxy.
+        /// A systemd unit on load balancer machines, in clusters that use nginx instead of HAProxy.
         Nginx = "nginx",
     }
 }
@@ -33,29 +33,29 @@ impl From<Service> for String {
     }
 }
 
-/// What runs a service on its machine, and restarts it.
+/// The mechanism that starts and restarts a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Supervisor {
-    /// kubelet, from a manifest.
+    /// The kubelet runs the service from a static pod manifest.
     StaticPod,
-    /// systemd.
+    /// The service has its own systemd unit.
     Unit,
-    /// Another systemd unit, which contains it and more.
+    /// The service is embedded in the named systemd unit, such as `k3s`.
     Part(&'static str),
 }
 
 impl Service {
-    /// All services.
+    /// Returns all services.
     pub fn all() -> Vec<Self> {
         Self::KEYWORDS.iter().map(|(_, service)| *service).collect()
     }
 
-    /// Whether it passes connections on to the API servers.
+    /// Returns true if the service is a load balancer for the API servers.
     pub fn is_balancer(self) -> bool {
         matches!(self, Self::Haproxy | Self::Nginx)
     }
 
-    /// What runs it in a cluster of kubeadm.
+    /// Returns the service's supervisor in a kubeadm cluster.
     pub fn supervisor(self) -> Supervisor {
         match self {
             Self::Etcd
@@ -66,7 +66,7 @@ impl Service {
         }
     }
 
-    /// The roles of the machines that run it.
+    /// Returns the roles of the machines that run the service.
     pub fn roles(self, roles: Roles) -> &'static [Role] {
         let external_etcd = roles.etcd == Role::Etcd;
         match self {

@@ -1,4 +1,4 @@
-//! The text of a file and places in it.
+//! Source files and positions within them, which let diagnostics point at the offending line.
 
 use std::fs::File;
 use std::io::Read;
@@ -12,28 +12,28 @@ use miette::{MietteError, MietteSpanContents, SourceCode, SourceSpan, SpanConten
 use crate::secret;
 use crate::text::format_size;
 
-/// The largest file that is read.
+/// The default size limit for a source file, in bytes.
 pub const MAX_BYTES: u64 = 1 << 20;
-/// The same for manifests. Those of operators have large definitions.
+/// The size limit for a manifest, in bytes. Operators ship large CustomResourceDefinitions.
 pub const MAX_MANIFEST_BYTES: u64 = 8 << 20;
 
-/// The text of a file, without a byte order mark.
+/// A text file, with any byte order mark removed.
 #[derive(Debug, Clone)]
 pub struct Source {
-    /// The path of the file, as messages show it.
+    /// The path shown in messages.
     pub path: PathBuf,
-    /// Its content.
+    /// The contents of the file.
     pub text: String,
-    /// Whether it contains keys, so that messages must not show its lines.
+    /// Whether the file contains credentials, in which case diagnostics must not quote it.
     pub is_secret: bool,
-    /// Paths in the file are relative to this.
+    /// The base directory for relative paths in the file.
     directory: PathBuf,
     /// The byte offset of each line.
     line_starts: Vec<usize>,
 }
 
 impl Source {
-    /// A file with this text. Does not read the path. Its secrets are masked from now on.
+    /// Creates a source from `text` without reading `path`. Secrets in it are masked from now on.
     pub fn new(path: &Path, text: &str) -> Arc<Self> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text).to_owned();
         secret::learn(&text);
@@ -49,7 +49,7 @@ impl Source {
         })
     }
 
-    /// The same file, marked as one that contains keys.
+    /// Marks the file as containing credentials.
     pub fn into_secret(self: Arc<Self>) -> Arc<Self> {
         Arc::new(Self {
             is_secret: true,
@@ -57,7 +57,7 @@ impl Source {
         })
     }
 
-    /// The same file, with paths that are relative to another directory.
+    /// Changes the base directory for relative paths in the file.
     pub fn in_directory(self: Arc<Self>, directory: &Path) -> Arc<Self> {
         Arc::new(Self {
             directory: directory.to_owned(),
@@ -65,10 +65,12 @@ impl Source {
         })
     }
 
-    /// The Rust file of a location. Paths in it are relative to the current directory, which is that
-    /// of the package in a test. If the file is not on this host, it has empty lines.
+    /// Loads the Rust file that contains `at`, or a placeholder of blank lines if it is
+    /// unavailable.
+    ///
+    /// Relative paths resolve against the current directory, which in a test is the package root.
     pub fn of_code(at: &Location<'_>) -> Arc<Self> {
-        // The compiler names files from the root of the workspace.
+        // The compiler records paths relative to the workspace root.
         let current = std::env::current_dir().unwrap_or_default();
         let read = |directory: &Path| std::fs::read_to_string(directory.join(at.file())).ok();
         let text = current.ancestors().find_map(read);
@@ -76,41 +78,44 @@ impl Source {
         Self::new(Path::new(at.file()), &text).in_directory(&current)
     }
 
-    /// Reads a file that something in `directory` refers to.
+    /// Reads a UTF-8 file of up to [`MAX_BYTES`] on behalf of a file in `directory`. Fails if
+    /// [`may_read`] forbids the access.
     pub fn open(path: &Path, directory: &Path) -> io::Result<Arc<Self>> {
         Self::open_up_to(path, directory, MAX_BYTES)
     }
 
-    /// The same for a file of at most `most` bytes.
-    pub fn open_up_to(path: &Path, directory: &Path, most: u64) -> io::Result<Arc<Self>> {
+    /// Like [`open`](Self::open), with a size limit of `max_bytes`.
+    pub fn open_up_to(path: &Path, directory: &Path, max_bytes: u64) -> io::Result<Arc<Self>> {
         let problem = if !may_read(path, directory) {
-            "this is outside the repository or directory, or a link that leads there; copy it into the directory"
+            "the path or its symlink target is outside the repository or base directory; copy the file into that directory"
         } else if path.is_dir() {
-            "this is a directory"
+            "the path is a directory"
         } else if !path.is_file() {
-            "there is no file with this path"
+            "no such file"
         } else {
             let mut bytes = Vec::new();
-            File::open(path)?.take(most + 1).read_to_end(&mut bytes)?;
-            if bytes.len() as u64 > most {
+            File::open(path)?
+                .take(max_bytes + 1)
+                .read_to_end(&mut bytes)?;
+            if bytes.len() as u64 > max_bytes {
                 return Err(io::Error::other(format!(
-                    "larger than {}",
-                    format_size(most)
+                    "the file is larger than {}",
+                    format_size(max_bytes)
                 )));
             }
-            let text =
-                String::from_utf8(bytes).map_err(|_| io::Error::other("not encoded in UTF-8"))?;
+            let text = String::from_utf8(bytes)
+                .map_err(|_| io::Error::other("the file is not valid UTF-8"))?;
             return Ok(Self::new(path, &text));
         };
         Err(io::Error::other(problem))
     }
 
-    /// The directory of the file. Paths in the file are relative to it.
+    /// Returns the base directory for relative paths in the file.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// A line, counted from 0.
+    /// Returns the span of a zero-based line, without leading and trailing whitespace.
     pub fn line(self: &Arc<Self>, number: usize) -> Place {
         let start = self.line_start(number);
         let line = self.text[start..].lines().next().unwrap_or_default();
@@ -121,7 +126,8 @@ impl Source {
         )
     }
 
-    /// The byte offset of a line, counted from 0. After the last line, this is the end of the text.
+    /// Returns the byte offset of a zero-based line, or the end of the text if there is no such
+    /// line.
     fn line_start(&self, number: usize) -> usize {
         self.line_starts
             .get(number)
@@ -129,13 +135,13 @@ impl Source {
             .unwrap_or(self.text.len())
     }
 
-    /// The number of the line with this byte offset, counted from 0.
+    /// Returns the zero-based line that contains `offset`.
     fn line_at(&self, offset: usize) -> usize {
         self.line_starts.partition_point(|start| *start <= offset) - 1
     }
 }
 
-/// Whether a text has a Secret of Kubernetes, even if it is not valid YAML.
+/// Returns true if `text` appears to define a Kubernetes Secret. Works on invalid YAML too.
 fn has_secret_object(text: &str) -> bool {
     let mut kinds = text.split("kind").skip(1);
     kinds.any(|rest| {
@@ -152,7 +158,7 @@ impl SourceCode for Source {
         lines_before: usize,
         lines_after: usize,
     ) -> Result<Box<dyn SpanContents<'a> + 'a>, MietteError> {
-        // Miette would search the whole text for each message.
+        // Start near the span. Otherwise, miette would scan the whole text for each message.
         let start = self.line_start(self.line_at(span.offset()).saturating_sub(lines_before));
         let span = SourceSpan::from((span.offset() - start, span.len()));
         let found = self.text[start..].read_span(&span, lines_before, lines_after)?;
@@ -173,12 +179,12 @@ impl SourceCode for Source {
     }
 }
 
-/// Whether a file in `directory` may refer to the file at `path`: if both are in the same Git
-/// repository, or, outside of one, if it is in that directory or below.
+/// Returns true if a file in `directory` is allowed to refer to `path`. Both must be in the same
+/// Git repository. Outside a repository, `path` must be within `directory`.
 ///
-/// Scenarios may come from strangers, and messages quote the files that they name. So links are
-/// followed first, and `.git`, where CI systems keep credentials, is excluded. A missing file may
-/// be read, which gives the better message.
+/// Scenarios can be untrusted, and diagnostics quote the files that they refer to. Symlinks are
+/// therefore resolved first, and `.git` is excluded because CI systems store credentials there. A
+/// nonexistent path is allowed, so that the caller can report the file as missing.
 pub fn may_read(path: &Path, directory: &Path) -> bool {
     let Ok(directory) = std::path::absolute(Path::new(".").join(directory)) else {
         return false;
@@ -207,19 +213,19 @@ pub fn may_read(path: &Path, directory: &Path) -> bool {
     root.canonicalize().is_ok_and(within)
 }
 
-/// A part of a file.
+/// A byte range in a source file.
 #[derive(Clone)]
 pub struct Place {
-    /// The file.
+    /// The file that contains the range.
     pub source: Arc<Source>,
-    /// The offset of its first byte.
+    /// The offset of the first byte.
     pub start: usize,
-    /// The offset after its last byte.
+    /// The offset just past the last byte.
     pub end: usize,
 }
 
 impl Place {
-    /// The text between two byte offsets, which are rounded down to the start of a character.
+    /// Creates a range from two byte offsets, rounding each down to a character boundary.
     pub fn new(source: &Arc<Source>, start: usize, end: usize) -> Self {
         let floor = |at: usize| {
             (0..=at.min(source.text.len()))
@@ -234,41 +240,41 @@ impl Place {
         }
     }
 
-    /// A value that is written here.
+    /// Attaches this position to `value`.
     pub fn with<T>(&self, value: T) -> Placed<T> {
         let place = self.clone();
         Placed { value, place }
     }
 
-    /// The text of this part.
+    /// Returns the text in the range.
     pub fn text(&self) -> &str {
         &self.source.text[self.start..self.end]
     }
 
-    /// The line, from 1.
+    /// Returns the one-based line number.
     pub fn line(&self) -> usize {
         1 + self.source.line_at(self.start)
     }
 
-    /// The same as in events.
+    /// Returns the one-based line number as a `u32`, as stored in events.
     pub fn line_number(&self) -> u32 {
         u32::try_from(self.line()).unwrap_or(u32::MAX)
     }
 
-    /// The column in characters, from 1.
+    /// Returns the one-based column, counted in characters.
     pub fn column(&self) -> usize {
         1 + self.source.text[self.line_start()..self.start]
             .chars()
             .count()
     }
 
-    /// The length of the line in bytes.
+    /// Returns the length in bytes of the line on which the range starts.
     pub fn line_len(&self) -> usize {
         let rest = &self.source.text[self.line_start()..];
         rest.find('\n').unwrap_or(rest.len())
     }
 
-    /// The length in bytes of its lines, the one before them and the one after them.
+    /// Returns the length in bytes of the covered lines, plus one line of context on each side.
     pub fn excerpt_len(&self) -> usize {
         let first = self.source.line_at(self.start).saturating_sub(1);
         let last = self.source.line_at(self.end) + 1;
@@ -286,23 +292,24 @@ impl fmt::Debug for Place {
     }
 }
 
-/// `FILE:LINE:COLUMN`, as in compiler messages.
+/// Formats as `FILE:LINE:COLUMN`, as in compiler messages.
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{self:?}", self.source.path.display())
     }
 }
 
-/// A value, and where a file has it.
+/// A value with its position in a source file.
 #[derive(Clone)]
 pub struct Placed<T> {
-    /// The value.
+    /// The parsed value.
     pub value: T,
-    /// Where it is written.
+    /// The position of the value.
     pub place: Place,
 }
 
-/// Only the value: this text decides whether two topologies can share a cluster.
+/// Omits the position, because debug output is compared to decide if topologies can share a
+/// cluster.
 impl<T: fmt::Debug> fmt::Debug for Placed<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.value.fmt(f)
@@ -314,7 +321,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_counts_lines_and_characters_from_one() {
+    fn place_counts_lines_and_characters_from_one() {
         let source = Source::new(Path::new("x.yaml"), "\u{feff}ä: b\r\nc: d\r\n");
         let place = Place::new(&source, 4, 5);
         assert_eq!((place.text(), place.line(), place.column()), ("b", 1, 4));

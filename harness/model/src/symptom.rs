@@ -1,5 +1,6 @@
-//! What went wrong in a failed check, threshold or step, as data. The diagnosis and the reports
-//! decide by this and never by a message.
+//! Structured descriptions of why a check, threshold or step failed.
+//!
+//! Diagnosis and reports base their decisions on a [`Symptom`], never on the wording of a message.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,19 +13,19 @@ use crate::{App, Destination, Service};
 /// The reason for a failure, both as a message and as data.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mismatch {
-    /// The message for the user.
+    /// A human-readable explanation.
     pub reason: String,
-    /// The same information for the diagnosis.
+    /// The structured form, used by the diagnosis.
     pub symptom: Symptom,
 }
 
-/// The kinds of problem that a failure showed, and the objects that it concerns.
+/// The kinds of problem that a failure showed, and the objects involved.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Symptom {
-    /// The kind that the failed check declares, and any more specific kinds that it observed.
+    /// The kind that the failed check declares, plus any more specific kinds that it observed.
     pub kinds: BTreeSet<SymptomKind>,
-    /// The objects that the check is about or found to be wrong.
+    /// The objects that the check covers or found to be faulty.
     pub subjects: BTreeSet<Subject>,
     /// The step or invariant that failed. `None` for a health check.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -37,7 +38,7 @@ pub struct Symptom {
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum SymptomKind {
-    /// `cluster: working` was false. Other kinds say which part did not work.
+    /// `cluster: working` was false. Additional kinds identify the failing component.
     ClusterNotWorking,
     /// An etcd member was unhealthy.
     EtcdUnhealthy,
@@ -47,7 +48,7 @@ pub enum SymptomKind {
     NodeNotReady,
     /// Kubernetes still reported a lost node or its pods as healthy.
     LossUnnoticed,
-    /// The controller manager did not act.
+    /// kube-controller-manager did not reconcile objects.
     ControllersStalled,
     /// The API rejected a new pod or Service.
     NotAdmitted,
@@ -61,17 +62,17 @@ pub enum SymptomKind {
     StaleEndpoints,
     /// Requests to an application or to cluster DNS failed or were slow.
     RequestsFailed,
-    /// A certificate had expired, or expires too soon.
+    /// A certificate had expired or was about to expire.
     CertificateExpiring,
     /// Acknowledged writes were missing.
     DataLost,
-    /// Data was stale or duplicated, a refused write was stored, or there were two primaries.
+    /// Data was stale or duplicated, a rejected write was stored, or there were two primaries.
     DataInconsistent,
     /// A container crashed.
     ContainerCrashed,
     /// Pods did not leave a drained node in time.
     DrainBlocked,
-    /// A PodDisruptionBudget refused the evictions of a drain.
+    /// A PodDisruptionBudget rejected the evictions of a drain.
     EvictionRefused,
     /// The command of a `run` or `upgrade` step failed.
     CommandFailed,
@@ -79,26 +80,26 @@ pub enum SymptomKind {
     ConditionUnmet,
     /// Something kept working although the scenario expected a disruption.
     NotDisrupted,
-    /// The cluster did not reveal its state, so the check could not be evaluated.
+    /// The cluster did not report its state, so the check could not be evaluated.
     Unobservable,
 }
 
 impl SymptomKind {
-    /// Whether it concerns the correctness of data, which a slow or missing machine never excuses.
+    /// Returns true for data correctness problems, which a slow or lost machine never excuses.
     pub fn is_about_data(self) -> bool {
         matches!(self, Self::DataLost | Self::DataInconsistent)
     }
 }
 
-/// An object that a failure concerns.
+/// An object involved in a failure.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Subject {
     /// A machine or its node.
     Machine(String),
-    /// A component of the platform.
+    /// A Kubernetes or load balancer service.
     Component(Service),
-    /// The owner of some pods, as in [`crate::event::Pod::owner`].
+    /// A workload, named as in [`crate::event::Pod::owner`].
     Workload(String),
     /// A pod, as in [`crate::event::Pod::pod`].
     Pod(String),
@@ -106,18 +107,19 @@ pub enum Subject {
     Service(String),
     /// A client whose requests failed.
     Client(App),
-    /// Text from the user or from Kubernetes whose words may name objects, such as a command or a
-    /// label selector. It is never one of Quorate's messages.
+    /// Text that may contain object names, such as a command or a label selector. This comes from
+    /// the user or from Kubernetes, never from one of Quorate's messages.
     Mention(String),
 }
 
 impl Subject {
-    /// The machine with this name.
+    /// Creates a machine subject.
     pub fn machine(name: impl fmt::Display) -> Self {
         Self::Machine(name.to_string())
     }
 
-    /// The workload of a `kind` such as `Deployment`. `name` starts with `NAMESPACE/` outside `default`.
+    /// Creates a workload subject from a `kind` such as `Deployment` and a
+    /// [`crate::qualified_name`].
     pub fn workload(kind: &str, name: &str) -> Self {
         Self::Workload(match kind {
             "DaemonSet" => name.to_owned(),
@@ -130,14 +132,14 @@ impl Subject {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ScenarioPart {
-    /// The step with this index, from 0.
+    /// The step with this zero-based index.
     Step(usize),
-    /// The invariant with this index, from 0.
+    /// The invariant with this zero-based index.
     Invariant(usize),
 }
 
 impl Symptom {
-    /// Adds a kind, a subject, or all of another symptom.
+    /// Merges in a kind, a subject, an origin or another symptom.
     #[must_use]
     pub fn with(mut self, more: impl Into<Self>) -> Self {
         let more = more.into();
@@ -147,7 +149,7 @@ impl Symptom {
         self
     }
 
-    /// The names of the machines among the subjects.
+    /// Returns the names of the machines among the subjects.
     pub fn machines(&self) -> impl Iterator<Item = &str> {
         self.subjects.iter().filter_map(|subject| match subject {
             Subject::Machine(name) => Some(name.as_str()),
@@ -155,7 +157,7 @@ impl Symptom {
         })
     }
 
-    /// The clients among the subjects.
+    /// Returns the clients among the subjects.
     pub fn clients(&self) -> impl Iterator<Item = &App> {
         self.subjects.iter().filter_map(|subject| match subject {
             Subject::Client(client) => Some(client),
@@ -163,8 +165,8 @@ impl Symptom {
         })
     }
 
-    /// The names of all subjects, without kind or namespace. A client contributes the application
-    /// that it writes to, or the first label of the host that it connects to.
+    /// Returns the names of all subjects, without kind or namespace. For a client, this is the name
+    /// of its application, or the first DNS label of the host that it connects to.
     pub fn names(&self) -> BTreeSet<String> {
         let mut names = BTreeSet::new();
         for subject in &self.subjects {
@@ -228,7 +230,7 @@ impl FromIterator<Subject> for Symptom {
 }
 
 impl Mismatch {
-    /// A mismatch whose symptom is still empty.
+    /// Creates a mismatch with an empty symptom.
     pub fn new(reason: impl Into<String>) -> Self {
         Self {
             reason: reason.into(),
@@ -236,7 +238,7 @@ impl Mismatch {
         }
     }
 
-    /// Adds to the symptom.
+    /// Extends the symptom. See [`Symptom::with`].
     #[must_use]
     pub fn with(self, more: impl Into<Symptom>) -> Self {
         Self {
@@ -245,7 +247,7 @@ impl Mismatch {
         }
     }
 
-    /// Rewrites the message.
+    /// Transforms the message, keeping the symptom.
     #[must_use]
     pub fn map(self, reason: impl FnOnce(String) -> String) -> Self {
         Self {

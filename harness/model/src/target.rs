@@ -1,4 +1,7 @@
-//! Which machines a step acts on.
+//! Targets, which specify the machines that a step acts on.
+//!
+//! A target is either a fixed list of machines or a *selector*, such as `etcd-leader`, that is
+//! resolved when the step runs. The machines that a selector resolves to are its *selection*.
 
 use std::fmt;
 
@@ -8,55 +11,56 @@ use crate::{Cluster, MachineName, PodSelector, Role, Roles};
 /// The machines that a step acts on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Target {
-    /// These machines.
+    /// A fixed list of machines.
     Machines(Vec<MachineName>),
-    /// Machines chosen when the step runs.
+    /// A selector that is resolved when the step runs, such as `node-of app=db as primary`.
     Selector {
-        /// The part that the machine plays.
+        /// The rule that picks the machines.
         rule: SelectorRule,
-        /// What the choice is about, if it needs that.
+        /// The rule's argument, if it takes one.
         of: Option<SelectorArgument>,
-        /// The name of the choice.
+        /// The name given to the selection with `as`.
         name: Option<String>,
     },
-    /// Machines that an earlier step chose: by the name of the choice, or the latest choice.
+    /// An earlier selection, by name. `None` refers to the latest selection.
     Chosen(Option<String>),
-    /// A group without the machines of an earlier choice. This is no new choice.
+    /// A group minus the machines of an earlier selection. This does not create a new selection.
     Except(Except),
 }
 
-/// What a choice is about.
+/// The argument of a selector.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SelectorArgument {
     /// The workload of [`SelectorRule::WorkerOf`].
     Workload(String),
-    /// The pods of [`SelectorRule::NodeOf`], except those that are paused or wait for a restart.
+    /// The pods of [`SelectorRule::NodeOf`], except those that are paused or awaiting a restart.
     Pods(PodSelector),
-    /// The pods of a fault that does not say `on`. These may also be paused or wait for a restart.
+    /// The pods of a fault that has no `on` key, including those that are paused or awaiting a
+    /// restart.
     PodsOfFault(PodSelector),
-    /// The pods of a fault that hits only one of them. One of their nodes is chosen at random.
+    /// The pods of a fault that hits only one of them. One of their nodes is selected at random.
     OnePod(PodSelector),
     /// A command that prints the pods or nodes of [`SelectorRule::NodeOf`].
     Command(String),
-    /// The Lease of [`SelectorRule::HolderOf`]: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+    /// The Lease of [`SelectorRule::HolderOf`], as a [`crate::qualified_name`].
     Lease(String),
     /// The machines of [`SelectorRule::Except`].
     Rest(Except),
 }
 
-/// A group without some of its machines: `workers except primary`.
+/// A group minus some of its machines, such as `workers except primary`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Except {
     /// The name of the group.
     pub group: String,
-    /// All machines of the group.
+    /// The machines in the group.
     pub machines: Vec<MachineName>,
-    /// What is left out.
+    /// The machines to exclude.
     pub without: Box<Target>,
 }
 
 impl Except {
-    /// The machines of the group that are not among these.
+    /// Returns the machines of the group that are not in `without`.
     pub fn rest(&self, without: &[&str]) -> impl Iterator<Item = &MachineName> {
         let machines = self.machines.iter();
         machines.filter(move |machine| !without.contains(&machine.as_str()))
@@ -70,7 +74,7 @@ impl fmt::Display for Except {
 }
 
 impl Target {
-    /// Whether it is a new choice that is made at random.
+    /// Returns true if the target is a selector that picks machines at random.
     pub fn is_random(&self) -> bool {
         use SelectorRule::{Majority, Minority, NotEtcdLeader, OneMaster, OneWorker};
         matches!(
@@ -82,7 +86,7 @@ impl Target {
         )
     }
 
-    /// The machines that it can select, unless that depends on an earlier choice alone.
+    /// Returns the machines that the target can resolve to, or `None` for an earlier selection.
     pub fn candidates(&self, cluster: &Cluster) -> Option<Vec<MachineName>> {
         match self {
             Self::Machines(machines)
@@ -94,8 +98,8 @@ impl Target {
             Self::Selector { rule, .. } => {
                 let roles = rule.roles(cluster.roles());
                 let all = cluster.machines.values();
-                let meant = all.filter(|machine| roles.contains(&machine.role));
-                Some(meant.map(|machine| machine.name.clone()).collect())
+                let eligible = all.filter(|machine| roles.contains(&machine.role));
+                Some(eligible.map(|machine| machine.name.clone()).collect())
             }
             Self::Chosen(_) => None,
         }
@@ -132,45 +136,47 @@ impl fmt::Display for Target {
 }
 
 named! {
-    /// A way to choose machines when a step runs. Random choices skip machines with an active fault. Choices that concern etcd are
-    /// made among the etcd machines if the topology has any, and among the masters otherwise.
+    /// The rule by which a selector picks machines when its step runs.
+    ///
+    /// Random rules skip machines with an active fault. The etcd rules pick from the dedicated etcd
+    /// machines if the topology has any, and from the masters otherwise.
     #[derive(Hash)]
     pub enum SelectorRule {
-        /// Any one master.
+        /// A random master.
         OneMaster = "one-master",
-        /// The masters in turn: the first time the first one, then the second, and so on.
+        /// The next master in rotation, starting with the first.
         NextMaster = "next-master",
-        /// Any one worker.
+        /// A random worker.
         OneWorker = "one-worker",
         /// The worker with the most pods of a workload.
         WorkerOf = "worker-of",
-        /// As many as the cluster can lose without losing its quorum.
+        /// As many etcd members as the cluster can lose while keeping its quorum.
         Minority = "minority",
-        /// More than half of the etcd members: without them there is no quorum.
+        /// More than half of the etcd members, so that losing them breaks the quorum.
         Majority = "majority",
-        /// The machine of etcd's leader.
+        /// The machine of the etcd leader.
         EtcdLeader = "etcd-leader",
-        /// Any machine with an etcd member that is not the leader.
+        /// The machine of a random etcd follower.
         NotEtcdLeader = "not-etcd-leader",
-        /// The master whose controller manager holds the lease.
+        /// The master that holds the kube-controller-manager Lease.
         ControllerManagerLeader = "controller-manager-leader",
-        /// The master whose scheduler holds the lease.
+        /// The master that holds the kube-scheduler Lease.
         SchedulerLeader = "scheduler-leader",
-        /// The node with the most pods of the cluster's DNS: a master, unless they have moved.
+        /// The node with the most cluster DNS pods. This is a master unless the pods have moved.
         DnsMaster = "dns-master",
-        /// The machine that has the virtual address.
+        /// The machine that holds the virtual IP.
         VipHolder = "vip-holder",
-        /// The nodes of the running pods with some labels.
+        /// The nodes of the running pods that match a label selector.
         NodeOf = "node-of",
-        /// The node of the holder of a Lease.
+        /// The node that runs the holder of a Lease.
         HolderOf = "holder-of",
-        /// A group without some of its machines.
+        /// A group minus some of its machines.
         Except = "except",
     }
 }
 
 impl SelectorRule {
-    /// The roles of the machines that it chooses from.
+    /// Returns the roles of the machines that the rule picks from.
     pub fn roles(self, roles: Roles) -> Vec<Role> {
         match self {
             Self::Minority | Self::Majority | Self::EtcdLeader | Self::NotEtcdLeader => {
@@ -184,13 +190,13 @@ impl SelectorRule {
         }
     }
 
-    /// The machines that it chooses from, for messages: `masters and workers`.
+    /// Describes the eligible machines for a message, such as `masters and workers`.
     pub fn among(self, roles: Roles) -> String {
         let roles: Vec<_> = self.roles(roles).iter().map(|role| role.plural()).collect();
         roles.join(" and ")
     }
 
-    /// The choice with this name.
+    /// Looks up a rule by its keyword.
     pub fn of(name: &str) -> Option<Self> {
         Self::KEYWORDS
             .iter()
@@ -198,7 +204,7 @@ impl SelectorRule {
             .map(|(_, rule)| *rule)
     }
 
-    /// How many machines it chooses at least, out of a number of candidates.
+    /// Returns the minimum number of machines that the rule picks out of `candidates`.
     pub fn size(self, candidates: usize) -> usize {
         match self {
             Self::Minority => candidates.saturating_sub(1) / 2,

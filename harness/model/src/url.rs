@@ -1,23 +1,23 @@
-//! The rule for URLs that Quorate downloads from.
+//! The security policy for download URLs.
 
 use std::net::IpAddr;
 
 use http::Uri;
 use http::uri::Scheme;
 
-/// Whether nobody can tamper with downloads from a site: it uses https or is on this host.
+/// Returns true if downloads from `url` are safe from tampering: it uses HTTPS or a loopback host.
 pub fn is_safe(url: &str) -> bool {
     let Ok(url) = url.parse::<Uri>() else {
         return false;
     };
     let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
-    let is_here = || {
+    let is_loopback = || {
         host == "localhost"
             || host
                 .parse::<IpAddr>()
                 .is_ok_and(|address| address.is_loopback())
     };
-    url.scheme() == Some(&Scheme::HTTPS) || is_here()
+    url.scheme() == Some(&Scheme::HTTPS) || is_loopback()
 }
 
 #[cfg(test)]
@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_https_and_this_host_are_safe() {
+    fn is_safe_accepts_only_https_and_loopback() {
         for (url, safe) in [
             ("https://mirror.example/k8s", true),
             ("http://127.0.0.1:8099", true),

@@ -1,5 +1,5 @@
-//! What runs on a cluster besides Kubernetes: manifests, Kustomize directories, Helm charts and
-//! commands.
+//! Workloads: the manifests, Kustomize directories, Helm charts and commands installed on a
+//! cluster.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -10,13 +10,14 @@ use serde::{Deserialize, Serialize};
 use crate::named::named;
 use crate::source::{Place, Placed};
 
-/// The name of the workload that a topology has unless it names one.
+/// The workload that a topology gets if it specifies none.
 pub const DEFAULT_WORKLOAD: &str = "sh-cgi";
 
-/// The namespace of objects that name none.
+/// The namespace of objects that specify none.
 pub const DEFAULT_NAMESPACE: &str = "default";
 
-/// The name of an object in checks and events: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+/// Returns an object's name as used in checks and events: `NAME` in the `default` namespace, and
+/// `NAMESPACE/NAME` elsewhere.
 pub fn qualified_name(namespace: &str, name: &str) -> String {
     match namespace {
         DEFAULT_NAMESPACE => name.to_owned(),
@@ -24,32 +25,33 @@ pub fn qualified_name(namespace: &str, name: &str) -> String {
     }
 }
 
-/// The default storage class of the clusters that Quorate builds.
+/// The default StorageClass in clusters that Quorate builds.
 pub const STORAGE_CLASS: &str = "standard";
 
-/// What a topology or a scenario installs.
+/// The applications that a topology or a scenario installs.
 #[derive(Debug, Clone, Default)]
 pub struct Workload {
-    /// Its parts, in the order in which they are installed.
+    /// The parts, in installation order.
     pub parts: Vec<WorkloadPart>,
 }
 
-/// One item of `workload`.
+/// One entry under `workload`.
 #[derive(Clone)]
 pub struct WorkloadPart {
-    /// What messages call it.
+    /// The name shown in messages.
     pub name: String,
-    /// Where its objects come from.
+    /// The source of the part's objects.
     pub source: WorkloadSource,
-    /// The namespace of its objects, if the user has chosen one.
+    /// The namespace for the part's objects, if specified.
     pub namespace: Option<String>,
-    /// The time limit for installing it and for its pods to become ready.
+    /// The timeout for installing the part and for its pods to become ready.
     pub within: Duration,
-    /// Where `workload` names it.
+    /// The position of the entry.
     pub place: Place,
 }
 
-/// Without its place: this text decides whether two topologies can share a cluster.
+/// Omits the position, because debug output is compared to decide if topologies can share a
+/// cluster.
 impl fmt::Debug for WorkloadPart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("WorkloadPart")
@@ -61,24 +63,24 @@ impl fmt::Debug for WorkloadPart {
     }
 }
 
-/// Where the objects of a part come from.
+/// The source of a workload part's objects.
 #[derive(Debug, Clone)]
 pub enum WorkloadSource {
-    /// A manifest that ships with Quorate. All machines have its image.
+    /// A built-in manifest, whose image is preloaded on every machine.
     Shipped(Manifest),
-    /// A manifest of the user's, or a directory of them.
+    /// A user-supplied manifest, or a directory of manifests.
     Manifest(Manifest),
     /// A directory with a `kustomization.yaml`.
     Kustomization(PathBuf),
-    /// The address of a manifest.
+    /// The URL of a manifest.
     Url(String),
     /// A Helm chart.
     Chart(Chart),
-    /// Bash commands that run on this host.
+    /// Bash commands that run on the host.
     Command {
-        /// The commands.
+        /// The Bash script.
         command: String,
-        /// Their working directory.
+        /// The working directory.
         directory: PathBuf,
     },
 }
@@ -86,51 +88,51 @@ pub enum WorkloadSource {
 /// A Helm chart with its settings.
 #[derive(Debug, Clone)]
 pub struct Chart {
-    /// The chart as `helm install` takes it: a path, a name in a repository, or a URL.
+    /// The chart argument to `helm install`: a path, a name in a repository, or a URL.
     pub reference: String,
     /// The name of the release.
     pub release: String,
-    /// The URL of its repository.
+    /// The URL of the chart repository.
     pub repo: Option<String>,
-    /// Its version.
+    /// The chart version.
     pub version: Option<String>,
-    /// The files with its values.
+    /// The values files.
     pub values: Vec<PathBuf>,
-    /// Single values, as `helm --set` takes them.
+    /// Individual values, in `helm --set` syntax.
     pub set: Vec<String>,
 }
 
-/// Objects of Kubernetes as YAML.
+/// Kubernetes objects in YAML, with the facts that Quorate extracts from them.
 #[derive(Debug, Clone, Default)]
 pub struct Manifest {
     /// The YAML documents.
     pub text: String,
-    /// The objects in them.
+    /// The objects that the documents define.
     pub objects: Vec<Object>,
-    /// Where each of them is written, in the same order.
+    /// The position of each entry in `objects`.
     pub places: Vec<Place>,
-    /// The objects that come with them, but that nobody waits for: Helm's hooks, the claims of
-    /// StatefulSets, and what runs only on Windows.
+    /// Related objects that Quorate does not wait for: Helm hooks, the PersistentVolumeClaims of
+    /// StatefulSets, and Windows-only workloads.
     pub companions: Vec<Object>,
-    /// The images that their containers pull.
+    /// The images that the containers pull.
     pub images: Vec<Placed<String>>,
     /// The images of containers with `imagePullPolicy: Never`.
     pub unpulled_images: Vec<Placed<String>>,
-    /// The containers that can change the kernel of their node.
+    /// The names of the containers with enough privileges to modify their node's kernel.
     pub privileged: Vec<Placed<String>>,
-    /// The capabilities that containers add without being privileged, such as `NET_ADMIN`.
+    /// The capabilities that unprivileged containers add, such as `NET_ADMIN`.
     pub capabilities: Vec<Placed<String>>,
-    /// The ports of their Services, unless those are headless.
+    /// The ports of all Services that are not headless.
     pub ports: Vec<(Object, u16)>,
 }
 
 impl Manifest {
-    /// Its objects, each with its place.
+    /// Returns each object with its position.
     pub fn placed_objects(&self) -> impl Iterator<Item = (&Object, &Place)> {
         self.objects.iter().zip(&self.places)
     }
 
-    /// Adds the documents of another manifest.
+    /// Appends the documents of another manifest.
     pub fn append(&mut self, other: Self) {
         let Self {
             text,
@@ -158,21 +160,21 @@ impl Manifest {
     }
 }
 
-/// Identifies an object of Kubernetes.
+/// Identifies a Kubernetes object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Object {
-    /// Its API group and version, such as `apps/v1`.
+    /// The API group and version, such as `apps/v1`.
     pub api_version: String,
-    /// Its kind, such as `Deployment`.
+    /// The kind, such as `Deployment`.
     pub kind: String,
-    /// Its namespace. Objects of the whole cluster ignore it.
+    /// The namespace, which is ignored for cluster-scoped objects.
     pub namespace: String,
-    /// Its name.
+    /// The object's name.
     pub name: String,
 }
 
 impl Object {
-    /// An object of the core group, such as a Namespace or a Secret.
+    /// Identifies an object in the core API group, such as a Namespace or a Secret.
     pub fn core(kind: &str, namespace: &str, name: &str) -> Self {
         Self {
             api_version: "v1".to_owned(),
@@ -182,25 +184,25 @@ impl Object {
         }
     }
 
-    /// Its API group and version. The core group is empty.
+    /// Returns the API group and version. The core group is the empty string.
     pub fn group_and_version(&self) -> (&str, &str) {
         self.api_version
             .split_once('/')
             .unwrap_or(("", &self.api_version))
     }
 
-    /// Its [`qualified_name`].
+    /// Returns the object's [`qualified_name`].
     pub fn qualified_name(&self) -> String {
         qualified_name(&self.namespace, &self.name)
     }
 
-    /// Whether its kind comes from outside the Kubernetes project, so an operator looks after it.
+    /// Returns true for a third-party custom resource, which is typically managed by an operator.
     pub fn is_custom(&self) -> bool {
         let (group, _) = self.group_and_version();
         group.contains('.') && !group.ends_with(".k8s.io")
     }
 
-    /// Whether it is a pod, or Kubernetes starts pods for it.
+    /// Returns true for a pod, or for a built-in controller that starts pods.
     pub fn has_pods(&self) -> bool {
         let kinds = [
             "Deployment",
@@ -222,7 +224,7 @@ impl fmt::Display for Object {
 }
 
 impl WorkloadPart {
-    /// Its manifest, if that is known without running a program.
+    /// Returns the manifest, unless obtaining it requires a download or an external command.
     pub fn manifest(&self) -> Option<&Manifest> {
         match &self.source {
             WorkloadSource::Shipped(manifest) | WorkloadSource::Manifest(manifest) => {
@@ -232,8 +234,8 @@ impl WorkloadPart {
         }
     }
 
-    /// Where the user finds a place in its manifest. For a manifest that a program renders or that
-    /// ships with Quorate, this is the item of `workload`.
+    /// Returns the position to report for `place` in this part's manifest. For rendered and
+    /// built-in manifests, which the user cannot open, this is the `workload` entry instead.
     pub fn locate<'a>(&'a self, place: &'a Place) -> &'a Place {
         match self.source {
             WorkloadSource::Manifest(_) => place,
@@ -241,37 +243,37 @@ impl WorkloadPart {
         }
     }
 
-    /// The namespace of those of its objects that name none.
+    /// Returns the namespace for objects that specify none.
     pub fn namespace(&self) -> &str {
         self.namespace.as_deref().unwrap_or(DEFAULT_NAMESPACE)
     }
 
-    /// Whether it ships with Quorate.
+    /// Returns true for a built-in workload.
     pub fn is_shipped(&self) -> bool {
         matches!(self.source, WorkloadSource::Shipped(_))
     }
 }
 
 impl Workload {
-    /// Whether this is only the DaemonSet `sh-cgi`, which has a pod on every node.
+    /// Returns true if the workload is just the default DaemonSet `sh-cgi`, which runs on every
+    /// node.
     pub fn is_default(&self) -> bool {
         matches!(&self.parts[..], [part] if part.is_shipped() && part.name == DEFAULT_WORKLOAD)
     }
 
-    /// The objects that are known without running a program.
+    /// Returns the objects that are known without downloading or rendering anything.
     pub fn objects(&self) -> impl Iterator<Item = &Object> {
         let manifests = self.parts.iter().filter_map(WorkloadPart::manifest);
         manifests.flat_map(|manifest| &manifest.objects)
     }
 
-    /// Whether it can have more than [`Self::objects`]: what a program renders, or what an operator
-    /// creates.
+    /// Returns true if [`Self::objects`] may be incomplete, because of rendered parts or operators.
     pub fn has_unknown_objects(&self) -> bool {
         self.parts.iter().any(|part| part.manifest().is_none())
             || self.objects().any(Object::is_custom)
     }
 
-    /// The names of the known objects of a kind, as checks write them.
+    /// Returns the qualified names of the known objects of `kind`.
     pub fn names(&self, kind: &str) -> Vec<String> {
         let of_kind = self.objects().filter(|object| object.kind == kind);
         of_kind.map(Object::qualified_name).collect()
@@ -289,17 +291,17 @@ impl fmt::Display for Workload {
 }
 
 named! {
-    /// A kind of workload with a number of pods.
+    /// A kind of workload that has a replica count.
     pub enum Replicated {
-        /// Its pods are interchangeable.
+        /// A Deployment, whose pods are interchangeable.
         Deployment = "Deployment",
-        /// Its pods keep their names.
+        /// A StatefulSet, whose pods have stable names.
         StatefulSet = "StatefulSet",
     }
 }
 
 impl Replicated {
-    /// The owner of its pods in events. A DaemonSet has only its name there.
+    /// Returns the value of [`crate::event::Pod::owner`] for the pods of the workload `name`.
     pub fn owner(self, name: &str) -> String {
         format!("{}/{name}", self.as_str().to_lowercase())
     }

@@ -1,7 +1,20 @@
-//! The events of a run: everything that it does and observes.
+//! The events that a run records in its log, `events.jsonl`.
 //!
-//! Checks, reports and numbers are all computed from them. [`crate::record`] writes events, and
-//! [`crate::history`] turns them into the state of the cluster over time.
+//! Everything that a run does or observes becomes an [`Event`]. Checks, verdicts and reports are
+//! all computed from events, so a report can be regenerated from the log alone. [`crate::record`]
+//! writes events, and [`crate::history`] folds them into the state of the cluster.
+//!
+//! Each line of the log is a JSON object whose `kind` names an [`EventKind`]:
+//!
+//! ```json
+//! {"at":143.2,"wall":"2027-01-01T06:58:40Z","kind":"virtual-ip","machine":"master1","held":true}
+//! ```
+//!
+//! Times come from three clocks:
+//!
+//! - The *run clock* ([`Moment`]) counts seconds since the run started, and never jumps.
+//! - The *host clock* is the wall clock of the computer that runs Quorate.
+//! - A *machine's clock* is the wall clock of a cluster machine. A fault can skew it.
 
 pub mod names;
 mod result;
@@ -24,33 +37,35 @@ use crate::{
     State, Symptom, Unknown,
 };
 
-/// The format version of `events.jsonl`. It changes when an old reader would misread new logs.
+/// The format version of `events.jsonl`. Increment it when an old reader would misread new logs.
 pub const FORMAT: u32 = 3;
 
-/// The line of a step that was taken by hand.
+/// The line number recorded for a step that was typed into the console.
 pub const NO_LINE: u32 = 0;
 
-/// Vagrant's output while it removed the machines, in the directory of the run that created them.
+/// The log of Vagrant destroying the machines, relative to the run directory that created them.
 pub const REMOVAL_LOG: &str = "logs/removal.log";
 
-/// How often the pressure on the host is recorded.
+/// The interval between [`EventKind::Pressure`] events.
 pub const PRESSURE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// One line of `events.jsonl`.
+/// A timestamped action or observation: one line of `events.jsonl`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Event {
-    /// When it was recorded, on a clock that never jumps.
+    /// When the event was recorded, on the run clock.
     pub at: Moment,
-    /// The host's clock at that moment.
+    /// When the event was recorded, on the host clock.
     pub wall: Timestamp,
-    /// What happened.
+    /// The kind of event and its data.
     #[serde(flatten)]
     pub what: EventKind,
 }
 
 impl Event {
-    /// When the reported change began. Faults and state changes
-    /// are reported after they happened.
+    /// Returns when the reported change began, on the run clock.
+    ///
+    /// This can be earlier than [`at`](Self::at). For example, a fault is recorded only after it
+    /// has been verified. Events that carry no start time return `at`.
     pub fn began(&self) -> Moment {
         let (EventKind::Fault { begun, .. }
         | EventKind::Machine {
@@ -67,31 +82,32 @@ impl Event {
         else {
             return self.at;
         };
-        // Ignored if the host's clock jumped in between.
+        // A negative age, or a start before the run began, suggests that the host clock jumped.
         let since = Duration::try_from(self.wall.duration_since(*begun)).ok();
-        let since = since.filter(|it| *it <= self.at - Moment::START);
+        let since = since.filter(|age| *age <= self.at - Moment::START);
         (self.at - since.unwrap_or_default()).rounded()
     }
 }
 
 named! {
-    /// How a run, a step or a span of work ended.
+    /// The result of a run, a step or a span.
     #[derive(Hash, Default, JsonSchema)]
     pub enum Verdict {
-        /// All checks were true.
+        /// All checks passed.
         Passed = "passed",
-        /// The cluster misbehaved.
+        /// The cluster did not behave as the scenario expects.
         Failed = "failed",
-        /// Quorate or its host could not do its job, so nothing is known about the cluster.
+        /// The result is unknown because of a problem in Quorate or on the host, or missing
+        /// evidence.
         Error = "error",
-        /// The user stopped the run.
+        /// The user interrupted the run.
         #[default]
         Interrupted = "interrupted",
     }
 }
 
 impl Verdict {
-    /// The exit status of `quorate run` for this verdict.
+    /// Returns the exit code of `quorate run` for this verdict.
     pub fn exit_code(self) -> u8 {
         match self {
             Self::Passed => 0,
@@ -102,36 +118,36 @@ impl Verdict {
     }
 }
 
-/// The number of a span in its run.
+/// The ID of a span (a timed unit of work), unique within its run.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(transparent)]
 pub struct SpanId(pub u32);
 
-/// A part of a run.
+/// A phase of a run.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum Phase {
-    /// Choosing a provider, and getting Kubernetes and the node image.
+    /// Selecting a provider, and obtaining Kubernetes and the node image.
     Prepare,
     /// Building or reusing the cluster.
     BringUp,
-    /// The steps of the scenario.
+    /// Running the steps of the scenario.
     Scenario,
     /// Collecting logs and removing the machines.
     CleanUp,
 }
 
-/// A span that reports treat specially.
+/// Marks a span that reports treat specially.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Stage {
     /// kubeadm validates the user's settings.
     ValidateSettings,
-    /// The invariants are evaluated, after the last step.
+    /// Quorate evaluates the invariants after the last step.
     EvaluateInvariants,
 }
 
@@ -140,9 +156,9 @@ pub enum Stage {
 pub enum Ready {
     /// The node is healthy.
     True,
-    /// NotReady, reported by its kubelet.
+    /// The kubelet reports that the node is NotReady.
     False,
-    /// NotReady, because its kubelet is silent.
+    /// The node is NotReady because its kubelet stopped reporting.
     Unknown,
     /// The node does not exist.
     #[default]
@@ -150,319 +166,322 @@ pub enum Ready {
     Absent,
 }
 
-/// The state of the watch of all writes.
+/// The state of the long-lived watch that should deliver each of Quorate's API writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum StreamState {
-    /// It delivers every write.
+    /// The watch is up to date.
     Delivering,
-    /// An acknowledged write is more than a second late.
+    /// An acknowledged write has gone undelivered for more than a second.
     Stalled,
-    /// Its connection was cut.
+    /// The watch is disconnected.
     Cut,
 }
 
-/// The kind of a run's file.
+/// The kind of a file in the run directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FileRole {
     /// A configuration file.
     Config,
-    /// The output of a program.
+    /// The output of a process.
     Log,
-    /// The journal of a machine.
+    /// The systemd journal of a machine.
     Journal,
     /// The logs of a machine's pods.
     PodLogs,
 }
 
-/// The provider of the machines.
+/// The provider that runs the machines.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Provider {
-    /// Its name.
+    /// The name of the provider, such as `docker`.
     pub name: String,
-    /// Why it was chosen.
+    /// The reason why this provider was selected.
     pub reason: String,
 }
 
-/// Software that the cluster was made of.
+/// A software component that the cluster was built from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Artifact {
-    /// Its name.
+    /// The name of the component, such as `kubernetes`.
     pub name: String,
-    /// Its version.
+    /// The version that was used.
     pub version: String,
-    /// The version that was asked for, if that is another one.
+    /// The requested version, if it differs from `version`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wanted: Option<String>,
-    /// Where it came from.
+    /// Where the component was obtained.
     pub source: String,
-    /// Lower-case hexadecimal SHA-256 sums by file name.
+    /// SHA-256 checksums in lowercase hexadecimal, by file name.
     pub sha256: BTreeMap<String, String>,
 }
 
-/// When kubelet restarts the containers of a pod.
+/// A pod's `restartPolicy`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RestartPolicy {
-    /// Whenever they end.
+    /// Containers are restarted whenever they exit.
     #[default]
     Always,
-    /// Until they succeed.
+    /// Containers are restarted until they succeed.
     OnFailure,
-    /// Not at all.
+    /// Containers are never restarted.
     Never,
 }
 
-/// Any pod but the static ones of the control plane.
+/// The status of a pod, as the API reports it. Static control plane pods are not reported.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Pod {
-    /// The DaemonSet it belongs to, or `KIND/NAME` of any other owner, such as `deployment/web`.
+    /// The owning workload as `KIND/NAME`, such as `deployment/web`. A DaemonSet has no `KIND/`.
     pub owner: String,
-    /// Its name, after its namespace and a slash unless that is `default`.
+    /// The pod's name: `NAME` in the `default` namespace, and `NAMESPACE/NAME` elsewhere.
     pub pod: String,
-    /// Tells it from earlier pods with the same name, as in a StatefulSet.
+    /// The UID, which distinguishes successive pods with the same name, as in a StatefulSet.
     #[serde(default)]
     pub uid: String,
-    /// The node it is bound to.
+    /// The node that the pod is bound to, or `None` if it is not scheduled.
     pub node: Option<String>,
-    /// Its phase, such as `Running`.
+    /// The pod's phase, such as `Running`, or `absent` once the pod is deleted.
     pub phase: String,
-    /// Whether its Ready condition is True.
+    /// Whether the Ready condition is True.
     pub ready: bool,
-    /// Whether it is being deleted.
+    /// Whether the pod is being deleted.
     pub terminating: bool,
-    /// Its IP address, if it has one.
+    /// The pod's IP address, once assigned.
     pub address: Option<String>,
-    /// When its newest container started, by the node's clock.
+    /// When the newest container started, on the machine's clock.
     pub started: Option<Timestamp>,
-    /// The same for its oldest container that still runs.
+    /// When the oldest running container started, on the machine's clock.
     #[serde(rename = "first-started")]
     pub first_started: Option<Timestamp>,
-    /// When its containers are restarted.
+    /// The pod's restart policy.
     #[serde(default, rename = "restart-policy")]
     pub restart_policy: RestartPolicy,
-    /// Whether it has a readiness gate, or all its containers have a readiness probe.
+    /// Whether the pod has a readiness gate, or every container has a readiness probe.
     #[serde(default, rename = "reports-readiness")]
     pub reports_readiness: bool,
 }
 
 impl Pod {
-    /// Whether it runs only until its work is done, as the pod of a Job does. Some operators do not
-    /// let kubelet restart their servers either, but those report their readiness.
+    /// Returns true if the pod runs to completion, like the pod of a Job.
+    ///
+    /// The restart policy alone is not enough, because some operators also disable restarts for
+    /// their servers. Unlike batch pods, those servers report readiness.
     pub fn is_expected_to_exit(&self) -> bool {
-        let has_operator = !["job/", "pod/"].iter().any(|it| self.owner.starts_with(it));
+        let has_operator = !["job/", "pod/"]
+            .iter()
+            .any(|prefix| self.owner.starts_with(prefix));
         self.restart_policy != RestartPolicy::Always && !(has_operator && self.reports_readiness)
     }
 
-    /// Whether the API no longer has it.
+    /// Returns true if the pod has been deleted from the API.
     pub fn is_gone(&self) -> bool {
         self.phase == "absent"
     }
 
-    /// Whether its containers will never run again, for example after an eviction. Kubernetes keeps
-    /// such pods for a long time.
+    /// Returns true if the pod is in a terminal phase, for example after an eviction. Such pods can
+    /// remain in the API for a long time.
     pub fn has_ended(&self) -> bool {
         ["Failed", "Succeeded"].contains(&self.phase.as_str())
     }
 
-    /// Whether it counts as a replica of its workload.
+    /// Returns true if the pod counts as a replica of its workload.
     pub fn is_live(&self) -> bool {
         !self.terminating && !self.has_ended() && !self.is_gone()
     }
 }
 
-/// An etcd member, as it reports itself.
+/// The result of querying one etcd member for its status.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Etcd {
-    /// The machine of the member.
+    /// The machine that runs the member.
     pub machine: String,
-    /// Whether it serves and has a leader.
+    /// Whether the member serves requests and has a leader.
     pub healthy: bool,
-    /// Its member id, in hexadecimal.
+    /// The member ID, in hexadecimal.
     pub member: Option<String>,
-    /// The member id of its leader, in hexadecimal.
+    /// The ID of the leader that this member follows, in hexadecimal.
     pub leader: Option<String>,
-    /// How many members it knows.
+    /// The length of the member list.
     pub members: Option<usize>,
-    /// Its term: the number of elections.
+    /// The member's current Raft term.
     pub term: Option<u64>,
-    /// Its latest revision.
+    /// The member's latest revision.
     pub revision: Option<u64>,
     /// The active alarms, for example `NOSPACE`.
     #[serde(default)]
     pub alarms: Vec<String>,
-    /// What went wrong, if anything.
+    /// The error message, if any.
     pub error: Option<String>,
-    /// What Quorate saw instead of an answer.
+    /// How the query failed, if the member did not respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silence: Option<Silence>,
 }
 
-/// What Quorate saw of a server that did not answer.
+/// The ways in which an etcd member can fail to respond.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Silence {
-    /// Its machine refused the connection, so it does not run.
+    /// The machine refused the connection, so the server is not running.
     Down,
-    /// It accepted a connection from its own machine, but did not serve it.
+    /// The server accepted a connection from its own machine, but sent no response.
     Unresponsive,
-    /// Quorate could not reach it. This says nothing about the server.
+    /// Quorate could not reach the server, so its state is unknown.
     Unreachable,
 }
 
 named! {
-    /// How a write to an application has ended.
+    /// The outcome of a write to an application.
     pub enum WriteOutcome {
-        /// It must never be lost.
+        /// The application confirmed the write, and must never lose it.
         Acknowledged = "acknowledged",
-        /// It has certainly not happened.
+        /// The write was definitely not applied.
         Refused = "refused",
-        /// It may have happened or not.
+        /// The write may or may not have been applied, for example after a timeout.
         Unknown = "unknown",
     }
 }
 
-/// Acknowledged writes of one client that are missing.
+/// Acknowledged writes from one client that the application has lost.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Loss {
-    /// The client that has written them.
+    /// The client that sent the writes.
     pub client: String,
-    /// When the first was acknowledged, in seconds since the run started.
+    /// When the first lost write was acknowledged, in seconds since the run started.
     pub start: Moment,
-    /// When the last was.
+    /// When the last lost write was acknowledged, in seconds since the run started.
     pub end: Moment,
-    /// How many they are.
+    /// The number of lost writes.
     pub writes: usize,
 }
 
-/// A comparison of what the API or an application has stored with the writes to it.
+/// The result of comparing the data stored by the API or an application with the writes sent to it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct WritesAudit {
-    /// The application, unless it is the API.
+    /// The name of the application, or `None` for the Kubernetes API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of: Option<String>,
-    /// The machine of the API server that was asked. Empty for an application.
+    /// The machine whose API server was queried. Empty for an application.
     pub server: String,
     /// The number of acknowledged writes.
     pub acknowledged: usize,
-    /// The `seq` of the last of them.
+    /// The sequence number of the last acknowledged write.
     pub last: u64,
-    /// How many of them are missing.
+    /// The number of acknowledged writes that are missing.
     pub lost: usize,
-    /// How many of them have a different revision than the acknowledged one, or are out of order.
+    /// The number of acknowledged writes that are stored out of order or at another revision.
     pub out_of_order: usize,
-    /// How many of them still exist, although they are newer than the snapshot of etcd that was
-    /// restored.
+    /// The number of writes that survived the restore of an older etcd snapshot.
     #[serde(default)]
     pub leftover: usize,
-    /// Some of the lost, disordered and leftover ones.
+    /// A sample of the lost, out-of-order and leftover writes.
     pub examples: Vec<String>,
-    /// When the lost writes to an application were acknowledged.
+    /// The lost writes to an application, with the times at which they were acknowledged.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub losses: Vec<Loss>,
-    /// How many writes an application has stored although it has refused them.
+    /// The number of writes that an application rejected but stored anyway.
     #[serde(default)]
     pub rejected_present: usize,
-    /// Some of those.
+    /// A sample of the writes counted in `rejected_present`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rejected_examples: Vec<String>,
-    /// How many writes an application has stored more than once.
+    /// The number of writes that an application stored more than once.
     #[serde(default)]
     pub repeated: usize,
-    /// Some of those.
+    /// A sample of the writes counted in `repeated`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repeated_examples: Vec<String>,
 }
 
-/// A read that lacks a write which was acknowledged before the read began.
+/// A read that missed a write, even though the write was acknowledged before the read began.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct StaleRead {
-    /// The client that has read.
+    /// The client that performed the read.
     pub reader: App,
     /// When the read began.
     pub began: Moment,
-    /// The number of the oldest such write.
+    /// The sequence number of the oldest missed write.
     pub write: u64,
-    /// The client that has written it.
+    /// The client that sent the write.
     pub writer: App,
-    /// When it was acknowledged.
+    /// When the write was acknowledged.
     pub acknowledged: Moment,
 }
 
 impl StaleRead {
-    /// How old the write was when the read began.
+    /// Returns the age of the missed write at the start of the read.
     pub fn age(&self) -> Duration {
         self.began - self.acknowledged
     }
 }
 
 impl WritesAudit {
-    /// What was written to, in words.
+    /// Returns the name of the application, or `the API`, for use in messages.
     pub fn subject(&self) -> &str {
         self.of.as_deref().unwrap_or("the API")
     }
 }
 
-/// A comparison of the data of the etcd members, at the same revision.
+/// Hashes of each etcd member's data at one revision, used to detect diverged members.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct EtcdHash {
     /// The revision of the data that was hashed.
     pub revision: u64,
-    /// The hashes by machine. Members that lag or are silent have none.
+    /// The hashes by machine. Lagging and unresponsive members have no entry.
     pub hashes: BTreeMap<String, u32>,
-    /// The machines whose members said that they have not reached the revision.
+    /// The machines whose members have not reached the revision yet.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub behind: BTreeSet<String>,
 }
 
-/// What an API server answered when it was asked directly whether it is ready.
+/// The result of a `/readyz` request sent directly to one API server.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Readyz {
-    /// The machine of the API server.
+    /// The machine that runs the API server.
     pub machine: String,
-    /// Whether it says that it is ready.
+    /// Whether the API server reported that it is ready.
     pub ready: bool,
-    /// The HTTP status, if it answered.
+    /// The HTTP status code, or `None` if there was no response.
     pub status: Option<u16>,
-    /// What went wrong, if anything.
+    /// The error message, if any.
     pub error: Option<String>,
 }
 
-/// A test of the cluster for a check, because the observers do not see what it needs.
+/// The result of an on-demand test, which a check runs when the observers lack the data it needs.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Test {
-    /// Identifies the check: its key in scenarios, followed by its parameters after a space.
+    /// The check's scenario key, followed by a space and its parameters.
     pub id: String,
-    /// The check in words.
+    /// A human-readable description of the check.
     pub check: String,
-    /// When it began.
+    /// When the test began.
     pub began: Moment,
-    /// The result.
+    /// The result of the test.
     #[serde(flatten)]
     pub evaluation: Evaluation,
-    /// What it found. Its keys depend on the check.
+    /// Additional results, whose keys depend on the check.
     #[serde(default, skip_serializing_if = "Json::is_null")]
     pub found: Json,
 }
 
-/// A container or a kubelet that did not run, or kept crashing, when the run failed or broke.
+/// A container or kubelet that was down or crash-looping when the run failed or ended in an error.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Crash {
-    /// The machine on which it crashed.
+    /// The machine on which the crash happened.
     pub machine: String,
     /// The name of the container, or `kubelet`.
     #[serde(default)]
     pub name: String,
-    /// Its pod, unless it is a part of the control plane.
+    /// The container's pod, or `None` for a control plane component.
     pub pod: Option<String>,
-    /// When the container that ended was created, by the machine's clock.
+    /// When the crashed container was created, on the machine's clock.
     pub started: Option<Timestamp>,
-    /// When it ended, by the machine's clock.
+    /// When the process exited, on the machine's clock.
     pub since: Timestamp,
-    /// How often it had been restarted before.
+    /// The number of restarts before this crash.
     pub restarts: Option<u32>,
-    /// What ended, how it ended, and its last errors.
+    /// A description of the exit, followed by the last errors that the process logged.
     pub message: String,
 }
 
@@ -472,31 +491,31 @@ impl fmt::Display for Crash {
     }
 }
 
-/// The end of a container that should have kept running.
+/// The exit of a container that should have kept running.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Exit {
-    /// Its pod, after the namespace and a slash unless that is `default`.
+    /// The name of the pod, as in [`Pod::pod`].
     pub pod: String,
-    /// Its name.
+    /// The name of the container.
     pub container: String,
-    /// The machine of its node.
+    /// The machine that runs the pod.
     pub node: String,
-    /// Its exit code.
+    /// The container's exit code.
     pub code: i32,
-    /// Whether the kernel killed it for lack of memory.
+    /// Whether the container was OOM-killed.
     #[serde(
         rename = "out-of-memory",
         default,
         skip_serializing_if = "std::ops::Not::not"
     )]
     pub is_out_of_memory: bool,
-    /// Its memory limit, such as `48Mi`, if it has one.
+    /// The container's memory limit, such as `48Mi`.
     #[serde(rename = "memory-limit", skip_serializing_if = "Option::is_none")]
     pub memory_limit: Option<String>,
-    /// When it had started, by the node's clock.
+    /// When the container started, on the machine's clock.
     pub started: Option<Timestamp>,
-    /// When it ended, by the node's clock. If its runtime has lost it, this is when the next one
-    /// started, if that has happened.
+    /// When the container exited, on the machine's clock. If the runtime has lost track of the
+    /// container, this is the start time of its replacement, if any.
     pub ended: Option<Timestamp>,
 }
 
@@ -513,16 +532,19 @@ impl fmt::Display for Exit {
     }
 }
 
-/// A pod that was removed from the API before its kubelet had reported the end of its containers.
+/// A pod that was deleted from the API before its kubelet confirmed that its containers had exited.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ForcedDeletion {
     /// The name of the pod, as in [`Pod::pod`].
     pub pod: String,
-    /// The machine of its node.
+    /// The machine that ran the pod.
     pub node: String,
 }
 
-/// What happened. Machines and nodes have the names of the topology.
+/// The kind of an [`Event`], with its data.
+///
+/// Machines and nodes are identified by their names in the topology. Step and invariant indexes are
+/// zero-based, and line numbers are one-based.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(
     tag = "kind",
@@ -530,495 +552,495 @@ pub struct ForcedDeletion {
     rename_all_fields = "kebab-case"
 )]
 pub enum EventKind {
-    /// Always the first event.
+    /// The run started. Always the first event.
     RunStarted {
-        /// [`FORMAT`] of the writer.
+        /// The [`FORMAT`] of the log.
         format: u32,
-        /// The id of the run.
+        /// The run ID.
         run: String,
         /// The version of Quorate.
         version: String,
         /// The name of the scenario.
         scenario: String,
-        /// What the scenario tests, in the words of its author.
+        /// The scenario's `description`.
         #[serde(skip_serializing_if = "Option::is_none")]
         description: Option<String>,
         /// The path of the scenario file.
         path: String,
-        /// The text of the scenario file.
+        /// The contents of the scenario file.
         text: String,
-        /// The seed of random choices.
+        /// The seed for random selections.
         #[serde(default)]
         seed: u64,
-        /// The file of the user's own cluster, if the run uses one.
+        /// The path of the cluster file, if the run uses an existing cluster.
         #[serde(skip_serializing_if = "Option::is_none")]
         cluster: Option<String>,
-        /// The options of the command line that influence how the cluster is built.
+        /// The command-line options that affect how the cluster is built.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         options: Vec<String>,
-        /// The name of the test, if `cargo test` has started the run.
+        /// The name of the test, if `cargo test` started the run.
         #[serde(skip_serializing_if = "Option::is_none")]
         test: Option<String>,
-        /// The directory that the paths in the scenario file start from, if the file is not in it.
+        /// The base directory for the scenario's relative paths, if not the directory of the file.
         #[serde(skip_serializing_if = "Option::is_none")]
         directory: Option<String>,
     },
-    /// The provider of the machines was chosen.
+    /// A provider was selected.
     Provider(Provider),
-    /// A part of the cluster's software, for example `kubernetes` or `node-image`.
+    /// A software component was obtained, such as `kubernetes` or `node-image`.
     Artifact(Artifact),
-    /// The settings that can influence the run's numbers.
+    /// The settings that can affect the run's metrics.
     Settings {
-        /// Values by name.
+        /// The value of each setting, by name.
         settings: BTreeMap<String, String>,
     },
-    /// A step of the scenario. All are recorded before the run starts.
+    /// A step of the scenario, recorded before any step runs.
     StepPlanned {
-        /// Its index, from 0.
+        /// The index of the step.
         step: usize,
-        /// The step in words.
+        /// A human-readable description of the step.
         title: String,
-        /// Its line in the scenario file, from 1, or [`NO_LINE`].
+        /// The step's line in the scenario file, or [`NO_LINE`].
         line: u32,
-        /// What it expects, if it has a check.
+        /// A description of the step's check, if it has one.
         expects: Option<String>,
     },
-    /// An invariant of the scenario. All are recorded before the run starts.
+    /// An invariant of the scenario, recorded before any step runs.
     InvariantPlanned {
-        /// Its title.
+        /// A human-readable description of the invariant.
         invariant: String,
-        /// Its line in the scenario file, from 1.
+        /// The invariant's line in the scenario file.
         line: u32,
     },
-    /// The scenario says that a step or an invariant fails because of an open bug.
+    /// The scenario marks a step or an invariant as failing because of an open bug.
     KnownFailure {
-        /// What fails.
+        /// The step or invariant that is expected to fail.
         of: ScenarioPart,
-        /// The address of the bug report.
+        /// The URL of the bug report.
         link: String,
     },
-    /// A span of work starts.
+    /// A span (a timed unit of work) started.
     SpanStarted {
-        /// The new span.
+        /// The ID that later events use to refer to the span.
         span: SpanId,
-        /// The part of the run.
+        /// The phase that the span belongs to.
         phase: Phase,
-        /// Its title, a short imperative.
+        /// A short imperative title, such as `initialize the cluster`.
         title: String,
-        /// The machine, if it is about one.
+        /// The machine that the span works on, if any.
         machine: Option<String>,
-        /// The scenario's step, if it is one.
+        /// The index of the step that the span runs, if any.
         step: Option<usize>,
-        /// The stage, if it is one.
+        /// The stage that the span represents, if any.
         #[serde(skip_serializing_if = "Option::is_none")]
         stage: Option<Stage>,
     },
-    /// The progress of a span. Replaces earlier progress.
+    /// A span made progress. Supersedes the span's earlier progress events.
     Progress {
-        /// The span that made progress.
+        /// The ID of the span.
         span: SpanId,
-        /// What it is doing or waiting for.
+        /// The current activity, or the condition being waited for.
         message: String,
-        /// How much is done, in `unit`.
+        /// The amount of work completed, in `unit`.
         done: Option<u64>,
-        /// How much there is, in `unit`.
+        /// The total amount of work, in `unit`.
         total: Option<u64>,
         /// The unit of `done` and `total`, for example `bytes`.
         unit: Option<String>,
     },
-    /// A span of work ends.
+    /// A span ended.
     SpanEnded {
-        /// The span that ended.
+        /// The ID of the span.
         span: SpanId,
-        /// How it ended.
+        /// The result of the span.
         verdict: Verdict,
-        /// Its duration in seconds.
+        /// The duration of the span, serialized in seconds.
         #[serde(with = "crate::seconds")]
         took: Duration,
-        /// Why it did not pass, or its result.
+        /// A summary of the result, or the reason why the span did not pass.
         message: Option<String>,
     },
-    /// A machine changed its state.
+    /// The provider reported the power state of a machine.
     Machine {
         /// The name of the machine.
         machine: String,
-        /// Its new state.
+        /// The power state.
         state: State,
-        /// The provider's output that proves it.
+        /// The provider output from which the state was read.
         proof: String,
-        /// When the state changed, by the host's clock, if the provider reports it.
+        /// When the state changed, on the host clock, if the provider reports it.
         #[serde(skip_serializing_if = "Option::is_none")]
         since: Option<Timestamp>,
     },
-    /// A step injected a fault into a machine or reverted one, and this was proven.
+    /// A fault was injected into a machine or reverted, and the effect was verified.
     Fault {
-        /// The scenario's step; none if the fault was reverted at the end of the run.
+        /// The index of the step, or `None` for a revert at the end of the run.
         step: Option<usize>,
-        /// The machine that the step acted on.
+        /// The affected machine.
         machine: String,
-        /// The action of the step, with its effects.
+        /// The action and its declared effects.
         #[serde(flatten)]
         verb: Box<FaultAction>,
-        /// The faults that it reverted.
+        /// The faults that the action reverted.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         reverted: Vec<FaultAction>,
-        /// The host's clock just before.
+        /// When the action began, on the host clock.
         begun: Timestamp,
-        /// The output that proves it.
+        /// The output that verifies the effect.
         proof: String,
     },
-    /// A step begins to inject or revert a fault.
+    /// A step started to inject or revert a fault. [`EventKind::Fault`] follows on success.
     InjectionBegan {
-        /// The machines that are getting a fault of their own. Empty for a revert or a fault in pods.
+        /// The machines that the fault targets. Empty for a revert or a fault in pods.
         machines: Vec<String>,
-        /// The machines on which only some pods are getting a fault that lasts.
+        /// The machines on which a lasting fault targets only some pods.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pods_on: Vec<String>,
-        /// Whether the fault switches its machines off or pauses them.
+        /// Whether the fault powers off or pauses its machines.
         #[serde(default)]
         halts: bool,
     },
-    /// That step has recorded its faults, or has given up.
+    /// The injection in flight finished, successfully or not.
     InjectionEnded,
-    /// The latest fault on a machine acts only on some of its pods.
+    /// Lists the pods affected by the latest fault on a machine, if that fault is confined to pods.
     PodsHit {
         /// The name of the machine.
         machine: String,
-        /// The uids of the pods by their names, as in [`Pod`].
+        /// The UID of each affected pod, keyed by [`Pod::pod`].
         pods: BTreeMap<String, String>,
     },
-    /// The container runtime of a node has stopped responding after a command of the user's, or
-    /// responds again.
+    /// A node's container runtime stopped responding after a user command, or recovered.
     Runtime {
         /// The name of the machine.
         machine: String,
         /// Whether the runtime responds now.
         responds: bool,
     },
-    /// A procedure of the user's has ended. It may have changed these machines.
+    /// A user procedure, such as a `run` step, ended. Its machines may have been changed.
     Procedure {
-        /// The machines that it ran on.
+        /// The machines that the procedure ran on.
         machines: Vec<String>,
-        /// Whether it ran on all of them at the same time.
+        /// Whether the procedure ran on all machines in parallel.
         #[serde(default)]
         parallel: bool,
-        /// When it began, by the host's clock.
+        /// When the procedure began, on the host clock.
         since: Option<Timestamp>,
     },
-    /// The manifest of a static pod changed, or a unit was stopped or started. Only watched in
-    /// scenarios with procedures.
+    /// A static pod manifest changed, or a systemd unit stopped or started. Observed only in
+    /// scenarios that have procedures.
     Restart {
-        /// The machine of the service.
+        /// The machine that runs the service.
         machine: String,
         /// The service that restarted.
         service: Service,
-        /// When that happened, by the host's clock, if the machine knows it.
+        /// When the restart happened, on the host clock, if known.
         since: Option<Timestamp>,
     },
-    /// Machines were chosen for a fault.
+    /// A selector such as `etcd-leader` was resolved to machines.
     Selection {
-        /// The scenario's step.
+        /// The index of the step.
         step: usize,
-        /// How they were chosen.
+        /// The selector's rule.
         rule: SelectorRule,
-        /// The name of the choice.
+        /// The name given to the selection with `as`.
         #[serde(skip_serializing_if = "Option::is_none")]
         name: Option<String>,
-        /// The chosen machines.
+        /// The selected machines.
         machines: Vec<String>,
-        /// Why these machines were chosen.
+        /// The reason why these machines were selected.
         why: String,
     },
     /// A node's Ready condition changed.
     Node {
         /// The name of the node.
         node: String,
-        /// The status of its Ready condition.
+        /// The status of the Ready condition.
         ready: Ready,
         /// The condition's reason.
         reason: String,
-        /// Its roles, from its labels.
+        /// The roles in the node's labels, such as `control-plane`.
         roles: Vec<String>,
     },
-    /// A node's kubelet renewed its lease.
+    /// A kubelet renewed its node Lease.
     NodeLease {
         /// The name of the node.
         node: String,
-        /// When, by the node's clock.
+        /// The renewal time, on the machine's clock.
         renewed: Timestamp,
     },
-    /// The lease of a control plane component has a new holder.
+    /// The leader election Lease of a control plane component changed hands.
     ComponentLease {
         /// The component, for example `kube-scheduler`.
         component: String,
-        /// The holder's machine; none if nobody holds the lease.
+        /// The holder's machine, or `None` if the Lease has no holder.
         machine: Option<String>,
-        /// The holder's identity.
+        /// The Lease's `holderIdentity`.
         holder: String,
-        /// How often the holder has changed.
+        /// The number of times that the Lease has changed hands.
         transitions: i32,
-        /// When it was acquired, by the holder's clock.
+        /// When the Lease was acquired, on the holder's clock.
         acquired: Option<Timestamp>,
     },
-    /// A container has ended, and kubelet starts it again.
+    /// A container exited, and the kubelet will restart it.
     Exit(Exit),
     /// A running pod was deleted without a grace period.
     ForcedDeletion(ForcedDeletion),
-    /// Any other Lease has a new holder.
+    /// A Lease other than a node or control plane Lease changed hands.
     Lease {
-        /// The name of the Lease: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+        /// The Lease's name: `NAME` in the `default` namespace, and `NAMESPACE/NAME` elsewhere.
         lease: String,
-        /// The holder's identity; none if nobody holds it.
+        /// The Lease's `holderIdentity`, or `None` if the Lease has no holder.
         holder: Option<String>,
     },
-    /// Whether a machine has the virtual address of the API.
+    /// Reports whether a machine holds the virtual IP of the API.
     VirtualIp {
         /// The name of the machine.
         machine: String,
-        /// Whether it has the address now.
+        /// Whether the machine holds the virtual IP now.
         held: bool,
     },
-    /// A pod appeared or changed.
+    /// A pod was created, changed or deleted.
     Pod(Pod),
-    /// A Deployment, StatefulSet, DaemonSet or standalone ReplicaSet appeared, was scaled, or was deleted.
+    /// A Deployment, StatefulSet, DaemonSet or standalone ReplicaSet was created, scaled or
+    /// deleted.
     Scale {
-        /// Its name, as in [`Pod::owner`].
+        /// The name of the workload, as in [`Pod::owner`].
         owner: String,
-        /// How many pods it declares. Zero if it is being deleted, or the user has excluded it.
+        /// The desired replica count. Zero if the workload is being deleted or the user excluded
+        /// it.
         replicas: usize,
     },
     /// A DaemonSet changed.
     DaemonSet {
         /// The name of the DaemonSet.
         name: String,
-        /// Whether it exists.
+        /// False if the DaemonSet was deleted.
         exists: bool,
-        /// How many nodes should run a pod of it.
+        /// The number of nodes that should run a pod.
         desired: i32,
-        /// How many pods are ready.
+        /// The number of ready pods.
         ready: i32,
     },
-    /// A watch through the balancer broke, or is up to date.
+    /// One of the observers' watches through the load balancer caught up or was disconnected.
     Watch {
-        /// What is watched.
+        /// The name of the watch: one of the constants in [`names`].
         of: String,
         /// Whether the watch is connected now.
         connected: bool,
-        /// What went wrong, if anything.
+        /// The error message, if any.
         error: Option<String>,
     },
-    /// One request to the API through the balancer, over a new connection.
+    /// One API request, sent through the load balancer over a new connection.
     ApiSample {
-        /// Whether it succeeded.
+        /// Whether the request succeeded.
         ok: bool,
-        /// The HTTP status, if there was an answer.
+        /// The HTTP status code, or `None` if there was no response.
         status: Option<u16>,
-        /// Milliseconds until it succeeded or failed.
+        /// The time until the response or the error, in milliseconds.
         latency_ms: f64,
-        /// The machine of the server that answered, if its certificate says so.
+        /// The machine whose API server responded, if its certificate identifies it.
         server: Option<String>,
-        /// What went wrong, if anything.
+        /// The error message, if any.
         error: Option<String>,
     },
-    /// One attempt to use an application, or the API in another way than [`EventKind::ApiSample`].
+    /// One request to an application, or an API request that is not an [`EventKind::ApiSample`].
     AppSample {
-        /// The client that made the attempt.
+        /// The client that sent the request.
         app: App,
-        /// Whether it worked.
+        /// Whether the request succeeded.
         ok: bool,
-        /// Milliseconds until it worked or failed.
+        /// The time until the response or the error, in milliseconds.
         latency_ms: f64,
-        /// What went wrong, if anything.
+        /// The error message, if any.
         error: Option<String>,
     },
-    /// A client could not send a request. That says nothing about what it would have used.
+    /// A client was unable to send a request, so the state of its destination is unknown.
     Unsent {
-        /// The client.
+        /// The affected client.
         client: App,
-        /// Why it could not send the request.
+        /// The reason why the request was not sent.
         unknown: Unknown,
     },
-    /// Quorate did not run for a while, for example because its host was overloaded. What it
-    /// measured meanwhile does not count.
+    /// Quorate itself was suspended, for example because the host was overloaded. Failures and
+    /// latencies measured during a stall are discarded.
     Stall {
-        /// When that began.
+        /// When the stall began.
         from: Moment,
-        /// When it ended.
+        /// When the stall ended.
         to: Moment,
     },
-    /// An API server was asked whether it is ready.
+    /// An API server was queried for its readiness.
     Readyz(Readyz),
-    /// One write through the balancer.
+    /// One write to the API, sent through the load balancer.
     Write {
-        /// Its number, from 1.
+        /// The sequence number, starting at 1.
         seq: u64,
-        /// The ConfigMap that it creates or changes in the `quorate-writes` namespace.
+        /// The ConfigMap that the write creates or updates in the `quorate-writes` namespace.
         object: String,
-        /// Whether the API acknowledged it. It may have happened even if not.
+        /// Whether the API acknowledged the write. An unacknowledged write may still be applied.
         acknowledged: bool,
-        /// Its revision in etcd.
+        /// The etcd revision of the write.
         revision: Option<u64>,
-        /// Milliseconds until it was acknowledged or failed.
+        /// The time until the acknowledgment or the error, in milliseconds.
         latency_ms: f64,
-        /// What went wrong, if anything.
+        /// The error message, if any.
         error: Option<String>,
     },
-    /// One write to an application. Of those that were acknowledged, about four a second are
-    /// recorded.
+    /// One write to an application. Acknowledged writes are sampled at about four per second.
     ClientWrite {
         /// The name of the application.
         of: String,
-        /// The node of the client, unless it is this host.
+        /// The node that the client runs on, or `None` for the host.
         from: Option<MachineName>,
-        /// How it has ended.
+        /// The outcome of the write.
         outcome: WriteOutcome,
-        /// Milliseconds until then.
+        /// The time until the acknowledgment or the error, in milliseconds.
         latency_ms: f64,
-        /// The primary that has acknowledged it, if the client can tell.
+        /// The primary that acknowledged the write, if the client can identify it.
         server: Option<String>,
-        /// What went wrong, if anything.
+        /// The error message, if any.
         error: Option<String>,
     },
-    /// A new client of an application has had its first write acknowledged.
+    /// An application acknowledged the first write of a newly started client.
     FirstWrite {
         /// The name of the application.
         of: String,
-        /// Milliseconds from its start until then.
+        /// The time from the client's start to the acknowledgment, in milliseconds.
         latency_ms: f64,
-        /// The primary that has acknowledged it, if the client can tell.
+        /// The primary that acknowledged the write, if the client can identify it.
         server: Option<String>,
     },
-    /// A read has missed a write. The [`EventKind::AppSample`] of that read follows.
+    /// A read missed an acknowledged write. The read's [`EventKind::AppSample`] follows.
     StaleRead(StaleRead),
-    /// The writes were compared with what the cluster has stored.
+    /// The stored data was compared with the writes that were sent.
     WritesAudit(WritesAudit),
-    /// The watch of all writes through the balancer changed its state, or missed or repeated a
-    /// write.
+    /// The long-lived watch of Quorate's API writes changed state, or missed or repeated a write.
     Stream {
         /// The new state of the watch.
         state: StreamState,
-        /// Seconds since it had last delivered everything; 0 if it has.
+        /// The time since the watch was last up to date, serialized in seconds.
         #[serde(with = "crate::seconds")]
         gap: Duration,
         /// The latest delivered revision.
         revision: u64,
-        /// The number of delivered changes.
+        /// The number of changes delivered so far.
         delivered: u64,
-        /// The number of missed acknowledged writes.
+        /// The number of acknowledged writes missed so far.
         missed: u64,
-        /// The number of repeated changes.
+        /// The number of duplicate deliveries so far.
         repeated: u64,
-        /// How often it could not resume, and everything had to be listed again.
+        /// The number of times that the watch could not resume and had to relist.
         relisted: u64,
-        /// What went wrong, if anything.
+        /// The error message, if any.
         error: Option<String>,
     },
-    /// A check tested the cluster.
+    /// A check ran an on-demand test.
     Test(Test),
-    /// The hashes of etcd's data were read.
+    /// The etcd members' data was hashed.
     EtcdHash(EtcdHash),
-    /// An etcd member was asked for its state.
+    /// An etcd member was queried for its status.
     Etcd(Etcd),
-    /// The run writes a file into its directory.
+    /// The run created a file in the run directory.
     File {
-        /// Its path in the run's directory.
+        /// The path, relative to the run directory.
         path: String,
-        /// What it is.
+        /// The kind of file.
         role: FileRole,
-        /// The machine that it is about, if any.
+        /// The machine that the file belongs to, if any.
         machine: Option<String>,
-        /// The text of a configuration file, without secrets.
+        /// The contents of a configuration file. Secrets are masked in the log.
         text: Option<String>,
     },
-    /// `kubectl` can use the cluster with this file, until the machines are removed.
+    /// A kubeconfig for the cluster is available. It works until the machines are destroyed.
     Kubeconfig {
-        /// The path of the file.
+        /// The path of the kubeconfig.
         path: String,
     },
-    /// Something the user should know that does not change the verdict.
+    /// Information for the user that does not affect the verdict.
     Notice {
-        /// The text for the user.
+        /// The text to display.
         message: String,
     },
-    /// The run tests something kinder than the scenario asks for. Reports say so under the verdict.
+    /// The run is a weaker test than the scenario asks for. Reports print this below the verdict.
     Caveat {
-        /// The text for the user.
+        /// The text to display.
         message: String,
     },
-    /// A machine or an etcd member changed, but no step of the scenario caused it.
+    /// A machine or an etcd member changed state, although no step caused the change.
     Unexplained {
         /// The name of the machine.
         machine: String,
-        /// What happened to it.
+        /// A description of the change.
         message: String,
     },
-    /// The settings and units of the machines were read before the first fault.
+    /// The machines' configuration and systemd units, collected before the first fault.
     FirstSnapshot(Box<Snapshot>),
-    /// The state of the cluster was read for a diagnosis.
+    /// The state of the cluster, collected for a diagnosis.
     Snapshot(Box<Snapshot>),
-    /// A program crashed on a machine.
+    /// A container or kubelet crashed.
     Crash(Crash),
-    /// Kubernetes reported a problem: an event of the type `Warning`.
+    /// Kubernetes emitted an Event of type `Warning`.
     Warning {
-        /// The object that has the problem.
+        /// The object that the warning refers to.
         object: Object,
         /// The event's reason, for example `FailedScheduling`.
         reason: String,
-        /// The text for the user.
+        /// The event's message.
         message: String,
-        /// When it was last reported, by the clock of the cluster.
+        /// When the warning was last reported, on the cluster's clock.
         since: Timestamp,
-        /// Whether the object is a pod that still had this problem, and had not started.
+        /// Whether the object is a pod that had not started and still had this problem.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pending: bool,
     },
-    /// An invariant was seen to be violated. [`EventKind::Evaluated`] has its final number.
+    /// An invariant was violated. The final measurement follows in [`EventKind::Evaluated`].
     Violation {
-        /// The index of the invariant, from 0.
+        /// The index of the invariant.
         index: usize,
-        /// The invariant in words.
+        /// A human-readable description of the invariant.
         invariant: String,
-        /// How it was violated.
+        /// A description of the violation.
         message: String,
-        /// When the violation began, if that was earlier.
+        /// When the violation began, if earlier than this event.
         since: Option<Moment>,
     },
-    /// A person has taken over.
+    /// The interactive console took control of the run.
     ConsoleOpened,
-    /// Quorate has stopped measuring.
+    /// The measurement window closed.
     Measured(Window),
-    /// The result of an invariant. They come in the order of [`EventKind::InvariantPlanned`].
+    /// The final result of an invariant, recorded in the order of [`EventKind::InvariantPlanned`].
     Evaluated {
-        /// The index of the invariant, from 0.
+        /// The index of the invariant.
         index: usize,
-        /// The invariant in words.
+        /// A human-readable description of the invariant.
         invariant: String,
-        /// Its result.
+        /// The outcome and the measurement.
         #[serde(flatten)]
         result: InvariantResult,
     },
-    /// A `hold` had no evidence for a while.
+    /// A `hold` step went without observations for some time.
     Unobserved {
-        /// The scenario's step.
+        /// The index of the step.
         step: usize,
-        /// The longest such time.
+        /// The longest gap in observations.
         #[serde(rename = "seconds", with = "crate::seconds")]
         duration: Duration,
     },
-    /// How busy the host of Quorate has been since the last such event.
+    /// The load on the host since the previous `Pressure` event.
     Pressure {
-        /// The percentage of the time in which some task waited for a CPU.
+        /// The percentage of time in which at least one task waited for a CPU.
         cpu: u8,
-        /// The same for a disk.
+        /// The percentage of time in which at least one task waited for I/O.
         io: u8,
     },
-    /// The last event of every run that was not killed. Only comparisons follow it.
+    /// The run ended. Absent if Quorate was killed. Only [`EventKind::Compared`] can follow.
     RunEnded {
         /// The verdict of the run.
         verdict: Verdict,
-        /// The reason for the verdict.
+        /// A human-readable reason for the verdict.
         reason: String,
-        /// The reason as data. A broken run has it only if the cluster was not ready for the first step.
+        /// The reason as structured data. With the verdict `error`, this is set only if the cluster
+        /// was not ready for the first step.
         #[serde(skip_serializing_if = "Option::is_none")]
         symptom: Option<Symptom>,
     },
@@ -1027,7 +1049,7 @@ pub enum EventKind {
         /// The result for each metric.
         comparison: Comparison,
     },
-    /// An event of another version of Quorate.
+    /// An unrecognized event, written by another version of Quorate.
     #[serde(other)]
     Other,
 }

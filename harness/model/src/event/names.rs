@@ -1,27 +1,27 @@
-//! The names of watches in events.
+//! Well-known names used in events: watches, annotations and owner prefixes.
 
-/// The watch of nodes.
+/// The watch on nodes.
 pub const NODES: &str = "nodes";
-/// The watch of the leases of nodes.
+/// The watch on node Leases.
 pub const LEASES: &str = "node leases";
-/// The watch of the leases of the controller manager and the scheduler.
+/// The watch on the Leases of kube-controller-manager and kube-scheduler.
 pub const COMPONENT_LEASES: &str = "component leases";
-/// The watch of all other Leases.
+/// The watch on all other Leases.
 pub const OTHER_LEASES: &str = "other leases";
-/// The watch of all pods, for containers that end.
+/// The watch on all pods that detects container exits.
 pub const CONTAINERS: &str = "containers";
-/// The watch of DaemonSets.
+/// The watch on DaemonSets.
 pub const DAEMON_SETS: &str = "daemonsets";
-/// The watch of Deployments.
+/// The watch on Deployments.
 pub const DEPLOYMENTS: &str = "deployments";
-/// The watch of StatefulSets.
+/// The watch on StatefulSets.
 pub const STATEFUL_SETS: &str = "statefulsets";
-/// The watch of ReplicaSets.
+/// The watch on ReplicaSets.
 pub const REPLICA_SETS: &str = "replicasets";
-/// The watch of pods.
+/// The watch on pods.
 pub const PODS: &str = "pods";
-/// The annotation that excludes a controller from `cluster: working`, if its value is `true`.
+/// The annotation that excludes a workload from `cluster: working` when set to `true`.
 pub const IGNORE_REPLICAS: &str = "quorate/ignore-replicas";
 
-/// How the owner of a static pod begins. The name of the pod follows.
+/// The prefix of a static pod's owner, which is followed by the name of the pod.
 pub const STATIC_POD: &str = "static-pod/";

@@ -1,4 +1,4 @@
-//! The requests of clients, and the outages that they experienced.
+//! Client requests, and the outages computed from them.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -11,33 +11,34 @@ use crate::Moment;
 use crate::event::{Event, EventKind, WriteOutcome};
 use crate::slowness::slowness;
 
-/// Clients send four requests a second. A shorter time without an answer is one failed or slow
-/// request, not an outage.
+/// The shortest gap in responses that counts as an outage. Clients send four requests per second,
+/// so a shorter gap is a single failed or slow request.
 pub const MIN_OUTAGE: Duration = Duration::from_millis(500);
 
-/// If no request of a client is under way for longer than this, no `rate` explains that. An
-/// outage ends there, and reports show the gap.
+/// Returns the longest time that a client can plausibly have no request in flight, at any `rate`. A
+/// longer idle period ends an outage, and is shown as a gap in reports.
 pub fn longest_break() -> Duration {
     Duration::from_secs(2) * slowness()
 }
 
-/// One request to the API through the balancer, a write, or an attempt to use an application.
+/// One client request: a read or write, sent to the Kubernetes API or to an application.
 #[derive(Debug, Clone)]
 pub struct Request {
-    /// When it was sent.
+    /// When the request was sent.
     pub sent: Moment,
-    /// When it was answered or failed.
+    /// When the response or the error arrived.
     pub done: Moment,
-    /// Whether it succeeded.
+    /// Whether the request succeeded.
     pub ok: bool,
-    /// The machine whose API server it reached, or the primary that has acknowledged it.
+    /// The machine whose API server responded, or the primary that acknowledged the write.
     pub server: Option<String>,
-    /// What went wrong.
+    /// The error message, if any.
     pub error: Option<String>,
 }
 
 impl Request {
-    /// The request in an event, unless Quorate stalled while it failed.
+    /// Extracts the request from `event`. Returns `None` for other kinds of event, and for a failed
+    /// request that overlaps one of `stalls`.
     pub(super) fn of(event: &Event, stalls: &[(Moment, Moment)]) -> Option<Self> {
         let (ok, latency_ms, server, error) = match &event.what {
             EventKind::ApiSample {
@@ -93,8 +94,8 @@ impl Request {
             .then_some(request)
     }
 
-    /// Whether it still counts if Quorate did not run in this time. An answer does, but not the
-    /// wait for it.
+    /// Adjusts the request for a stall during `from..to`, and returns whether to keep it. If they
+    /// overlap, a failure is dropped, and a success is kept with its latency set to zero.
     pub(super) fn survives(&mut self, from: Moment, to: Moment) -> bool {
         if self.sent >= to || self.done <= from {
             return true;
@@ -103,12 +104,12 @@ impl Request {
         self.ok
     }
 
-    /// How long it took.
+    /// Returns the time from sending to completion.
     pub fn latency(&self) -> Duration {
         self.done - self.sent
     }
 
-    /// When the first of these requests that got an answer was sent.
+    /// Returns the send time of the first successful request.
     pub fn first_answered(requests: &[Self]) -> Option<Moment> {
         requests
             .iter()
@@ -116,43 +117,47 @@ impl Request {
             .map(|request| request.sent)
     }
 
-    /// Why it failed.
+    /// Returns the error message, or a placeholder if there is none.
     pub fn why(&self) -> &str {
         self.error.as_deref().unwrap_or("no reason given")
     }
 }
 
-/// A time in which none of a client's requests was answered, whether they failed or hung.
+/// A period in which none of a client's requests succeeded, because they either failed or hung.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Outage {
-    /// When the first request after the last answer was sent.
+    /// When the first request after the last success was sent, in seconds since the run started.
     pub start: Moment,
-    /// When the next answer came, or when the last request ended if there was none.
+    /// When the next success arrived or, if none did, when the last request ended.
     pub end: Moment,
-    /// How many of the requests that were sent meanwhile failed.
+    /// The number of requests sent during the outage that failed.
     pub failed: usize,
-    /// Whether no later request was answered.
+    /// Whether the outage was still ongoing, meaning that no later request succeeded.
     pub open: bool,
-    /// The seconds of it in which the client's machine was off. They do not count.
+    /// The number of seconds during which the client's own machine was off. They do not count
+    /// toward the duration.
     #[serde(default, with = "crate::seconds")]
     #[schemars(with = "f64")]
     pub off: Duration,
 }
 
 impl Outage {
-    /// Its length.
+    /// Returns the length of the outage, excluding time in which the client's machine was off.
     pub fn duration(&self) -> Duration {
         (self.end - self.start).saturating_sub(self.off)
     }
 
-    /// The outages between `from` and `to` that a client with these requests experienced, in order.
+    /// Returns a client's outages within `from..to`, in order. `requests` must be in completion
+    /// order.
     pub fn among(requests: &[Request], from: Moment, to: Moment) -> Vec<Self> {
         Self::across(&Periods::default(), requests, from, to)
     }
 
-    /// The same for a client that was off at these times, which does not end an outage. This is the
-    /// only definition of an outage.
+    /// Like [`among`](Self::among), for a client whose machine was down during `off`. These periods
+    /// neither end an outage nor count toward its duration.
+    ///
+    /// All checks and reports get their outages from this function.
     pub fn across(off: &Periods, requests: &[Request], from: Moment, to: Moment) -> Vec<Self> {
         let answers = answers(requests, from, to);
         let mut outages: Vec<Self> = Vec::new();
@@ -192,8 +197,7 @@ impl Outage {
     }
 }
 
-/// The times between `from` and `to` in which a client had no request under way, if they are
-/// longer than the shortest outage.
+/// Returns the periods within `from..to`, longer than [`MIN_OUTAGE`], with no request in flight.
 pub fn idle(requests: &[Request], from: Moment, to: Moment) -> Vec<Range<Moment>> {
     let mut idle = Vec::new();
     let mut start = from;
@@ -202,31 +206,31 @@ pub fn idle(requests: &[Request], from: Moment, to: Moment) -> Vec<Range<Moment>
         start = start.max(request.done);
     }
     idle.push(start..to);
-    idle.retain(|it| it.end - it.start > MIN_OUTAGE);
+    idle.retain(|gap| gap.end - gap.start > MIN_OUTAGE);
     idle
 }
 
-/// When answers came between `from` and `to`, in order.
+/// Returns the completion times of the successful requests within `from..to`, in order.
 fn answers(requests: &[Request], from: Moment, to: Moment) -> Vec<Moment> {
     ended_since(requests, from)
         .iter()
-        .filter(|it| it.ok && it.done <= to)
+        .filter(|request| request.ok && request.done <= to)
         .map(|request| request.done)
         .collect()
 }
 
-/// The first of these times that is later than `at`.
+/// Returns the first of the sorted `times` that is later than `at`.
 fn first_after(times: &[Moment], at: Moment) -> Option<Moment> {
     times
         .get(times.partition_point(|time| *time <= at))
         .copied()
 }
 
-/// The requests that ended between two times, in the order in which they were sent. One that hangs
-/// ends long after later ones.
+/// Returns the requests that completed within `from..to`, sorted by send time. This differs from
+/// completion order when a request hangs.
 fn by_start(requests: &[Request], from: Moment, to: Moment) -> Vec<&Request> {
     let ended = ended_since(requests, from).iter();
-    let mut requests: Vec<&Request> = ended.filter(|it| it.done <= to).collect();
+    let mut requests: Vec<&Request> = ended.filter(|request| request.done <= to).collect();
     requests.sort_by(|one, other| one.sent.total_cmp(&other.sent));
     requests
 }
@@ -235,14 +239,14 @@ pub(super) fn ended_since(requests: &[Request], from: Moment) -> &[Request] {
     &requests[requests.partition_point(|request| request.done < from)..]
 }
 
-/// The nearest-rank percentile of some latencies.
-pub fn percentile(mut values: Vec<Duration>, share: f64) -> Option<Duration> {
+/// Returns the nearest-rank percentile of `values`, or `None` if empty. `quantile` is from 0 to 1.
+pub fn percentile(mut values: Vec<Duration>, quantile: f64) -> Option<Duration> {
     values.sort();
-    let rank = (share * values.len() as f64).ceil().max(1.0) as usize;
+    let rank = (quantile * values.len() as f64).ceil().max(1.0) as usize;
     values.get(rank - 1).copied()
 }
 
-/// The requests that were sent after `from` and had ended by `to`.
+/// Returns the requests that were both sent and completed within `from..=to`.
 pub fn between(
     requests: &[Request],
     from: Moment,
@@ -257,7 +261,7 @@ pub fn between(
 mod tests {
     use super::*;
 
-    /// Requests from (sent, done, answered), in the order in which they ended.
+    /// Builds requests from (sent, done, ok) tuples, which must be in completion order.
     fn requests(all: &[(f64, f64, bool)]) -> Vec<Request> {
         let request = |&(sent, done, ok): &(f64, f64, bool)| Request {
             sent: Moment::from_secs(sent),
@@ -270,8 +274,8 @@ mod tests {
     }
 
     #[test]
-    fn percentiles_are_nearest_rank() {
-        for (values, share, expected) in [
+    fn percentile_uses_nearest_rank() {
+        for (values, quantile, expected) in [
             (&[][..], 0.5, None),
             (&[7.0], 0.99, Some(7.0)),
             (&[3.0, 1.0, 2.0], 0.5, Some(2.0)),
@@ -285,19 +289,19 @@ mod tests {
                         .copied()
                         .map(Duration::from_secs_f64)
                         .collect(),
-                    share
+                    quantile
                 ),
                 expected.map(Duration::from_secs_f64),
-                "{values:?} {share}"
+                "{values:?} {quantile}"
             );
         }
     }
 
     #[test]
-    fn an_outage_is_a_time_in_which_no_request_is_answered() {
+    fn outages_span_periods_without_successful_requests() {
         type Case<'a> = (&'a str, &'a [(f64, f64, bool)], &'a [(f64, f64, usize)]);
         let cases: [Case<'_>; 10] = [
-            ("all well", &[(1.0, 1.1, true), (1.25, 1.3, true)], &[]),
+            ("no failures", &[(1.0, 1.1, true), (1.25, 1.3, true)], &[]),
             (
                 "one failure",
                 &[(1.0, 1.1, true), (1.25, 1.26, false), (1.5, 1.6, true)],
@@ -320,12 +324,12 @@ mod tests {
                 &[(1.0, 4.0, 0)],
             ),
             (
-                "it never answers again",
+                "the server never recovers",
                 &[(1.0, 1.0, true), (2.0, 2.0, false), (2.5, 6.0, false)],
                 &[(2.0, 6.0, 2)],
             ),
             (
-                "outside of the time in question",
+                "failures outside the window",
                 &[(0.2, 0.4, false), (1.0, 1.1, true), (9.0, 11.0, false)],
                 &[],
             ),
@@ -335,7 +339,7 @@ mod tests {
                 &[],
             ),
             (
-                "answers are slow, but keep coming",
+                "responses are slow but steady",
                 &[
                     (-0.25, 0.85, true),
                     (0.0, 1.1, true),
@@ -345,12 +349,12 @@ mod tests {
                 &[],
             ),
             (
-                "an answer is slow and a later one is not",
+                "a fast response overtakes a slow one",
                 &[(1.0, 1.0, false), (2.0, 2.2, true), (1.5, 8.0, true)],
                 &[(1.0, 2.2, 1)],
             ),
             (
-                "nobody asks between two failures",
+                "the client is idle between two failures",
                 &[(1.0, 2.0, false), (7.0, 7.1, false), (8.0, 8.1, true)],
                 &[(1.0, 2.0, 1), (7.0, 8.1, 1)],
             ),
@@ -363,14 +367,20 @@ mod tests {
             );
             let outages: Vec<_> = outages
                 .iter()
-                .map(|it| (it.start.since_start(), it.end.since_start(), it.failed))
+                .map(|outage| {
+                    (
+                        outage.start.since_start(),
+                        outage.end.since_start(),
+                        outage.failed,
+                    )
+                })
                 .collect();
             assert_eq!(outages, expected, "{name}");
         }
     }
 
     #[test]
-    fn a_client_is_idle_while_it_has_no_request_under_way() {
+    fn idle_reports_periods_without_requests_in_flight() {
         let all = requests(&[(1.5, 5.0, false), (5.5, 6.0, false), (9.0, 9.0, true)]);
         let at = Moment::from_secs;
         assert_eq!(
@@ -380,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_hangs_at_the_start_counts_from_then_on() {
+    fn outage_is_clipped_to_window_start() {
         let outages = Outage::among(
             &requests(&[(1.0, 9.0, true)]),
             Moment::from_secs(2.0),

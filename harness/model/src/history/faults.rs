@@ -1,4 +1,4 @@
-//! Faults over time: when each was active, what reverted it, and which machines it has cut off.
+//! The fault timeline: when each fault was active, and which machines it took down or cut off.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -9,51 +9,51 @@ use super::{History, Periods};
 use crate::event::{Event, EventKind};
 use crate::{Cluster, Effect, FaultAction, Machine, Moment, State};
 
-/// A fault that a step injected.
+/// A fault injected into one machine, with its start and end times.
 #[derive(Debug, Clone)]
 pub struct FaultRecord {
-    /// The fault. This can also be a revert that found no active fault.
+    /// The fault, or a revert that found no active fault.
     pub verb: FaultAction,
-    /// The step that has injected it, if any.
+    /// The index of the step that injected the fault, if any.
     pub step: Option<usize>,
-    /// The machine that it acts on.
+    /// The affected machine.
     pub machine: String,
-    /// The pods that it acts on, if it spares the rest of the machine: their uids by their names.
+    /// For a fault that is confined to pods, the UID of each affected pod, by name.
     pub pods: BTreeMap<String, String>,
-    /// When it began.
+    /// When the injection began.
     pub begun: Moment,
-    /// When its effect was confirmed.
+    /// When the effect was verified.
     pub confirmed: Moment,
-    /// The same by the host's clock.
+    /// When the effect was verified, on the host clock.
     pub confirmed_wall: Timestamp,
-    /// The output that confirms it.
+    /// The output that verifies the effect.
     pub proof: String,
-    /// When it ended. `None` while it is active.
+    /// When the fault ended, or `None` while it is active.
     pub over: Option<Moment>,
-    /// When the step that ended it was done. For a machine that boots, this is later than `over`.
+    /// When the revert completed. This is later than `over` if the machine had to boot.
     pub restored: Option<Moment>,
 }
 
-/// A step that is injecting or reverting a fault. That becomes a [`FaultRecord`] once it is verified.
+/// An injection or revert in flight. An injection becomes a [`FaultRecord`] once it is verified.
 #[derive(Debug, Clone)]
 pub struct Injection {
-    /// When it began.
+    /// When the injection began.
     pub begun: Moment,
-    /// The machines that are getting a fault of their own.
+    /// The machines that the fault targets. Empty for a revert or a fault in pods.
     pub machines: Vec<String>,
-    /// The machines on which only some pods are getting a fault that lasts.
+    /// The machines on which a lasting fault targets only some pods.
     pub pods_on: Vec<String>,
-    /// Whether the fault switches its machines off or pauses them.
+    /// Whether the fault powers off or pauses its machines.
     pub halts: bool,
 }
 
 impl FaultRecord {
-    /// The time from the start of its injection to the end of its revert.
+    /// Returns the period from the start of the injection to the completion of the revert.
     pub fn period(&self) -> Range<Moment> {
         self.begun..self.restored.or(self.over).unwrap_or(Moment::NEVER)
     }
 
-    /// Whether it is on one machine, and keeps that from connecting to another one.
+    /// Returns true if this fault is on `one` and drops its traffic with `other`.
     fn separates(&self, one: &Machine, other: &Machine) -> bool {
         let peers = self.verb.partitioned_from();
         let drops_packets = self.verb.has(&Effect::Unplugged)
@@ -63,99 +63,106 @@ impl FaultRecord {
 }
 
 impl History {
-    /// All faults, without the reverts that found nothing to revert.
+    /// Returns all injected faults, skipping reverts that found nothing to revert.
     pub fn injected(&self) -> impl Iterator<Item = &FaultRecord> + Clone {
-        self.faults.iter().filter(|it| !it.verb.reverts())
+        self.faults.iter().filter(|fault| !fault.verb.reverts())
     }
 
-    /// The faults of a machine itself, without those that hit only some of its pods.
+    /// Returns the faults injected into `machine`, except those that are confined to pods.
     pub fn faults_of(&self, machine: &str) -> impl Iterator<Item = &FaultRecord> {
         self.injected()
-            .filter(move |it| it.machine == machine && !it.verb.hits_only_pods())
+            .filter(move |fault| fault.machine == machine && !fault.verb.hits_only_pods())
     }
 
-    /// The injection that is under way, if it gives machines a fault.
+    /// Returns the injection in flight, unless it is a revert or a fault in pods.
     pub fn new_fault(&self) -> Option<&Injection> {
-        self.injection.as_ref().filter(|it| !it.machines.is_empty())
+        self.injection
+            .as_ref()
+            .filter(|injection| !injection.machines.is_empty())
     }
 
-    /// The injection that is under way, if it gives a fault to this machine or to some of its pods.
+    /// Returns the injection in flight if it targets `machine` or any pods on it.
     pub fn injection_on(&self, machine: &str) -> Option<&Injection> {
-        self.injection.as_ref().filter(|it| {
-            let mut all = it.machines.iter().chain(&it.pods_on);
+        self.injection.as_ref().filter(|injection| {
+            let mut all = injection.machines.iter().chain(&injection.pods_on);
             all.any(|name| name == machine)
         })
     }
 
-    /// When the latest fault was verified, or the injection of a [new one](Self::new_fault) began.
+    /// Returns when the latest fault was verified or a [new injection](Self::new_fault) began,
+    /// whichever is later.
     pub fn last_change(&self) -> Moment {
-        let confirmed = self.injected().map(|it| it.confirmed);
+        let confirmed = self.injected().map(|fault| fault.confirmed);
         confirmed
-            .chain(self.new_fault().map(|it| it.begun))
+            .chain(self.new_fault().map(|injection| injection.begun))
             .fold(Moment::START, Moment::max)
     }
 
-    /// When a machine was off, paused or rebooting.
+    /// Returns the periods in which `machine` was powered off, paused or rebooting.
     pub fn off(&self, machine: &str) -> Periods {
         self.injected()
-            .filter(|it| it.machine == machine && (it.verb.halts() || it.verb.powers_off()))
+            .filter(|fault| {
+                fault.machine == machine && (fault.verb.halts() || fault.verb.powers_off())
+            })
             .map(FaultRecord::period)
             .collect()
     }
 
-    /// Whether a machine is being switched off or paused right now.
+    /// Returns true if an injection that powers off or pauses `machine` is in flight.
     pub fn is_halting(&self, machine: &str) -> bool {
-        self.new_fault()
-            .is_some_and(|it| it.halts && it.machines.iter().any(|name| name == machine))
+        self.new_fault().is_some_and(|injection| {
+            injection.halts && injection.machines.iter().any(|name| name == machine)
+        })
     }
 
-    /// Whether faults of the network kept a machine from all of these others at a time of the run.
-    /// False if there are none.
+    /// Returns true if network faults separated `machine` from all of `others` at time `at`.
+    /// Returns false if `others` is empty.
     pub fn is_separated<'a>(
         &self,
         machine: &Machine,
         others: impl IntoIterator<Item = &'a Machine>,
         at: Moment,
     ) -> bool {
-        let active = self.injected().filter(|it| it.period().contains(&at));
+        let active = self.injected().filter(|fault| fault.period().contains(&at));
         let mut others = others.into_iter().peekable();
         others.peek().is_some()
             && others.all(|other| {
                 active
                     .clone()
-                    .any(|it| it.separates(machine, other) || it.separates(other, machine))
+                    .any(|fault| fault.separates(machine, other) || fault.separates(other, machine))
             })
     }
 
-    /// When nobody could reach a machine, because it was off or unplugged.
+    /// Returns the periods in which `machine` was unreachable because it was off or unplugged.
     pub fn lost(&self, machine: &str) -> Periods {
         let unplugged = self
             .injected()
-            .filter(|it| it.machine == machine && it.verb.has(&Effect::Unplugged));
+            .filter(|fault| fault.machine == machine && fault.verb.has(&Effect::Unplugged));
         unplugged
             .map(FaultRecord::period)
             .chain(self.off(machine).iter())
             .collect()
     }
 
-    /// When a machine was off, or separated from at least half of the etcd members. It does not
-    /// matter which side had the faults, or how many it took.
+    /// Returns the periods in which `machine` was off, or separated from at least half of the etcd
+    /// members. Faults on either side count, and so do combinations of faults.
     pub fn cut_off(&self, machine: &str, cluster: &Cluster) -> Periods {
         let separated = self.without_quorum(machine, cluster, |_| true);
         separated.iter().chain(self.off(machine).iter()).collect()
     }
 
-    /// When some of the faults separated a machine from at least half of the etcd members.
+    /// Returns the periods in which the faults that match `include` separated `machine` from at
+    /// least half of the etcd members.
     fn without_quorum(
         &self,
         machine: &str,
         cluster: &Cluster,
-        is_meant: impl Fn(&FaultRecord) -> bool,
+        include: impl Fn(&FaultRecord) -> bool,
     ) -> Periods {
         let Some(own) = cluster
             .machines
             .values()
-            .find(|it| it.name.as_str() == machine)
+            .find(|candidate| candidate.name.as_str() == machine)
         else {
             return Periods::default();
         };
@@ -164,39 +171,42 @@ impl History {
             .map(|member| {
                 let faults = self
                     .injected()
-                    .filter(|it| is_meant(it))
-                    .filter(|it| it.separates(own, member) || it.separates(member, own));
+                    .filter(|fault| include(fault))
+                    .filter(|fault| fault.separates(own, member) || fault.separates(member, own));
                 faults.map(FaultRecord::period).collect()
             })
             .collect();
         let mut changes: Vec<Moment> = separated
             .iter()
             .flat_map(Periods::iter)
-            .flat_map(|it| [it.start, it.end])
+            .flat_map(|period| [period.start, period.end])
             .collect();
         changes.sort_by(Moment::total_cmp);
-        let without_quorum = changes.windows(2).map(|it| it[0]..it[1]).filter(|time| {
-            let lost = separated
-                .iter()
-                .filter(|it| it.overlaps(time.start, time.start));
-            2 * lost.count() >= separated.len()
-        });
+        let without_quorum = changes
+            .windows(2)
+            .map(|pair| pair[0]..pair[1])
+            .filter(|time| {
+                let lost = separated
+                    .iter()
+                    .filter(|periods| periods.overlaps(time.start, time.start));
+                2 * lost.count() >= separated.len()
+            });
         without_quorum.collect()
     }
 
-    /// When a machine had a fault. A partition has two sides, and belongs to the one that is cut
-    /// off.
+    /// Returns the periods in which `machine` had a fault. A partition counts only against the side
+    /// that is cut off from the etcd quorum, whichever side it was injected into.
     pub fn faulty(&self, machine: &str, cluster: &Cluster) -> Periods {
         let is_partition = |fault: &FaultRecord| fault.verb.partitioned_from().is_some();
         self.faults_of(machine)
-            .filter(|it| !is_partition(it))
+            .filter(|fault| !is_partition(fault))
             .map(FaultRecord::period)
             .chain(self.without_quorum(machine, cluster, is_partition).iter())
             .collect()
     }
 }
 
-/// Adds a step that acted on a machine.
+/// Applies a `Fault` event: ends the faults that it reverted, or records a new fault.
 pub(super) fn apply(faults: &mut Vec<FaultRecord>, event: &Event) {
     let EventKind::Fault {
         step,
@@ -239,8 +249,8 @@ pub(super) fn apply(faults: &mut Vec<FaultRecord>, event: &Event) {
     });
 }
 
-/// A machine that runs again is no longer off or paused, even if the step that starts it takes
-/// longer or fails.
+/// Ends the power-off and pause faults of a machine that is running again. This does not wait for
+/// the step that starts the machine, which may finish later or fail.
 pub(super) fn machine_is(faults: &mut [FaultRecord], machine: &str, state: State, since: Moment) {
     if state != State::Running {
         return;

@@ -21,30 +21,30 @@ const EXPIRED: u32 = 2;
 /// A renewal is overdue after this many periods.
 const OVERDUE: f64 = 1.2;
 
-/// A kubelet has not confirmed the status that the API shows.
+/// Explains why a kubelet has not confirmed the status that the API shows.
 #[derive(Debug)]
 pub struct KubeletSilence {
     /// When the kubelet last confirmed the status.
     pub since: Moment,
-    /// When the kubelet last showed that it works. This can be later than `since`.
+    /// When the kubelet last showed signs of life. This can be later than `since`.
     alive: Moment,
     /// Whether the kubelet is unable to report, or its next report is not due yet.
     obstacle: Obstacle,
 }
 
 impl KubeletSilence {
-    /// The unknown result of a check that needs the confirmation.
+    /// Returns an unknown evaluation for a check that needed the confirmation.
     pub fn evaluation(&self, reason: String) -> Evaluation {
         self.unknown(reason).into()
     }
 
-    /// Like [`conclusion`](Self::evaluation), as a [`Unknown`].
+    /// Like [`evaluation`](Self::evaluation), but returns the [`Unknown`] itself.
     pub fn unknown(&self, reason: String) -> Unknown {
         Unknown::new(self.obstacle, reason).since(self.alive)
     }
 }
 
-/// Succeeds if the kubelet of `machine` works, and has renewed its Lease since the last step.
+/// Succeeds if the kubelet on `machine` is working and has renewed its Lease since the last step.
 pub fn confirms_node(
     machine: &str,
     cluster: &Cluster,
@@ -55,10 +55,10 @@ pub fn confirms_node(
 }
 
 /// Succeeds if the status of a pod on `machine` is current. `updated` is the latest time at which
-/// its kubelet is known to have changed that status, such as the start of a container.
+/// the kubelet is known to have changed the status, such as a container's start time.
 ///
-/// A status from before the last step needs two renewals, because a kubelet that comes back
-/// renews its Lease first, and syncs its pods within the following period.
+/// A status from before the last step needs two Lease renewals. A recovering kubelet renews its
+/// Lease first, and syncs its pods during the following period.
 pub fn confirms_pod(
     updated: Option<Timestamp>,
     machine: &str,
@@ -66,8 +66,8 @@ pub fn confirms_pod(
     history: &History,
 ) -> Result<(), KubeletSilence> {
     is_working(machine, cluster, history)?;
-    // Kubernetes rounds these times down to a second, so a later one is certainly after the step.
-    // A fault on the machine, such as a wrong clock, can make them meaningless.
+    // Kubernetes truncates these times to whole seconds, so a later time is certainly after the
+    // step. However, an active fault such as clock skew can make them meaningless.
     let has_fault = history.faults_of(machine).any(|fault| fault.over.is_none());
     if updated > history.last_step && !has_fault {
         return Ok(());
@@ -76,12 +76,12 @@ pub fn confirms_pod(
     has_renewed_for(PERIOD.mul_f64(0.95), machine, cluster, history)
 }
 
-/// When the kubelet of `machine` last renewed its Lease, or the start of the run if that is later.
+/// Returns when the kubelet on `machine` last renewed its Lease, but no earlier than the run start.
 pub fn last_renewal(machine: &str, history: &History) -> Moment {
     latest(renewals(machine, history))
 }
 
-/// Fails if the Lease has expired, or if the kubelet cannot see its containers.
+/// Fails if the Lease has expired, the node is NotReady, or the container runtime is down.
 fn is_working(machine: &str, cluster: &Cluster, history: &History) -> Result<(), KubeletSilence> {
     if let Some(since) = unable_since(machine, history) {
         return Err(KubeletSilence {
@@ -98,8 +98,8 @@ fn is_working(machine: &str, cluster: &Cluster, history: &History) -> Result<(),
     Ok(())
 }
 
-/// Since when a node has been NotReady or without its container runtime. In both states, a kubelet
-/// can go on renewing its Lease while it repeats an old status.
+/// Returns when the node became NotReady or lost its container runtime. In both states, a kubelet
+/// can keep renewing its Lease while reporting a stale status.
 fn unable_since(machine: &str, history: &History) -> Option<Moment> {
     let stopped = history
         .active_faults(machine)
@@ -137,13 +137,14 @@ fn has_renewed_for(
     }
 }
 
-/// Blames the cluster if a fault blocks the next renewal or that renewal is overdue.
+/// Builds the error, attributing it to the cluster if a fault blocks the next renewal or the
+/// renewal is overdue.
 fn silence(since: Moment, machine: &str, cluster: &Cluster, history: &History) -> KubeletSilence {
     let alive = last_renewal(machine, history);
     let is_stopped = history
         .active_faults(machine)
         .any(|fault| fault.verb.disables(Service::Kubelet));
-    // A renewal is missing only as of the last time that the watch of Leases reported or failed.
+    // A renewal can be declared missing only as of the Lease watch's last report or error.
     let observed = history
         .listed
         .get(LEASES)
@@ -162,7 +163,7 @@ fn silence(since: Moment, machine: &str, cluster: &Cluster, history: &History) -
     }
 }
 
-/// The time between two renewals. The user's kubelet settings can make it longer than the default.
+/// Returns the renewal interval, which the user's kubelet settings can lengthen.
 fn period(cluster: &Cluster) -> Duration {
     cluster.lease_period.max(PERIOD)
 }

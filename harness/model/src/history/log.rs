@@ -1,4 +1,4 @@
-//! Reads the events of a run back from disk, even if the run was killed while it wrote a line.
+//! Reads and validates the event log of a run.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -7,14 +7,14 @@ use std::path::Path;
 use crate::Moment;
 use crate::event::{Event, EventKind, FORMAT, Window};
 
-/// The event log of a run. If the run was killed while it wrote a line, this line is missing.
+/// The event log of a run. A truncated last line, left by a run that was killed, is ignored.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Log {
     /// The complete events, in order. Never empty, and the first is [`EventKind::RunStarted`].
     pub events: Vec<Event>,
 }
 
-/// Reads the log at `path`.
+/// Reads the log at `path`. Fails if it is unreadable, empty, malformed or in another format.
 pub fn read(path: &Path) -> Result<Log, String> {
     parse(open(path)?, path)
 }
@@ -38,7 +38,7 @@ fn unreadable(path: &Path) -> impl Fn(std::io::Error) -> String {
     |error| format!("cannot read {}: {error}", path.display())
 }
 
-/// Reads a log from any source. `path` is only for messages.
+/// Parses a log from any reader. `path` is used only in error messages.
 pub fn parse(mut log: impl BufRead, path: &Path) -> Result<Log, String> {
     let mut events: Vec<Event> = Vec::new();
     let mut line = Vec::new();
@@ -50,12 +50,12 @@ pub fn parse(mut log: impl BufRead, path: &Path) -> Result<Log, String> {
                 }
                 events.push(event);
             }
-            // A line without a line break may be incomplete.
+            // An unterminated last line means that the run was killed while writing it.
             Err(_) if !line.ends_with(b"\n") => break,
             Err(error) => {
                 let path = path.display();
                 let number = events.len() + 1;
-                return Err(format!("{path}:{number}: not an event: {error}"));
+                return Err(format!("{path}:{number}: invalid event: {error}"));
             }
         }
         line.clear();
@@ -63,18 +63,17 @@ pub fn parse(mut log: impl BufRead, path: &Path) -> Result<Log, String> {
     if events.is_empty() {
         let path = path.display();
         return Err(format!(
-            "{path} has no complete event: the run ended before it wrote one"
+            "{path} has no complete event: the run was stopped before it recorded anything"
         ));
     }
     Ok(Log { events })
 }
 
-/// Rejects an event with an impossible time or step: reports could not show it, and calculations
-/// could overflow.
+/// Rejects an event with an absurd time or step index, which could overflow later calculations.
 fn validate_event(event: Event) -> Result<Event, serde_json::Error> {
     /// A hundred years, in seconds.
-    const LONGEST: f64 = 100.0 * 366.0 * 86400.0;
-    const STEPS: usize = 1 << 20;
+    const MAX_SECONDS: f64 = 100.0 * 366.0 * 86400.0;
+    const MAX_STEP: usize = 1 << 20;
     let (time, step) = match &event.what {
         EventKind::StepPlanned { step, .. } | EventKind::Selection { step, .. } => {
             (None, Some(*step))
@@ -104,11 +103,11 @@ fn validate_event(event: Event) -> Result<Event, serde_json::Error> {
         } => (Some(*time), None),
         _ => (None, None),
     };
-    if event.at.since_start().abs().max(time.unwrap_or(0.0).abs()) > LONGEST
-        || step.is_some_and(|step| step > STEPS)
+    if event.at.since_start().abs().max(time.unwrap_or(0.0).abs()) > MAX_SECONDS
+        || step.is_some_and(|step| step > MAX_STEP)
     {
         return Err(serde::de::Error::custom(
-            "the time or the step is out of range",
+            "the time or step index is out of range",
         ));
     }
     Ok(event)
@@ -118,11 +117,11 @@ fn check_start(event: &Event, path: &Path) -> Result<(), String> {
     let path = path.display();
     match event.what {
         EventKind::RunStarted { format, .. } if format != FORMAT => Err(format!(
-            "{path} has format {format}, but this version reads only format {FORMAT}: use the version that wrote it"
+            "{path} has format {format}, but this version reads only format {FORMAT}: use the version of Quorate that recorded the run"
         )),
         EventKind::RunStarted { .. } => Ok(()),
         _ => Err(format!(
-            "{path} does not begin with `run-started`: it is not a complete log of a run"
+            "{path} does not begin with `run-started`: the file is incomplete or is not an event log"
         )),
     }
 }

@@ -1,6 +1,11 @@
 //! The state of the cluster over time, computed from the events of a run.
 //!
-//! Live checks, invariants, reports and numbers all use this history, so they cannot disagree.
+//! [`History`] is a fold over [`Event`]s. The engine applies events as they arrive, and reports
+//! replay them from the [`log`]. Both therefore derive checks and metrics from the same state. The
+//! submodules compute outages, fault periods, pod liveness and split brains.
+//!
+//! A [`Moment`] is a time on the run clock, and a [`Timestamp`] is a time on the host clock. See
+//! [`crate::event`] for the difference.
 
 mod api;
 mod faults;
@@ -33,126 +38,128 @@ use crate::slowness::slowness;
 use crate::snapshot::Snapshot;
 use crate::{App, Effect, Evaluation, FaultAction, Moment, SelectorRule, State, Unknown};
 
-/// The minimum duration of a shutdown. After a reboot begins, no pod can restart sooner than this.
+/// The minimum duration of a shutdown. No pod can restart sooner than this after a reboot begins.
 const SHUTDOWN: SignedDuration = SignedDuration::from_secs(1);
 
-/// The current and past state of the cluster. Only [`History::apply`] changes it.
+/// The current and past state of the cluster, as observed during a run.
+///
+/// Build a history with [`History::of`], or incrementally with [`History::apply`].
 #[derive(Debug, Default, Clone)]
 pub struct History {
     /// The time of the latest event.
     pub now: Moment,
-    /// How messages show times.
+    /// Converts run times to the times shown in messages.
     pub clock: StepClock,
-    /// The state of each machine, by name.
+    /// The latest power state of each machine.
     pub machines: BTreeMap<String, State>,
-    /// When each machine was last seen to be off, by the host's clock.
+    /// When each machine was last seen powered off.
     last_off: BTreeMap<String, Timestamp>,
-    /// Nodes by name.
+    /// The status of each node.
     pub nodes: BTreeMap<String, NodeStatus>,
-    /// The existing pods that should keep running, by name.
+    /// The pods that currently exist, by name, except those that run to completion.
     pub pods: BTreeMap<String, Pod>,
-    /// Every report about each pod, including pods that are meant to end. By name, oldest first.
+    /// Every status reported for each pod, oldest first. Includes pods that run to completion.
     pod_reports: BTreeMap<String, Vec<(Moment, Pod)>>,
-    /// The pods that were deleted, including those that were meant to end.
+    /// All pod deletions, including those of pods that run to completion.
     pub deletions: Vec<PodDeletion>,
     /// The running pods that were deleted without a grace period.
     pub forced_deletions: Vec<LastSeen<ForcedDeletion>>,
-    /// How many pods each controller declares, by its name as in [`Pod::owner`].
+    /// The desired replica count of each workload, keyed by [`Pod::owner`].
     pub replicas: BTreeMap<String, usize>,
-    /// The acknowledged first writes of new clients, by application.
+    /// The first acknowledged write of each newly started client, by application.
     first_writes: BTreeMap<String, Vec<Request>>,
-    /// The state before the first fault.
+    /// The snapshot taken before the first fault.
     pub first_snapshot: Arc<Snapshot>,
-    /// The state that was last read for a diagnosis.
+    /// The latest snapshot taken for a diagnosis.
     pub snapshot: Arc<Snapshot>,
-    /// The containers that have ended.
+    /// The exits of containers that should have kept running.
     pub exits: Vec<ContainerExit>,
-    /// The pods that controllers could not create. Quorate learns of them only after the steps.
+    /// The pod creations that the API rejected. Collected only after the last step.
     pub refusals: Vec<Refusal>,
     /// The names of all DaemonSets.
     pub daemon_sets: BTreeSet<String>,
-    /// Etcd members by the machine they are on.
+    /// The latest status of each etcd member, by machine.
     pub etcd: BTreeMap<String, LastSeen<Etcd>>,
-    /// The machine of each etcd member, by its id.
+    /// The machine of each etcd member, by member ID.
     pub members: BTreeMap<String, String>,
-    /// How many members etcd last listed. Without a quorum, it lists none.
+    /// The length of the last known etcd member list. Without a quorum, etcd returns no list.
     pub etcd_size: Option<usize>,
-    /// The latest known term of each etcd member, by its machine.
+    /// The latest Raft term of each etcd member, by machine.
     terms: BTreeMap<String, u64>,
-    /// Elections of etcd leaders, oldest first. The first one took place before the run began to
-    /// observe etcd.
+    /// The etcd leader elections, oldest first. The first entry predates the start of observation.
     pub elections: Vec<Election>,
-    /// The last comparison of the data of etcd's members.
+    /// The latest hashes of the etcd members' data.
     pub hash: Option<LastSeen<EtcdHash>>,
-    /// The readiness that each API server reports, by machine.
+    /// The latest readiness of each API server, by machine.
     pub servers: BTreeMap<String, LastSeen<Readyz>>,
-    /// The machines whose API servers have ever said whether they are ready. This host may be unable to reach the others.
+    /// The machines whose API server has reported its readiness at least once. The others may be
+    /// unreachable from the host.
     pub known_servers: BTreeSet<String>,
-    /// All requests to the API through the balancer, in the order in which they ended.
+    /// The API requests sent through the load balancer, in order of completion.
     pub requests: Vec<Request>,
-    /// All faults, in the order in which they were confirmed.
+    /// All faults, in order of verification.
     pub faults: Vec<FaultRecord>,
-    /// When the user's last procedure ended, by the host's clock.
+    /// When the last user procedure ended.
     pub last_procedure: Option<Timestamp>,
-    /// The injection that is under way.
+    /// The injection or revert in flight, if any.
     pub injection: Option<Injection>,
-    /// All writes through the balancer, in the order in which they ended.
+    /// The API writes sent through the load balancer, in order of completion.
     pub writes: Vec<Request>,
-    /// The latest comparison of the stored writes with the acknowledged ones, by application.
-    /// `None` stands for the API.
+    /// The latest write audit of each application. The key `None` is the Kubernetes API.
     audits: BTreeMap<Option<String>, LastSeen<WritesAudit>>,
     /// The clients that have written to each application.
     clients: BTreeMap<String, BTreeSet<App>>,
-    /// The reads that have missed a write to an application, in the order in which they ended.
+    /// The reads that missed an acknowledged write to an application, in order of completion.
     pub stale_reads: Vec<LastSeen<StaleRead>>,
-    /// The long watch of these writes.
+    /// The delivery record of the long-lived watch on [`writes`](Self::writes).
     pub stream: WatchDeliveries,
-    /// The latest test for each check that needs one, by [`Test::id`].
+    /// The latest on-demand test of each check, keyed by [`Test::id`].
     pub tests: BTreeMap<String, LastSeen<Test>>,
-    /// When the last fault was verified, the last revert began, or the last command of the user's
-    /// ended, by the host's clock. Older reports of kubelets do not count.
+    /// When a step last changed the cluster: a fault was verified, a revert began, or a user
+    /// command ended. Kubelet reports from before this time are not trusted.
     pub last_step: Option<Timestamp>,
-    /// When each machine last booted during the run, by the host's clock.
+    /// When each machine last booted during the run.
     pub booted: BTreeMap<String, Timestamp>,
-    /// When the container runtime of each machine was seen not to respond, oldest first.
+    /// The periods in which each machine's container runtime was unresponsive, oldest first.
     runtime_outages: BTreeMap<String, Vec<Range<Moment>>>,
-    /// The machine that holds the lease of each control plane component, by component.
+    /// The machine that holds each control plane component's leader Lease, by component.
     pub leaders: BTreeMap<String, String>,
-    /// Earlier and current values of `leaders`, each with the host's time from which it was valid,
-    /// oldest first.
+    /// Every value that `leaders` has had, with the time from which it applied, oldest first.
     leaders_since: Vec<(Timestamp, BTreeMap<String, String>)>,
-    /// The holders of each other Lease, with the host's time at which each was seen, oldest first.
+    /// The successive holders of every other Lease, with the time each was seen, oldest first.
     holders: BTreeMap<String, Vec<(Timestamp, Option<LeaseHolder>)>>,
-    /// Whether each machine has the virtual address of the API.
+    /// Whether each machine holds the virtual IP.
     pub addressed: BTreeMap<String, LastSeen<bool>>,
-    /// Each time that a machine got this address: when, and the machine.
+    /// Every move of the virtual IP, as (time, new holder). Includes the initial holder.
     pub moves: Vec<(Moment, String)>,
     /// The latest fault.
     pub last_fault: Option<LastFault>,
-    /// All choices of machines, oldest first.
+    /// Every selection of machines, oldest first.
     pub selections: Vec<SelectedMachines>,
-    /// The machines of choices that have a name.
+    /// The machines of each selection that was named with `as`.
     pub named_selections: BTreeMap<String, Vec<String>>,
-    /// The state of each watch, by the kind of object that it watches.
+    /// The state of each watch, keyed by a name from [`crate::event::names`].
     pub listed: BTreeMap<String, WatchState>,
-    /// How many times a watch was disconnected.
+    /// The total number of watch disconnections.
     pub watch_cuts: usize,
-    /// The requests to each application, in the order in which they ended.
+    /// The requests of all other clients, in order of completion. See [`History::app`].
     pub apps: BTreeMap<App, Vec<Request>>,
-    /// Why each client could not send requests, oldest first.
+    /// The reasons why each client was unable to send requests, oldest first.
     pub unsent: BTreeMap<App, Vec<LastSeen<Unknown>>>,
-    /// The times in which Quorate did not run, as (start, end).
+    /// The periods in which Quorate itself was suspended, as (start, end).
     stalls: Vec<(Moment, Moment)>,
 }
 
-/// The latest observation of something.
+/// An observed value with the time of the observation. Dereferences to the value.
 #[derive(Debug, Clone)]
 pub struct LastSeen<T> {
-    /// When it was made.
+    /// When the value was observed.
     pub at: Moment,
-    /// Since when all observations have been the same.
+    /// When the value was first observed without changing since. Tracked only for API server
+    /// readiness and on-demand tests; otherwise equal to `at`.
     pub first: Moment,
-    /// When an observation last showed anything. Some only say that Quorate could not look.
+    /// When the subject was last observed conclusively. This is earlier than `at` if the latest
+    /// attempt failed, for example because Quorate could not reach an etcd member.
     pub last_evidence: Moment,
     what: T,
 }
@@ -167,16 +174,16 @@ impl<T: Clone + PartialEq> LastSeen<T> {
         }
     }
 
-    /// An observation that may have shown nothing, after an earlier one.
+    /// Creates the successor of `before`. An inconclusive observation inherits `last_evidence`.
     fn after(before: Option<&Self>, at: Moment, what: &T, is_evidence: bool) -> Self {
         let mut seen = Self::new(at, what);
         if !is_evidence {
-            seen.last_evidence = before.map_or(Moment::START, |it| it.last_evidence);
+            seen.last_evidence = before.map_or(Moment::START, |before| before.last_evidence);
         }
         seen
     }
 
-    /// Makes this the latest observation of its subject.
+    /// Stores this as the latest observation of `subject`, keeping `first` if the value is equal.
     fn replace(mut self, subject: &str, latest: &mut BTreeMap<String, Self>) {
         if let Some(before) = latest
             .get(subject)
@@ -196,143 +203,145 @@ impl<T> Deref for LastSeen<T> {
     }
 }
 
-/// A container that has ended.
+/// A container exit, with its times converted to the run clock.
 #[derive(Debug, Clone)]
 pub struct ContainerExit {
-    /// When it had started.
+    /// When the container started.
     pub started: Option<Moment>,
-    /// When it ended.
+    /// When the container exited.
     pub ended: Moment,
-    /// When Kubernetes reported that.
+    /// When Kubernetes reported the exit.
     pub reported: Moment,
-    /// What Kubernetes has reported.
+    /// The exit as Kubernetes reported it.
     pub exit: Exit,
 }
 
-/// A node.
+/// The readiness and Lease renewals of a node.
 #[derive(Debug, Default, Clone)]
 pub struct NodeStatus {
-    /// The status of its Ready condition.
+    /// The current status of the Ready condition.
     pub ready: Ready,
     /// The condition's reason.
     pub reason: String,
-    /// Every change of the status, with its time, oldest first.
+    /// Every transition of the Ready condition, as (time, new status), oldest first.
     pub turns: Vec<(Moment, Ready)>,
-    /// Every renewal of its lease by its kubelet, by the clocks of the run and the host, oldest first.
+    /// Every renewal of the node Lease, as (run clock, host clock), oldest first.
     pub renewals: Vec<(Moment, Timestamp)>,
 }
 
-/// Machines that a step has chosen.
+/// The machines that a step's selector resolved to.
 #[derive(Debug, Clone)]
 pub struct SelectedMachines {
     /// The index of the step.
     pub step: usize,
-    /// The name by which later steps refer to it.
+    /// The name given with `as`, by which later steps refer to the selection.
     pub name: Option<String>,
-    /// How it has chosen them.
+    /// The selector's rule.
     pub rule: SelectorRule,
-    /// Their names.
+    /// The names of the selected machines.
     pub machines: Vec<String>,
 }
 
-/// The result of an election.
+/// An etcd leader election.
 #[derive(Debug, Clone)]
 pub struct Election {
-    /// When a member first reported it.
+    /// When a member first reported the new leader.
     pub at: Moment,
     /// The Raft term of the leader.
     pub term: u64,
-    /// The id of the new leader, in hexadecimal.
+    /// The member ID of the new leader, in hexadecimal.
     pub leader: String,
 }
 
-/// The long watch of all writes.
+/// The delivery record of the long-lived watch that should deliver each of Quorate's API writes.
 #[derive(Debug, Default, Clone)]
 pub struct WatchDeliveries {
-    /// Whether it has ever been up to date.
+    /// Whether the watch has been up to date at least once.
     pub begun: bool,
-    /// When it last reported its state.
+    /// When the watch last reported its state.
     pub reported: Moment,
-    /// When it last stopped delivering. `None` while it is up to date.
+    /// The start of the current gap in delivery, or `None` if the watch is up to date.
     pub gap_since: Option<Moment>,
     /// Earlier gaps in delivery, as (start, end).
     pub gaps: Vec<(Moment, Moment)>,
-    /// When it was cut.
+    /// The times at which the watch was disconnected.
     pub cuts: Vec<Moment>,
-    /// How many acknowledged writes it did not deliver.
+    /// The number of acknowledged writes that were never delivered.
     pub missed: u64,
-    /// How many changes it delivered twice.
+    /// The number of duplicate deliveries.
     pub repeated: u64,
-    /// How often it could not resume, and everything had to be listed again.
+    /// The number of times that the watch could not resume and had to relist.
     pub relisted: u64,
-    /// The latest error that disconnected it.
+    /// The latest error that disconnected the watch.
     pub error: Option<String>,
 }
 
-/// Who holds a Lease.
+/// The holder of a Lease.
 #[derive(Debug, Clone)]
 pub struct LeaseHolder {
     /// The `holderIdentity` of the Lease.
     pub identity: String,
-    /// When that was first reported.
+    /// When this holder was first observed.
     pub since: Moment,
 }
 
-/// The latest fault, which may have hit several machines.
+/// The latest fault. A step that targets several machines counts as one fault.
 #[derive(Debug, Clone)]
 pub struct LastFault {
-    /// The step that injected it.
+    /// The index of the step that injected the fault.
     pub step: Option<usize>,
-    /// What the step did.
+    /// The injected fault.
     pub verb: FaultAction,
-    /// When it began, by the host's clock.
+    /// When the injection began.
     pub begun: Timestamp,
-    /// Who held the lease of each control plane component when it began.
+    /// The value of [`History::leaders`] when the injection began.
     pub leaders: BTreeMap<String, String>,
 }
 
-/// The state of a watch.
+/// The connection state of one of the observers' watches.
 #[derive(Debug, Clone, Default)]
 pub struct WatchState {
-    /// When it last reported that it is up to date.
+    /// When the watch last reported being up to date.
     pub at: Option<Moment>,
-    /// Since when it has been disconnected, if it is.
+    /// When the watch was disconnected, or `None` if it is connected.
     pub cut: Option<Moment>,
-    /// The latest error since then.
+    /// The latest error since the disconnection.
     pub error: Option<LastSeen<String>>,
 }
 
 impl History {
-    /// Whether more than this time has passed since `at`. A slow host gets more time.
+    /// Returns true if more than `time`, scaled by [`slowness()`], has passed since `at`.
     pub fn is_older(&self, at: Moment, time: Duration) -> bool {
         self.now - at > time * slowness()
     }
 
-    /// The history of a run, from its events.
+    /// Builds a history by applying `events` in order.
     pub fn of<'a>(events: impl IntoIterator<Item = &'a Event>) -> Self {
         let mut history = Self::default();
         events.into_iter().for_each(|event| history.apply(event));
         history
     }
 
-    /// The machines of the latest choice, or of the choice with this name. Empty if there has been
-    /// no such choice.
+    /// Returns the machines of the selection called `name`, or of the latest selection for `None`.
+    /// The result is empty if there is no such selection.
     pub fn chosen(&self, name: Option<&str>) -> &[String] {
         match name {
-            None => self.selections.last().map_or(&[], |it| &it.machines),
+            None => self
+                .selections
+                .last()
+                .map_or(&[], |latest| &latest.machines),
             Some(name) => self.named_selections.get(name).map_or(&[], Vec::as_slice),
         }
     }
 
-    /// Who held a Lease at this time of the host's clock.
+    /// Returns the holder of `lease` at time `at`.
     pub fn holder(&self, lease: &str, at: Timestamp) -> Option<&LeaseHolder> {
         let holders = self.holders.get(lease)?;
         let (_, holder) = holders.iter().rfind(|(since, _)| *since <= at)?;
         holder.as_ref()
     }
 
-    /// Which machine held the lease of each control plane component at this time of the host's
-    /// clock.
+    /// Returns the value that [`leaders`](Self::leaders) had at time `at`.
     pub fn leaders_at(&self, at: Timestamp) -> BTreeMap<String, String> {
         let before = self.leaders_since.iter().rfind(|(since, _)| *since <= at);
         before
@@ -340,7 +349,7 @@ impl History {
             .unwrap_or_default()
     }
 
-    /// The state of a machine, if it was seen to be off or paused.
+    /// Returns the state of `machine` if it is known not to be running.
     pub fn halted(&self, machine: &str) -> Option<State> {
         self.machines
             .get(machine)
@@ -348,7 +357,7 @@ impl History {
             .filter(|state| *state != State::Running)
     }
 
-    /// The requests of a client, in the order in which they ended.
+    /// Returns the requests of any client, in order of completion.
     pub fn app(&self, app: &App) -> &[Request] {
         match app {
             App::ApiWriter => &self.writes,
@@ -357,22 +366,22 @@ impl History {
         }
     }
 
-    /// The latest audit of the writes to an application, or to the API.
+    /// Returns the latest write audit of an application, or of the Kubernetes API for `None`.
     pub fn audit(&self, of: Option<&str>) -> Option<&LastSeen<WritesAudit>> {
         self.audits.get(&of.map(str::to_owned))
     }
 
-    /// The names of the applications that clients have written to.
+    /// Returns the names of the applications that clients have written to.
     pub fn applications(&self) -> impl Iterator<Item = &str> {
         self.clients.keys().map(String::as_str)
     }
 
-    /// The clients that have written to an application.
+    /// Returns the clients that have written to `application`.
     pub fn clients(&self, application: &str) -> impl Iterator<Item = &App> + use<'_> {
         self.clients.get(application).into_iter().flatten()
     }
 
-    /// When the machine of a client was off.
+    /// Returns the periods in which the client's machine was [off](Self::off).
     pub fn client_off(&self, client: &App) -> Periods {
         client
             .machine()
@@ -380,7 +389,7 @@ impl History {
             .unwrap_or_default()
     }
 
-    /// The times in which Quorate did not run.
+    /// Returns the periods in which Quorate itself was suspended.
     pub fn stalls(&self) -> Periods {
         self.stalls
             .iter()
@@ -388,14 +397,14 @@ impl History {
             .collect()
     }
 
-    /// Whether Quorate did not run for a part of this time.
+    /// Returns true if a stall overlaps `from..to`.
     pub fn has_stalled(&self, from: Moment, to: Moment) -> bool {
         self.stalls
             .iter()
             .any(|(start, end)| from < *end && to > *start)
     }
 
-    /// For how much of this time Quorate did not run.
+    /// Returns the total time that Quorate was stalled within `from..to`.
     pub fn stalled(&self, from: Moment, to: Moment) -> Duration {
         self.stalls
             .iter()
@@ -403,7 +412,8 @@ impl History {
             .sum()
     }
 
-    /// The times between `from` and `to` in which the long watch was not seen to deliver.
+    /// Returns the periods within `from..to` in which the long-lived watch was not known to
+    /// deliver.
     pub fn watch_gaps(&self, from: Moment, to: Moment) -> Periods {
         let open = self
             .stream
@@ -411,12 +421,13 @@ impl History {
             .filter(|_| self.stream.begun)
             .map(|start| (start, to));
         let mut all: Vec<_> = self.stream.gaps.iter().copied().chain(open).collect();
-        // A watch that hangs together with the API has no write to deliver, so it does not notice.
+        // During an API outage there are no writes to deliver, so the watch cannot detect a gap
+        // itself. Count the parts of each outage in which no write succeeded.
         for outage in Outage::among(&self.requests, from, to) {
             let written = api::ended_since(&self.writes, outage.start).iter();
             let written = written
-                .take_while(|it| it.done <= outage.end)
-                .filter_map(|it| it.ok.then_some(it.done));
+                .take_while(|write| write.done <= outage.end)
+                .filter_map(|write| write.ok.then_some(write.done));
             let starts = [outage.start].into_iter().chain(written.clone());
             let parts = starts.zip(written.chain([outage.end]));
             all.extend(parts.filter(|(start, end)| *end - *start >= MIN_OUTAGE));
@@ -426,20 +437,20 @@ impl History {
             .collect()
     }
 
-    /// The faults on a machine that are not over.
+    /// Returns the faults on `machine` that are still active.
     pub fn active_faults(&self, machine: &str) -> impl Iterator<Item = &FaultRecord> {
         self.faults
             .iter()
             .filter(move |fault| fault.machine == machine && fault.over.is_none())
     }
 
-    /// When the container runtime of a machine was seen not to respond, oldest first. An ongoing
-    /// outage ends at [`Moment::NEVER`].
+    /// Returns the periods in which the container runtime of `machine` was unresponsive, oldest
+    /// first. An ongoing outage ends at [`Moment::NEVER`].
     pub fn runtime_outages(&self, machine: &str) -> &[Range<Moment>] {
         self.runtime_outages.get(machine).map_or(&[], Vec::as_slice)
     }
 
-    /// Adds an event.
+    /// Updates the history with the next event. Events must be applied in recording order.
     pub fn apply(&mut self, event: &Event) {
         self.now = self.now.max(event.at);
         self.clock.apply(event);
@@ -562,7 +573,11 @@ impl History {
                 message: message.clone(),
             }),
             EventKind::PodsHit { machine, pods } => {
-                if let Some(fault) = self.faults.iter_mut().rfind(|it| it.machine == *machine) {
+                if let Some(fault) = self
+                    .faults
+                    .iter_mut()
+                    .rfind(|fault| fault.machine == *machine)
+                {
                     fault.pods.clone_from(pods);
                 }
             }
@@ -590,15 +605,16 @@ impl History {
             EventKind::Fault { machine, .. } => {
                 faults::apply(&mut self.faults, event);
                 self.forget_while_off(machine);
-                self.disturb(event);
+                self.update_after_fault(event);
             }
             _ => {}
         }
     }
 
-    /// Forgets what clients measured while Quorate did not run.
+    /// Records that Quorate was suspended during `from..to`, and discards the failures and
+    /// latencies that clients measured in that period.
     pub fn stall(&mut self, from: Moment, to: Moment) {
-        // The monitor says so before the event arrives.
+        // The engine's monitor calls this directly, before the `Stall` event arrives.
         if self.stalls.contains(&(from, to)) {
             return;
         }
@@ -648,7 +664,7 @@ impl History {
             };
             return;
         }
-        // Every attempt to reconnect reports an error again.
+        // Every failed reconnection reports an error, so count only the first.
         if listing.cut.is_none() {
             listing.cut = Some(at);
             self.watch_cuts += 1;
@@ -657,16 +673,16 @@ impl History {
     }
 
     fn app_request(&mut self, event: &Event, app: &App) {
-        // A client that is frozen or shut down with its machine measures nothing.
+        // A client cannot measure anything while its machine is off or paused.
         let off = self.client_off(app);
-        let off = off.iter().map(|it| (it.start, it.end));
+        let off = off.iter().map(|period| (period.start, period.end));
         let pauses: Vec<_> = off.chain(self.stalls.iter().copied()).collect();
         let requests = self.apps.entry(app.clone()).or_default();
         requests.extend(Request::of(event, &pauses));
     }
 
-    /// Forgets what the clients on a machine measured while it was off. A fault is recorded only
-    /// when it is verified.
+    /// Discards the failures and latencies that clients on `machine` measured while it was off.
+    /// They can already be in the history, because a fault is recorded only after verification.
     fn forget_while_off(&mut self, machine: &str) {
         let off = self.off(machine);
         for (app, requests) in &mut self.apps {
@@ -674,8 +690,10 @@ impl History {
                 .machine()
                 .is_some_and(|sender| sender.as_str() == machine)
             {
-                requests
-                    .retain_mut(|request| off.iter().all(|it| request.survives(it.start, it.end)));
+                requests.retain_mut(|request| {
+                    off.iter()
+                        .all(|period| request.survives(period.start, period.end))
+                });
             }
         }
     }
@@ -699,7 +717,7 @@ impl History {
         reason.clone_into(&mut node.reason);
     }
 
-    /// How long before an event the clock of a node showed this time.
+    /// Returns the age of a timestamp from `node` as of `event`, corrected for injected clock skew.
     fn age(&self, event: &Event, node: &str, time: Timestamp) -> SignedDuration {
         let mut effects = self
             .active_faults(node)
@@ -709,7 +727,7 @@ impl History {
             _ => None,
         });
         let age = event.wall.duration_since(time);
-        // Whatever the node's clock says, nothing is younger than its report.
+        // Even with a skewed clock, nothing can happen after it was reported.
         age.saturating_add(skew.unwrap_or_default())
             .max(SignedDuration::ZERO)
     }
@@ -718,13 +736,13 @@ impl History {
         let ago = self.age(event, node, renewed);
         let renewed = event.wall.checked_sub(ago).unwrap_or(event.wall);
         let node = self.nodes.entry(node.to_owned()).or_default();
-        // API servers can report an old renewal again.
+        // An API server can deliver an old renewal again.
         if node.renewals.last().is_none_or(|(_, last)| *last < renewed) {
             node.renewals.push((event.at - ago, renewed));
         }
     }
 
-    fn disturb(&mut self, event: &Event) {
+    fn update_after_fault(&mut self, event: &Event) {
         let EventKind::Fault {
             step,
             verb,
@@ -737,8 +755,8 @@ impl History {
         };
         let booted = verb.effects.iter().find_map(|effect| match effect {
             Effect::PoweredOn | Effect::Reset => Some(*begun),
-            // Start times of pods are in whole seconds. A pod that started just before the reboot
-            // must not count as restarted.
+            // Pod start times are in whole seconds. The margin keeps a pod that started just before
+            // the reboot from counting as restarted.
             Effect::Rebooted => begun.checked_add(SHUTDOWN).ok(),
             _ => None,
         });
@@ -746,12 +764,12 @@ impl History {
             .extend(booted.map(|booted| (machine.clone(), booted)));
         let acted = if verb.reverts() { *begun } else { event.wall };
         self.last_step = self.last_step.max(Some(acted));
-        // A step that acts on several machines injects one fault.
-        let same = self
+        // A step that targets several machines records one event per machine, but is one fault.
+        let is_same_step = self
             .last_fault
             .as_ref()
             .is_some_and(|last| last.step == *step);
-        if !verb.reverts() && !same {
+        if !verb.reverts() && !is_same_step {
             let leaders = self.leaders_at(*begun);
             self.last_fault = Some(LastFault {
                 step: *step,

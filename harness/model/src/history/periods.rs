@@ -1,49 +1,50 @@
-//! Sets of times, such as those in which a machine was off.
+//! Set operations on time intervals, such as the periods in which a machine was off.
 
 use std::ops::Range;
 use std::time::Duration;
 
 use crate::Moment;
 
-/// Periods that do not overlap, in order. A period that is not over ends at [`Moment::NEVER`].
+/// A sorted set of disjoint time intervals. An ongoing period ends at [`Moment::NEVER`].
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Periods(Vec<Range<Moment>>);
 
 impl Periods {
-    /// All times.
+    /// Returns the set that covers all time.
     pub fn always() -> Self {
         (Moment::DISTANT_PAST..Moment::NEVER).into()
     }
 
-    /// The periods, in order.
+    /// Iterates over the periods in order.
     pub fn iter(&self) -> impl Iterator<Item = Range<Moment>> {
         self.0.iter().cloned()
     }
 
-    /// How much of this time they cover.
+    /// Returns the total length of the periods that fall within `time`.
     pub fn duration_within(&self, time: Range<Moment>) -> Duration {
         let parts = self
             .iter()
-            .map(|it| it.end.min(time.end) - it.start.max(time.start));
+            .map(|period| period.end.min(time.end) - period.start.max(time.start));
         parts.fold(Duration::ZERO, Duration::saturating_add)
     }
 
-    /// Whether one of them has a moment in common with this time.
+    /// Returns true if any period overlaps `from..=to`.
     pub fn overlaps(&self, from: Moment, to: Moment) -> bool {
-        self.iter().any(|it| it.start <= to && from < it.end)
+        self.iter()
+            .any(|period| period.start <= to && from < period.end)
     }
 
-    /// Whether the last one is not over.
+    /// Returns true if the last period has not ended.
     pub fn is_ongoing(&self) -> bool {
         self.0.last().is_some_and(|last| last.end == Moment::NEVER)
     }
 
-    /// The times that are in both.
+    /// Returns the times that are in both sets.
     pub fn intersection(&self, other: &Self) -> Self {
         self.without(&Self::always().without(other))
     }
 
-    /// The times that are not in the other.
+    /// Returns the times that are in this set but not in `other`.
     pub fn without(&self, other: &Self) -> Self {
         let mut rest = Vec::new();
         for Range { mut start, end } in self.iter() {
@@ -63,10 +64,13 @@ impl From<Range<Moment>> for Periods {
     }
 }
 
-/// Merges the periods that overlap or touch, and drops empty ones.
+/// Merges overlapping and adjacent periods, and drops empty ones.
 impl FromIterator<Range<Moment>> for Periods {
     fn from_iter<I: IntoIterator<Item = Range<Moment>>>(periods: I) -> Self {
-        let mut periods: Vec<_> = periods.into_iter().filter(|it| !it.is_empty()).collect();
+        let mut periods: Vec<_> = periods
+            .into_iter()
+            .filter(|period| !period.is_empty())
+            .collect();
         periods.sort_by(|one, other| one.start.total_cmp(&other.start));
         periods.dedup_by(|later, earlier| {
             let touches = later.start <= earlier.end;
@@ -88,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn periods_behave_like_sets() {
+    fn periods_support_set_operations() {
         let one = Periods::from_iter([6.0..9.0, 1.0..3.0, 2.0..4.0, 5.0..5.0].map(period));
         let other = Periods::from_iter([0.0..2.0, 7.0..f64::INFINITY].map(period));
         assert_eq!(one.0, [1.0..4.0, 6.0..9.0].map(period));

@@ -1,5 +1,7 @@
-//! The pods over time, and whether a pod really runs. The API keeps reporting the last status of a
-//! pod that a fault has killed or paused.
+//! Pod history, and whether a pod is really running.
+//!
+//! The API keeps reporting a pod's last status after a fault has killed or paused the pod.
+//! [`Liveness`] corrects for this, using the recorded faults and power states.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -11,48 +13,48 @@ use crate::event::{Pod, Ready};
 use crate::machine::State;
 use crate::{Effect, Moment};
 
-/// What has become of a pod that the API reports as running.
+/// The actual state of a pod that the API reports as running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Liveness {
-    /// Its machine runs, and its node is Ready.
+    /// The pod's machine is running, and its node is Ready.
     Running,
-    /// It is paused, alone or with its machine.
+    /// The pod or its machine is paused.
     Frozen,
-    /// Its machine is off, or the pod has not restarted since a boot or a `kill-pod`.
+    /// The machine is off, or the pod has not restarted since a boot or a `kill-pod`.
     Dead,
-    /// Its machine runs, but its node is not Ready.
+    /// The pod's machine is running, but its node is not Ready.
     Unconfirmed,
 }
 
-/// The API has refused a controller a new pod, for example because of a quota or a webhook.
+/// A pod creation that the API rejected, for example because of a quota or an admission webhook.
 #[derive(Debug, Clone)]
 pub struct Refusal {
-    /// When that was last reported.
+    /// When the rejection was last reported.
     pub at: Moment,
     /// The name of the ReplicaSet, StatefulSet or DaemonSet, without its namespace.
     pub controller: String,
-    /// Why, in the words of Kubernetes.
+    /// The error message from Kubernetes.
     pub message: String,
 }
 
-/// The API no longer has a pod.
+/// The deletion of a pod from the API.
 #[derive(Debug, Clone)]
 pub struct PodDeletion {
-    /// When that was reported.
+    /// When the deletion was reported.
     pub at: Moment,
-    /// The pod.
+    /// The deleted pod.
     pub pod: Pod,
 }
 
 impl History {
-    /// The last report about the pod with this name up to a time of the run.
+    /// Returns the last status reported for the pod `name` at or before `at`.
     fn pod_at(&self, name: &str, at: Moment) -> Option<&Pod> {
         let reports = self.pod_reports.get(name)?;
         let (_, pod) = reports.iter().rfind(|(reported, _)| *reported <= at)?;
         Some(pod)
     }
 
-    /// The pods that [counted as replicas](Pod::is_live) at a time of the run.
+    /// Returns the pods that [counted as replicas](Pod::is_live) at time `at`.
     pub fn live_pods_at(&self, at: Moment) -> impl Iterator<Item = &Pod> {
         let names = self.pod_reports.keys();
         names
@@ -60,35 +62,36 @@ impl History {
             .filter(|pod| pod.is_live())
     }
 
-    /// The latest refusal that an application got within this time.
+    /// Returns the latest rejected pod creation of the workload `owner` within `time`.
     pub fn refusal(&self, owner: &str, time: &Range<Moment>) -> Option<&Refusal> {
         let pods = self.pods.values().chain(self.deleted_pods());
-        // A pod has the name of its controller, a hyphen and a suffix.
+        // A pod's name is its controller's name followed by a hyphen and a suffix.
         let controllers: BTreeSet<&str> = pods
-            .filter(|it| it.owner == owner)
-            .filter_map(|it| Some(it.pod.rsplit('/').next()?.rsplit_once('-')?.0))
+            .filter(|pod| pod.owner == owner)
+            .filter_map(|pod| Some(pod.pod.rsplit('/').next()?.rsplit_once('-')?.0))
             .collect();
         self.refusals
             .iter()
-            .filter(|it| time.contains(&it.at) && controllers.contains(it.controller.as_str()))
+            .filter(|refusal| {
+                time.contains(&refusal.at) && controllers.contains(refusal.controller.as_str())
+            })
             .max_by(|one, other| one.at.total_cmp(&other.at))
     }
 
-    /// The liveness of a pod on this machine. `started` is when its newest container started, if
-    /// that is known.
+    /// Returns the liveness of a pod on `machine`, given the start time of its newest container.
     pub fn liveness(&self, machine: &str, started: Option<Timestamp>) -> Liveness {
-        // A machine runs again before the step that starts it is recorded.
+        // A machine is already running before the step that starts it is recorded.
         let booted = self.booted.get(machine).max(self.last_off.get(machine));
         // Kubernetes reports whole seconds.
-        let is_from_before = started
+        let predates_boot = started
             .zip(booted)
             .is_some_and(|(started, booted)| started.as_second() < booted.as_second());
         let is_not_ready = self
             .nodes
             .get(machine)
-            .is_some_and(|it| it.ready != Ready::True);
+            .is_some_and(|node| node.ready != Ready::True);
         match self.halted(machine) {
-            _ if is_from_before => Liveness::Dead,
+            _ if predates_boot => Liveness::Dead,
             Some(State::Paused) => Liveness::Frozen,
             Some(_) => Liveness::Dead,
             None if is_not_ready => Liveness::Unconfirmed,
@@ -96,7 +99,7 @@ impl History {
         }
     }
 
-    /// Like [`liveness`](Self::liveness), but also considers faults that hit only the pod `name`.
+    /// Like [`liveness`](Self::liveness), but also considers faults confined to the pod `name`.
     pub fn pod_liveness(&self, name: &str, machine: &str, started: Option<Timestamp>) -> Liveness {
         match self.liveness(machine, started) {
             Liveness::Running if self.is_killed(name, machine, started) => Liveness::Dead,
@@ -107,8 +110,8 @@ impl History {
         }
     }
 
-    /// Whether `kill-pod` has hit the containers that started at this time. A fault on the machine
-    /// could hide their restart, so the pod then does not count as killed.
+    /// Returns true if `kill-pod` hit the containers that started at `started`. Returns false while
+    /// the machine has an active fault, which could hide their restart.
     fn is_killed(&self, name: &str, machine: &str, started: Option<Timestamp>) -> bool {
         let has_fault = self.faults_of(machine).any(|fault| fault.over.is_none());
         let was_hit = self
@@ -120,8 +123,8 @@ impl History {
         was_hit && !has_fault
     }
 
-    /// Whether a pod has a container that `pause` has frozen. kubelet replaces frozen containers
-    /// that have a liveness probe, which ends the pause.
+    /// Returns true if `pause` has frozen a container of the pod. The pause ends early if the
+    /// kubelet replaces the frozen containers after a failed liveness probe.
     fn is_paused(&self, name: &str, machine: &str) -> bool {
         let pod = self.pod_at(name, self.now);
         let oldest_container = pod.and_then(|pod| pod.first_started);
@@ -132,16 +135,16 @@ impl History {
         })
     }
 
-    /// Whether the API reported the pod with this owner and name as ready at this time of the run.
+    /// Returns true if the API reported the pod `name` of `owner` as ready at time `at`.
     pub fn was_ready(&self, owner: &str, name: &str, at: Moment) -> bool {
         self.pod_at(name, at)
             .is_some_and(|pod| pod.owner == owner && pod.ready && pod.is_live())
     }
 
-    /// The pods that were deleted, except those that were meant to end.
+    /// Returns the deleted pods, except those that run to completion.
     pub fn deleted_pods(&self) -> impl Iterator<Item = &Pod> {
-        let pods = self.deletions.iter().map(|it| &it.pod);
-        pods.filter(|it| !it.is_expected_to_exit())
+        let pods = self.deletions.iter().map(|deletion| &deletion.pod);
+        pods.filter(|pod| !pod.is_expected_to_exit())
     }
 
     pub(super) fn pod(&mut self, at: Moment, pod: &Pod) {

@@ -1,4 +1,4 @@
-//! Finds the times in which two primaries of an application have acknowledged writes.
+//! Detects split brains: periods in which two primaries of an application acknowledged writes.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -8,31 +8,31 @@ use std::time::Duration;
 use super::{History, Request, between};
 use crate::Moment;
 
-/// If a server acknowledges no write for this much longer than its writes take, another one may have
-/// taken over and handed back in between.
-const STEADY: Duration = Duration::from_secs(2);
+/// The longest pause between acknowledgments, beyond the write latency, within one [`Term`]. During
+/// a longer pause, another server may have taken over and handed back.
+const MAX_PAUSE: Duration = Duration::from_secs(2);
 
-/// A time in which two primaries have acknowledged writes. Each has acknowledged a write that was sent
-/// after an acknowledgement of the other.
+/// A period in which two primaries acknowledged writes. Each primary acknowledged a write that was
+/// sent after an acknowledgment from the other, which rules out a clean handover.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct SplitBrain {
-    /// When the second primary first acknowledged a write, in seconds since the start of the run.
+    /// When the second primary first acknowledged a write, in seconds since the run started.
     pub start: Moment,
-    /// Until when both took writes.
+    /// The last time at which both primaries accepted writes, in seconds since the run started.
     pub end: Moment,
-    /// The first primary and the second, as the clients name them.
+    /// The first and the second primary, as identified by the clients.
     pub primaries: [String; 2],
 }
 
 impl SplitBrain {
-    /// Its length.
+    /// Returns the length of the split brain.
     pub fn duration(&self) -> Duration {
         self.end - self.start
     }
 }
 
-/// A time in which one server has steadily acknowledged writes.
+/// A period in which one server acknowledged writes without interruption.
 struct Term<'a> {
     server: &'a str,
     first_acknowledged: Moment,
@@ -40,15 +40,16 @@ struct Term<'a> {
 }
 
 impl History {
-    /// How many primaries of an application have acknowledged a write between two times.
+    /// Returns how many distinct primaries of `application` acknowledged a write within
+    /// `from..=to`.
     pub fn count_primaries(&self, application: &str, from: Moment, to: Moment) -> usize {
         let servers = self
             .all_writes(application, from, to)
-            .filter_map(|it| it.server.as_ref());
+            .filter_map(|write| write.server.as_ref());
         BTreeSet::from_iter(servers).len()
     }
 
-    /// The writes of the clients that stay connected, and of new ones.
+    /// Returns the writes of both long-lived and newly started clients.
     fn all_writes(
         &self,
         application: &str,
@@ -56,24 +57,28 @@ impl History {
         to: Moment,
     ) -> impl Iterator<Item = &Request> {
         let new = self.first_writes.get(application).map(Vec::as_slice);
-        let clients = self.clients(application).map(|it| self.app(it)).chain(new);
+        let clients = self
+            .clients(application)
+            .map(|client| self.app(client))
+            .chain(new);
         clients.flat_map(move |writes| between(writes, from, to))
     }
 
-    /// The split brains of an application between two times, in order.
+    /// Returns the split brains of `application` within `from..=to`, in order.
     pub fn split_brains(&self, application: &str, from: Moment, to: Moment) -> Vec<SplitBrain> {
         let writes = self.all_writes(application, from, to);
-        // If a write spans a stall or a pause, we cannot tell when it was sent.
+        // Zero latency marks a write that overlapped a stall or a pause, so its send time is
+        // unknown.
         let terms = terms(
             writes
-                .filter(|it| it.ok && !it.latency().is_zero())
+                .filter(|write| write.ok && !write.latency().is_zero())
                 .collect(),
         );
         let mut splits = Vec::new();
         for (index, second) in terms.iter().enumerate() {
             for first in terms[..index]
                 .iter()
-                .filter(|it| it.server != second.server)
+                .filter(|term| term.server != second.server)
             {
                 let start = second.first_acknowledged;
                 if first.last_sent > start && second.last_sent > first.first_acknowledged {
@@ -90,7 +95,7 @@ impl History {
     }
 }
 
-/// The terms of all servers, in the order in which they began.
+/// Groups writes into the terms of their servers, sorted by start time.
 fn terms(mut writes: Vec<&Request>) -> Vec<Term<'_>> {
     writes.sort_by(|one, other| {
         one.server
@@ -98,15 +103,16 @@ fn terms(mut writes: Vec<&Request>) -> Vec<Term<'_>> {
             .then(one.done.total_cmp(&other.done))
     });
     let chunks = writes.chunk_by(|one, next| {
-        // One write alone may hang while another server is the primary.
+        // Use the lower latency, because a single write can hang while another server is the
+        // primary.
         let latency = one.latency().min(next.latency());
-        one.server == next.server && next.done - one.done <= latency + STEADY
+        one.server == next.server && next.done - one.done <= latency + MAX_PAUSE
     });
     let mut terms = Vec::from_iter(chunks.filter_map(|writes| {
         Some(Term {
             server: writes[0].server.as_deref()?,
             first_acknowledged: writes[0].done,
-            last_sent: writes.iter().map(|it| it.sent).reduce(Moment::max)?,
+            last_sent: writes.iter().map(|write| write.sent).reduce(Moment::max)?,
         })
     }));
     terms.sort_by(|one, other| one.first_acknowledged.total_cmp(&other.first_acknowledged));
@@ -117,7 +123,7 @@ fn terms(mut writes: Vec<&Request>) -> Vec<Term<'_>> {
 mod tests {
     use super::*;
 
-    /// The number of terms of a server whose writes were sent and acknowledged at these times.
+    /// Counts the terms of one server, given the (sent, acknowledged) times of its writes.
     fn count_terms(times: &[(f64, f64)]) -> usize {
         let writes = Vec::from_iter(times.iter().map(|(sent, done)| Request {
             sent: Moment::from_secs(*sent),
@@ -130,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_writes_do_not_end_a_term_but_one_that_hangs_does() {
+    fn terms_split_on_hung_writes_but_not_slow_writes() {
         assert_eq!(count_terms(&[(0.0, 6.0), (6.1, 12.1), (12.2, 18.2)]), 1);
         assert_eq!(count_terms(&[(0.0, 0.1), (0.2, 18.0), (18.1, 18.2)]), 2);
         assert_eq!(count_terms(&[(0.0, 6.0), (9.0, 15.0)]), 2);

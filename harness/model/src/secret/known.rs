@@ -1,4 +1,5 @@
-//! The secrets that this process has read. Programs may print them later without any context.
+//! Tracks the secret values that this process has read, so that they are masked even when they
+//! later appear without any identifying context.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -12,28 +13,28 @@ use regex::Regex;
 
 use super::shapes;
 
-/// Longer values are files. Only their lines are remembered.
-const LONGEST: usize = 1024;
-/// The characters that programs encode in URLs.
+/// Longer values are treated as files: their lines and words are remembered, but not the whole.
+const MAX_LENGTH: usize = 1024;
+/// The characters that are typically percent-encoded in URLs.
 const IN_URLS: &percent_encoding::AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
 #[derive(Default)]
 struct Known {
     spellings: BTreeSet<String>,
-    /// Names that are no secrets, although a Secret may contain them.
+    /// Names that must never be masked, even if a Secret contains them.
     public: BTreeSet<String>,
-    /// Finds the spellings. It is built when it is needed.
+    /// A matcher for `spellings`, rebuilt lazily after each change.
     searcher: Option<AhoCorasick>,
 }
 
-/// Masks a value from now on, also in base64, JSON and URLs. If it is base64 itself, masks what it
-/// encodes too.
+/// Masks `value` from now on, including its base64, JSON and URL encodings. If `value` is itself
+/// base64, the decoded text is masked too.
 pub fn remember(value: &str) {
     known().add(value);
 }
 
-/// Says that reports need a name, such as that of a machine. It never counts as a known secret.
+/// Exempts a name that reports need, such as a machine name, from masking as a known secret.
 pub fn make_public(name: &str) {
     let mut known = known();
     if known.public.insert(name.to_owned()) && known.spellings.contains(name) {
@@ -41,16 +42,16 @@ pub fn make_public(name: &str) {
     }
 }
 
-/// Remembers all that has the shape of a secret in a text.
+/// Remembers every value in `text` that matches a secret pattern.
 pub fn learn(text: &str) {
     known().add_all_in(text);
 }
 
-/// Where a text has known secrets.
+/// Returns the byte ranges of known secrets in `text`.
 pub(super) fn find(text: &str) -> Vec<Range<usize>> {
     let searcher = known().searcher();
     let found = searcher.find_overlapping_iter(text);
-    found.map(|it| it.range()).collect()
+    found.map(|hit| hit.range()).collect()
 }
 
 fn known() -> MutexGuard<'static, Known> {
@@ -59,7 +60,7 @@ fn known() -> MutexGuard<'static, Known> {
 }
 
 impl Known {
-    /// The secrets in the environment and on the command line.
+    /// Collects the secrets in the environment and on the command line.
     fn of_process() -> Self {
         let mut known = Self::default();
         for (name, value) in std::env::vars_os() {
@@ -88,9 +89,13 @@ impl Known {
                 self.add_spellings(line);
             }
         }
-        // Programs print parts of a file such as `.pgpass`, and escape these characters in many ways.
+        // Also remember individual words. Programs print fragments of files such as `.pgpass`, and
+        // escape these separators in many different ways.
         for word in value.split(|c: char| c.is_whitespace() || "\"'&,:;<=>".contains(c)) {
-            for part in path_of(word).chain([word]).filter(|it| looks_generated(it)) {
+            for part in path_of(word)
+                .chain([word])
+                .filter(|part| looks_generated(part))
+            {
                 self.add_spellings(part);
             }
         }
@@ -103,7 +108,7 @@ impl Known {
     }
 
     fn add_spellings(&mut self, value: &str) {
-        if value.len() > LONGEST || self.spellings.contains(value) || is_ordinary(value) {
+        if value.len() > MAX_LENGTH || self.spellings.contains(value) || is_ordinary(value) {
             return;
         }
         let json = serde_json::Value::from(value).to_string();
@@ -115,7 +120,7 @@ impl Known {
         ]);
         self.spellings
             .extend((0..3).map(|offset| in_base64(value, offset)));
-        // `base64` wraps its lines. All but the last have the shape of a key.
+        // The `base64` command wraps at 76 columns. The key pattern matches all but the last line.
         let encoded = in_base64(value, 0);
         let last_line = &encoded[encoded.len() / 76 * 76..];
         if last_line.len() >= 8 {
@@ -135,28 +140,28 @@ impl Known {
     }
 }
 
-/// Whether a value is a short word, a number or an address, such as `postgres` or `512Mi`. Masking
-/// it everywhere would garble the evidence, and give it away too.
+/// Returns true for a short word, a number or an address, such as `postgres` or `512Mi`. Masking
+/// such a value everywhere would garble the logs, and the context would reveal it anyway.
 fn is_ordinary(value: &str) -> bool {
     static WORD: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r"^(?:[a-z_-]+|(?:[A-Z][a-z]+)+(?:IP)?|v?[0-9.]+[A-Za-z]{0,3}|\$[A-Z_{}]+)$")
             .expect("the pattern is valid")
     });
-    let is_of_cluster = value.starts_with("kube-")
+    let is_cluster_name = value.starts_with("kube-")
         || value == "cluster.local"
         || value.parse::<std::net::IpAddr>().is_ok();
-    is_of_cluster || value.len() < 6 || value.len() <= 12 && WORD.is_match(value)
+    is_cluster_name || value.len() < 6 || value.len() <= 12 && WORD.is_match(value)
 }
 
-/// The segments of the path, if a word is the end of a URL such as `//host/hooks/TOKEN`.
+/// Returns the path segments if `word` is the tail of a URL, such as `//host/hooks/TOKEN`.
 fn path_of(word: &str) -> impl Iterator<Item = &str> {
     let path = word.trim_start_matches('/').split_once('/');
-    let path = path.filter(|_| word.len() <= LONGEST);
+    let path = path.filter(|_| word.len() <= MAX_LENGTH);
     path.into_iter()
         .flat_map(|(_, path)| path.split(['/', '?']))
 }
 
-/// Whether a word is more like a password than like a name, a path or a setting.
+/// Returns true if `word` looks like a generated password rather than a name, path or setting.
 fn looks_generated(word: &str) -> bool {
     let shortest = if word.contains(char::is_uppercase) {
         10
@@ -166,7 +171,7 @@ fn looks_generated(word: &str) -> bool {
     word.len() >= shortest && word.contains(char::is_numeric) && !word.contains(['.', '/'])
 }
 
-/// The characters that stand for a value in the base64 of any text that has it at this offset.
+/// Returns the base64 characters that depend only on `value` when it appears at byte `offset`.
 fn in_base64(value: &str, offset: usize) -> String {
     let text = " ".repeat(offset) + value;
     let first = (offset * 8).div_ceil(6);

@@ -1,7 +1,7 @@
 //! Keeps secrets out of everything that Quorate stores or prints.
 //!
-//! [`mask`] replaces what has the shape of a secret, and each value that this process has come to
-//! know as one. Events, logs, copies of files and the terminal all pass through it.
+//! [`mask`] replaces text that matches a secret pattern, and any value registered through
+//! [`remember`] or [`learn`]. Events, logs, copied files and terminal output all pass through it.
 
 mod known;
 mod shapes;
@@ -17,13 +17,13 @@ use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 pub use shapes::is_name;
 
-/// What stands in the place of a secret.
+/// The replacement text for a secret.
 pub const MASK: &str = "(secret)";
 
 static JSON_STRING: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r#""(?:[^"\\]|\\.)*""#).expect("the pattern is valid"));
 
-/// A text without its secrets. It keeps its number of lines.
+/// Replaces every secret in `text` with [`MASK`], preserving the number of lines.
 pub fn mask(text: &str) -> String {
     let mut secrets: Vec<Range<usize>> = [shapes::find(text), known::find(text)].concat();
     secrets.sort_by_key(|secret| secret.start);
@@ -43,7 +43,7 @@ pub fn mask(text: &str) -> String {
     masked + &text[end..]
 }
 
-/// The same for what a command prints, which stays valid if it is JSON.
+/// Like [`mask`], but keeps the text valid if it is a JSON object or array.
 pub fn mask_output(text: &str) -> String {
     if text.starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok() {
         JSON_STRING
@@ -54,10 +54,13 @@ pub fn mask_output(text: &str) -> String {
     }
 }
 
-/// A copy of a value without the secrets in its strings.
+/// Returns a copy of `value` with the secrets in its strings masked.
 pub fn masked<T: Serialize + DeserializeOwned + Clone>(value: &T) -> T {
     let mut json = serde_json::to_string(value).unwrap_or_default();
-    let strings: Vec<_> = JSON_STRING.find_iter(&json).map(|it| it.range()).collect();
+    let strings: Vec<_> = JSON_STRING
+        .find_iter(&json)
+        .map(|found| found.range())
+        .collect();
     let mut masked = value.clone();
     for range in strings.into_iter().rev() {
         let string = mask_json_string(&json[range.clone()]);
@@ -65,7 +68,7 @@ pub fn masked<T: Serialize + DeserializeOwned + Clone>(value: &T) -> T {
             continue;
         }
         let changed = [&json[..range.start], &string, &json[range.end..]].concat();
-        // Otherwise, the string is a keyword that happens to be somebody's password too.
+        // Parsing fails if the string is a field or variant name that happens to match a secret.
         if let Ok(value) = serde_json::from_str(&changed) {
             masked = value;
             json = changed;

@@ -1,21 +1,21 @@
-//! Finds secrets by what they look like, and by the words around them.
+//! Detects secrets by their format and by the surrounding text, such as `password: VALUE`.
 
 use std::ops::Range;
 use std::sync::LazyLock;
 
 use regex::bytes::{Regex, RegexBuilder};
 
-/// How the name of a secret ends.
+/// Matches the end of a key or variable name that indicates a secret.
 const NAME: &str = r"(?:(?i:passw(?:or)?d|pass_?phrase|[_.-](?:pass|pwd?)|token|secret|credentials?|(?:api|access|secret|private|certificate|encryption|license|signing|account|master|hmac|session)[_-]?key|key-data|key_base|;pwd)|(?:PASSWORD|SECRET_KEY|TOKEN)_[A-Z_]+|(?:\b|DB)PASS|CLI_AUTH|[A-Z]_KEY)";
-/// A value in quotes, or else a word.
+/// Matches a quoted value or a bare word.
 const VALUE: &str = r#"(?:\\"([^"\n]+?)\\"|"((?:[^"\\\n]|\\.)+)"|'([^'\n]+)'|([^\s"'`\\{\[|<>=&](?:(?:[^\s"'`<]|<\w)*[^\s"'`<,;}\]\\])?))"#;
-/// The other arguments of a command, which may go on in the next line.
+/// Matches the intervening arguments of a command, including line continuations.
 const ARGUMENTS: &str = r"(?:.|\\\n)*?\s";
 
-/// Each group is a secret. The first pattern that matches counts, so one without a group is an
-/// exception.
+/// The secret patterns. Each capture group is a secret. The first matching pattern wins, so a
+/// pattern without a group acts as an exception.
 const SHAPES: &[&str] = &[
-    // The names of Secrets.
+    // References to Kubernetes Secrets by name.
     r"password:\s+(?:\{[^}\n]*\}|secret: [a-z0-9./-]+)|(?i:existing\w*|pull)Secret:",
     // Prose, such as `cannot get token: connection refused`.
     r" [a-z]+ (?:token|secret|credentials): [A-Z]?[a-z]+ ",
@@ -29,7 +29,7 @@ const SHAPES: &[&str] = &[
     r"--from-literal[= ][\w.-]+=<VALUE>",
     r"-pass(?:in|out)? pass:<VALUE>",
     r"<NAME>(?:>([^<\n]+)</|: [|>][-+]?\n +(\S.*))",
-    // SQL, and the addresses of Go's driver for MySQL.
+    // SQL, and connection strings of the Go MySQL driver.
     r"(?i:password|identified by) '([^'\n]+)'",
     r#":([^\s:@"']+)@tcp\("#,
     // HTTP.
@@ -53,12 +53,12 @@ const SHAPES: &[&str] = &[
     r"\b((?:gh[pousr]_|github_pat_|glpat-|xox[abprs]-|hv[sb]\.|AKIA)[\w-]{16,})",
 ];
 
-/// These are searched for separately, because they may overlap with other shapes.
+/// Patterns that are matched separately, because they can overlap with [`SHAPES`].
 const OVERLAPPING: &[&str] = &[
-    // The default of a variable, and a password of several words.
+    // Shell variable defaults, and passwords of several words.
     r"\$\{\w*<NAME>:?[-=]([^}\n]+)\}",
     r"(?m:^ *pass(?:word|phrase): +(\w[\w-]*(?: [\w-]+)+)$)",
-    // Programs with a short option for a password.
+    // Commands that take a password as a short option.
     r"ipmitool<ARGUMENTS>-P[ \t]*<VALUE>",
     r"(?:sshpass|mongosh|ipmipower|racadm|redfishtool|fence_\w+|(?:docker|registry) login)\b<ARGUMENTS>-p[ \t]*<VALUE>",
     r"(?:redis|valkey)-cli<ARGUMENTS>-a[ \t]+<VALUE>",
@@ -66,11 +66,11 @@ const OVERLAPPING: &[&str] = &[
     r"(?:mysql|mariadb)<ARGUMENTS>-p<VALUE>",
 ];
 
-/// Values that only say where a secret is, or whether there is one.
+/// Matches values that are not secrets themselves, such as booleans, variables and file paths.
 const PLACEHOLDER: &str = r"^(?:true|false|null|--.*|\$[{(].*|\$[A-Z_]+|\$[a-z_]+|\{\{.*|\(secret\).*|/(?:etc|run|var)/.*)$";
 
-/// The most memory, in bytes, that a pattern may use for its lazily built DFA. Ordinary logs overflow the
-/// default of 2 MiB. The regex engine then falls back to an NFA, which needs minutes for a few megabytes.
+/// The memory limit in bytes for a pattern's lazy DFA. Ordinary logs overflow the 2 MiB default,
+/// and the regex engine then falls back to an NFA, which takes minutes for a few megabytes.
 const DFA_SIZE_LIMIT: usize = 64 << 20;
 
 fn compile(pattern: &str) -> Regex {
@@ -85,20 +85,20 @@ fn compile(pattern: &str) -> Regex {
         .expect("the pattern is valid")
 }
 
-/// Where a text has secrets.
+/// Returns the byte ranges in `text` that match a secret pattern.
 pub(super) fn find(text: &str) -> Vec<Range<usize>> {
     static ALL: LazyLock<[Regex; 2]> =
-        LazyLock::new(|| [SHAPES, OVERLAPPING].map(|it| compile(&it.join("|"))));
+        LazyLock::new(|| [SHAPES, OVERLAPPING].map(|patterns| compile(&patterns.join("|"))));
     static IGNORED: LazyLock<Regex> = LazyLock::new(|| compile(PLACEHOLDER));
     ALL.iter()
-        .flat_map(|it| it.captures_iter(text.as_bytes()))
+        .flat_map(|regex| regex.captures_iter(text.as_bytes()))
         .filter_map(|groups| groups.iter().skip(1).flatten().next())
         .filter(|value| !IGNORED.is_match(value.as_bytes()))
         .map(|value| value.range())
         .collect()
 }
 
-/// Whether a key or a variable with this name holds a secret, as `adminPassword` does.
+/// Returns true if a key or variable name indicates a secret, such as `adminPassword`.
 pub fn is_name(name: &str) -> bool {
     static SECRET: LazyLock<Regex> = LazyLock::new(|| compile("<NAME>$|^pass$"));
     SECRET.is_match(name.as_bytes())

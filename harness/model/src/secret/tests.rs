@@ -5,7 +5,7 @@ use super::*;
 use crate::event::Verdict;
 
 #[test]
-fn a_secret_is_found_by_the_words_around_it() {
+fn mask_detects_secrets_by_context() {
     for text in [
         "password: §",
         "STRIPE_KEY=§ JWT_SIGNING_KEY: §",
@@ -45,7 +45,7 @@ fn a_secret_is_found_by_the_words_around_it() {
 }
 
 #[test]
-fn tokens_and_keys_are_found_by_their_shape() {
+fn mask_detects_tokens_and_keys_by_format() {
     for (text, masked) in [
         ("with abcdef.0123456789abcdef", "with abcdef.(secret)"),
         ("password: correct horse\n", "password: (secret)\n"),
@@ -70,7 +70,7 @@ fn tokens_and_keys_are_found_by_their_shape() {
 }
 
 #[test]
-fn evidence_without_secrets_stays_as_it_is() {
+fn mask_leaves_text_without_secrets_unchanged() {
     for text in [
         "password: { secret: db-app }",
         "existingSecret: db-app",
@@ -88,7 +88,7 @@ fn evidence_without_secrets_stays_as_it_is() {
 }
 
 #[test]
-fn a_known_secret_is_masked_in_any_spelling_and_a_word_is_not() {
+fn mask_covers_encodings_of_known_secrets_but_not_common_words() {
     learn("password: 'k9/\"Zebra crossing'\ntoken: postgres");
     let secret = "k9/\"Zebra crossing";
     for text in [secret, "k9/\\\"Zebra crossing", "k9%2F%22Zebra%20crossing"] {
@@ -101,7 +101,7 @@ fn a_known_secret_is_masked_in_any_spelling_and_a_word_is_not() {
 }
 
 #[test]
-fn json_stays_valid() {
+fn masking_keeps_json_valid() {
     let json = r#"{"a":"password=","b":"token: \"x\"\nmore"}"#;
     assert_eq!(mask_output(json), json.replace('x', MASK));
     let value = (Verdict::Failed, "token=x".to_owned());
@@ -109,13 +109,13 @@ fn json_stays_valid() {
 }
 
 #[test]
-fn a_key_is_masked_in_a_log() {
+fn mask_detects_key_lines_in_logs() {
     let line = format!("12:00 stdout F {}\n", "MIIE".repeat(16));
     assert_eq!(mask(&line), "12:00 stdout F (secret)\n");
 }
 
 #[test]
-fn a_name_is_no_secret_even_if_a_chart_gets_it() {
+fn remember_ignores_public_and_cluster_names() {
     let names = ["master7", "kube-apiserver", "ClusterIP", "172.27.11.200"];
     names.into_iter().for_each(remember);
     make_public("master7");
@@ -123,7 +123,7 @@ fn a_name_is_no_secret_even_if_a_chart_gets_it() {
 }
 
 #[test]
-fn a_password_within_a_secret_file_is_masked_alone() {
+fn remember_extracts_password_from_secret_file() {
     remember("postgres-0:5432:shop:app:Xk29d?Lq0wZ");
     assert_eq!(
         mask("Xk29d?Lq0wZ for postgres-0"),
@@ -132,7 +132,7 @@ fn a_password_within_a_secret_file_is_masked_alone() {
 }
 
 #[test]
-fn a_token_within_a_url_of_a_secret_file_is_masked_alone() {
+fn remember_extracts_token_from_url_in_secret_file() {
     remember("to: ops\nurl: https://shop-production-alerting-0/hooks/Zq81LmXw93Kd?v=2");
     assert_eq!(
         mask("POST shop-production-alerting-0 /hooks/Zq81LmXw93Kd failed"),

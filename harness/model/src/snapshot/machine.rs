@@ -1,20 +1,21 @@
-//! The part of a snapshot that is read from machines over ssh.
+//! The part of a snapshot that is collected from machines over SSH.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// A flag or a setting in a file that differs between machines. Its values are not kept, because they may be secret.
+/// A flag or setting that differs between machines. The values are omitted, as they may be secret.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct Difference {
-    /// A unit or a static pod.
+    /// The name of the systemd unit or static pod.
     pub program: String,
-    /// Such as `--cluster-cidr`. An absolute path stands for the presence and the content of that file.
+    /// The flag, such as `--cluster-cidr`. An absolute path means that the file's presence or
+    /// contents differ.
     pub flag: String,
-    /// The machines that have the flag, in one group for each value.
+    /// The machines that set the flag, grouped by value.
     pub with: Vec<Vec<String>>,
-    /// The machines on which the program lacks it.
+    /// The machines on which the program does not set the flag.
     pub without: Vec<String>,
 }
 
@@ -22,50 +23,52 @@ pub struct Difference {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct MachineSnapshot {
-    /// The lines that matter for failover, by the path of their file.
+    /// The configuration lines that affect failover, by file path.
     pub files: BTreeMap<String, Vec<String>>,
-    /// The systemd units of Kubernetes, its container runtime and its load balancer, by name.
+    /// The systemd units of Kubernetes, the container runtime and the load balancer, by name.
     pub units: BTreeMap<String, UnitSnapshot>,
-    /// Its routes as `ip route` prints them, except the default route.
+    /// The routes as printed by `ip route`, except the default route.
     pub routes: Vec<String>,
-    /// The directory of etcd's log, if that is kept only in memory.
+    /// The directory of etcd's write-ahead log, if it is on a memory-backed file system.
     pub etcd_in_memory: Option<String>,
     /// The files that have changed since their program started.
     pub edited: Vec<ProgramFile>,
-    /// The files of running programs that hold an expired certificate.
+    /// The expired certificates that running programs use.
     pub expired: Vec<ProgramFile>,
-    /// The certificates that are not valid for the address which their program advertises.
+    /// The certificates that are not valid for the address that their program advertises.
     pub misnamed: Vec<ProgramFile>,
-    /// The files that a running program loads at startup, and that no longer exist.
+    /// The files that a running program needs at startup, but that no longer exist.
     pub missing: Vec<ProgramFile>,
-    /// The files that a running program loads at startup, and that are stored only in memory.
+    /// The files that a running program needs at startup, but that are stored only in memory.
     pub volatile: Vec<ProgramFile>,
-    /// The error of each running program whose validator rejects the configuration on disk, by program.
+    /// The validation error of each running program whose configuration on disk is invalid.
     pub invalid: BTreeMap<String, String>,
     /// The differences between the running operating system and its boot configuration.
     pub boot_changes: Vec<BootChange>,
     /// The member list of the local etcd. Empty if the machine runs no etcd, or the list is unknown.
     pub etcd_members: Vec<EtcdMember>,
-    /// How many packets each rule of its firewall has dropped. The rules are written as for `iptables`.
+    /// The number of packets dropped by each firewall rule, with the rules in `iptables` syntax.
     pub firewall: BTreeMap<String, u64>,
-    /// The connections that got no answer.
+    /// The connection attempts that received no response.
     pub calls: Vec<UnansweredConnection>,
-    /// The status of each server of its HAProxy, such as `UP` or `no check`, by `ADDRESS:PORT`.
+    /// The status of each HAProxy backend server, such as `UP` or `no check`, by `ADDRESS:PORT`.
     pub backends: BTreeMap<String, String>,
-    /// The errors in its logs that began after the fault, and still repeat.
+    /// The logged errors that began after the fault and are still recurring.
     pub errors: Vec<LoggedError>,
-    /// Whether some of its connections, logs or rules for Services could not be read in time.
+    /// Whether some connections, logs or Service rules could not be collected in time.
     pub is_incomplete: bool,
 }
 
 impl MachineSnapshot {
-    /// Whether a unit is active.
+    /// Returns true if the systemd unit is active.
     pub fn runs(&self, unit: &str) -> bool {
-        self.units.get(unit).is_some_and(|it| it.state == "active")
+        self.units
+            .get(unit)
+            .is_some_and(|found| found.state == "active")
     }
 }
 
-/// An etcd member, as one of its peers sees it.
+/// An etcd member, as reported by one of its peers.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct EtcdMember {
@@ -77,8 +80,8 @@ pub struct EtcdMember {
     pub is_learner: bool,
     /// Whether this is the member that reported the list.
     pub is_local: bool,
-    /// Whether the reporting member can open a connection to this one. `None` if that is unknown, and
-    /// for the reporting member itself.
+    /// Whether the reporting member can connect to this one. `None` if unknown, and for the
+    /// reporting member itself.
     pub is_connected: Option<bool>,
 }
 
@@ -88,9 +91,9 @@ pub struct EtcdMember {
 pub struct BootChange {
     /// The kind of change.
     pub kind: BootChangeKind,
-    /// The affected item. Each kind describes its own.
+    /// The affected item, such as a device or a route, depending on `kind`.
     pub item: String,
-    /// The file that causes the change. Empty if the cause is the absence of any setting.
+    /// The file that causes the change. Empty if the cause is a missing setting.
     pub file: String,
 }
 
@@ -102,7 +105,7 @@ pub enum BootChangeKind {
     Swap,
     /// A required device does not exist.
     MissingDevice,
-    /// A mount point with data of Kubernetes is not mounted again.
+    /// A file system that holds Kubernetes data is not mounted again.
     LostMount,
     /// A sysctl that Kubernetes needs is no longer 1.
     LostSysctl,
@@ -116,11 +119,11 @@ pub enum BootChangeKind {
     LostFirewallRule,
     /// A firewall rule or policy that drops packets is added.
     NewFirewallRule,
-    /// An active unit is not started. This covers the units outside [`MachineSnapshot::units`].
+    /// An active unit is not started. Applies only to units outside [`MachineSnapshot::units`].
     LostUnit,
-    /// An inactive unit is started. This covers the units outside [`MachineSnapshot::units`].
+    /// An inactive unit is started. Applies only to units outside [`MachineSnapshot::units`].
     NewUnit,
-    /// The machine gets another host name.
+    /// The host name changes.
     NewHostname,
 }
 
@@ -128,9 +131,9 @@ pub enum BootChangeKind {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct ProgramFile {
-    /// The unit or the static pod.
+    /// The name of the systemd unit or static pod.
     pub program: String,
-    /// The path on its machine.
+    /// The path of the file on the machine.
     pub path: String,
 }
 
@@ -138,21 +141,21 @@ pub struct ProgramFile {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct UnitSnapshot {
-    /// Such as `active` or `failed`.
+    /// The active state, such as `active` or `failed`.
     pub state: String,
-    /// Whether it starts at boot, such as `enabled` or `disabled`. `indirect` if only another unit starts it.
+    /// The boot state, such as `enabled` or `disabled`. `indirect` if only another unit starts it.
     pub at_boot: String,
 }
 
-/// A connection that gets no answer.
+/// A connection attempt that receives no response.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct UnansweredConnection {
-    /// The name of its process.
+    /// The name of the connecting process.
     pub program: String,
-    /// The UID of the pod of that process. Empty if it has none.
+    /// The UID of the process's pod. Empty for a process outside any pod.
     pub pod: String,
-    /// `ADDRESS:PORT`.
+    /// The destination, as `ADDRESS:PORT`.
     pub to: String,
 }
 
@@ -160,15 +163,15 @@ pub struct UnansweredConnection {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct LoggedError {
-    /// The unit or the container.
+    /// The name of the systemd unit or container.
     pub program: String,
-    /// The latest of its lines.
+    /// The latest occurrence of the message.
     pub message: String,
-    /// How often it was logged.
+    /// The number of occurrences.
     pub count: usize,
 }
 
-/// Splits a URL or a `HOST:PORT` pair into its host and its port. An IPv6 address loses its brackets.
+/// Splits a URL or `HOST:PORT` pair into host and port. Brackets are stripped from IPv6 addresses.
 pub fn host_and_port(address: &str) -> (&str, Option<u16>) {
     let after_scheme = address.split_once("://").map_or(address, |(_, rest)| rest);
     let authority = after_scheme.split('/').next().unwrap_or(after_scheme);

@@ -1,4 +1,4 @@
-//! The state of a cluster at one moment, as far as a diagnosis needs it.
+//! A point-in-time snapshot of a cluster, which is the input to diagnosis and `quorate check`.
 
 mod machine;
 
@@ -9,49 +9,49 @@ use serde::{Deserialize, Serialize};
 
 pub use self::machine::*;
 
-/// The state of a cluster. Parts that could not be read are empty, and listed in `unknown`.
+/// The state of a cluster. Parts that could not be read are empty, and are listed in `unknown`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct Snapshot {
     /// The URL at which clients reach the API.
     pub api: String,
-    /// The address of every machine, by its name.
+    /// The address of each machine, by name.
     pub addresses: BTreeMap<String, String>,
-    /// The machines that have answered, by name.
+    /// The state of each machine that responded, by name.
     pub machines: BTreeMap<String, MachineSnapshot>,
     /// The nodes that the API lists.
     pub nodes: Vec<NodeSnapshot>,
-    /// The static pods of etcd and the control plane that the API lists.
+    /// The etcd and control plane static pods that the API lists.
     pub control_plane: Vec<Instance>,
     /// The leader election Leases of kube-controller-manager and kube-scheduler, by component.
     pub leases: BTreeMap<String, LeaseSnapshot>,
-    /// The `server` in the ConfigMap of kube-proxy.
+    /// The `server` in the kube-proxy ConfigMap.
     pub kube_proxy_server: Option<String>,
-    /// The pods that have not ended.
+    /// The pods that are not in a terminal phase.
     pub pods: Vec<PodSnapshot>,
     /// The reasons why lost pods could not be replaced, by [`PodSnapshot::owner`].
     pub obstacles: BTreeMap<String, BTreeSet<Obstacle>>,
     /// The Services.
     pub services: Vec<ServiceSnapshot>,
-    /// The admission webhooks without which the API refuses requests: their Services, by their names.
+    /// The Service behind each admission webhook that fails closed, by webhook name.
     pub webhooks: BTreeMap<String, String>,
-    /// The flags that are not the same on all machines of one role.
+    /// The flags that differ between machines with the same role.
     pub differences: Vec<Difference>,
     /// The parts that could not be read.
     pub unknown: Vec<Unknown>,
 }
 
-/// Something that Quorate could not read or evaluate.
+/// A part of the cluster that Quorate could not read or evaluate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Unknown {
-    /// A noun phrase, such as `the load balancer`.
+    /// The affected part, such as `the load balancer`.
     pub what: String,
-    /// The reason, such as `no ssh access`.
+    /// The reason, such as a lack of SSH access.
     pub reason: String,
 }
 
 impl Unknown {
-    /// Records that `what` is unknown for this `reason`.
+    /// Records that `what` is unknown because of `reason`.
     pub fn new(what: impl Into<String>, reason: impl Into<String>) -> Self {
         Self {
             what: what.into(),
@@ -64,15 +64,15 @@ impl Unknown {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct NodeSnapshot {
-    /// The name of its machine.
+    /// The name of the node's machine.
     pub name: String,
-    /// Its IP addresses and host names.
+    /// The node's IP addresses and host names.
     pub addresses: Vec<String>,
-    /// The roles in its labels, such as `control-plane` or `etcd`.
+    /// The roles in the node's labels, such as `control-plane` or `etcd`.
     pub roles: Vec<String>,
-    /// Whether its Ready condition is True.
+    /// Whether the Ready condition is True.
     pub ready: bool,
-    /// The version of its kubelet, such as `v1.34.3`.
+    /// The kubelet version, such as `v1.34.3`.
     pub version: String,
 }
 
@@ -82,11 +82,11 @@ pub struct NodeSnapshot {
 pub struct Instance {
     /// The component, such as `kube-scheduler`.
     pub program: String,
-    /// The machine that runs it.
+    /// The machine that runs the instance.
     pub machine: String,
-    /// Whether it is ready.
+    /// Whether the instance is ready.
     pub ready: bool,
-    /// The values of the flags that affect failover, by names such as `--etcd-servers`.
+    /// The values of the flags that affect failover, by flag name, such as `--etcd-servers`.
     pub flags: BTreeMap<String, String>,
 }
 
@@ -96,7 +96,7 @@ pub struct Instance {
 pub struct LeaseSnapshot {
     /// The machine of the current leader.
     pub holder: String,
-    /// How many seconds the Lease stays valid without a renewal.
+    /// The Lease duration, in seconds.
     pub seconds: u64,
 }
 
@@ -108,15 +108,15 @@ pub enum Obstacle {
     Rejected(String),
     /// A ResourceQuota rejected a dry run of a new pod with this message.
     Quota(String),
-    /// The pod requires the ConfigMap with this name, which does not exist.
+    /// The pod requires this ConfigMap, which does not exist.
     MissingConfigMap(String),
-    /// The webhook with this name must admit the pods that serve it.
+    /// This webhook must admit the very pods that serve it.
     OwnWebhook(String),
     /// This image is never pulled, and no other node has it.
     LocalImage(String),
-    /// The volume of the claim with this name can be attached to only one node at a time.
+    /// The volume of this PersistentVolumeClaim can be attached to only one node at a time.
     AttachedVolume(String),
-    /// All other nodes are not ready, cordoned, tainted, or excluded by the pod's `nodeSelector`.
+    /// Every other node is NotReady, cordoned, tainted, or excluded by the pod's `nodeSelector`.
     NoOtherNode,
 }
 
@@ -124,41 +124,42 @@ pub enum Obstacle {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct PodSnapshot {
-    /// Its name, as in [`crate::event::Pod`].
+    /// The pod's name, as in [`crate::event::Pod::pod`].
     pub name: String,
-    /// Its UID.
+    /// The pod's UID.
     pub uid: String,
-    /// Its application, as in [`crate::event::Pod`]. Empty for a static pod.
+    /// The owning workload, as in [`crate::event::Pod::owner`]. Empty for a static pod.
     pub owner: String,
-    /// Its machine. Empty if it is not scheduled.
+    /// The machine that runs the pod. Empty if the pod is not scheduled.
     pub node: String,
-    /// Its address. Empty if it has none.
+    /// The pod's IP address. Empty if none is assigned.
     pub address: String,
-    /// Whether its Ready condition is True.
+    /// Whether the Ready condition is True.
     pub ready: bool,
-    /// Whether it is being deleted.
+    /// Whether the pod is being deleted.
     pub terminating: bool,
-    /// For how many seconds it tolerates an unreachable node. `None` means forever.
+    /// How long the pod tolerates an unreachable node, in seconds. `None` means forever.
     pub toleration_seconds: Option<i64>,
-    /// Why it is not scheduled, or why one of its containers waits.
+    /// The reason why the pod is unscheduled, or why one of its containers is waiting.
     pub trouble: Option<String>,
-    /// Its `nodeSelector`, `affinity` and `topologySpreadConstraints` as JSON, if it has any.
+    /// The pod's `nodeSelector`, `affinity` and `topologySpreadConstraints` as JSON, if any are
+    /// set.
     pub placement: Option<String>,
-    /// Whether it mounts a volume that outlives it. `None` if that is unknown.
+    /// Whether the pod mounts a volume that outlives it. `None` if unknown.
     pub has_persistent_volume: Option<bool>,
-    /// What ties it to its node, if anything.
+    /// The constraint that pins the pod to its node, if any.
     pub tie: Option<NodeConstraint>,
-    /// The Services that select it.
+    /// The Services that select the pod.
     pub services: Vec<String>,
 }
 
-/// Why a pod can run on only one node.
+/// The reason why a pod can run on only one node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NodeConstraint {
-    /// The volume of its claim with this name exists only there.
+    /// The volume of this PersistentVolumeClaim exists only on that node.
     Claim(String),
-    /// This field of its spec names that node.
+    /// This field of the pod spec names the node.
     Field(String),
 }
 
@@ -166,14 +167,14 @@ pub enum NodeConstraint {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct ServiceSnapshot {
-    /// `NAMESPACE/NAME`.
+    /// The name, as `NAMESPACE/NAME`.
     pub name: String,
-    /// Its cluster IP.
+    /// The cluster IP.
     pub address: String,
-    /// Its node ports.
+    /// The node ports.
     pub node_ports: Vec<u16>,
-    /// The addresses that its Endpoints list as ready.
+    /// The addresses of the ready endpoints.
     pub endpoints: Vec<String>,
-    /// Its `publishNotReadyAddresses`.
+    /// The value of `publishNotReadyAddresses`.
     pub publishes_not_ready: bool,
 }

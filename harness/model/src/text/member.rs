@@ -1,7 +1,7 @@
-//! Replaces member ids in etcd's messages with the names of machines.
+//! Replaces member IDs in etcd messages with machine names.
 
-/// Replaces the member id in an alarm such as `memberID:1234 alarm:NOSPACE`. etcd writes decimal
-/// ids there, but `machine` finds members by their hexadecimal ids.
+/// Rewrites an alarm such as `memberID:1234 alarm:NOSPACE` to name the member's machine. etcd
+/// prints the ID in decimal, but the `machine` callback receives it in hexadecimal.
 pub fn named(error: &str, machine: impl Fn(&str) -> Option<String>) -> String {
     let mut member = None;
     let mut words = Vec::new();
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_alarm_names_the_machine_that_raised_it() {
+    fn named_replaces_member_id_with_machine() {
         let machine = |id: &str| (id == "a28").then(|| "master1".to_owned());
         for (error, expected) in [
             ("memberID:2600 alarm:NOSPACE ", "alarm NOSPACE of master1"),

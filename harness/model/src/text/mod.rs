@@ -1,4 +1,4 @@
-//! Sizes, durations and the words of users, as messages show them.
+//! Formats sizes, durations and user input for messages.
 
 pub mod member;
 pub mod unit;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use jiff::fmt::friendly::{Spacing, SpanPrinter};
 use unit::Units;
 
-/// The units of sizes, in bytes.
+/// The size units and their values in bytes.
 pub const SIZES: &Units = &[
     ("TiB", 1 << 40),
     ("GiB", 1 << 30),
@@ -16,18 +16,18 @@ pub const SIZES: &Units = &[
     ("KiB", 1 << 10),
 ];
 
-/// Writes a size in the largest unit that divides it.
+/// Formats a size in the largest unit that divides it evenly, such as `512MiB`.
 pub fn format_size(bytes: u64) -> String {
     unit::format(bytes, SIZES)
 }
 
-/// Writes a size in GiB, with one decimal.
+/// Formats a size in GiB with one decimal place, such as `1.5 GiB`.
 #[expect(clippy::cast_precision_loss, reason = "one decimal is shown")]
 pub fn gib(bytes: u64) -> String {
     format!("{:.1} GiB", bytes as f64 / f64::from(1 << 30))
 }
 
-/// Writes a duration as in scenario files, rounded down to milliseconds.
+/// Formats a duration in scenario syntax, such as `1m30s`, truncated to milliseconds.
 pub fn format_duration(duration: Duration) -> String {
     let millis = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     SpanPrinter::new()
@@ -35,7 +35,7 @@ pub fn format_duration(duration: Duration) -> String {
         .unsigned_duration_to_string(&Duration::from_millis(millis))
 }
 
-/// A measured duration, such as `0.4 s` or `2m03s`.
+/// Formats a measured duration, such as `0.4 s` or `2m03s`.
 pub fn time(duration: Duration) -> String {
     let seconds = crate::seconds::of(duration);
     if seconds < 99.95 {
@@ -52,23 +52,23 @@ pub fn time(duration: Duration) -> String {
     }
 }
 
-/// A measured duration in whole seconds, such as `123 s`.
+/// Formats a measured duration in whole seconds, such as `123 s`.
 pub fn whole_seconds(duration: Duration) -> String {
     format!("{:.0} s", duration.as_secs_f64())
 }
 
-/// Text of a user in a message: in backticks, without control characters, and not too long.
+/// Wraps user input in backticks for a message, after masking, escaping and truncating it.
 pub fn quoted(text: &str) -> String {
-    const LONGEST: usize = 60;
-    // A secret that is cut off would no longer be recognized.
-    let start: String = text.chars().take(20 * LONGEST).collect();
+    const MAX_CHARS: usize = 60;
+    // Mask before the final truncation, because a partial secret would not be recognized.
+    let start: String = text.chars().take(20 * MAX_CHARS).collect();
     let text = crate::secret::mask(&start);
     let shown: String = text
         .chars()
-        .take(LONGEST)
+        .take(MAX_CHARS)
         .flat_map(char::escape_debug)
         .collect();
-    let dots = if text.chars().nth(LONGEST).is_some() {
+    let dots = if text.chars().nth(MAX_CHARS).is_some() {
         "…"
     } else {
         ""
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quoted_text_is_short_and_escaped() {
+    fn quoted_escapes_and_truncates() {
         assert_eq!(quoted("a\u{1b}b"), "`a\\u{1b}b`");
         assert!(quoted(&"x".repeat(1000)).chars().count() < 70);
     }

@@ -1,9 +1,9 @@
-//! Whole numbers with a unit, such as `2GiB` and `500kbit`.
+//! Parses and formats integers with a unit, such as `2GiB` and `500kbit`.
 
-/// The units and their factors, the largest first.
+/// Unit suffixes with their multipliers, largest first.
 pub type Units = [(&'static str, u64)];
 
-/// Reads a whole number with one of these units. Returns it times the factor of the unit.
+/// Parses an integer with a unit suffix, and returns its value in base units.
 pub fn parse(text: &str, units: &Units) -> Option<u64> {
     let (number, factor) = units
         .iter()
@@ -11,7 +11,7 @@ pub fn parse(text: &str, units: &Units) -> Option<u64> {
     number.parse::<u64>().ok()?.checked_mul(factor)
 }
 
-/// Writes a number in the largest unit that divides it, or else rounded down in the smallest.
+/// Formats `number` in the largest unit that divides it evenly, or else truncated in the smallest.
 pub fn format(number: u64, units: &Units) -> String {
     let divides = |(_, factor): &&(&str, u64)| number >= *factor && number.is_multiple_of(*factor);
     let (unit, factor) = units
