@@ -1,11 +1,11 @@
-//! Connections to API servers and etcd members.
+//! Low-level HTTP and TLS connections to API servers and etcd members.
 //!
-//! The `kube` client pools its connections and hides the server's certificate. Observers need a new
-//! connection, like a new client, and the certificate, which shows which server behind the balancer
-//! answered.
+//! The `kube` client pools connections and hides the server certificate. Observers need fresh
+//! connections to see what a new client would see, and they need the certificate to identify the
+//! server behind the load balancer.
 //!
-//! This is a separate crate so that even development builds optimize it: a run spends most of its
-//! CPU time here.
+//! A run spends most of its CPU time here. This is a separate crate so that it can be optimized
+//! even in development builds.
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -33,8 +33,8 @@ use tokio_rustls::client::TlsStream;
 use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::Decode;
 
-/// Lets rustls use ring, unless the program has chosen otherwise. Without a choice, rustls panics as soon as
-/// any crate of the user's enables aws-lc too.
+/// Installs ring as the rustls crypto provider, unless one is already installed. Without an
+/// explicit provider, rustls panics if another dependency also enables aws-lc.
 #[allow(
     deprecated,
     reason = "newer releases prefer aws-lc, which takes a minute to compile"
@@ -46,30 +46,30 @@ pub fn choose_crypto_provider() {
 /// A complete response body with its trailers.
 pub type Collected = http_body_util::Collected<Bytes>;
 
-/// The time limit for opening a TCP connection.
+/// The timeout for opening a TCP connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// When a server has been silent for this long, the clients of Kubernetes ping it.
-/// Source: staging/src/k8s.io/apimachinery/pkg/util/net/http.go of Kubernetes.
+/// The idle time after which Kubernetes clients send an HTTP/2 ping. See
+/// `staging/src/k8s.io/apimachinery/pkg/util/net/http.go` in Kubernetes.
 const PING_AFTER: Duration = Duration::from_secs(30);
-/// If the server does not answer the ping within this time, they close the connection.
+/// The time that Kubernetes clients wait for a ping response before closing the connection.
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Why a request got no usable response.
+/// An error that prevented a request from getting a usable response.
 #[derive(Debug, thiserror::Error)]
 pub enum RequestError {
     /// The TCP connection was refused or failed.
     #[error("cannot connect: {0}")]
     Connect(#[source] std::io::Error),
-    /// The TCP connection took too long.
-    #[error("no connection within {CONNECT_TIMEOUT:?}")]
+    /// The TCP connection timed out.
+    #[error("connection timed out after {CONNECT_TIMEOUT:?}")]
     ConnectTimeout,
     /// The TLS handshake failed.
     #[error("TLS handshake failed: {0}")]
     Tls(std::io::Error),
-    /// The server has no certificate, or one that cannot be read.
-    #[error("the server has no readable certificate")]
+    /// The server's certificate is missing or cannot be parsed.
+    #[error("the server certificate is missing or unreadable")]
     NoCertificate,
-    /// The connection ended, or the response was not HTTP.
+    /// The connection closed, or the response was not valid HTTP.
     #[error(transparent)]
     Http(#[from] hyper::Error),
     /// The request is invalid.
@@ -87,13 +87,14 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    /// Whether the server is to blame: it reports an error of its own, or its certificate has
+    /// Returns true if the server is at fault: it returned a 5xx status, or its certificate has
     /// expired.
     pub fn is_server_error(&self) -> bool {
         matches!(self, Self::Status(500..)) || self.expired().is_some()
     }
 
-    /// When the server's certificate has expired, if it was rejected for that.
+    /// Returns the expiry time in Unix seconds, if the server's certificate was rejected as
+    /// expired.
     fn expired(&self) -> Option<u64> {
         let Self::Tls(error) = self else { return None };
         match error.get_ref()?.downcast_ref()? {
@@ -106,30 +107,30 @@ impl RequestError {
     }
 }
 
-/// A connection to a server, before TLS.
+/// A transport-level connection, before any TLS handshake.
 pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 
-/// A connection that is being opened.
+/// A future that resolves to a new connection.
 pub type Opening = Pin<Box<dyn Future<Output = std::io::Result<Box<dyn Stream>>> + Send>>;
 
 /// Opens a connection to a host and a port.
 type Tunnel = Arc<dyn Fn(&str, u16) -> Opening + Send + Sync>;
 
-/// An address without a valid host name.
+/// The error for an address without a valid host name.
 #[derive(Debug, thiserror::Error)]
-#[error("{0} is not the address of a server")]
+#[error("{0} is not a valid server address")]
 pub struct InvalidAddress(String);
 
-/// Connects to one server, or to a balancer in front of several.
+/// Opens connections to one server, or to a load balancer in front of several.
 #[derive(Clone)]
 pub struct Connector {
     host: String,
     port: u16,
-    /// Absent for plain HTTP.
+    /// `None` for plain HTTP.
     tls: Option<Tls>,
-    /// Absent for TCP.
+    /// `None` for a direct TCP connection.
     tunnel: Option<Tunnel>,
 }
 
@@ -140,7 +141,7 @@ struct Tls {
     server_name: ServerName<'static>,
 }
 
-/// An HTTP/1.1 connection. It closes when dropped.
+/// An HTTP/1.1 connection, which closes when dropped.
 pub struct HttpConnection {
     sender: SendRequest<Full<Bytes>>,
     authority: String,
@@ -148,14 +149,14 @@ pub struct HttpConnection {
     task: JoinHandle<()>,
 }
 
-/// Sends all requests over one HTTP/2 connection, like kubelets and controllers. Opens another one
-/// only after that has failed.
+/// Sends all requests over one HTTP/2 connection, as kubelets and controllers do. Reconnects only
+/// after the connection has failed.
 pub struct ReusedConnection {
     connector: Connector,
     current: Mutex<Option<Http2Connection>>,
 }
 
-/// An HTTP/2 connection. It closes when the last clone is dropped.
+/// An HTTP/2 connection, which closes when the last clone is dropped.
 #[derive(Clone)]
 struct Http2Connection {
     sender: http2::SendRequest<Full<Bytes>>,
@@ -163,17 +164,17 @@ struct Http2Connection {
 }
 
 impl Connector {
-    /// A connector with client credentials. The server's certificate must have `server_name`, or
-    /// the host name of the address.
+    /// Creates a TLS connector. The server's certificate must be valid for `server_name`, which
+    /// defaults to the host in `uri`.
     ///
     /// # Errors
-    /// If the address has no valid host name.
+    /// Fails if the server name is invalid.
     pub fn new(
         uri: &Uri,
         server_name: Option<&str>,
         mut config: ClientConfig,
     ) -> Result<Self, InvalidAddress> {
-        // When a TLS session is resumed, the server does not send its certificate.
+        // A server does not send its certificate when a TLS session is resumed.
         config.resumption = Resumption::disabled();
         let tls = |protocol: &str| {
             let mut config = config.clone();
@@ -198,10 +199,10 @@ impl Connector {
         })
     }
 
-    /// A connector without client credentials, which trusts the certificates in a PEM file.
+    /// Creates a TLS connector without client credentials that trusts the PEM `authorities`.
     ///
     /// # Errors
-    /// If the address has no valid host name.
+    /// Fails if `uri` has no valid host name.
     pub fn trusting(uri: &Uri, authorities: &[u8]) -> Result<Self, InvalidAddress> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(CertificateDer::pem_slice_iter(authorities).flatten());
@@ -214,7 +215,7 @@ impl Connector {
         )
     }
 
-    /// The same connector for another address of its server.
+    /// Returns a copy that connects to `address`, but still expects the same server name.
     #[must_use]
     pub fn at(&self, address: SocketAddr) -> Self {
         Self {
@@ -224,7 +225,7 @@ impl Connector {
         }
     }
 
-    /// A connector for plain HTTP/1.1.
+    /// Creates a connector for plain HTTP/1.1.
     pub fn plain(uri: &Uri) -> Self {
         Self {
             host: uri.host().unwrap_or_default().to_owned(),
@@ -234,8 +235,7 @@ impl Connector {
         }
     }
 
-    /// The same connector, but its connections go through a tunnel, which gets the host and the
-    /// port.
+    /// Returns a copy that opens connections by calling `tunnel` with the host and port.
     #[must_use]
     pub fn through(&self, tunnel: impl Fn(&str, u16) -> Opening + Send + Sync + 'static) -> Self {
         Self {
@@ -247,7 +247,8 @@ impl Connector {
     /// Opens a new HTTP/1.1 connection.
     ///
     /// # Errors
-    /// If there is no connection within three seconds, or the TLS handshake fails.
+    /// Fails if the connection is refused or times out after three seconds, or if a handshake
+    /// fails.
     pub async fn connect(&self) -> Result<HttpConnection, RequestError> {
         let Some(tls) = &self.tls else {
             return self.over(self.stream().await?, Vec::new()).await;
@@ -263,7 +264,7 @@ impl Connector {
         certificate: Vec<u8>,
     ) -> Result<HttpConnection, RequestError> {
         let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        // Errors are also returned to the caller that waits for a response.
+        // Connection errors also reach the caller that is waiting for a response.
         let task = tokio::spawn(async move { _ = connection.await });
         Ok(HttpConnection {
             sender,
@@ -273,16 +274,17 @@ impl Connector {
         })
     }
 
-    /// Opens a new connection, and returns when the certificate expires that the server uses for
-    /// it, in seconds since 1970. It may have expired already.
+    /// Connects and returns the expiry time of the server's certificate, in Unix seconds. This also
+    /// works for a certificate that has already expired.
     ///
     /// # Errors
-    /// If there is no connection, or the certificate is invalid for another reason.
+    /// Fails if the connection fails, or if the certificate is invalid for another reason.
     pub async fn certificate_expiry(&self) -> Result<u64, RequestError> {
         let tls = self.tls.as_ref().ok_or(RequestError::NoCertificate)?;
         match self.open(tls, &tls.http1).await {
             Ok(stream) => expiry(&server_certificate(&stream)).ok_or(RequestError::NoCertificate),
-            // rustls does not hand out a certificate that it has rejected, only its date.
+            // rustls does not expose a rejected certificate, but the error contains its expiry
+            // time.
             Err(error) => error.expired().ok_or(error),
         }
     }
@@ -290,7 +292,7 @@ impl Connector {
     /// Sends one request over a new HTTP/2 connection.
     ///
     /// # Errors
-    /// If there is no response, or the connector is for plain HTTP.
+    /// Fails if there is no response, or if the connector does not use TLS.
     pub async fn call(
         &self,
         request: Request<Full<Bytes>>,
@@ -298,7 +300,7 @@ impl Connector {
         let tls = self
             .tls
             .as_ref()
-            .ok_or_else(|| RequestError::Grpc("needs TLS".to_owned()))?;
+            .ok_or_else(|| RequestError::Grpc("TLS is required".to_owned()))?;
         let stream = TokioIo::new(self.open(tls, &tls.http2).await?);
         let (mut sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
         let response = async {
@@ -311,7 +313,7 @@ impl Connector {
         }
     }
 
-    /// Opens an HTTP/2 connection for many requests.
+    /// Opens a long-lived HTTP/2 connection.
     async fn http2(&self) -> Result<Http2Connection, RequestError> {
         let tls = self.tls.as_ref().ok_or(RequestError::NoCertificate)?;
         let stream = self.open(tls, &tls.http2).await?;
@@ -322,7 +324,7 @@ impl Connector {
             .keep_alive_interval(PING_AFTER)
             .keep_alive_timeout(PING_TIMEOUT);
         let (sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
-        // Errors are also returned to the callers that wait for a response.
+        // Connection errors also reach the callers that are waiting for a response.
         tokio::spawn(async move { _ = connection.await });
         Ok(Http2Connection {
             sender,
@@ -330,7 +332,7 @@ impl Connector {
         })
     }
 
-    /// The URI of a path on this server.
+    /// Returns the HTTPS URL of `path` on this server.
     pub fn uri(&self, path: &str) -> String {
         format!("https://{}{path}", self.authority())
     }
@@ -370,23 +372,17 @@ impl Connector {
 }
 
 impl HttpConnection {
-    /// The server's certificate.
+    /// Returns the server's certificate in DER format. Empty for plain HTTP.
     pub fn certificate(&self) -> &[u8] {
         &self.certificate
     }
 
-    /// Sends a GET request.
-    ///
-    /// # Errors
-    /// If there is no response.
+    /// Sends a GET request, and returns the status and body. An error status is not an `Err`.
     pub async fn get(&mut self, path: &str) -> Result<(StatusCode, Bytes), RequestError> {
         self.send(Request::get(path), Bytes::new()).await
     }
 
-    /// Sends a POST request.
-    ///
-    /// # Errors
-    /// If there is no response.
+    /// Sends a POST request, and returns the status and body. An error status is not an `Err`.
     pub async fn post(
         &mut self,
         path: &str,
@@ -395,10 +391,7 @@ impl HttpConnection {
         self.send(Request::post(path), body).await
     }
 
-    /// Sends a GET request with more headers, and waits only for the head of the response.
-    ///
-    /// # Errors
-    /// If there is no response.
+    /// Sends a GET request with extra headers, and returns as soon as the response headers arrive.
     pub async fn ask(
         &mut self,
         path: &str,
@@ -407,7 +400,7 @@ impl HttpConnection {
         self.begin(Request::get(path), headers, Bytes::new()).await
     }
 
-    /// Whether it can carry another request.
+    /// Returns true if the connection can carry another request.
     pub async fn is_reusable(&mut self) -> bool {
         self.sender.ready().await.is_ok()
     }
@@ -442,10 +435,7 @@ impl HttpConnection {
 pub struct ResponseHead(Response<hyper::body::Incoming>);
 
 impl ResponseHead {
-    /// Reads the body.
-    ///
-    /// # Errors
-    /// If it breaks off.
+    /// Reads the body. Fails if the connection closes before the body is complete.
     pub async fn finish(self) -> Result<(StatusCode, Bytes), RequestError> {
         let status = self.0.status();
         Ok((status, self.0.into_body().collect().await?.to_bytes()))
@@ -453,7 +443,7 @@ impl ResponseHead {
 }
 
 impl ReusedConnection {
-    /// Connects when the first request is sent.
+    /// Creates a connection that is opened by the first request.
     pub fn new(connector: Connector) -> Self {
         Self {
             connector,
@@ -461,10 +451,7 @@ impl ReusedConnection {
         }
     }
 
-    /// Sends a GET request, even if others are still waiting for their response.
-    ///
-    /// # Errors
-    /// If there is no response.
+    /// Sends a GET request, and returns the status. Concurrent calls share the connection.
     pub async fn get(&self, path: &str) -> Result<StatusCode, RequestError> {
         let mut sender = match self.open() {
             Some(open) => open.sender,
@@ -481,7 +468,7 @@ impl ReusedConnection {
         Ok(status)
     }
 
-    /// The server's certificate in DER, or `None` if no connection is open.
+    /// Returns the server's certificate in DER format, or `None` if no connection is open.
     pub fn certificate(&self) -> Option<Vec<u8>> {
         self.open().map(|open| open.certificate)
     }
@@ -501,7 +488,7 @@ impl ReusedConnection {
     }
 }
 
-/// The server's certificate in DER. Empty if it has sent none.
+/// Returns the server's certificate in DER format, or an empty vector if none was sent.
 fn server_certificate(stream: &TlsStream<Box<dyn Stream>>) -> Vec<u8> {
     let chain = stream.get_ref().1.peer_certificates();
     chain
@@ -516,15 +503,17 @@ impl Drop for HttpConnection {
     }
 }
 
-/// When a certificate in DER expires, in seconds since 1970. `None` if it cannot be read.
+/// Returns the expiry time of a DER certificate in Unix seconds, or `None` if it cannot be parsed.
 pub fn expiry(certificate: &[u8]) -> Option<u64> {
-    // Clients accept certificates that break RFC 5280, for example with a long serial number.
+    // Parse leniently: clients accept certificates that violate RFC 5280, such as with long
+    // serials.
     let certificate = CertificateInner::<Raw>::from_der(certificate).ok()?;
     let not_after = certificate.tbs_certificate().validity().not_after;
     Some(not_after.to_unix_duration().as_secs())
 }
 
-/// Whether a certificate in DER is valid for a host name or an IP address. `None` if either cannot be read.
+/// Returns whether a DER certificate is valid for a host name or IP address, or `None` if either
+/// cannot be parsed.
 pub fn is_valid_for(certificate: &[u8], host: &str) -> Option<bool> {
     let certificate = CertificateDer::from(certificate);
     let certificate = ParsedCertificate::try_from(&certificate).ok()?;

@@ -1,4 +1,4 @@
-//! Access to a cluster: its credentials, and clients that use them.
+//! Stores a cluster's credentials, and creates Kubernetes API and etcd clients from them.
 
 use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -14,49 +14,52 @@ use quorate_model::problem::Problem;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-/// The time limit to connect.
+/// The timeout for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The time limit between two parts of an answer. The balancer cuts watches sooner.
+/// The timeout between two reads of a response. The load balancer closes watches sooner than this.
 const READ_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// What to do if the kubeconfig on a machine cannot be used.
+/// The suggested fix when the kubeconfig on a machine is unusable.
 const OWN_KUBECONFIG: &str =
-    "name a kubeconfig of your own, with `--kubeconfig` or in the cluster file";
+    "provide a kubeconfig with `--kubeconfig`, or set `kubeconfig` in the cluster file";
 
-/// Why a client could not be created.
+/// An error that occurred while setting up credentials or creating a client.
 #[derive(Debug, thiserror::Error)]
 pub enum AccessError {
     /// The kubeconfig is invalid.
     #[error("cannot use the cluster's kubeconfig: {0}")]
     Kubeconfig(#[from] kube::config::KubeconfigError),
-    /// The client cannot be created.
+    /// The client could not be created.
     #[error("cannot create a client for the cluster: {0}")]
     Client(#[from] kube::Error),
-    /// The kubeconfig cannot be written.
+    /// The kubeconfig could not be written.
     #[error("cannot write the cluster's kubeconfig: {0}")]
     File(#[from] std::io::Error),
-    /// The kubeconfig is valid, but does not suit Quorate.
+    /// The kubeconfig is valid, but Quorate cannot use it.
     #[error(transparent)]
     Unsuitable(#[from] Problem),
-    /// The address of a server is invalid.
+    /// The server address is invalid.
     #[error(transparent)]
     Address(#[from] quorate_connector::InvalidAddress),
 }
 
-/// A kubeconfig with the address and the certificates of one that comes from a machine, and nothing
-/// else. The rest could make this host run a command, read one of its files, or accept any server.
+/// Sanitizes a kubeconfig that was read from a machine, keeping only the server URL and the
+/// embedded certificates and key.
+///
+/// The input is untrusted: other fields could make the host run a command, read a local file, or
+/// accept any server certificate.
 pub fn only_certificates(text: &str) -> Result<String, AccessError> {
-    let theirs =
+    let untrusted =
         serde_json::to_value(Kubeconfig::from_yaml(text)?).map_err(std::io::Error::from)?;
     let find = |kind: &str, name: &Value| {
-        let named = theirs[format!("{kind}s")]
+        let named = untrusted[format!("{kind}s")]
             .as_array()
             .into_iter()
             .flatten()
             .find(|named| named["name"] == *name);
         named.map_or(&Value::Null, |named| &named[kind])
     };
-    let context = find("context", &theirs["current-context"]);
+    let context = find("context", &untrusted["current-context"]);
     let cluster = find("cluster", &context["cluster"]);
     let user = find("user", &context["user"]);
     let take = |from: &Value, key: &str| {
@@ -71,16 +74,16 @@ pub fn only_certificates(text: &str) -> Result<String, AccessError> {
     let server = take(cluster, "server")?;
     if !is_server(&server) {
         let problem = format!(
-            "the kubeconfig on the machine has the server {server:?}, which is not https://HOST:PORT"
+            "the kubeconfig on the machine has an invalid server {server:?}: expected https://HOST:PORT"
         );
         return Err(Problem::new(problem, OWN_KUBECONFIG).into());
     }
-    // Nothing but base64 may get between the lines below.
+    // Strip everything but base64, so that a value cannot inject YAML into the template below.
     let data = |from, key| take(from, key).map(|text| text.replace(|c: char| !is_base64(c), ""));
     let authority = data(cluster, "certificate-authority-data")?;
     let certificate = data(user, "client-certificate-data")?;
     let key = data(user, "client-key-data")?;
-    // Scripts expect the lines that kubeadm writes.
+    // Scripts depend on the line format that kubeadm uses.
     Ok(format!(
         "apiVersion: v1
 kind: Config
@@ -108,8 +111,8 @@ fn is_base64(c: char) -> bool {
     c.is_ascii_alphanumeric() || "+/=".contains(c)
 }
 
-/// Whether a URL has a host, maybe a port, and nothing else. `quorate attach` writes it into the
-/// cluster file.
+/// Returns true if `url` is `https://HOST[:PORT]` and nothing else. The check is strict because
+/// `quorate attach` copies the URL into the cluster file.
 fn is_server(url: &str) -> bool {
     let address = url
         .strip_prefix("https://")
@@ -121,14 +124,14 @@ fn is_server(url: &str) -> bool {
             .all(|c| c.is_ascii_alphanumeric() || "-_.:[]".contains(c))
 }
 
-/// Who gets a copy of the administrator's kubeconfig.
+/// The consumer of an exported admin kubeconfig. Each consumer gets a separate copy.
 #[derive(Debug, Clone, Copy)]
 pub enum Recipient {
-    /// Somebody with a shell.
+    /// A user running `kubectl` in a shell.
     Person,
-    /// A command of a scenario.
+    /// A command in a scenario.
     Command,
-    /// The code of a Rust test.
+    /// A Rust test.
     Test,
 }
 
@@ -142,7 +145,7 @@ impl Recipient {
     }
 }
 
-/// The credentials of a cluster, in a directory.
+/// The credentials of a cluster, stored in a directory.
 #[derive(Debug, Clone)]
 pub struct Access {
     directory: PathBuf,
@@ -150,9 +153,10 @@ pub struct Access {
 }
 
 impl Access {
-    /// The credentials in `directory`, which need not exist yet. The API servers listen on `api_port`.
+    /// Uses the credentials in `directory`, which need not exist yet. API servers listen on
+    /// `api_port`.
     pub fn new(directory: PathBuf, api_port: u16) -> Self {
-        // All TLS to a cluster, and to what runs on it, begins here.
+        // Every TLS connection to the cluster or its applications is created after this point.
         quorate_connector::choose_crypto_provider();
         Self {
             directory,
@@ -160,27 +164,28 @@ impl Access {
         }
     }
 
-    /// The address and the certificates of the cluster. No other program gets this file: a login to
-    /// another cluster would overwrite it, and Quorate would follow.
+    /// Returns the path of Quorate's private kubeconfig. Never pass it to another program: logging
+    /// in to another cluster would overwrite the file and redirect Quorate to that cluster.
     pub fn identity(&self) -> PathBuf {
         self.directory.join("identity")
     }
 
-    /// Writes a new kubeconfig for others, and returns its path. Quorate never connects with it.
+    /// Writes a fresh copy of the kubeconfig for `to`, and returns its path. Quorate never uses the
+    /// copy.
     pub fn export_kubeconfig(&self, to: Recipient) -> Result<PathBuf, AccessError> {
         self.write(to.file(), &std::fs::read_to_string(self.identity())?)
     }
 
-    /// Replaces a file at once, because a command may be reading it. Only its owner can read it.
+    /// Replaces a file atomically, because a command may be reading it. The file has mode 0600.
     fn write(&self, name: &str, text: &str) -> Result<PathBuf, AccessError> {
         let path = self.directory.join(name);
         let mut file = NamedTempFile::new_in(&self.directory)?;
         file.write_all(text.as_bytes())?;
-        file.persist(&path).map_err(|it| it.error)?;
+        file.persist(&path).map_err(|failure| failure.error)?;
         Ok(path)
     }
 
-    /// The address of the API in a kubeconfig.
+    /// Returns the API server URL of the current context in the kubeconfig at `path`.
     pub fn server(path: &Path) -> Result<String, AccessError> {
         let kubeconfig = current_context(path)?;
         let server = kubeconfig
@@ -192,8 +197,10 @@ impl Access {
         ))
     }
 
-    /// Uses a kubeconfig with another address of the API. It must be the user's own, or come from
-    /// [`only_certificates`].
+    /// Adopts the kubeconfig at `path`, with its URL replaced by `server`. Fails if the kubeconfig
+    /// has no client certificate.
+    ///
+    /// The file must be trusted: either supplied by the user or sanitized by [`only_certificates`].
     pub fn use_kubeconfig(&self, path: &Path, server: &str) -> Result<(), AccessError> {
         let mut kubeconfig = current_context(path)?;
         let users = kubeconfig
@@ -205,8 +212,8 @@ impl Access {
             .any(|user| user.client_certificate.is_some() || user.client_certificate_data.is_some())
         {
             return Err(Problem::new(
-                "the kubeconfig has no client certificate, and Quorate cannot use tokens and plugins",
-                "use the kubeconfig of an administrator, such as /etc/kubernetes/admin.conf",
+                "the kubeconfig has no client certificate, and Quorate does not support tokens or credential plugins",
+                "use an admin kubeconfig, such as /etc/kubernetes/admin.conf",
             )
             .into());
         }
@@ -215,7 +222,7 @@ impl Access {
         Ok(std::fs::write(self.identity(), text)?)
     }
 
-    /// Whether another kubeconfig is for the same cluster, judging by its certificate authority.
+    /// Returns true if the kubeconfig `other` has the same certificate authority as this cluster.
     pub fn has_same_authority(&self, other: &Path) -> bool {
         let [ours, theirs] = [&self.identity(), other].map(|path| {
             let cluster = current_context(path).ok()?.clusters.pop()?.cluster?;
@@ -224,40 +231,40 @@ impl Access {
         ours.is_some() && ours == theirs
     }
 
-    /// Gives the kubeconfig of a cluster that Quorate built another address of the API.
+    /// Changes the API address in the kubeconfig of a cluster that Quorate built.
     pub fn use_server(&self, address: SocketAddr) -> Result<(), AccessError> {
         let path = self.identity();
         let old = format!("server: {}\n", Self::server(&path)?);
         let new = format!("server: https://{address}\n");
         let copy = self.directory.join(Recipient::Person.file());
-        for path in [path, copy].iter().filter(|it| it.exists()) {
+        for path in [path, copy].iter().filter(|path| path.exists()) {
             std::fs::write(path, std::fs::read_to_string(path)?.replace(&old, &new))?;
         }
         Ok(())
     }
 
-    /// A file of etcd's client credentials: `ca.crt`, `client.crt` or `client.key`.
+    /// Returns the path of an etcd credential file: `ca.crt`, `client.crt` or `client.key`.
     pub fn etcd(&self, file: &str) -> PathBuf {
         self.directory.join("etcd").join(file)
     }
 
-    /// A client that goes through the balancer, like any client of the cluster. It never retries.
+    /// Creates an API client that connects through the load balancer. The client never retries.
     pub async fn through_balancer(&self) -> Result<Client, AccessError> {
         client(Kubeconfig::read_from(self.identity())?).await
     }
 
-    /// A client for one API server, without the balancer.
+    /// Creates a client for the API server at `address`, bypassing the load balancer.
     pub async fn directly(&self, address: Ipv4Addr) -> Result<Client, AccessError> {
         client(self.kubeconfig_of(address)?).await
     }
 
-    /// Writes a kubeconfig for one API server, without the balancer. Returns its path.
+    /// Writes a kubeconfig for the API server at `address`, and returns its path.
     pub fn write_direct(&self, address: Ipv4Addr) -> Result<PathBuf, AccessError> {
         let mut kubeconfig = self.kubeconfig_of(address)?;
         for context in kubeconfig
             .contexts
             .iter_mut()
-            .filter_map(|it| it.context.as_mut())
+            .filter_map(|named| named.context.as_mut())
         {
             context.namespace = None;
         }
@@ -265,12 +272,12 @@ impl Access {
         self.write("kubeconfig-direct", &text)
     }
 
-    /// Connects to the balancer without the `kube` client.
+    /// Creates a low-level [`Connector`] for the load balancer.
     pub async fn balancer_connector(&self) -> Result<Connector, AccessError> {
         connector(Kubeconfig::read_from(self.identity())?).await
     }
 
-    /// Connects to the API server at an address without the `kube` client.
+    /// Creates a low-level [`Connector`] for the API server at `address`.
     pub async fn api_server_connector(&self, address: Ipv4Addr) -> Result<Connector, AccessError> {
         connector(self.kubeconfig_of(address)?).await
     }
@@ -284,7 +291,7 @@ impl Access {
         Ok(kubeconfig)
     }
 
-    /// Connects to the etcd member at an address.
+    /// Creates a [`Connector`] for the etcd member at `address`.
     pub async fn etcd_connector(&self, address: Ipv4Addr) -> Result<Connector, AccessError> {
         let path = |file: &str| self.etcd(file).display().to_string();
         let kubeconfig = json!({
@@ -298,24 +305,31 @@ impl Access {
     }
 }
 
-/// Reads a kubeconfig, without the clusters and users of its other contexts.
+/// Reads a kubeconfig, keeping only the current context with its cluster and user.
 fn current_context(path: &Path) -> Result<Kubeconfig, AccessError> {
     let mut all = Kubeconfig::read_from(path)?;
     all.contexts
-        .retain(|it| Some(&it.name) == all.current_context.as_ref());
-    let context = all.contexts.first().and_then(|it| it.context.as_ref());
+        .retain(|named| Some(&named.name) == all.current_context.as_ref());
+    let context = all
+        .contexts
+        .first()
+        .and_then(|named| named.context.as_ref());
     let context = context.ok_or_else(|| {
         let path = path.display();
         Problem::new(
             format!("{path} has no current context"),
-            format!("choose one with `kubectl --kubeconfig {path} config use-context NAME`"),
+            format!("select a context with `kubectl --kubeconfig {path} config use-context NAME`"),
         )
     })?;
-    all.clusters.retain(|it| it.name == context.cluster);
+    all.clusters.retain(|named| named.name == context.cluster);
     all.auth_infos
-        .retain(|it| Some(&it.name) == context.user.as_ref());
-    // The file may be that of another cluster tomorrow.
-    for cluster in all.clusters.iter_mut().filter_map(|it| it.cluster.as_mut()) {
+        .retain(|named| Some(&named.name) == context.user.as_ref());
+    // Embed the CA certificate, because the file could later be replaced with another cluster's.
+    for cluster in all
+        .clusters
+        .iter_mut()
+        .filter_map(|named| named.cluster.as_mut())
+    {
         if let Some(file) = cluster.certificate_authority.take() {
             let authority = std::fs::read(&file).map_err(|error| {
                 Problem::new(
@@ -337,13 +351,14 @@ fn set_server(kubeconfig: &mut Kubeconfig, server: &str) {
     {
         cluster.server = Some(server.to_owned());
         if server.contains("//127.0.0.1:") {
-            // The servers behind `balance` do not know this address. All of them have this name.
+            // API server certificates do not cover the local proxy's address, but all have this
+            // name.
             cluster.tls_server_name = Some("kubernetes".to_owned());
         }
     }
 }
 
-/// Connects to an HTTP or HTTPS server outside of the cluster.
+/// Creates a [`Connector`] for an HTTP or HTTPS URL, without using the cluster's credentials.
 pub fn connector_for(url: &str) -> Result<Connector, AccessError> {
     let uri: http::Uri = url.parse().unwrap_or_default();
     if uri.scheme_str() == Some("https") {
@@ -369,7 +384,7 @@ async fn client(kubeconfig: Kubeconfig) -> Result<Client, AccessError> {
     client_for(Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?)
 }
 
-/// Creates a client that never retries, and connects without a proxy.
+/// Creates an API client that never retries and never uses a proxy.
 ///
 /// # Errors
 /// Fails if the credentials are invalid, or if their exec plugin fails.
@@ -399,7 +414,7 @@ users:
 ";
 
     #[test]
-    fn only_the_address_and_the_certificates_are_taken_from_a_machine() {
+    fn only_certificates_drops_all_other_fields() {
         let taken = only_certificates(ADMIN).unwrap();
         for value in [" server: https://10.0.0.9:6443\n", "Y2E=", "Y3J0", "a2V5"] {
             assert!(taken.contains(value), "{taken}");
@@ -435,7 +450,7 @@ users:
     }
 
     #[test]
-    fn a_kubeconfig_from_a_machine_needs_its_own_certificates_and_a_plain_address() {
+    fn only_certificates_requires_embedded_credentials_and_plain_url() {
         for (from, to, problem) in [
             (
                 "client-key-data: a2V5",
@@ -450,12 +465,12 @@ users:
             (
                 "https://10.0.0.9",
                 "http://10.0.0.9",
-                "is not https://HOST:PORT",
+                "expected https://HOST:PORT",
             ),
             (
                 "'https://10.0.0.9:6443'",
                 r#""https://10.0.0.9\nvagrant: /tmp""#,
-                "is not https://HOST:PORT",
+                "expected https://HOST:PORT",
             ),
         ] {
             let error = only_certificates(&ADMIN.replace(from, to))
@@ -466,14 +481,14 @@ users:
     }
 
     #[test]
-    fn a_kubeconfig_with_several_clusters_means_its_current_context() {
+    fn use_kubeconfig_keeps_only_current_context() {
         let directory = tempfile::tempdir().unwrap();
         let names = ["production", "staging"];
         let [production, staging] = names.map(|current| {
             let kubeconfig = json!({
-                "clusters": names.map(|it| json!({ "name": it, "cluster": { "server": it, "certificate-authority-data": it } })),
-                "users": names.map(|it| json!({ "name": it, "user": { "client-certificate-data": it } })),
-                "contexts": names.map(|it| json!({ "name": it, "context": { "cluster": it, "user": it } })),
+                "clusters": names.map(|name| json!({ "name": name, "cluster": { "server": name, "certificate-authority-data": name } })),
+                "users": names.map(|name| json!({ "name": name, "user": { "client-certificate-data": name } })),
+                "contexts": names.map(|name| json!({ "name": name, "context": { "cluster": name, "user": name } })),
                 "current-context": current,
             });
             let path = directory.path().join(current);

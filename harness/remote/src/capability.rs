@@ -1,30 +1,30 @@
-//! Optional features of providers and hosts that some faults and options need.
+//! Optional provider and host features that some faults and options require.
 
 /// A feature that not every provider or host supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Capability {
-    /// Switching machines off and on.
+    /// Powering machines off and on.
     Power,
-    /// Restarting machines, from outside or from inside.
+    /// Rebooting or resetting machines.
     Restart,
     /// Freezing machines.
     Pause,
-    /// Pulling the network cables of machines.
+    /// Unplugging a machine's network cable.
     Cable,
-    /// Machines with their own clock.
+    /// Setting a machine's clock independently of the host's.
     OwnClock,
-    /// Filtering outgoing packets with the egress hook of nftables.
+    /// Filtering outgoing packets with the nftables egress hook.
     EgressFilter,
-    /// Limiting the rate of network traffic.
+    /// Limiting network bandwidth.
     NetworkRate,
     /// Delaying and dropping packets.
     NetworkDelay,
-    /// A separate file system for etcd's data.
+    /// Mounting a separate file system for etcd's data.
     SeparateDisk,
-    /// Disks for the volumes of pods.
+    /// Providing disks for pod volumes.
     Volumes,
     /// Losing unsynced data in a power cut.
     PowerLoss,
-    /// Limiting the rate of disk writes.
+    /// Limiting disk write throughput.
     DiskRate,
 }

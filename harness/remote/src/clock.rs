@@ -1,4 +1,4 @@
-//! The clock of a machine, compared with the clock of the host.
+//! Measures and corrects the offset between a machine's clock and the host's.
 
 use std::fmt;
 use std::time::Duration;
@@ -9,39 +9,39 @@ use tokio_util::sync::CancellationToken;
 use crate::error::MachineError;
 use crate::ssh::Ssh;
 
-/// How far a machine's clock is from the host's.
+/// The measured offset of a machine's clock from the host's.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Clock {
-    /// How many seconds it is ahead of the host's clock.
+    /// The offset in seconds. Positive if the machine is ahead of the host.
     pub ahead: f64,
     /// The measurement error in seconds: half of the round-trip time.
     error: f64,
 }
 
 impl Clock {
-    fn new(theirs: f64, asked: f64, answered: f64) -> Self {
+    fn new(remote: f64, sent: f64, received: f64) -> Self {
         Self {
-            ahead: theirs - f64::midpoint(asked, answered),
-            error: (answered - asked) / 2.0,
+            ahead: remote - f64::midpoint(sent, received),
+            error: (received - sent) / 2.0,
         }
     }
 
-    /// Reads the clock of a machine.
+    /// Measures the offset of a machine's clock.
     pub(crate) async fn read(ssh: &Ssh, cancel: &CancellationToken) -> Result<Self, MachineError> {
-        let asked = now();
+        let sent = now();
         let output = ssh.command(["date", "+%s.%N"]).run_async(cancel).await?;
-        let answered = now();
+        let received = now();
         let date = output.stdout.trim();
-        let theirs = date.parse().map_err(|_| {
+        let remote = date.parse().map_err(|_| {
             MachineError::new(
-                format!("`date` printed `{date}`, not a time"),
-                "check `date` on the machine",
+                format!("`date` printed `{date}` instead of a timestamp"),
+                "check that `date +%s.%N` works on the machine",
             )
         })?;
-        Ok(Self::new(theirs, asked, answered))
+        Ok(Self::new(remote, sent, received))
     }
 
-    /// Sets the clock of a machine to the host's time if it is more than a second behind.
+    /// Sets a machine's clock to the host's time if it is more than a second behind.
     pub(crate) async fn synchronize(
         ssh: &Ssh,
         cancel: &CancellationToken,
@@ -53,15 +53,14 @@ impl Clock {
         Ok(())
     }
 
-    /// Sets the clock of a machine to the host's time.
+    /// Sets a machine's clock to the host's time.
     pub async fn set(ssh: &Ssh, cancel: &CancellationToken) -> Result<(), MachineError> {
         let date = ssh.command(["date", "--set", &format!("@{:.3}", now())]);
         date.run_async(cancel).await?;
         Ok(())
     }
 
-    /// Whether it differs from the host's clock by more than allowed, even after subtracting the
-    /// measurement error.
+    /// Returns true if the offset exceeds `allowed` by more than the measurement error.
     pub fn is_wrong(self, allowed: Duration) -> bool {
         self.ahead.abs() - self.error > allowed.as_secs_f64()
     }
@@ -78,7 +77,7 @@ impl fmt::Display for Clock {
     }
 }
 
-/// Seconds since the epoch by the host's clock.
+/// Returns the host's time, in seconds since the Unix epoch.
 fn now() -> f64 {
     Timestamp::now().as_duration().as_secs_f64()
 }
@@ -88,22 +87,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_is_wrong_only_if_a_slow_answer_cannot_explain_the_difference() {
+    fn is_wrong_allows_for_round_trip_time() {
         let allowed = Duration::from_secs(5);
-        for (theirs, answered, ahead, wrong) in [
+        for (remote, received, ahead, wrong) in [
             (100.5, 101.0, "0.0 s ahead of the host's", false),
             (94.0, 101.0, "6.5 s behind the host's", true),
             (700.5, 101.0, "600.0 s ahead of the host's", true),
-            // The request took from 100 to 120, and the machine may have read its clock at any
-            // time in between.
+            // The round trip lasted from 100 to 120, and the clock could have been read at any
+            // point.
             (118.0, 120.0, "8.0 s ahead of the host's", false),
             (126.0, 120.0, "16.0 s ahead of the host's", true),
         ] {
-            let clock = Clock::new(theirs, 100.0, answered);
+            let clock = Clock::new(remote, 100.0, received);
             assert_eq!(
                 (clock.to_string().as_str(), clock.is_wrong(allowed)),
                 (ahead, wrong),
-                "{theirs} {answered}"
+                "{remote} {received}"
             );
         }
     }

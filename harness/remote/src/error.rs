@@ -31,7 +31,8 @@ impl From<Problem> for MachineError {
     }
 }
 
-/// Awaits `work`, or drops it and fails on cancellation. Dropping it terminates its processes.
+/// Runs `work` until it completes or `cancel` fires. On cancellation, `work` is dropped, which
+/// terminates its processes, and an error is returned.
 pub async fn interruptible<T>(
     cancel: &CancellationToken,
     work: impl Future<Output = Result<T, MachineError>>,
@@ -42,7 +43,7 @@ pub async fn interruptible<T>(
         .unwrap_or_else(|| Err(MachineError("interrupted".to_owned())))
 }
 
-/// For `map_err`: adds the action that failed.
+/// Returns a `map_err` adapter that formats an error as `cannot ACTION: ERROR`.
 pub fn cannot<E: Display>(action: impl Display) -> impl FnOnce(E) -> MachineError {
     move |error| MachineError(format!("cannot {action}: {error}"))
 }

@@ -1,4 +1,4 @@
-//! The machines of a cluster as the tester sees them: ssh connections and power control.
+//! The tester's handle to the machines of a cluster: SSH connections and power control.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -19,12 +19,15 @@ use crate::error::{MachineError, cannot, interruptible};
 use crate::power::{Link, Power, PowerCutBarrier, PowerReport};
 use crate::ssh::{HostKeys, Ssh, UNKNOWN_HOST_KEY};
 
-/// How long a running machine may take to accept ssh connections.
+/// The timeout for a running machine to accept SSH connections.
 pub const LOGIN_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long a machine may take to shut down over ssh.
+/// The timeout for a shutdown that was requested over SSH.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// The machines of a run.
+///
+/// A fleet wraps a [`Power`] implementation, and closes or reopens SSH connections as machines stop
+/// and start.
 #[derive(Debug)]
 pub struct Fleet {
     power: Box<dyn Power>,
@@ -39,8 +42,8 @@ pub struct Fleet {
 }
 
 impl Fleet {
-    /// Creates a fleet without connecting. The OpenSSH configurations go into `ssh/` below
-    /// `directory`. `sockets` is the directory for control sockets, and needs a short path.
+    /// Creates a fleet without connecting. OpenSSH configurations are written to `ssh/` within
+    /// `directory`. Control sockets are created in `sockets`, which must have a short path.
     pub fn new(
         power: impl Power + 'static,
         cluster: &Cluster,
@@ -59,34 +62,35 @@ impl Fleet {
         }
     }
 
-    /// The cluster that these machines form.
+    /// Returns the cluster that these machines form.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// All machines, in the order of the topology.
+    /// Returns all machines, in topology order.
     pub fn machines(&self) -> impl Iterator<Item = &Machine> {
         self.cluster.machines.values()
     }
 
-    /// The machines with an etcd member.
+    /// Returns the machines that run an etcd member.
     pub fn members(&self) -> impl Iterator<Item = &Machine> {
         self.cluster.members()
     }
 
-    /// The address that moves between the balancers, if all of them are among these machines.
+    /// Returns the virtual IP if the cluster is disposable and `machines` includes every load
+    /// balancer.
     pub fn virtual_ip_of(&self, machines: &[MachineName]) -> Option<Ipv4Addr> {
         let mut balancers = self.cluster.balancers();
         let address = self.cluster.virtual_ip.filter(|_| self.cluster.disposable);
         address.filter(|_| balancers.all(|balancer| machines.contains(&balancer.name)))
     }
 
-    /// The directory with the OpenSSH configuration of each machine, `NAME.conf`.
+    /// Returns the directory that holds each machine's OpenSSH configuration, `NAME.conf`.
     pub fn logins(&self) -> &Path {
         &self.logins
     }
 
-    /// Whether these machines have a capability.
+    /// Returns true if all of the named machines support `capability`.
     pub async fn can(
         &self,
         names: impl IntoIterator<Item = &MachineName>,
@@ -96,7 +100,7 @@ impl Fleet {
         self.power.lacks(&names, capability).await.is_none()
     }
 
-    /// A timeout for these machines, which is longer on a slow host.
+    /// Scales a timeout by `QUORATE_TIMEOUT_MULTIPLIER`.
     pub fn timeout(&self, normal: Duration) -> Duration {
         normal * slowness()
     }
@@ -111,8 +115,8 @@ impl Fleet {
         futures::future::try_join_all(connections).await.map(drop)
     }
 
-    /// Returns the connection to a running machine, and connects first if there is none. `limit` is
-    /// the time to log in.
+    /// Returns the connection to a running machine, connecting first if needed. `limit` is the
+    /// login timeout.
     pub async fn connect_to(
         &self,
         name: &MachineName,
@@ -140,7 +144,7 @@ impl Fleet {
                         );
                         return MachineError::new(
                             problem,
-                            "log in once with `ssh`, and check the key that it shows",
+                            "log in once with `ssh` to verify and accept the host key",
                         );
                     }
                     cannot(format!("log in to {name}"))(error)
@@ -150,13 +154,13 @@ impl Fleet {
         Ok(ssh)
     }
 
-    /// The connection to a machine.
+    /// Returns the existing connection to a machine. Fails if the machine is not connected.
     pub fn ssh(&self, name: &MachineName) -> Result<Ssh, MachineError> {
         let ssh = self.connections().get(name).cloned();
         ssh.ok_or_else(|| {
             MachineError::new(
-                format!("there is no ssh connection to {name}"),
-                "see logs/vagrant.log of the run",
+                format!("there is no SSH connection to {name}"),
+                "check logs/vagrant.log in the run directory",
             )
         })
     }
@@ -185,7 +189,8 @@ impl Fleet {
         name: &MachineName,
         cancel: &CancellationToken,
     ) -> Result<(), MachineError> {
-        // Docker would signal systemd directly, and kubelet only hears of a shutdown from logind.
+        // Graceful node shutdown has to go through logind, or the kubelet is not notified. Docker
+        // would signal systemd directly, so use SSH if the node has a grace period.
         let grace = self.cluster.shutdown_grace;
         let grace = grace.filter(|_| self.cluster.nodes().any(|node| node.name == *name));
         if let (Some(command), None) = (self.power.shutdown_command(name), grace) {
@@ -200,7 +205,7 @@ impl Fleet {
             .command(["systemctl", "poweroff"])
             .run_async(cancel)
             .await;
-        // The connection may end before the command does.
+        // The shutdown can close the connection before the command returns.
         if let Err(error) = off {
             tracing::debug!(%error, "`systemctl poweroff` on {name}");
         }
@@ -215,17 +220,17 @@ impl Fleet {
         self.disconnect(name).await;
         stopped.unwrap_or_else(|_| {
             let problem = format!(
-                "cannot shut down {name}: it is still running after {} s",
+                "cannot shut down {name}: the machine is still running after {} s",
                 limit.as_secs()
             );
             Err(MachineError::new(
                 problem,
-                "look at its console: something keeps it from shutting down",
+                "check the machine's console to see what is blocking the shutdown",
             ))
         })
     }
 
-    /// Cuts the power to a machine. Returns the proof, if there is more than its new state.
+    /// Cuts the power to a machine. See [`Power::kill`] for the barrier and the return value.
     pub async fn kill(
         &self,
         name: &MachineName,
@@ -249,8 +254,7 @@ impl Fleet {
         paused.map_err(cannot(format!("pause {name}")))
     }
 
-    /// Lets a paused machine continue. Corrects the clock of a virtual machine, which may have
-    /// stopped during the pause.
+    /// Resumes a paused machine. If the machine has its own clock, corrects any lag from the pause.
     pub async fn resume(
         &self,
         name: &MachineName,
@@ -271,17 +275,17 @@ impl Fleet {
         Ok(())
     }
 
-    /// Plugs in or pulls the cable of a machine's private network.
+    /// Plugs in (`up`) or unplugs a machine's private network cable.
     pub async fn set_link(&self, name: &MachineName, up: bool) -> Result<(), MachineError> {
-        // Not interruptible: the cable must not be pulled after the fault was reverted.
+        // Not interruptible: an abandoned call could unplug the cable after the fault was reverted.
         let set = self.power.set_link(name, up).await;
         set.map_err(cannot(format!(
             "{} the network cable of {name}",
-            if up { "plug in" } else { "pull" }
+            if up { "plug in" } else { "unplug" }
         )))
     }
 
-    /// Reads whether the cable of a machine's private network is plugged in.
+    /// Reads whether a machine's private network cable is plugged in.
     pub async fn link(
         &self,
         name: &MachineName,
@@ -291,7 +295,7 @@ impl Fleet {
         link.map_err(cannot(format!("check the network cable of {name}")))
     }
 
-    /// Reads the clock of a machine.
+    /// Measures the offset of a machine's clock from the host's.
     pub async fn clock(
         &self,
         name: &MachineName,
@@ -302,7 +306,7 @@ impl Fleet {
             .map_err(cannot(format!("read the clock of {name}")))
     }
 
-    /// Reads the state of a machine.
+    /// Reads the power state of a machine.
     pub async fn state(
         &self,
         name: &MachineName,
@@ -313,7 +317,7 @@ impl Fleet {
             .map_err(cannot(format!("read the state of {name}")))
     }
 
-    /// Records the state of a machine in the run's log.
+    /// Records a machine's power state as an event.
     pub fn record_state(&self, name: &MachineName, observed: PowerReport) {
         let PowerReport {
             state,
@@ -323,7 +327,8 @@ impl Fleet {
         } = observed;
         let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
         let before = recorded.insert(name.clone(), Timestamp::now());
-        // Providers report when a machine was started, even if it has been paused since then.
+        // Providers report the boot time even after a pause, so drop a time that predates the last
+        // record.
         let since = since.filter(|since| before.is_none_or(|before| *since > before));
         self.recorder.record(EventKind::Machine {
             machine: name.to_string(),
@@ -333,7 +338,7 @@ impl Fleet {
         });
     }
 
-    /// Records the state of every machine whose state can be read.
+    /// Records the power state of every machine, skipping those whose state cannot be read.
     pub async fn record_states(&self, cancel: &CancellationToken) {
         let each = self.cluster.machines.keys().map(|name| async move {
             match self.state(name, cancel).await {

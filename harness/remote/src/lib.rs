@@ -1,13 +1,13 @@
 //! Access to a running cluster, shared by the builder and the tester.
 //!
-//! - [`process`] runs programs on this host, and [`ssh`] runs them on a machine.
+//! - [`process`] runs commands on the host, and [`ssh`] runs them on a machine.
 //! - [`access`] creates clients for the Kubernetes API and etcd.
 //! - [`fleet`] holds the connections to all machines of a cluster, and controls the machines
 //!   through the [`power::Power`] trait.
 //!
 //! This crate never creates or destroys a machine, and downloads nothing.
 //!
-//! It is internal to Quorate and changes without notice. Write your own tests with `quorate`.
+//! It is internal to Quorate and has no stable API. To write tests, use the `quorate` crate.
 
 #![allow(
     rustdoc::private_intra_doc_links,

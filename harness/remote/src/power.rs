@@ -1,4 +1,7 @@
-//! Out-of-band control of machines: the only interface through which the tester uses a provider.
+//! Out-of-band machine control, for faults that cannot be injected over SSH.
+//!
+//! The [`Power`] trait is the tester's only interface to a provider such as Docker or VirtualBox.
+//! It covers power cuts, pauses and unplugged cables, but not creating or destroying machines.
 
 use async_trait::async_trait;
 use jiff::Timestamp;
@@ -12,49 +15,57 @@ use crate::error::MachineError;
 use crate::process::Command;
 use crate::ssh::{HostKeys, Ssh};
 
-/// Controls the machines of one cluster from outside, like a hypervisor or a BMC.
+/// Controls the machines of one cluster from the outside, as a hypervisor or a BMC does.
 ///
-/// `quorate-providers` implements it for the machines that Quorate builds and for those of an
-/// existing cluster. Faults call it through [`Fleet`](crate::fleet::Fleet), which keeps the ssh
-/// connections in step with the power state.
+/// `quorate-providers` has two implementations: one for machines that Quorate builds, and one for
+/// existing clusters. Faults do not use this trait directly. They go through
+/// [`Fleet`](crate::fleet::Fleet), which keeps SSH connections consistent with the power state.
+///
+/// Not every provider supports every operation. Use [`lacks`](Self::lacks) to check first.
 #[async_trait]
 pub trait Power: std::fmt::Debug + Send + Sync {
-    /// Returns the reason why one of `machines` lacks `capability`, or `None` if all have it.
+    /// Checks whether all `machines` support `capability`. Returns `None` if they do, and otherwise
+    /// the reason with a suggested fix.
     async fn lacks(&self, machines: &[MachineName], capability: Capability) -> Option<Problem>;
 
-    /// Returns the OpenSSH configuration of a running machine, whose address may change with each
-    /// boot. Returns `None` if the stored configuration of `current` still works.
+    /// Returns the OpenSSH configuration and host key policy for a running machine.
+    ///
+    /// This is called for each new connection, because the address can change when a machine boots.
+    /// Returns `None` if the configuration already stored for `current` still works.
     async fn ssh_config(
         &self,
         machine: &Machine,
         current: &Ssh,
     ) -> Result<Option<(String, HostKeys)>, MachineError>;
 
-    /// Reads the power state. The proof must change when the machine restarts.
+    /// Reads the machine's power state. See [`PowerReport::proof`] for how restarts are detected.
     async fn state(&self, machine: &MachineName) -> Result<PowerReport, MachineError>;
 
-    /// Powers the machine on, unless it is already running.
+    /// Powers the machine on. Succeeds if the machine is already running.
     async fn start(
         &self,
         machine: &MachineName,
         cancel: &CancellationToken,
     ) -> Result<(), MachineError>;
 
-    /// Returns a command that shuts the machine down cleanly and waits until it is off. Without
-    /// one, Quorate shuts the machine down over ssh.
+    /// Returns a command that shuts the machine down cleanly and waits until it is off. With the
+    /// default of `None`, Quorate runs `systemctl poweroff` over SSH instead.
     fn shutdown_command(&self, _machine: &MachineName) -> Option<Command> {
         None
     }
 
-    /// Cuts the power as soon as all machines that share `together` are ready. Returns additional
-    /// proof, if the new power state is not the only effect.
+    /// Cuts the machine's power without a clean shutdown.
+    ///
+    /// Implementations must await [`PowerCutBarrier::ready`] on `together` just before the cut, so
+    /// that all machines in a step lose power at once. Returns output that verifies any effects
+    /// beyond the new power state, or `None` if there are none.
     async fn kill(
         &self,
         machine: &MachineName,
         together: PowerCutBarrier,
     ) -> Result<Option<String>, MachineError>;
 
-    /// Freezes the machine, or lets it continue if `paused` is false.
+    /// Freezes the machine with its memory intact, or resumes it if `paused` is false.
     async fn set_paused(
         &self,
         machine: &MachineName,
@@ -62,14 +73,16 @@ pub trait Power: std::fmt::Debug + Send + Sync {
         cancel: &CancellationToken,
     ) -> Result<(), MachineError>;
 
-    /// Plugs in (`up`) or pulls the cable of the cluster's private network.
+    /// Plugs in (`up`) or unplugs the cable that connects the machine to the private network.
     async fn set_link(&self, machine: &MachineName, up: bool) -> Result<(), MachineError>;
 
-    /// Reads whether the cable of the cluster's private network is plugged in.
+    /// Reads whether the machine's private network cable is plugged in.
     async fn link(&self, machine: &MachineName) -> Result<Link, MachineError>;
 }
 
-/// Lets machines lose their power at the same moment. Each machine gets a clone.
+/// Synchronizes a power cut across machines. Pass one clone to each [`Power::kill`] call.
+///
+/// Dropping a clone counts as being ready, so an error on one machine does not block the others.
 #[derive(Debug, Clone)]
 pub struct PowerCutBarrier(TaskTrackerToken);
 
@@ -82,7 +95,7 @@ impl Default for PowerCutBarrier {
 }
 
 impl PowerCutBarrier {
-    /// Waits until all other clones are ready too, or were dropped.
+    /// Waits until every other clone has either called `ready` or been dropped.
     pub async fn ready(self) {
         let all = self.0.task_tracker().clone();
         drop(self);
@@ -90,22 +103,22 @@ impl PowerCutBarrier {
     }
 }
 
-/// The state of a machine, as the provider reported it.
+/// A machine's power state, as reported by its provider.
 #[derive(Debug, Clone)]
 pub struct PowerReport {
-    /// The state of the machine.
+    /// The power state.
     pub state: State,
-    /// The provider's own words. They must differ between two boots, for example by a start time,
-    /// because that is how restarts are detected.
+    /// The provider's raw output. Quorate detects restarts by comparing this text, so it must
+    /// differ between boots, for example by including a start time.
     pub proof: String,
-    /// When the state began, by the host's clock, if the provider reports it.
+    /// When the machine entered this state, on the host clock, if the provider reports it.
     pub since: Option<Timestamp>,
-    /// Whether it ended by SIGKILL, as when the host runs out of memory. Only Docker reports this.
+    /// Whether the machine was ended by SIGKILL, such as from the host's OOM killer. Docker only.
     pub killed: bool,
 }
 
 impl PowerReport {
-    /// A state about which nothing else is known.
+    /// Creates a report with no start time and with `killed` set to false.
     pub fn new(state: State, proof: impl Into<String>) -> Self {
         Self {
             state,
@@ -116,12 +129,12 @@ impl PowerReport {
     }
 }
 
-/// The cable of a machine's private network, as the provider reported it.
+/// The state of a machine's private network cable, as reported by its provider.
 #[derive(Debug, Clone)]
 pub struct Link {
-    /// Whether it is plugged in.
+    /// Whether the cable is plugged in.
     pub up: bool,
-    /// The provider's own words.
+    /// The provider's raw output.
     pub proof: String,
 }
 
@@ -132,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_machine_waits_until_the_others_are_ready_or_have_given_up() {
+    fn barrier_waits_until_other_clones_are_ready_or_dropped() {
         let first = PowerCutBarrier::default();
         let second = first.clone();
         let third = first.clone();

@@ -1,8 +1,8 @@
-//! Runs programs on the host, with a deadline, cancellation and captured output. Nothing else in
-//! Quorate starts programs.
+//! Runs processes on the host with a timeout, cancellation and captured output. All of Quorate's
+//! subprocesses are started through this module.
 //!
-//! Each program has its own process group, so Ctrl-C in a terminal only reaches Quorate. If Quorate
-//! is killed, its programs die too.
+//! Each process gets its own process group, so Ctrl-C in a terminal reaches only Quorate. If
+//! Quorate is killed, the kernel kills its children too.
 
 mod error;
 mod group;
@@ -30,16 +30,16 @@ pub use signals::Signals;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-/// How long a program may take to end after SIGTERM, and how long its leftovers may outlive it,
-/// before they are killed.
+/// The grace period before SIGKILL. Applies after SIGTERM, and to background processes that outlive
+/// the command.
 const GRACE: Duration = Duration::from_secs(5);
 const MINUTE: Duration = Duration::from_secs(60);
-/// How many lines of output an error shows.
+/// The number of output lines included in an error.
 const TAIL: usize = 12;
 
 type OnLine = Arc<dyn Fn(&str) + Send + Sync>;
 
-/// A program to run.
+/// A builder for running a process, similar to [`std::process::Command`].
 #[derive(Clone, Default)]
 #[must_use]
 pub struct Command {
@@ -56,27 +56,26 @@ pub struct Command {
     stdout: Option<PathBuf>,
 }
 
-/// The output of a program that succeeded.
+/// The output of a successful command.
 #[derive(Debug, Clone, Default)]
 pub struct Output {
-    /// Its standard output. With [`Command::log`] or [`Command::on_line`], this includes its
-    /// standard error.
+    /// The captured stdout. With [`Command::log`] or [`Command::on_line`], this includes stderr.
     pub stdout: String,
-    /// Its standard error.
+    /// The captured stderr.
     pub stderr: String,
 }
 
-/// The standard input of a program.
+/// The source of a command's stdin.
 #[derive(Debug, Clone)]
 enum Input {
     Bytes(Vec<u8>),
     File(PathBuf),
-    /// It is the standard output too.
+    /// A socket that also serves as stdout.
     Socket(Arc<OwnedFd>),
 }
 
 impl Command {
-    /// A program on the PATH, or the path of a program. Its deadline is one minute.
+    /// Creates a command from a path or a name on `PATH`. The default timeout is one minute.
     pub fn new(program: impl AsRef<OsStr>) -> Self {
         Self {
             program: program.as_ref().to_owned(),
@@ -98,7 +97,7 @@ impl Command {
         self
     }
 
-    /// Sets an environment variable. The program inherits all others.
+    /// Sets an environment variable. All other variables are inherited.
     pub fn env(mut self, name: impl AsRef<OsStr>, value: impl AsRef<OsStr>) -> Self {
         self.env
             .push((name.as_ref().to_owned(), value.as_ref().to_owned()));
@@ -118,19 +117,19 @@ impl Command {
         self
     }
 
-    /// Sets the standard input. The default is empty.
+    /// Sets the contents of stdin, which is empty by default.
     pub fn stdin(mut self, bytes: impl Into<Vec<u8>>) -> Self {
         self.stdin = Some(Input::Bytes(bytes.into()));
         self
     }
 
-    /// Reads the standard input from a file.
+    /// Reads stdin from a file.
     pub fn stdin_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.stdin = Some(Input::File(path.into()));
         self
     }
 
-    /// Connects its input and output to a new socket, and returns the other end too.
+    /// Connects stdin and stdout to a new socket pair, and returns the command and the other end.
     pub fn connected(mut self) -> std::io::Result<(Self, tokio::net::UnixStream)> {
         let (ours, theirs) = tokio::net::UnixStream::pair()?;
         let theirs = theirs.into_std()?;
@@ -139,45 +138,46 @@ impl Command {
         Ok((self, ours))
     }
 
-    /// Sets the time limit.
+    /// Sets the timeout. A `QUORATE_TIMEOUT_MULTIPLIER` of N extends it by N - 1 minutes.
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;
         self
     }
 
-    /// Kills background processes that still hold its output open a few seconds after it has ended.
-    /// By default, they count as part of the program. Daemons with their own session survive,
-    /// but are not waited for.
+    /// Kills background processes that still hold the output open a few seconds after the command
+    /// exits. By default, the command is not finished until they close it.
+    ///
+    /// Daemons in their own session survive, but are no longer waited for.
     pub fn kill_leftovers(mut self) -> Self {
         self.kills_leftovers = true;
         self
     }
 
-    /// Appends its output to a file, each line with a timestamp.
+    /// Appends stdout and stderr to a file, with a timestamp on each line and secrets masked.
     pub fn log(mut self, path: impl Into<PathBuf>) -> Self {
         self.log = Some(path.into());
         self
     }
 
-    /// Calls a function for each line of output and standard error.
+    /// Calls `on_line` for each line of stdout and stderr.
     pub fn on_line(mut self, on_line: impl Fn(&str) + Send + Sync + 'static) -> Self {
         self.on_line = Some(Arc::new(on_line));
         self
     }
 
-    /// Writes its standard output to a file, byte for byte.
+    /// Writes stdout to a file, unmodified.
     pub fn stdout_to(mut self, path: impl Into<PathBuf>) -> Self {
         self.stdout = Some(path.into());
         self
     }
 
-    /// Sets its name in error messages. The default is the command line.
+    /// Sets the name used in error messages. The default is the command line.
     pub fn label(mut self, label: impl Into<String>) -> Self {
         self.label = Some(label.into());
         self
     }
 
-    /// Its name in error messages.
+    /// Returns the name used in error messages.
     pub fn display(&self) -> String {
         if let Some(label) = &self.label {
             return label.clone();
@@ -189,36 +189,36 @@ impl Command {
         shlex::try_join(words.iter().map(String::as_str)).unwrap_or_else(|_| words.join(" "))
     }
 
-    /// Replaces Quorate with the program. Returns only if that fails.
+    /// Replaces the current process with the command. Returns only on failure.
     pub fn exec(&self) -> std::io::Error {
         std::process::Command::new(&self.program)
             .args(&self.args)
             .exec()
     }
 
-    /// Runs it until it ends or the future is dropped.
+    /// Like [`run_async`](Self::run_async), without a cancellation token.
     pub async fn output(self) -> Result<Output, ProcessError> {
         self.run_async(&CancellationToken::new()).await
     }
 
-    /// Runs it without blocking. The program ends if the future is dropped.
+    /// Runs the command to completion. Canceling `cancel` or dropping the future terminates it.
     ///
-    /// The kernel kills the program when the thread that started it ends. A runtime's threads last
-    /// as long as its tasks, so this only affects programs that nobody waits for.
+    /// The kernel kills the process when the spawning thread exits. Runtime threads outlive their
+    /// tasks, so this affects only abandoned processes.
     pub async fn run_async(self, cancel: &CancellationToken) -> Result<Output, ProcessError> {
         tracing::debug!(command = %self.display(), "starting");
         let running = self.start()?;
         let cancel = cancel.child_token();
         let _cancels_when_dropped = cancel.clone().drop_guard();
         let _terminates_when_dropped = TerminateOnDrop(Arc::clone(&running.group));
-        // A task keeps reading and keeps the deadline while the caller is busy with something else.
-        // It also kills and reaps a program that the caller has abandoned.
+        // A separate task keeps reading output and enforcing the timeout while the caller is not
+        // polling. The task also kills and reaps the process if the caller abandons it.
         tokio::spawn(self.clone().supervise(running, cancel))
             .await
             .map_err(|panic| self.output_error(std::io::Error::other(panic)))?
     }
 
-    /// Runs it and blocks until it ends.
+    /// Runs the command to completion, blocking the current thread.
     pub fn run(&self, cancel: &CancellationToken) -> Result<Output, ProcessError> {
         let run = || {
             tokio::runtime::Builder::new_current_thread()
@@ -227,7 +227,8 @@ impl Command {
                 .map_err(|source| self.start_error(source))?
                 .block_on(self.clone().run_async(cancel))
         };
-        // The caller's thread may have a runtime already, and runtimes cannot be nested.
+        // Use a new thread, because the caller may be inside a runtime, and runtimes cannot be
+        // nested.
         std::thread::scope(|scope| scope.spawn(run).join())
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
@@ -269,8 +270,8 @@ impl Command {
         let tail = tail(&output);
         let log = self.log.clone();
         match ended {
-            ProcessEnd::Itself if status.success() => Ok(output),
-            ProcessEnd::Itself => Err(ProcessError::Status {
+            ProcessEnd::Exited if status.success() => Ok(output),
+            ProcessEnd::Exited => Err(ProcessError::Status {
                 command,
                 status,
                 tail,
@@ -286,7 +287,7 @@ impl Command {
         }
     }
 
-    /// Waits for the end of the program, and stops it at the deadline or on cancellation.
+    /// Waits for the process to exit, and terminates it on timeout or cancellation.
     async fn follow(
         &self,
         running: &mut Running,
@@ -297,7 +298,7 @@ impl Command {
         let reason = tokio::select! {
             biased;
             in_time = timeout(self.limit(), &mut finished) => match in_time {
-                Ok(result) => return result.map(|()| ProcessEnd::Itself),
+                Ok(result) => return result.map(|()| ProcessEnd::Exited),
                 Err(_) => ProcessEnd::Deadline,
             },
             () = cancel.cancelled() => ProcessEnd::Cancelled,
@@ -310,7 +311,7 @@ impl Command {
         Ok(reason)
     }
 
-    /// The deadline, which is later on a slow host.
+    /// Returns the timeout, extended on a slow host.
     fn limit(&self) -> Duration {
         self.deadline.saturating_add(MINUTE * (slowness() - 1))
     }
@@ -329,7 +330,7 @@ impl Command {
         stdout: &mut Pipe,
         stderr: &mut Pipe,
     ) -> std::io::Result<tokio::process::Command> {
-        // setpriv makes the kernel kill the program when Quorate dies.
+        // setpriv makes the kernel kill the process when Quorate dies.
         let mut command = tokio::process::Command::new("setpriv");
         command
             .args(["--pdeathsig", "KILL", "--"])
@@ -378,12 +379,12 @@ impl Command {
 
 #[derive(Debug, Clone, Copy)]
 enum ProcessEnd {
-    Itself,
+    Exited,
     Deadline,
     Cancelled,
 }
 
-/// A program that was started, and its output so far.
+/// A running process and its output so far.
 struct Running {
     group: Arc<Group>,
     stdout: Pipe,
@@ -391,7 +392,7 @@ struct Running {
 }
 
 impl Running {
-    /// Reads the output until the program has exited and no process holds its output open.
+    /// Reads the output until the process has exited and nothing else holds its pipes open.
     async fn finish(&mut self, kills_leftovers: bool) -> std::io::Result<()> {
         let complete = futures::future::try_join3(
             self.stdout.read_to_end(),
@@ -411,7 +412,7 @@ impl Running {
     }
 }
 
-/// A file in memory. Unlike a pipe, it needs no writer while the program reads.
+/// Creates an in-memory file. Unlike a pipe, it needs no concurrent writer.
 fn in_memory(bytes: &[u8]) -> std::io::Result<File> {
     let mut file = File::from(memfd_create("stdin", MemfdFlags::CLOEXEC)?);
     file.write_all(bytes)?;
@@ -426,8 +427,8 @@ fn append(path: &Path) -> std::io::Result<File> {
     File::options().create(true).append(true).open(path)
 }
 
-/// The last lines of output. If Vagrant prints a failed tool's stderr and then its stdout, this
-/// ends with the stderr.
+/// Returns the last lines of output. When Vagrant prints a failed tool's stderr followed by its
+/// stdout, the stdout is dropped so that the error stays visible.
 fn tail(output: &Output) -> Vec<String> {
     let lines: Vec<&str> = output
         .stdout
@@ -455,7 +456,7 @@ impl fmt::Debug for Command {
     }
 }
 
-/// Whether a program of this name is on the PATH.
+/// Returns true if `program` is found on `PATH`.
 pub fn is_on_path(program: &str) -> bool {
     std::env::var_os("PATH").is_some_and(|path| {
         std::env::split_paths(&path).any(|directory| directory.join(program).is_file())

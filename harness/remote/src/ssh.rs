@@ -1,5 +1,4 @@
-//! Runs commands on a machine over ssh. OpenSSH keeps one connection open and shares it between all
-//! commands.
+//! Runs commands on a machine over SSH, multiplexed over one persistent OpenSSH connection.
 
 mod user_config;
 
@@ -14,8 +13,8 @@ pub use user_config::user_options;
 
 use crate::process::{Command, ProcessError};
 
-/// Options for Quorate's own connections. `quorate ssh` uses the same configuration file, but not
-/// these options.
+/// The options for Quorate's own connections. They are passed on the command line because
+/// `quorate ssh` shares the configuration file and must not use them.
 const OPTIONS: [&str; 4] = [
     "ControlMaster=auto",
     "ControlPersist=60",
@@ -23,26 +22,26 @@ const OPTIONS: [&str; 4] = [
     "ServerAliveCountMax=3",
 ];
 
-/// What ssh says if it does not accept the key of a machine.
+/// The message that `ssh` prints when it rejects a host key.
 pub(crate) const UNKNOWN_HOST_KEY: &str = "Host key verification failed";
 
-/// Runs a command as root. Some machines log in as root and have no sudo.
+/// A prefix that runs a command as root. Skips `sudo` for root logins, where it may not be
+/// installed.
 const AS_ROOT: &str = "sudo=; [ \"$(id -u)\" = 0 ] || sudo='sudo -n'; $sudo";
 
-/// The shell functions `static_pod_pid` and `pod_pid`, which every script has.
+/// The shell functions `static_pod_pid` and `pod_pid`, which are available to every script.
 const POD_PID: &str = include_str!("ssh/pod-pid.sh");
 
-/// How ssh knows that it talks to the right machine.
+/// The policy for verifying a machine's host key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HostKeys {
-    /// The run accepts the first key that it sees, and no other one later. For machines whose key
-    /// nobody knows.
+    /// Trust on first use: accept the first key seen during the run, and reject any other.
     FirstSeen,
-    /// The configuration is the user's, and it decides.
+    /// Follow the user's OpenSSH configuration.
     Configured,
 }
 
-/// An ssh connection to a machine.
+/// An SSH connection to a machine.
 #[derive(Debug, Clone)]
 pub struct Ssh {
     machine: String,
@@ -51,8 +50,8 @@ pub struct Ssh {
 }
 
 impl Ssh {
-    /// The connection to a machine whose OpenSSH configuration is in `directory`. The path of
-    /// `sockets` must be short: the path of a socket has at most 108 bytes.
+    /// Creates a handle without connecting. `directory` holds the machine's OpenSSH configuration.
+    /// `sockets` must be a short path, because Unix socket paths are limited to 108 bytes.
     pub fn new(machine: &str, directory: &Path, sockets: &Path) -> Self {
         let config = directory.join(format!("{machine}.conf"));
         Self {
@@ -62,31 +61,31 @@ impl Ssh {
         }
     }
 
-    /// The name of the machine.
+    /// Returns the name of the machine.
     pub fn machine(&self) -> &str {
         &self.machine
     }
 
-    /// Whether the configuration has been written, maybe by an earlier process.
+    /// Returns true if the configuration file exists, possibly from an earlier process.
     pub fn is_configured(&self) -> bool {
         self.config.exists()
     }
 
-    /// Writes the configuration.
+    /// Writes the machine's OpenSSH configuration file.
     pub(crate) fn configure(&self, config: &str, host_keys: HostKeys) -> std::io::Result<()> {
-        // OpenSSH uses the first value that it finds for an option. `run` steps get the files of
-        // all machines as one, so no option may come before `Host`.
-        let mut own = format!("Host {}\n  LogLevel ERROR\n", self.machine);
+        // OpenSSH uses the first value that it finds for an option. `run` steps include the files
+        // of all machines, so an option placed before `Host` would apply to other machines too.
+        let mut header = format!("Host {}\n  LogLevel ERROR\n", self.machine);
         if host_keys == HostKeys::FirstSeen {
             let known_hosts = self
                 .config
                 .with_file_name(format!("known_hosts.{}", self.machine));
-            own += &format!(
+            header += &format!(
                 "  UserKnownHostsFile \"{}\"\n  StrictHostKeyChecking accept-new\n",
                 known_hosts.display()
             );
         }
-        std::fs::write(&self.config, own + config)?;
+        std::fs::write(&self.config, header + config)?;
         // OpenSSH refuses to include a group-writable file, which umask 002 would create.
         std::fs::set_permissions(&self.config, Permissions::from_mode(0o600))
     }
@@ -94,14 +93,14 @@ impl Ssh {
     fn ssh(&self) -> Command {
         let socket = format!("ControlPath={}", self.socket.display());
         let seconds = |normal| normal * slowness();
-        let patience = [
+        let timeouts = [
             format!("ConnectTimeout={}", seconds(5)),
             format!("ServerAliveInterval={}", seconds(3)),
         ];
-        let own = patience.iter().chain([&socket]).map(String::as_str);
+        let dynamic = timeouts.iter().chain([&socket]).map(String::as_str);
         let options = OPTIONS
             .into_iter()
-            .chain(own)
+            .chain(dynamic)
             .flat_map(|option| ["-o", option]);
         Command::new("ssh")
             .arg("-F")
@@ -109,7 +108,7 @@ impl Ssh {
             .args(options)
     }
 
-    /// A command that runs on the machine as root. Its arguments need no quoting.
+    /// Builds a command that runs on the machine as root. Arguments are quoted automatically.
     pub fn command<I: IntoIterator<Item = S>, S: AsRef<str>>(&self, words: I) -> Command {
         let words: Vec<String> = words
             .into_iter()
@@ -123,8 +122,9 @@ impl Ssh {
             .label(label)
     }
 
-    /// A bash script that runs on the machine as root. Its commands have no input: they would
-    /// otherwise read the rest of the script. It can call `static_pod_pid` and `pod_pid`.
+    /// Builds a command that runs a Bash script on the machine as root. The script can call
+    /// `static_pod_pid` and `pod_pid`. Its stdin is `/dev/null`, so commands cannot consume the
+    /// script.
     pub fn script(&self, script: &str, args: &[&str]) -> Command {
         let words = ["bash", "-c", "eval \"$(cat)\" < /dev/null", "bash"]
             .into_iter()
@@ -132,10 +132,12 @@ impl Ssh {
         self.command(words).stdin(with_functions(script))
     }
 
-    /// Forwards a port on the loopback interface of the machine to a socket on this host, until the
-    /// command ends. It has a connection of its own, so that large transfers delay no command.
+    /// Builds a command that forwards a loopback port on the machine to a socket on the host, for
+    /// as long as it runs. It uses a separate connection, so large transfers do not delay other
+    /// commands.
     pub fn forward(&self, port: u16, socket: &Path) -> Command {
-        // After a restart, the machine answers the next of these probes with a reset.
+        // Frequent keepalives detect a reboot quickly, because the machine answers with a TCP
+        // reset.
         let options = [
             "ControlPath=none".to_owned(),
             "BatchMode=yes".to_owned(),
@@ -155,7 +157,8 @@ impl Ssh {
             .deadline(Duration::MAX)
     }
 
-    /// Waits until the machine can run commands. It may still be booting.
+    /// Retries until the machine can run commands or `timeout` expires. A rejected host key fails
+    /// at once.
     pub async fn wait(
         &self,
         timeout: Duration,
@@ -189,25 +192,24 @@ impl Ssh {
                 .args(["-O", "exit", &self.machine])
                 .deadline(Duration::from_secs(3));
             if let Err(error) = exit.output().await {
-                tracing::debug!(%error, "the shared ssh connection did not close");
+                tracing::debug!(%error, "the shared SSH connection could not be closed");
             }
         }
         self.remove_socket();
     }
 
-    /// Forgets the shared connection without closing it. Closing it does not work if the machine is
-    /// gone.
+    /// Discards the shared connection without closing it, which works even if the machine is down.
     fn remove_socket(&self) {
         if let Err(error) = std::fs::remove_file(&self.socket)
             && error.kind() != std::io::ErrorKind::NotFound
         {
-            tracing::debug!(%error, "the socket of a shared ssh connection was not removed");
+            tracing::debug!(%error, "the SSH control socket could not be removed");
         }
     }
 }
 
-/// Defines the shared functions on the first line of a script, so that the line numbers in its
-/// errors stay the same.
+/// Prepends the shared shell functions to `script`. They are defined on its first line, so that
+/// line numbers in error messages are preserved.
 pub fn with_functions(script: &str) -> String {
     let quoted = POD_PID
         .replace('\\', r"\\")

@@ -1,24 +1,24 @@
-//! Renders templates. Missing values are errors, and errors have a position.
+//! Renders MiniJinja templates strictly: undefined values are errors, and errors have a position.
 
 use minijinja::{Environment, Error, UndefinedBehavior, Value};
 
-/// The limit for instructions and output: a template from a stranger must not run forever or fill
-/// the memory. The longest template that fits into a file needs a fifth of this.
+/// The execution budget, which keeps an untrusted template from running forever or exhausting
+/// memory. The longest template within the file size limit needs a fifth of this.
 const FUEL: u64 = 100_000;
 
-/// Renders a template. The last newline of its text is kept.
+/// Renders a template. The output ends with a newline.
 pub fn render(template: &str, values: Value) -> Result<String, Error> {
     render_in(Environment::new(), template, values)
 }
 
-/// The same with only the filters, tests and functions of this environment.
+/// Like [`render`], but with only the filters, tests and functions defined in `environment`.
 pub fn render_in(
     mut environment: Environment<'_>,
     template: &str,
     values: Value,
 ) -> Result<String, Error> {
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
-    // For exact positions in errors.
+    // Debug mode adds exact positions to errors.
     environment.set_debug(true);
     environment.set_fuel(Some(FUEL));
     environment
@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_template_that_runs_too_long_is_stopped() {
+    fn render_stops_runaway_templates() {
         let longest = "a".repeat(1 << 20);
         let loops = "{% for a in range(9999) %}{% for b in range(9999) %}{% endfor %}{% endfor %}";
         let grows = format!(

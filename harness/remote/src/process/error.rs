@@ -1,67 +1,67 @@
-//! Errors of programs, with the last lines of their output.
+//! The error type for failed commands, which includes the last lines of their output.
 
 use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-/// Why a program failed.
+/// An error that occurred while running a command.
 #[derive(Debug, thiserror::Error)]
 pub enum ProcessError {
-    /// It could not be started.
+    /// The process could not be started.
     #[error("cannot start {program}: {source}")]
     Start {
         /// The name of the program.
         program: String,
-        /// The system's error.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// It ended with an error.
+    /// The process exited unsuccessfully.
     #[error("`{command}` failed ({status}){}", tail_of(.tail, .log))]
     Status {
         /// The command line.
         command: String,
-        /// How the program ended.
+        /// The exit status.
         status: ExitStatus,
-        /// The last lines of its output.
+        /// The last lines of output.
         tail: Vec<String>,
-        /// The file with its full output.
+        /// The file that holds the full output, if any.
         log: Option<PathBuf>,
     },
-    /// It took too long and was stopped.
+    /// The process timed out and was terminated.
     #[error("`{command}` did not finish within {deadline:?}{}", tail_of(.tail, .log))]
     Deadline {
         /// The command line.
         command: String,
-        /// How long it was allowed to take.
+        /// The timeout that was exceeded.
         deadline: Duration,
-        /// The last lines of its output.
+        /// The last lines of output.
         tail: Vec<String>,
-        /// The file with its full output.
+        /// The file that holds the full output, if any.
         log: Option<PathBuf>,
     },
-    /// It was stopped because the run was interrupted.
+    /// The process was terminated because the run was interrupted.
     #[error("`{command}` was interrupted")]
     Cancelled {
         /// The command line.
         command: String,
     },
-    /// Its output could not be read or written.
+    /// The process's output could not be read or saved.
     #[error("cannot save the output of `{command}`: {}", quorate_model::paths::explain(.source))]
     Output {
         /// The command line.
         command: String,
-        /// The system's error.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
 }
 
 impl ProcessError {
-    /// Whether it was stopped because the run was interrupted.
+    /// Returns true if the process was terminated because the run was interrupted.
     pub fn is_cancelled(&self) -> bool {
         matches!(self, Self::Cancelled { .. })
     }
 
-    /// The last lines of its output.
+    /// Returns the last lines of output. Empty unless the process failed or timed out.
     pub fn tail(&self) -> &[String] {
         match self {
             Self::Status { tail, .. } | Self::Deadline { tail, .. } => tail,
@@ -69,7 +69,7 @@ impl ProcessError {
         }
     }
 
-    /// Whether the last lines of its output contain a text.
+    /// Returns true if any of the last lines of output contains `text`.
     pub fn mentions(&self, text: &str) -> bool {
         self.tail().iter().any(|line| line.contains(text))
     }

@@ -1,7 +1,7 @@
-//! The process group of a program.
+//! Signals and reaps a process group.
 //!
-//! A group has the id of its leader. Once the leader is reaped, an unrelated process may get that
-//! id. So the leader is reaped last, and no signal is sent afterwards.
+//! A group's ID is its leader's PID, which can be reused as soon as the leader is reaped. To avoid
+//! signaling an unrelated process, the leader is reaped last and no signal is sent afterward.
 
 use std::io;
 use std::process::ExitStatus;
@@ -16,18 +16,20 @@ use tokio::sync::Mutex;
 
 use super::GRACE;
 
-/// A program with all its children, except for daemons that have their own session.
+/// A process and its descendants, except for daemons that start their own session.
 pub(super) struct Group {
     leader: Mutex<Child>,
-    /// Becomes readable when the leader exits. [`Child::wait`] would also reap it. It is no
-    /// pipe, but `AsyncFd` needs `unsafe`, and a receiver can wait for any file descriptor.
+    /// Becomes readable when the leader exits, without reaping it as [`Child::wait`] would. This is
+    /// not a pipe, but `Receiver` can wait on any file descriptor and, unlike `AsyncFd`, needs no
+    /// `unsafe`.
     pidfd: Receiver,
-    /// When it was sent SIGTERM.
+    /// When SIGTERM was sent.
     terminated: OnceLock<Instant>,
 }
 
 impl Group {
-    /// Starts a program in a new group. Consumes the command, which holds the pipes open.
+    /// Spawns a process in a new group. Consumes `command`, which would otherwise keep the pipes
+    /// open.
     pub(super) fn spawn(mut command: Command) -> io::Result<Self> {
         let leader = command.process_group(0).kill_on_drop(true).spawn()?;
         let pid = pid(&leader).ok_or(io::ErrorKind::NotFound)?;
@@ -39,18 +41,18 @@ impl Group {
         })
     }
 
-    /// Waits until the leader has exited, and does not reap it.
+    /// Waits for the leader to exit, without reaping it.
     pub(super) async fn exited(&self) -> io::Result<()> {
         self.pidfd.readable().await
     }
 
-    /// Waits for the leader's status. Signals have no effect from here on.
+    /// Reaps the leader and returns its exit status. Later signals have no effect.
     pub(super) async fn reap(&self) -> io::Result<ExitStatus> {
         self.leader.lock().await.wait().await
     }
 
-    /// Sends SIGTERM, but only once: a second one could interrupt the program's cleanup. Returns
-    /// when it was sent.
+    /// Sends SIGTERM at most once, because a second signal could interrupt the process's cleanup.
+    /// Returns the time at which the signal was sent.
     pub(super) fn terminate(&self) -> Instant {
         *self.terminated.get_or_init(|| {
             self.signal(Signal::TERM);
@@ -64,19 +66,19 @@ impl Group {
     }
 
     fn signal(&self, signal: Signal) {
-        // The leader is locked while it is being reaped, and has no id afterwards.
+        // The leader is locked while it is being reaped, and has no PID afterward.
         if let Ok(leader) = self.leader.try_lock()
             && let Some(pid) = pid(&leader)
         {
-            // This fails if the whole group has ended.
+            // This fails if every process in the group has already exited.
             let _ = kill_process_group(pid, signal);
         }
     }
 }
 
 impl Drop for Group {
-    /// Stops a program whose task has panicked or whose runtime is shutting down. Nothing can be
-    /// awaited then, so this blocks while the program cleans up.
+    /// Stops a process whose task panicked or whose runtime is shutting down. Nothing can be
+    /// awaited at that point, so this blocks for up to the grace period.
     fn drop(&mut self) {
         let is_reaped = self.leader.get_mut().id().is_none();
         if is_reaped {
@@ -89,7 +91,7 @@ impl Drop for Group {
     }
 }
 
-/// Sends SIGTERM when it is dropped, without waiting for the runtime to run a task.
+/// Sends SIGTERM as soon as it is dropped, without depending on the runtime to poll a task.
 pub(super) struct TerminateOnDrop(pub(super) Arc<Group>);
 
 impl Drop for TerminateOnDrop {

@@ -1,15 +1,15 @@
-//! The signals that ask Quorate to stop: Ctrl-C, `kill`, and a closed terminal.
+//! Handles the signals that ask Quorate to stop: Ctrl-C, `kill` and a closed terminal.
 
 use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Receives SIGINT, SIGTERM and SIGHUP, which then no longer end the process.
+/// Receives SIGINT, SIGTERM and SIGHUP, replacing their default action of ending the process.
 #[derive(Debug)]
 pub struct Signals(Vec<Signal>);
 
 impl Signals {
-    /// Begins to receive them. Needs a tokio runtime.
+    /// Installs the signal handlers. Must be called within a tokio runtime.
     pub fn listen() -> io::Result<Self> {
         let kinds = [
             SignalKind::interrupt(),
@@ -22,10 +22,11 @@ impl Signals {
             .map_err(|error| io::Error::other(format!("cannot handle signals: {error}")))
     }
 
-    /// Waits for the next one.
+    /// Waits for the next signal.
     pub async fn next(&mut self) {
         futures::future::select_all(self.0.iter_mut().map(|signal| Box::pin(signal.recv()))).await;
-        // A closed terminal sends several hangups. They do not mean that the user is in a hurry.
+        // Ignore SIGHUP from now on. A closing terminal sends several, and they must not be
+        // mistaken for a repeated request to stop.
         self.0.truncate(2);
     }
 }

@@ -11,10 +11,10 @@ fn run(command: &Command) -> Result<Output, ProcessError> {
     command.run(&CancellationToken::new())
 }
 
-/// Whether a process ends soon. A zombie counts as ended.
+/// Returns true if the process exits within the grace period. A zombie counts as exited.
 fn ends(pid: &str) -> bool {
-    let asked = Instant::now();
-    while asked.elapsed() < GRACE {
+    let started = Instant::now();
+    while started.elapsed() < GRACE {
         let status = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
         if status
             .rsplit_once(") ")
@@ -28,7 +28,7 @@ fn ends(pid: &str) -> bool {
 }
 
 #[test]
-fn a_successful_program_returns_its_output() {
+fn run_returns_output_on_success() {
     let output = run(&sh("echo out; echo err >&2")).unwrap();
     assert_eq!(
         (output.stdout.as_str(), output.stderr.as_str()),
@@ -38,7 +38,7 @@ fn a_successful_program_returns_its_output() {
 }
 
 #[test]
-fn arguments_directory_and_environment_reach_the_program_unchanged() {
+fn run_passes_arguments_directory_and_environment_unchanged() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path().canonicalize().unwrap();
     let command = sh(r#"printf '%s|%s|%s' "$1" "$NAME" "$PWD""#)
@@ -52,7 +52,7 @@ fn arguments_directory_and_environment_reach_the_program_unchanged() {
 }
 
 #[test]
-fn a_missing_program_is_reported_as_missing() {
+fn run_reports_missing_program() {
     for name in ["no-such-program", "/no/such/program"] {
         let error = run(&Command::new(name)).unwrap_err();
         let expected = |source: &std::io::Error| source.kind() == std::io::ErrorKind::NotFound;
@@ -63,7 +63,7 @@ fn a_missing_program_is_reported_as_missing() {
 }
 
 #[test]
-fn a_failure_shows_the_status_the_last_lines_and_the_log() {
+fn status_error_includes_exit_code_tail_and_log() {
     let directory = tempfile::tempdir().unwrap();
     let log = directory.path().join("deep/down.log");
     let error = run(&sh("seq 30; echo; echo reason >&2; exit 7")
@@ -91,7 +91,7 @@ fn a_failure_shows_the_status_the_last_lines_and_the_log() {
 }
 
 #[test]
-fn a_signal_is_reported() {
+fn status_error_includes_signal() {
     assert!(
         run(&sh("kill -KILL $$"))
             .unwrap_err()
@@ -101,7 +101,7 @@ fn a_signal_is_reported() {
 }
 
 #[test]
-fn a_deadline_stops_a_program() {
+fn deadline_terminates_process() {
     let started = Instant::now();
     let error =
         run(&sh("echo begun; exec sleep 1000").deadline(Duration::from_millis(500))).unwrap_err();
@@ -110,7 +110,7 @@ fn a_deadline_stops_a_program() {
 }
 
 #[test]
-fn a_program_that_ignores_sigterm_is_killed() {
+fn cancel_kills_process_that_ignores_sigterm() {
     let cancel = CancellationToken::new();
     let stop = cancel.clone();
     let command =
@@ -121,7 +121,7 @@ fn a_program_that_ignores_sigterm_is_killed() {
 }
 
 #[test]
-fn cancelling_stops_grandchildren_too() {
+fn cancel_terminates_grandchildren() {
     let cancel = CancellationToken::new();
     let seen = Arc::new(Mutex::new(String::new()));
     let stop = cancel.clone();
@@ -137,7 +137,7 @@ fn cancelling_stops_grandchildren_too() {
 }
 
 #[tokio::test]
-async fn a_program_ends_when_nobody_waits_for_it_any_more() {
+async fn dropping_future_terminates_process() {
     let (send, pid) = std::sync::mpsc::channel();
     let command =
         sh("echo $$; exec sleep 1000").on_line(move |line| send.send(line.to_owned()).unwrap());
@@ -151,7 +151,7 @@ async fn a_program_ends_when_nobody_waits_for_it_any_more() {
     assert!(ends(&pid.recv().unwrap()));
 }
 
-/// Starts a script, and drops its future once it has printed a line. Returns that line.
+/// Starts a script, drops its future after the first line of output, and returns that line.
 async fn abandon(script: &str) -> String {
     let (send, mut lines) = tokio::sync::mpsc::unbounded_channel();
     let command = sh(script).on_line(move |line| drop(send.send(line.to_owned())));
@@ -169,7 +169,7 @@ fn runtime() -> tokio::runtime::Runtime {
 }
 
 #[tokio::test]
-async fn an_abandoned_program_that_ignores_sigterm_is_killed_and_reaped() {
+async fn abandoned_process_ignoring_sigterm_is_killed_and_reaped() {
     let pid = abandon("trap '' TERM; echo $$; exec sleep 1000").await;
     let abandoned = Instant::now();
     while Path::new("/proc").join(&pid).exists() {
@@ -180,7 +180,7 @@ async fn an_abandoned_program_that_ignores_sigterm_is_killed_and_reaped() {
 }
 
 #[test]
-fn a_program_may_clean_up_when_its_runtime_ends() {
+fn runtime_shutdown_lets_process_clean_up() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("cleaned");
     let script = format!(
@@ -192,14 +192,14 @@ fn a_program_may_clean_up_when_its_runtime_ends() {
 }
 
 #[test]
-fn grandchildren_that_ignore_sigterm_do_not_outlive_the_runtime() {
+fn runtime_shutdown_kills_grandchildren_that_ignore_sigterm() {
     let script = r#"sh -c 'trap "" TERM; echo $$; exec sleep 1000' & wait"#;
     let pid = runtime().block_on(abandon(script));
     assert!(ends(&pid), "the grandchild {pid} is still running");
 }
 
 #[test]
-fn several_runtimes_run_programs_at_once_and_in_turn() {
+fn commands_run_in_concurrent_and_successive_runtimes() {
     let run_many = || {
         for number in 0..20 {
             let output = runtime().block_on(sh(&format!("echo {number}")).output());
@@ -214,7 +214,7 @@ fn several_runtimes_run_programs_at_once_and_in_turn() {
 }
 
 #[tokio::test]
-async fn a_program_goes_on_while_its_future_is_not_polled() {
+async fn process_continues_while_future_is_not_polled() {
     let (send, mut lines) = tokio::sync::mpsc::unbounded_channel();
     let command = sh("seq 100000").on_line(move |line| send.send(line.to_owned()).unwrap());
     let mut run = pin!(command.deadline(Duration::MAX).output());
@@ -224,13 +224,13 @@ async fn a_program_goes_on_while_its_future_is_not_polled() {
 }
 
 #[test]
-fn a_deadline_stops_a_program_that_never_stops_printing() {
+fn deadline_terminates_process_with_endless_output() {
     let error = run(&sh("exec yes").deadline(Duration::from_millis(200))).unwrap_err();
     assert!(matches!(error, ProcessError::Deadline { .. }), "{error:?}");
 }
 
 #[test]
-fn a_deadline_stops_a_program_that_has_closed_its_output() {
+fn deadline_terminates_process_with_closed_output() {
     let command = sh("printf begun; exec sleep 1000 >&- 2>&-").deadline(Duration::from_secs(1));
     let error = run(&command).unwrap_err();
     assert!(matches!(error, ProcessError::Deadline { .. }), "{error:?}");
@@ -238,7 +238,7 @@ fn a_deadline_stops_a_program_that_has_closed_its_output() {
 }
 
 #[test]
-fn an_incomplete_last_line_is_passed_on() {
+fn on_line_receives_unterminated_last_line() {
     let (send, lines) = std::sync::mpsc::channel();
     let command = sh("printf 'one\\ntwo'; setsid sleep 20 &").kill_leftovers();
     run(&command.on_line(move |line| send.send(line.to_owned()).unwrap())).unwrap();
@@ -246,7 +246,7 @@ fn an_incomplete_last_line_is_passed_on() {
 }
 
 #[test]
-fn a_program_that_starts_after_cancellation_is_stopped_at_once() {
+fn run_stops_immediately_if_already_canceled() {
     let cancel = CancellationToken::new();
     cancel.cancel();
     let started = Instant::now();
@@ -260,7 +260,7 @@ fn a_program_that_starts_after_cancellation_is_stopped_at_once() {
 }
 
 #[test]
-fn a_deadline_stops_background_processes_that_hold_the_output_open() {
+fn deadline_terminates_background_processes_holding_output() {
     for streamed in [true, false] {
         let command = sh("sleep 1000 & echo $!").deadline(Duration::from_secs(5));
         let command = if streamed {
@@ -275,7 +275,7 @@ fn a_deadline_stops_background_processes_that_hold_the_output_open() {
 }
 
 #[test]
-fn a_deadline_does_not_wait_for_a_daemon_that_holds_the_output_open() {
+fn deadline_does_not_wait_for_daemon_holding_output() {
     for streamed in [true, false] {
         let command = sh("setsid sleep 20 & echo begun").deadline(Duration::from_secs(1));
         let command = if streamed {
@@ -296,7 +296,7 @@ fn a_deadline_does_not_wait_for_a_daemon_that_holds_the_output_open() {
 }
 
 #[test]
-fn a_process_id_is_not_reused_while_signals_may_be_sent_to_it() {
+fn leader_is_not_reaped_while_group_may_be_signaled() {
     let (send, pid) = std::sync::mpsc::channel();
     let command = sh("echo $$; setsid sleep 20 &").deadline(Duration::from_secs(3));
     let command = command.on_line(move |line| send.send(line.to_owned()).unwrap());
@@ -318,7 +318,7 @@ fn a_process_id_is_not_reused_while_signals_may_be_sent_to_it() {
 }
 
 #[test]
-fn leftovers_are_killed() {
+fn kill_leftovers_kills_background_processes() {
     let left = Arc::new(Mutex::new(String::new()));
     let pid = Arc::clone(&left);
     let command = sh("sleep 1000 & echo $!")
@@ -329,7 +329,7 @@ fn leftovers_are_killed() {
 }
 
 #[test]
-fn a_program_does_not_wait_for_a_daemon_that_it_leaves_behind() {
+fn kill_leftovers_does_not_wait_for_daemons() {
     let started = Instant::now();
     let output = run(&sh("setsid sleep 20 & echo done").kill_leftovers()).unwrap();
     assert_eq!(output.stdout, "done\n");
@@ -341,7 +341,7 @@ fn a_program_does_not_wait_for_a_daemon_that_it_leaves_behind() {
 }
 
 #[test]
-fn standard_output_is_written_to_a_file_byte_for_byte() {
+fn stdout_to_preserves_binary_output() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("bytes");
     run(&sh(r"printf '\000\377\n'; echo noise >&2").stdout_to(&file)).unwrap();
@@ -349,7 +349,7 @@ fn standard_output_is_written_to_a_file_byte_for_byte() {
 }
 
 #[test]
-fn errors_of_vagrant_leave_out_the_standard_output_of_the_failed_tool() {
+fn tail_omits_stdout_of_tool_that_failed_under_vagrant() {
     let script = "echo; echo 'Command: [\"docker\"]'; echo 'Stderr: no such network'; echo 'see the log'; \
                   echo 'Stdout: ['; for line in $(seq 40); do echo \"$line\"; done; exit 1";
     let error = run(&sh(script)).unwrap_err();

@@ -4,26 +4,26 @@ use tempfile::TempDir;
 
 use super::*;
 
-/// The ids that kubelet gives to static pods, and one that the API server gives.
+/// Two UIDs in the format that the kubelet gives static pods, and one from the API server.
 const STATIC: &str = "0123456789abcdef0123456789abcdef";
 const OTHER_STATIC: &str = "fedcba9876543210fedcba9876543210";
 const TENANT: &str = "01234567-89ab-cdef-0123-456789abcdef";
 
-/// The lines of /proc/PID/cgroup for both drivers and versions.
+/// The contents of `/proc/PID/cgroup` for different cgroup drivers and versions.
 const GROUPS: [&str; 3] = [
     "4:memory:/kubepods/burstable/podUID/c0ffee\n0::/\n",
     "0::/kubepods/burstable/podUID/c0ffee\n",
     "0::/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-podUID.slice/cri-containerd-c0ffee.scope\n",
 ];
 
-/// The files of a machine called master1. All its processes are called etcd.
+/// A fake `/proc` and `/var/log` for a machine called master1. Every process is named etcd.
 struct FakeMachine {
     root: TempDir,
     group: &'static str,
 }
 
 impl FakeMachine {
-    fn with_strangers(group: &'static str) -> Self {
+    fn with_decoys(group: &'static str) -> Self {
         let machine = Self {
             root: tempfile::tempdir().unwrap(),
             group,
@@ -39,7 +39,7 @@ impl FakeMachine {
             "etcd",
         );
         machine.container(14, 14, "kube-system_etcd-master1", STATIC, "sidecar");
-        // A pod can choose the directories that it mounts, but not its control group.
+        // A pod can spoof its mounts, but not its cgroup.
         machine.process(
             15,
             15,
@@ -84,12 +84,12 @@ impl FakeMachine {
 }
 
 #[test]
-fn a_static_pod_is_found_by_its_container_and_not_by_its_name() {
+fn static_pod_pid_matches_container_not_process_name() {
     for group in GROUPS {
-        let machine = FakeMachine::with_strangers(group);
+        let machine = FakeMachine::with_decoys(group);
         assert_eq!(machine.run("static_pod_pid etcd"), "", "{group}");
         machine.container(900, 50, "kube-system_etcd-master1", STATIC, "etcd");
-        // A probe, after the process ids have wrapped around.
+        // A probe process, started after PIDs wrapped around.
         machine.container(20, 100, "kube-system_etcd-master1", STATIC, "etcd");
         assert_eq!(machine.run("static_pod_pid etcd"), "900\n", "{group}");
         assert_eq!(machine.run("static_pod_pid kube-apiserver"), "", "{group}");
@@ -97,13 +97,13 @@ fn a_static_pod_is_found_by_its_container_and_not_by_its_name() {
 }
 
 #[test]
-fn any_pod_is_found_by_its_namespace_and_the_start_of_its_name() {
+fn pod_pid_matches_namespace_and_name_prefix() {
     for group in GROUPS {
-        let machine = FakeMachine::with_strangers(group);
+        let machine = FakeMachine::with_decoys(group);
         assert_eq!(machine.run("pod_pid db || echo none"), "none\n");
         let uid = "11111111-89ab-cdef-0123-456789abcdef";
         machine.container(900, 50, "default_db-0", uid, "postgres");
-        // The sandbox is older, but it is no container of the pod.
+        // The sandbox is older, but is not one of the pod's containers.
         machine.process(800, 40, &group.replace("UID", uid), "");
         assert_eq!(machine.run("pod_pid db"), "900\n", "{group}");
         assert_eq!(machine.run("pod_pid default/db-0"), "900\n", "{group}");
@@ -115,9 +115,9 @@ fn any_pod_is_found_by_its_namespace_and_the_start_of_its_name() {
 }
 
 #[test]
-fn all_processes_of_a_pod_include_one_in_a_chroot_but_not_the_monitor_of_crio() {
+fn quorate_processes_includes_chroots_and_excludes_conmon() {
     for group in GROUPS {
-        let machine = FakeMachine::with_strangers(group);
+        let machine = FakeMachine::with_decoys(group);
         let uid = "11111111-89ab-cdef-0123-456789abcdef";
         let group = group.replace("UID", uid);
         machine.container(900, 50, "default_proxy", uid, "haproxy");
@@ -128,10 +128,10 @@ fn all_processes_of_a_pod_include_one_in_a_chroot_but_not_the_monitor_of_crio() 
     }
 }
 
-/// The lease of a fault saves the function like this.
+/// Self-reverting faults save the functions with `declare -f`, as this test does.
 #[test]
-fn the_function_works_in_another_shell_and_for_a_node_with_another_name() {
-    let machine = FakeMachine::with_strangers(GROUPS[0]);
+fn static_pod_pid_works_in_subshell_with_different_node_name() {
+    let machine = FakeMachine::with_decoys(GROUPS[0]);
     machine.container(
         900,
         50,
@@ -146,7 +146,7 @@ fn the_function_works_in_another_shell_and_for_a_node_with_another_name() {
 }
 
 #[test]
-fn the_lines_of_a_script_keep_their_numbers() {
+fn with_functions_preserves_line_numbers() {
     assert_eq!(
         FakeMachine::with_strangers(GROUPS[0]).run("echo $LINENO"),
         "2\n"

@@ -2,7 +2,7 @@
 
 use crate::process::{Command, ProcessError};
 
-/// The options of the user's that say where to connect, and as whom.
+/// The options that determine where to connect and how to authenticate.
 const LOGIN: [&str; 7] = [
     "hostname",
     "user",
@@ -12,7 +12,7 @@ const LOGIN: [&str; 7] = [
     "identityagent",
     "proxycommand",
 ];
-/// The options of the user's that say which host keys to accept.
+/// The options that determine which host keys to accept.
 const HOST_KEYS: [&str; 13] = [
     "casignaturealgorithms",
     "checkhostip",
@@ -29,7 +29,7 @@ const HOST_KEYS: [&str; 13] = [
     "verifyhostkeydns",
 ];
 
-/// Returns the options, one per line, with which the user's own `ssh` connects to `destination`.
+/// Returns the options, one per line, that the user's `ssh` would use to connect to `destination`.
 pub async fn user_options(destination: &str) -> Result<String, ProcessError> {
     resolve(Command::new("ssh"), destination).await
 }
@@ -46,8 +46,8 @@ async fn resolve(ssh: Command, destination: &str) -> Result<String, ProcessError
         .filter_map(|line| match line.split_once(' ')? {
             ("proxyjump", hosts) => Some(jump(hosts)),
             (option, _) if LOGIN.contains(&option) => Some(line.to_owned()),
-            // A default that is written down can act differently: ssh then no longer prefers the
-            // type of the key that it knows.
+            // Omit defaults, because stating one explicitly can change behavior: `ssh` would stop
+            // preferring the type of the host key that it already knows.
             (option, _)
                 if HOST_KEYS.contains(&option)
                     && !defaults.lines().any(|default| default == line) =>
@@ -59,8 +59,8 @@ async fn resolve(ssh: Command, destination: &str) -> Result<String, ProcessError
     Ok(kept.map(|line| format!("  {line}\n")).collect())
 }
 
-/// Replaces `ProxyJump`, which would log in to the jump hosts with Quorate's configuration instead
-/// of the user's.
+/// Converts `ProxyJump` to a `ProxyCommand`. Otherwise, the jump hosts would be reached with
+/// Quorate's configuration instead of the user's.
 fn jump(hosts: &str) -> String {
     let (before, last) = match hosts.rsplit_once(',') {
         Some((before, last)) => (format!("-J '{before}' "), last),
@@ -77,8 +77,7 @@ mod tests {
     use super::*;
     use crate::ssh::{HostKeys, Ssh};
 
-    /// The options with which a `run` step logs in to `m1`, if the user has this configuration for
-    /// it.
+    /// Returns the options that a `run` step uses for `m1`, given the user's configuration.
     async fn effective(config: &str) -> String {
         let temp = tempfile::tempdir().unwrap();
         let directory = temp.path();
@@ -115,7 +114,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_login_of_the_user_keeps_the_host_keys_and_the_policy_of_the_user() {
+    async fn user_options_keep_host_key_settings() {
         let options = [
             "stricthostkeychecking true",
             "userknownhostsfile /keys/one /keys/two",
@@ -134,7 +133,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn by_default_a_machine_must_be_in_the_known_hosts_of_the_user() {
+    async fn user_options_default_to_known_hosts_without_agent_forwarding() {
         let effective = effective("ForwardAgent yes").await;
         for option in [
             "stricthostkeychecking ask\n",
@@ -149,7 +148,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn jump_hosts_are_reached_with_the_configuration_of_the_user() {
+    async fn user_options_reach_jump_hosts_with_user_config() {
         let effective = effective("ProxyJump outer,me@inner:2222").await;
         let command =
             "proxycommand ssh -o BatchMode=yes -J 'outer' -W '[%h]:%p' 'ssh://me@inner:2222'\n";
