@@ -1,4 +1,4 @@
-//! Finds topologies and workloads by name or path.
+//! Resolves references to topologies and workloads, given either a name or a path.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,24 +9,25 @@ use quorate_model::text::quoted;
 
 use crate::{Problems, did_you_mean, file, listed};
 
-/// A kind of file that others refer to by name or path.
+/// A kind of file that other files can refer to by name or path.
 #[derive(Debug)]
 pub struct Catalog {
-    /// What it is called in messages.
+    /// The name of this kind in messages, such as `manifest`.
     pub what: &'static str,
-    /// The directory with these files, next to the file that refers to them.
+    /// The directory that holds the user's files of this kind, next to the referring file.
     pub directory: &'static str,
-    /// The size of the largest one that is read, in bytes.
+    /// The file size limit, in bytes.
     pub max_bytes: u64,
-    /// The names and texts of those that ship with Quorate.
+    /// The built-in files, as (name, contents).
     pub shipped: &'static [(&'static str, &'static str)],
 }
 
 impl Catalog {
-    /// Reads the file with this name or path, which `by` refers to.
+    /// Loads the file that the reference at `by` names. User files take precedence over built-in
+    /// ones.
     pub fn find(&self, name: &str, by: &Place, problems: &mut Problems) -> Option<Arc<Source>> {
         let directory = by.source.directory();
-        let own = self.own(directory);
+        let user_files = self.user_files(directory);
         let is_path = name.contains('/')
             || [".yaml", ".yml", ".json"]
                 .iter()
@@ -34,7 +35,7 @@ impl Catalog {
         let path = if is_path {
             Some(directory.join(name))
         } else {
-            own.get(name).cloned()
+            user_files.get(name).cloned()
         };
         if let Some(path) = path {
             return file::read_up_to(&path, by, self.what, self.max_bytes, problems);
@@ -45,10 +46,10 @@ impl Catalog {
                 .shipped
                 .iter()
                 .map(|(name, _)| *name)
-                .chain(own.keys().map(String::as_str));
+                .chain(user_files.keys().map(String::as_str));
             let fix = did_you_mean(name, known.clone()).unwrap_or_else(|| {
                 format!(
-                    "write its path, such as `./{}.yaml`, or one of these names: {}",
+                    "use a path such as `./{}.yaml`, or one of these names: {}",
                     self.what,
                     listed(known)
                 )
@@ -60,15 +61,15 @@ impl Catalog {
         found
     }
 
-    /// The shipped file with this name, if there is one.
+    /// Returns the built-in file called `name`, if there is one.
     pub fn shipped(&self, name: &str) -> Option<Arc<Source>> {
         let (name, text) = self.shipped.iter().find(|(known, _)| *known == name)?;
         Some(Source::new(&shipped_path(self.directory, name), text))
     }
 
-    /// The user's own files by name: those in the directory of this kind below `directory`, or in
-    /// `directory` itself if that is its name.
-    fn own(&self, directory: &Path) -> BTreeMap<String, PathBuf> {
+    /// Lists the user's files by name. Searches the catalog's subdirectory of `directory`, and also
+    /// `directory` itself if it has the catalog's name.
+    fn user_files(&self, directory: &Path) -> BTreeMap<String, PathBuf> {
         let itself = directory
             .file_name()
             .is_some_and(|name| name == self.directory)
@@ -92,7 +93,7 @@ impl Catalog {
     }
 }
 
-/// The path of a file that ships with Quorate and exists only in the command.
+/// Returns the placeholder path of a built-in file, which exists only inside the binary.
 pub fn shipped_path(directory: &str, name: &str) -> PathBuf {
     Path::new("<shipped>")
         .join(directory)

@@ -1,4 +1,4 @@
-//! Cluster files, which describe clusters that somebody else built. `quorate attach` writes them.
+//! Parses cluster files, which describe existing clusters. `quorate attach` generates them.
 
 use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::path::Path;
@@ -16,7 +16,7 @@ use crate::{
     machine, name, network, number, number_schema, text, text_schema, yaml,
 };
 
-/// The value of `api` for clusters without a balancer.
+/// The value of `api` for clusters without a load balancer.
 pub const MASTERS: &str = "masters";
 
 /// The keys of a cluster file.
@@ -30,18 +30,18 @@ pub static CLUSTER: Table = Table {
         ),
         Field::required(
             "allow-disruption: false",
-            "`true` allows Quorate to inject faults. Set it only for a cluster that you can afford to lose",
+            "Whether Quorate may inject faults. Set this to `true` only for a cluster that you can afford to lose",
             boolean_schema,
         ),
         Field::required(
             "distribution: kubeadm",
-            "What installed Kubernetes",
+            "Kubernetes distribution or installer that the cluster uses",
             || json!({ "enum": Layout::ALL.map(|layout| layout.name) }),
         ),
         Field::required(
             "api: https://10.0.0.10:6443",
-            "Address that clients use for the API: a balancer, a virtual address, or a master. `masters` if clients use any master \
-             that answers, as the agents of k3s and RKE2 do",
+            "URL that clients use to reach the API: a load balancer, a virtual IP or a single master. Use `masters` if clients \
+             connect to any available master, as k3s and RKE2 agents do",
             text_schema,
         ),
         Field::optional(
@@ -51,31 +51,31 @@ pub static CLUSTER: Table = Table {
         ),
         Field::optional(
             "kubeconfig: admin.conf",
-            "Kubeconfig of an administrator, relative to this file. Default: the one on the first master",
+            "Path to an admin kubeconfig, relative to this file. Default: the kubeconfig on the first master",
             text_schema,
         ),
         Field::required(
             "network: 10.0.0.0/24",
-            "Network that connects the machines",
+            "Network that connects the machines, in CIDR notation",
             network::schema,
         ),
         Field::optional(
             "vagrant: .",
-            "Directory with the Vagrantfile, relative to this file. Default: the directory of this file",
+            "Directory that contains the Vagrantfile, relative to this file. Default: the directory of this file",
             text_schema,
         ),
         Field::required(
             "machines: { master1: { role: master, ip: 10.0.0.11, ssh: root@10.0.0.11 } }",
-            "Machines that Quorate may break, by the names of their nodes",
+            "Machines that Quorate may disrupt, keyed by node name",
             || json!({ "type": "object", "additionalProperties": machine::EXISTING_MACHINE.schema(), "minProperties": 1 }),
         ),
     ],
 };
 
-/// Reads the text that a cluster file once had.
+/// Parses a saved copy of the cluster file at `path`, without reading the file or querying DNS.
 ///
 /// # Errors
-/// All errors and warnings about the file.
+/// Returns all errors and warnings if the text is invalid.
 pub fn load(path: &Path, text: &str) -> Result<Cluster, Problems> {
     finish(|problems| {
         let node = yaml::parse(&Source::new(path, text), problems)?;
@@ -84,18 +84,18 @@ pub fn load(path: &Path, text: &str) -> Result<Cluster, Problems> {
     .map(|(cluster, _)| cluster)
 }
 
-/// Reads a cluster file, and looks up the host name of its API. Adds what scenarios can refer to.
+/// Reads a cluster file, resolves the API's host name, and adds the machines to `scope`.
 pub fn decode_file(path: &Path, scope: &mut Scope, problems: &mut Problems) -> Option<Cluster> {
     if !path.exists() {
         problems
-            .file_error(path, "there is no such cluster file")
+            .file_error(path, "cluster file not found")
             .fix("check the path, or create the file with `quorate attach`");
         return None;
     }
     let node = yaml::parse(&crate::file::read(path, problems)?, problems)?;
     if !is_cluster(&node) {
         problems
-            .file_error(path, "this is not a cluster file")
+            .file_error(path, "not a cluster file")
             .fix("create one with `quorate attach`");
         return None;
     }
@@ -104,7 +104,7 @@ pub fn decode_file(path: &Path, scope: &mut Scope, problems: &mut Problems) -> O
     Some(cluster)
 }
 
-/// The address of the API, unless a machine has it. `address_of` finds the address in a URL.
+/// Returns the API's address if no machine owns it. `address_of` resolves a URL to an address.
 fn virtual_ip(cluster: &Cluster, address_of: fn(&str) -> Option<Ipv4Addr>) -> Option<Ipv4Addr> {
     let address = address_of(cluster.attachment()?.api.as_ref()?)?;
     let mut machines = cluster.machines.values();
@@ -117,27 +117,28 @@ fn host_of(url: &str) -> Option<&str> {
     url.strip_prefix("https://")?.split([':', '/']).next()
 }
 
-/// The IPv4 address of the host in a URL, if it has exactly one. This may ask the DNS.
+/// Resolves the host in `url`, possibly through DNS. Returns `None` unless it has exactly one IPv4
+/// address.
 fn only_address(url: &str) -> Option<Ipv4Addr> {
     let mut addresses = (host_of(url)?, 0)
         .to_socket_addrs()
         .ok()?
-        .filter_map(|it| match it {
-            SocketAddr::V4(it) => Some(*it.ip()),
+        .filter_map(|address| match address {
+            SocketAddr::V4(v4) => Some(*v4.ip()),
             SocketAddr::V6(_) => None,
         });
     let first = addresses.next()?;
-    addresses.all(|it| it == first).then_some(first)
+    addresses.all(|address| address == first).then_some(first)
 }
 
-/// Whether a file is a cluster file.
+/// Returns true if the document has a key that only cluster files use.
 pub fn is_cluster(node: &Node) -> bool {
     ["allow-disruption", "distribution"]
         .iter()
         .any(|key| node.get(key).is_some())
 }
 
-/// Reads the content of a cluster file.
+/// Decodes a parsed cluster file.
 pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option<Cluster> {
     scope.is_existing_cluster = true;
     let fields = CLUSTER.open(node, problems)?;
@@ -148,8 +149,8 @@ pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option
     let layout = fields.read("distribution", problems, decode_layout);
     let api = fields.read("api", problems, |node, problems| {
         let is_api = |text: &&str| *text == MASTERS || text.starts_with("https://");
-        let fix = "write it as in a kubeconfig, for example `api: https://10.0.0.10:6443`";
-        node.parse("the address of an API", fix, problems, |text| {
+        let fix = "use the server URL from your kubeconfig, such as `api: https://10.0.0.10:6443`";
+        node.parse("an API server URL", fix, problems, |text| {
             Some(text).filter(is_api).map(str::to_owned)
         })
     });
@@ -171,7 +172,7 @@ pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option
     if scope.knows_roles() && scope.of(&[Role::Master]).is_empty() {
         problems
             .error(&node.place, "the cluster has no master")
-            .fix("write `role: master` for at least one machine");
+            .fix("set `role: master` on at least one machine");
     }
     let attachment = Attachment {
         file,
@@ -191,15 +192,15 @@ pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option
     cluster.virtual_ip = virtual_ip(&cluster, |url| host_of(url)?.parse().ok());
     if let (Some(master), Some(api)) = (cluster.sole_api(), fields.get("api")) {
         problems
-            .warning(&api.place, format!("all requests go to {}: if it dies, the API is down", master.name))
-            .fix("write the address of your load balancer or, if your clients know all masters, `api: masters`");
+            .warning(&api.place, format!("all API requests go to {}, which is a single point of failure", master.name))
+            .fix("set `api` to the URL of your load balancer, or to `masters` if your clients can use any master");
     }
     Some(cluster)
 }
 
 fn decode_layout(node: &Node, problems: &mut Problems) -> Option<&'static Layout> {
     let fix = format!(
-        "write one of {}",
+        "use one of {}",
         listed(Layout::ALL.map(|layout| layout.name))
     );
     node.parse("a distribution", &fix, problems, |name| {
@@ -224,7 +225,7 @@ fn decode_handles(
     )
 }
 
-/// Reads how to reach a machine. Errors in its other keys were reported already.
+/// Decodes a machine's login and power commands. `machine::decode` validates the other keys.
 fn decode_handle(
     MapEntry {
         key, value: node, ..
@@ -237,8 +238,13 @@ fn decode_handle(
         _ => {
             let address = node.get("ip").and_then(Node::scalar).unwrap_or(key);
             problems
-                .error(&node.place, format!("Quorate needs exactly one way to log in to {key}"))
-                .fix(format!("write `ssh: root@{address}`, or `vagrant: {key}` if Vagrant created the machine"));
+                .error(
+                    &node.place,
+                    format!("machine {key} must have exactly one of `ssh` and `vagrant`"),
+                )
+                .fix(format!(
+                    "use `ssh: root@{address}`, or `vagrant: {key}` if Vagrant created the machine"
+                ));
             return None;
         }
     };
@@ -269,7 +275,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_host_name_of_the_api_is_looked_up() {
+    fn only_address_resolves_host_names() {
         assert_eq!(
             only_address("https://localhost:6443"),
             Some(Ipv4Addr::LOCALHOST)

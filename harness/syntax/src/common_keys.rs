@@ -1,13 +1,13 @@
-//! Keys that can stand beside any step or invariant, such as `known-failure`.
+//! Helpers for keys that any step or invariant can have, such as `known-failure`.
 
 use serde_json::Value as Json;
 
 use crate::{Node, Value};
 
-/// A step or an invariant without such a key.
+/// Returns a copy of a step or invariant with `key` removed.
 pub fn without(node: &Node, key: &str) -> Node {
     let mut rest = node.clone();
-    // The key alone stays, so that it is reported as misplaced.
+    // Keep the key if it is the only one, so that it is reported as misplaced.
     if let Value::Map(entries) = &mut rest.value
         && entries.len() > 1
     {
@@ -16,7 +16,7 @@ pub fn without(node: &Node, key: &str) -> Node {
     rest
 }
 
-/// Adds a key with the schema of its value to each mapping that a schema allows.
+/// Adds `key`, whose value has the schema `value`, to every mapping that `schema` allows.
 pub fn allowed_in(mut schema: Json, key: &str, value: &Json) -> Json {
     for list in ["oneOf", "anyOf"] {
         let alternatives = schema.get_mut(list).and_then(Json::as_array_mut);

@@ -1,4 +1,4 @@
-//! Errors and warnings about files, collected so that users see all of them at once.
+//! Errors and warnings about input files. They are collected so that users see all of them at once.
 
 use std::fmt;
 use std::path::Path;
@@ -12,13 +12,13 @@ use quorate_model::output;
 use quorate_model::problem::Problem;
 use quorate_model::source::Place;
 
-/// Longer lines are not shown.
+/// Source lines longer than this are not quoted.
 const MAX_LINE_LENGTH: usize = 400;
-/// Longer excerpts, with the lines around them, are not shown.
+/// Excerpts longer than this, including context lines, are not quoted.
 const MAX_EXCERPT_LENGTH: usize = 4000;
-/// Longer messages and fixes are cut off.
+/// Messages and fixes are truncated to this many characters.
 const MAX_MESSAGE_LENGTH: usize = 2000;
-/// The most errors about one file that are kept. The same goes for warnings.
+/// The maximum number of errors to keep per file. Warnings have a separate limit of the same size.
 const MAX_PROBLEMS: usize = 100;
 
 /// An error or a warning.
@@ -27,35 +27,35 @@ pub struct Diagnostic {
     is_error: bool,
     message: String,
     help: Option<String>,
-    /// What it is about, unless it is an option of the command line or a whole file.
+    /// The position, or `None` if the diagnostic concerns a command-line option or a whole file.
     place: Option<Place>,
 }
 
 impl Diagnostic {
-    /// What is wrong.
+    /// Returns the description of the problem.
     pub fn message(&self) -> &str {
         &self.message
     }
 
-    /// How to fix it.
+    /// Returns the suggested fix.
     pub fn help(&self) -> Option<&str> {
         self.help.as_deref()
     }
 
-    /// Line and column, both from 1. Columns are counted in characters.
+    /// Returns the one-based line and column. Columns are counted in characters.
     pub fn position(&self) -> Option<(usize, usize)> {
         self.place
             .as_ref()
             .map(|place| (place.line(), place.column()))
     }
 
-    /// Says how to fix it.
+    /// Sets the suggested fix.
     pub fn fix(&mut self, help: impl Into<String>) -> &mut Self {
         self.help = Some(shortened(help.into()));
         self
     }
 
-    /// The message with the place in front.
+    /// Returns the message, prefixed with its position.
     fn with_place(&self) -> String {
         self.place
             .iter()
@@ -64,7 +64,7 @@ impl Diagnostic {
             .collect()
     }
 
-    /// The same for a terminal, with the lines that it is about.
+    /// Builds a miette report that quotes the source, unless the excerpt is too long or is secret.
     fn report(&self) -> Report {
         let is_short = |place: &&Place| {
             place.line_len() <= MAX_LINE_LENGTH && place.excerpt_len() <= MAX_EXCERPT_LENGTH
@@ -92,7 +92,7 @@ impl Diagnostic {
         }
     }
 
-    /// Errors come first, then problems are sorted by file and position.
+    /// Returns the sort key: errors first, then by file and position.
     fn order(&self) -> (bool, Option<(&Path, usize)>) {
         (
             !self.is_error,
@@ -103,7 +103,7 @@ impl Diagnostic {
     }
 }
 
-/// How problems are shown.
+/// The output style for diagnostics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rendering {
     /// With colors and box-drawing characters, for a terminal.
@@ -113,7 +113,7 @@ pub enum Rendering {
 }
 
 impl Rendering {
-    /// Fancy on a terminal, unless `NO_COLOR` is set or the terminal is dumb.
+    /// Returns `Fancy` for a terminal, unless `NO_COLOR` is set or the terminal is dumb.
     pub fn for_stream(stream: &impl RawStream) -> Self {
         if AutoStream::choice(stream) == ColorChoice::Never {
             Self::Plain
@@ -137,31 +137,31 @@ impl Rendering {
     }
 }
 
-/// The errors and warnings about some files.
+/// A collection of errors and warnings about input files.
 #[derive(Debug, Clone, Default)]
 pub struct Problems {
     kept: Vec<Diagnostic>,
-    /// The latest problem that was not kept, because there were too many.
+    /// The latest diagnostic that was dropped because the limit was reached.
     dropped: Option<Box<Diagnostic>>,
 }
 
 impl Problems {
-    /// Whether there are neither errors nor warnings.
+    /// Returns true if there are no errors or warnings.
     pub fn is_empty(&self) -> bool {
         self.kept.is_empty()
     }
 
-    /// Whether there are errors.
+    /// Returns true if there is at least one error.
     pub fn has_errors(&self) -> bool {
         self.kept.iter().any(|problem| problem.is_error)
     }
 
-    /// Whether there are so many errors that it is no use to look for more.
+    /// Returns true if the error limit has been reached, so decoders should stop early.
     pub fn has_too_many_errors(&self) -> bool {
         self.dropped.is_some() && self.count(true) >= MAX_PROBLEMS
     }
 
-    /// Whether problems were dropped, because there were too many.
+    /// Returns true if any diagnostics were dropped because of the limit.
     pub fn is_incomplete(&self) -> bool {
         self.dropped.is_some()
     }
@@ -173,26 +173,26 @@ impl Problems {
             .count()
     }
 
-    /// All of them, errors first.
+    /// Iterates over the diagnostics. After [`sort`](Self::sort), errors come first.
     pub fn iter(&self) -> impl Iterator<Item = &Diagnostic> {
         self.kept.iter()
     }
 
-    /// The message of the first error.
+    /// Returns the message of the first error.
     pub fn first_error(&self) -> Option<String> {
         self.iter()
-            .find(|it| it.is_error)
-            .map(|it| it.message().to_owned())
+            .find(|problem| problem.is_error)
+            .map(|problem| problem.message().to_owned())
     }
 
-    /// Adds the problems of another file.
+    /// Adds the diagnostics from another file, and sorts the result.
     pub fn extend(&mut self, other: Self) {
         self.kept.extend(other.kept);
         self.dropped = self.dropped.take().or(other.dropped);
         self.sort();
     }
 
-    /// All of them as text, with the lines that they are about and a summary.
+    /// Renders all diagnostics with source excerpts, followed by a summary line.
     pub fn render(&self, rendering: Rendering) -> String {
         let handler = rendering.handler();
         let mut text = String::new();
@@ -206,13 +206,13 @@ impl Problems {
             text.push('\n');
         }
         text.push_str(&self.to_string());
-        // Miette's label. Everywhere else, Quorate says `fix`.
+        // miette labels suggestions `help`, but the rest of Quorate uses `fix`.
         let text = output::safe(&text.replace("  help: ", "   fix: "));
         let lines: Vec<_> = text.lines().map(str::trim_end).collect();
         lines.join("\n") + "\n"
     }
 
-    /// Two lines for each, without the lines that they are about.
+    /// Renders each diagnostic as a message line and a fix line, without source excerpts.
     pub fn brief(&self) -> String {
         let brief = |problem: &Diagnostic| {
             Problem::new(problem.with_place(), problem.help().unwrap_or_default()).to_string()
@@ -220,29 +220,30 @@ impl Problems {
         self.kept.iter().map(brief).collect::<Vec<_>>().join("\n")
     }
 
-    /// Sorts them and removes duplicates: several files may refer to the same bad file.
+    /// Sorts the diagnostics and removes duplicates, which occur when several files refer to one
+    /// bad file.
     pub fn sort(&mut self) {
         self.kept.sort_by(|a, b| a.order().cmp(&b.order()));
         self.kept
             .dedup_by(|a, b| a.order() == b.order() && a.message == b.message);
     }
 
-    /// Adds an error about a place in a file.
+    /// Adds an error at a position in a file.
     pub fn error(&mut self, place: &Place, message: impl Into<String>) -> &mut Diagnostic {
         self.push(true, Some(place), message)
     }
 
-    /// Adds a warning about a place in a file.
+    /// Adds a warning at a position in a file.
     pub fn warning(&mut self, place: &Place, message: impl Into<String>) -> &mut Diagnostic {
         self.push(false, Some(place), message)
     }
 
-    /// An error about a whole file.
+    /// Adds an error about a whole file.
     pub fn file_error(&mut self, path: &Path, message: &str) -> &mut Diagnostic {
         self.option_error(format!("{}: {message}", path.display()))
     }
 
-    /// An error about an option of the command line.
+    /// Adds an error about a command-line option.
     pub fn option_error(&mut self, message: impl Into<String>) -> &mut Diagnostic {
         self.push(true, None, message)
     }
@@ -268,8 +269,10 @@ impl Problems {
     }
 }
 
-/// Runs `decode`. Returns the result and its warnings, or all problems if one of them is an error.
-/// So after an error, it does not matter what a decoder returns.
+/// Runs `decode`, and returns its value with any warnings.
+///
+/// If any error was reported, returns all diagnostics instead and discards the value. A decoder can
+/// therefore continue with a placeholder value after reporting an error.
 pub fn finish<T>(
     decode: impl FnOnce(&mut Problems) -> Option<T>,
 ) -> Result<(T, Problems), Problems> {
@@ -304,43 +307,43 @@ fn shortened(text: String) -> String {
     }
 }
 
-/// The most similar known word, if the difference can be a typo: `unpause` is not `pause`.
+/// Returns the known word closest to `word`, if the difference is small enough to be a typo. For
+/// example, `pauze` matches `pause`, but `unpause` does not.
 pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    // A comparison takes time and memory for each pair of letters, and both words may come from a
-    // file.
+    // Edit distance is quadratic in time and memory, and both words can come from untrusted files.
     const MAX_LENGTH: usize = 100;
     const MAX_COMPARISONS: usize = 100;
     if word.len() > MAX_LENGTH {
         return None;
     }
     let word = word.to_lowercase().replace(['_', ' '], "-");
-    let most_typos = |known: &str| (known.len().max(word.len()) / 4).max(1);
+    let max_typos = |known: &str| (known.len().max(word.len()) / 4).max(1);
     let candidates = known
         .into_iter()
-        .filter(|known| known.len().abs_diff(word.len()) <= most_typos(known));
+        .filter(|known| known.len().abs_diff(word.len()) <= max_typos(known));
     let distances = candidates
         .take(MAX_COMPARISONS)
         .map(|known| (strsim::damerau_levenshtein(&word, known), known));
-    let similar = distances.filter(|(distance, known)| *distance <= most_typos(known));
+    let similar = distances.filter(|(distance, known)| *distance <= max_typos(known));
     similar
         .min_by_key(|(distance, _)| *distance)
         .map(|(_, known)| known)
 }
 
-/// Suggests the nearest known word, or else names all of them.
+/// Suggests the closest known word, or lists all known words if none is close.
 pub(crate) fn suggest<'a>(word: &str, known: impl IntoIterator<Item = &'a str> + Clone) -> String {
     did_you_mean(word, known.clone()).unwrap_or_else(|| match known.clone().into_iter().count() {
         1 => format!("only {} is allowed here", listed(known)),
-        _ => format!("write one of {}", listed(known)),
+        _ => format!("use one of {}", listed(known)),
     })
 }
 
-/// Suggests the nearest known word, if there is one.
+/// Suggests the closest known word, if any is close enough.
 pub fn did_you_mean<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
     nearest(word, known).map(|nearest| format!("did you mean `{nearest}`?"))
 }
 
-/// Words in backticks, with commas between them.
+/// Formats words as a comma-separated list, each in backticks.
 pub fn listed<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
     words
         .into_iter()
@@ -354,7 +357,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nearest_word_is_similar() {
+    fn nearest_matches_only_plausible_typos() {
         let known = ["steps", "pause", "reboot", "restore"];
         for (word, expected) in [
             ("step", Some("steps")),

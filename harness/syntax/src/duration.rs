@@ -1,4 +1,4 @@
-//! Durations: `90s`, `250ms`, `1m30s`.
+//! Parses durations such as `90s`, `250ms` and `1m30s`.
 
 use std::time::Duration;
 
@@ -11,17 +11,17 @@ use crate::{Node, Problems};
 const MIN_DURATION: Duration = Duration::from_millis(1);
 const MAX_DURATION: Duration = Duration::from_secs(24 * 3600);
 
-/// Reads a duration.
+/// Decodes a duration from 1 ms to 24 h.
 pub fn decode(node: &Node, problems: &mut Problems) -> Option<Duration> {
-    let fix = "write numbers with the units `h`, `m`, `s` or `ms`, such as `30s` or `1m30s`";
+    let fix = "use the units `h`, `m`, `s` or `ms`, such as `30s` or `1m30s`";
     node.parse("a duration from `1ms` to `24h`", fix, problems, parse)
 }
 
-/// Reads a number of days, for what takes longer than a run.
+/// Decodes a number of days, such as a certificate lifetime of `300d`.
 pub fn decode_days(node: &Node, problems: &mut Problems) -> Option<u32> {
     node.parse(
         "a number of days from `1d` to `36500d`",
-        "write it as in `300d`",
+        "use an integer followed by `d`, such as `300d`",
         problems,
         parse_days,
     )
@@ -34,7 +34,7 @@ fn parse_days(text: &str) -> Option<u32> {
     days.parse().ok().filter(|days| (1..=36_500).contains(days))
 }
 
-/// Reads a duration that may be negative.
+/// Decodes a duration that may be negative.
 pub fn decode_signed(node: &Node, problems: &mut Problems) -> Option<SignedDuration> {
     let negative = node
         .scalar()
@@ -54,12 +54,12 @@ fn parse(text: &str) -> Option<Duration> {
         .then_some(duration)
 }
 
-/// Reads a duration, for options of the command line.
+/// Parses a duration in a command-line option.
 pub fn parse_duration(text: &str) -> Result<Duration, &'static str> {
-    parse(text).ok_or("write a number with a unit, such as `5s`")
+    parse(text).ok_or("expected a duration from `1ms` to `24h`, such as `5s`")
 }
 
-/// The schema of a duration.
+/// Returns the JSON Schema for a duration.
 pub fn schema() -> Json {
     json!({
         "type": "string",
@@ -68,7 +68,7 @@ pub fn schema() -> Json {
     })
 }
 
-/// The schema of a number of days.
+/// Returns the JSON Schema for a number of days.
 pub fn days_schema() -> Json {
     json!({ "type": "string", "pattern": "^[0-9]+d$", "examples": ["300d"] })
 }
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_duration_has_units() {
+    fn parse_requires_units_and_valid_range() {
         for (text, millis) in [
             ("90s", 90_000),
             ("250ms", 250),
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_of_days_has_its_unit() {
+    fn parse_days_requires_unit_and_valid_range() {
         assert_eq!(
             (parse_days("1d"), parse_days("36500d")),
             (Some(1), Some(36_500))
@@ -121,7 +121,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_formatted_duration_parses_to_the_same(millis in 1u64..=86_400_000) {
+        fn format_duration_round_trips(millis in 1u64..=86_400_000) {
             let duration = Duration::from_millis(millis);
             prop_assert_eq!(parse(&format_duration(duration)), Some(duration));
         }

@@ -1,4 +1,4 @@
-//! Reads files, and reports those that cannot be read.
+//! Reads input files, and reports failures as diagnostics.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,10 +8,10 @@ use quorate_model::source::{MAX_BYTES, Place, Source, may_read};
 
 use crate::{Node, Problems, text};
 
-/// Reads a file from the command line.
+/// Reads a file that was named on the command line.
 pub fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Source>> {
     let report = |error: io::Error| {
-        let fix = "use the path of a YAML file in UTF-8, or a name that `quorate scenarios` lists";
+        let fix = "pass the path of a UTF-8 YAML file, or a name listed by `quorate scenarios`";
         problems.file_error(path, &error.to_string()).fix(fix);
     };
     Source::open(path, path.parent().unwrap_or(path))
@@ -19,7 +19,7 @@ pub fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Source>> {
         .ok()
 }
 
-/// Reads a file that another file refers to. `what` says what kind of file it is, for messages.
+/// Reads a file that is referenced at `by`. `what` names the kind of file in error messages.
 pub fn read_named(
     path: &Path,
     by: &Place,
@@ -29,15 +29,15 @@ pub fn read_named(
     read_up_to(path, by, what, MAX_BYTES, problems)
 }
 
-/// The same for a file of at most `most` bytes.
+/// Like [`read_named`], with a size limit of `max_bytes`.
 pub fn read_up_to(
     path: &Path,
     by: &Place,
     what: &str,
-    most: u64,
+    max_bytes: u64,
     problems: &mut Problems,
 ) -> Option<Arc<Source>> {
-    // Without `.` in the middle.
+    // Normalize away interior `.` components.
     let path = &path.components().collect::<PathBuf>();
     let report = |error| {
         let problem = format!("cannot read the {what} {}: {error}", path.display());
@@ -45,25 +45,28 @@ pub fn read_up_to(
             .error(by, problem)
             .fix("check the path, which is relative to this file");
     };
-    Source::open_up_to(path, by.source.directory(), most)
+    Source::open_up_to(path, by.source.directory(), max_bytes)
         .map_err(report)
         .ok()
 }
 
-/// The absolute path of a file or directory that a node names, if it exists and may be read.
+/// Resolves the path in `node` to an absolute path. Reports an error if it is missing or forbidden.
 pub fn existing(node: &Node, problems: &mut Problems) -> Option<PathBuf> {
     let from = node.place.source.directory();
     let path = Path::new(".").join(from).join(text(node, problems)?);
     let Ok(found) = path.canonicalize() else {
         problems
-            .error(&node.place, "there is no file or directory with this path")
+            .error(&node.place, "no such file or directory")
             .fix("check the path, which is relative to this file");
         return None;
     };
     if !may_read(&found, from) {
         problems
-            .error(&node.place, "this is outside the repository or directory")
-            .fix("copy it into the directory of this file");
+            .error(
+                &node.place,
+                "the path is outside the repository or base directory",
+            )
+            .fix("copy the file or directory next to this file");
         return None;
     }
     Some(found)

@@ -1,9 +1,9 @@
-//! Writes a tree as one line of YAML, in the style of our scenarios. serde-saphyr's writer needs
-//! typed values, and would quote each number.
+//! Formats a YAML tree on one line, in the flow style that scenarios use. serde-saphyr's serializer
+//! is unsuitable, because it needs typed values and would quote every number.
 
 use crate::{MapEntry, Node, Value};
 
-/// A value, such as `{ nodes: ready, within: 2m }`.
+/// Formats a value, such as `{ nodes: ready, within: 2m }`.
 pub fn value(node: &Node) -> String {
     match &node.value {
         Value::Null => "null".to_owned(),
@@ -16,7 +16,7 @@ pub fn value(node: &Node) -> String {
     }
 }
 
-/// An item of a list. A mapping with one key needs no braces there.
+/// Formats a list item, omitting the braces around a mapping that has only one key.
 pub fn item(node: &Node) -> String {
     match node.entries() {
         Some([only]) => entry(only),
@@ -24,12 +24,12 @@ pub fn item(node: &Node) -> String {
     }
 }
 
-/// A key with its value.
+/// Formats a `key: value` pair.
 pub fn entry(entry: &MapEntry) -> String {
     format!("{}: {}", scalar(&entry.key), value(&entry.value))
 }
 
-/// A text, in quotes if it needs them.
+/// Formats a string, quoting it if necessary.
 pub fn scalar(text: &str) -> String {
     let is_plain = text.starts_with(|c: char| c.is_ascii_alphanumeric() || "./".contains(c))
         && text
@@ -54,7 +54,7 @@ mod tests {
     use crate::{Problems, yaml};
 
     #[test]
-    fn a_line_is_written_as_it_was_read() {
+    fn item_round_trips_flow_syntax() {
         for line in [
             "kill: node-of app=db as primary",
             "block: { on: [master1, master2], ports: [2380] }",

@@ -1,21 +1,21 @@
-//! `known-failure: LINK`, which stands beside a step or an invariant that fails because of an open
-//! bug. The run records it, and the reports decide what it means for the result.
+//! Parses `known-failure: LINK`, which marks a step or invariant as failing because of an open bug.
+//! The run only records the marker; the reports decide how it affects the result.
 
 use serde_json::{Value as Json, json};
 
 use crate::{Node, Problems, common_keys};
 
-/// The key.
+/// The YAML key.
 pub const KEY: &str = "known-failure";
 
-/// Splits a step or an invariant into the rest of it, and the link of its known failure.
+/// Removes the key from a step or invariant, and returns the remainder with the link, if any.
 pub fn split(node: &Node, problems: &mut Problems) -> (Node, Option<String>) {
     let link = node.get(KEY).and_then(|link| decode(link, problems));
     (common_keys::without(node, KEY), link)
 }
 
 fn decode(node: &Node, problems: &mut Problems) -> Option<String> {
-    let fix = "write the address of the bug report, such as `https://example.com/issues/1`";
+    let fix = "use the URL of the bug report, such as `https://example.com/issues/1`";
     node.parse("a link", fix, problems, |text| {
         let rest = text
             .strip_prefix("https://")
@@ -25,12 +25,12 @@ fn decode(node: &Node, problems: &mut Problems) -> Option<String> {
     })
 }
 
-/// Adds the key to each mapping that the schema of a step or an invariant allows.
+/// Adds the key to every mapping in the schema of a step or invariant.
 pub fn allowed_in(schema: Json) -> Json {
     let link = json!({
         "type": "string",
         "pattern": r"^https?://\S+$",
-        "description": "Link to the open bug that makes this fail",
+        "description": "URL of the open bug that causes this step or invariant to fail",
     });
     common_keys::allowed_in(schema, KEY, &link)
 }

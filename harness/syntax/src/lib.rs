@@ -1,11 +1,13 @@
-//! The tools for reading YAML files, and the syntax that the builder and the tester share: workloads,
+//! YAML parsing for Quorate, and the syntax that the builder and the tester share: workloads,
 //! machines, networks and cluster files.
 //!
-//! Text becomes a tree in which every value has a position ([`yaml`]). Decoders read the tree with
-//! the help of tables ([`table`]), which also produce the JSON Schemas and the reference. Errors
-//! are collected, so that users see all of them at once ([`diagnostic`]).
+//! [`yaml`] parses text into a tree in which every value has a position. Decoders validate the tree
+//! against key tables ([`table`]), which also generate the JSON Schemas and the reference
+//! documentation. A decoder adds errors to [`Problems`] and continues where it can, so that users
+//! see all errors at once.
 //!
-//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
+//! This crate is internal to Quorate and has no stable API. To write tests, use the `quorate`
+//! crate.
 
 #![allow(
     rustdoc::private_intra_doc_links,

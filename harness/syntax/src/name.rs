@@ -1,4 +1,4 @@
-//! Names of machines, scenarios, Kubernetes objects and domains.
+//! Validates the names of machines, scenarios and Kubernetes objects.
 
 use quorate_model::source::Place;
 use quorate_model::text::quoted;
@@ -6,13 +6,14 @@ use serde_json::{Value as Json, json};
 
 use crate::{Node, Problems, text};
 
-/// Reads a name that is a DNS label. `what` says what it names, for messages.
+/// Decodes a name that must be a DNS label. `what` describes the named thing in error messages.
 pub fn decode_label(node: &Node, what: &str, problems: &mut Problems) -> Option<String> {
     let name = text(node, problems)?;
     check_label(name, what, &node.place, problems).then(|| name.to_owned())
 }
 
-/// Reports a name of `what` that is no DNS label. Returns whether it is one.
+/// Returns true if `name` is a DNS label, and reports an error otherwise. A valid name is also
+/// exempted from secret masking.
 pub fn check_label(name: &str, what: &str, place: &Place, problems: &mut Problems) -> bool {
     let valid = is_label(name);
     if valid {
@@ -29,16 +30,16 @@ pub fn check_label(name: &str, what: &str, place: &Place, problems: &mut Problem
     valid
 }
 
-/// Reads the name of a Kubernetes object: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+/// Decodes the name of a Kubernetes object: `NAME`, or `NAMESPACE/NAME` outside `default`.
 pub fn decode_object(node: &Node, kind: &str, problems: &mut Problems) -> Option<String> {
     node.parse(&format!("the name of a {kind}"), OBJECT, problems, object)
 }
 
-/// How to write the name of an object.
+/// The suggested fix for an invalid object name.
 pub(super) const OBJECT: &str =
-    "write `NAME`, or `NAMESPACE/NAME`, with lowercase letters, digits, hyphens and dots";
+    "use `NAME` or `NAMESPACE/NAME`, with only lowercase letters, digits, hyphens and dots";
 
-/// The name of an object without `default/`, if it is valid.
+/// Validates an object name, and strips any `default/` prefix.
 pub(super) fn object(name: &str) -> Option<String> {
     let (namespace, object) = name.split_once('/').unwrap_or(("default", name));
     let valid = is_label(namespace) && is_domain(object);
@@ -49,7 +50,7 @@ fn is_domain(name: &str) -> bool {
     name.len() <= 190 && name.split('.').all(is_label)
 }
 
-/// Whether a name is a DNS label.
+/// Returns true if `name` is a lowercase DNS label.
 pub fn is_label(name: &str) -> bool {
     (1..=63).contains(&name.len())
         && name
@@ -59,12 +60,12 @@ pub fn is_label(name: &str) -> bool {
         && !name.ends_with('-')
 }
 
-/// The schema of a DNS label.
+/// Returns the JSON Schema for a DNS label.
 pub fn label_schema() -> Json {
     json!({ "type": "string", "pattern": "^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$" })
 }
 
-/// The schema of the name of an object, which may begin with its namespace.
+/// Returns the JSON Schema for an object name with an optional namespace.
 pub fn object_schema() -> Json {
     json!({ "type": "string", "pattern": "^([a-z0-9][a-z0-9-]*/)?[a-z0-9]([a-z0-9.-]*[a-z0-9])?$" })
 }
@@ -74,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_a_lowercase_dns_label() {
+    fn is_label_accepts_only_lowercase_dns_labels() {
         for good in ["master1", "a", "1", "a-b", &"x".repeat(63)] {
             assert!(is_label(good), "{good}");
         }

@@ -1,4 +1,4 @@
-//! Networks, and addresses in them.
+//! Parses and validates IPv4 networks and addresses.
 
 use std::net::Ipv4Addr;
 
@@ -8,14 +8,14 @@ use serde_json::{Value as Json, json};
 
 use crate::{Node, Problems};
 
-/// Reads a network with a prefix length from 8 to `longest`.
+/// Decodes a network in CIDR notation, with a prefix length from 8 to `longest`.
 pub fn decode(node: &Node, longest: u8, problems: &mut Problems) -> Option<Ipv4Net> {
-    let fix = "write an address and a prefix length, such as `172.27.11.0/24`";
+    let fix = "use CIDR notation, such as `172.27.11.0/24`";
     let net: Ipv4Net = node.parse("an IPv4 network", fix, problems, |text| text.parse().ok())?;
     let (problem, fix) = if net.trunc() != net {
         (
-            format!("{net} is an address in a network, not a network"),
-            format!("write `{}`", net.trunc()),
+            format!("{net} is not a network address, because it has host bits set"),
+            format!("use `{}`", net.trunc()),
         )
     } else if !(8..=longest).contains(&net.prefix_len()) {
         let size = if net.prefix_len() < 8 {
@@ -34,18 +34,18 @@ pub fn decode(node: &Node, longest: u8, problems: &mut Problems) -> Option<Ipv4N
     None
 }
 
-/// Reads an IPv4 address.
+/// Decodes an IPv4 address.
 pub fn decode_address(node: &Node, problems: &mut Problems) -> Option<Ipv4Addr> {
     node.parse(
         "an IPv4 address",
-        "write an address such as `172.27.11.10`",
+        "use an address such as `172.27.11.10`",
         problems,
         |text| text.parse().ok(),
     )
 }
 
-/// Reports an address that a machine on the network cannot have. `with_host`: this host is on the
-/// network, too.
+/// Reports an error if a machine on `net` cannot use `ip`. If `with_host` is true, the first
+/// address is reserved for the host.
 pub fn check_address(
     ip: Ipv4Addr,
     net: Ipv4Net,
@@ -68,7 +68,7 @@ pub fn check_address(
     ));
 }
 
-/// The address with this number in a network, or the second address if the network is too small.
+/// Returns the one-based `number`th address in `net`, or the second address if `net` is too small.
 pub fn address(net: Ipv4Net, number: usize) -> Ipv4Addr {
     net.hosts()
         .nth(number - 1)
@@ -76,17 +76,17 @@ pub fn address(net: Ipv4Net, number: usize) -> Ipv4Addr {
         .unwrap_or_else(|| net.addr())
 }
 
-/// Whether networks share addresses.
+/// Returns true if two networks have any address in common.
 pub fn overlap(a: Ipv4Net, b: Ipv4Net) -> bool {
     a.contains(&b) || b.contains(&a)
 }
 
-/// The JSON Schema of a network.
+/// Returns the JSON Schema for a network.
 pub fn schema() -> Json {
     json!({ "type": "string", "pattern": "^[0-9]+(\\.[0-9]+){3}/[0-9]+$" })
 }
 
-/// The JSON Schema of an address.
+/// Returns the JSON Schema for an address.
 pub fn address_schema() -> Json {
     json!({ "type": "string", "format": "ipv4" })
 }
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn networks_overlap_when_one_holds_the_other() {
+    fn overlap_detects_containment_in_either_direction() {
         for (a, b, expected) in [
             ("10.244.0.0/16", "10.244.3.0/24", true),
             ("10.244.3.0/24", "10.0.0.0/8", true),

@@ -1,5 +1,5 @@
-//! Values that the command line changes in a topology or a workload, such as
-//! `load-balancer.check=readyz`.
+//! Applies command-line overrides, such as `--set load-balancer.check=readyz`, to a parsed topology
+//! or workload.
 
 use std::fmt;
 use std::path::Path;
@@ -11,10 +11,10 @@ use quorate_model::text::quoted;
 
 use crate::{MapEntry, Node, Problems, Value};
 
-/// A value, and the keys that lead to it.
+/// A `KEY=VALUE` override from the command line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Override {
-    /// The keys, separated by dots. A number is an item of a list, from 0.
+    /// The dot-separated key path. A numeric segment is a zero-based list index.
     pub key: String,
     /// The new value.
     pub value: String,
@@ -31,7 +31,7 @@ impl FromStr for Override {
                     value: value.to_owned(),
                 })
             }
-            _ => Err("write a key and a value, such as `load-balancer.check=readyz`"),
+            _ => Err("expected KEY=VALUE, such as `load-balancer.check=readyz`"),
         }
     }
 }
@@ -42,26 +42,27 @@ impl fmt::Display for Override {
     }
 }
 
-/// The name of the command line in errors.
+/// The pseudo file name that diagnostics show for the command line.
 const COMMAND_LINE: &str = "<command line>";
 
-/// Whether the command line has set this value.
+/// Returns true if the value was set on the command line.
 pub fn is_overridden(node: &Node) -> bool {
     node.place.source.path == Path::new(COMMAND_LINE)
 }
 
-/// A text of the command line as a file, so that errors can point into it.
+/// Wraps command-line text in a [`Source`], so that diagnostics can point into it.
 pub fn command_line(text: &str) -> Arc<Source> {
     Source::new(Path::new(COMMAND_LINE), text)
 }
 
 impl Override {
-    /// Whether it changes a value below `workload`.
+    /// Returns true if the override changes a value under `workload`.
     pub fn is_about_workload(&self) -> bool {
         self.key.split('.').next() == Some("workload")
     }
 
-    /// Changes a file. Its decoder reports unknown keys and wrong values.
+    /// Applies the override to a parsed file. Unknown keys and invalid values are left to the
+    /// decoder.
     pub fn apply(&self, mut node: &mut Node, problems: &mut Problems) -> Option<()> {
         let source = command_line(&self.to_string());
         let mut start = 0;
@@ -70,14 +71,14 @@ impl Override {
             let place = Place::new(&source, start, start + key.len());
             if start == 0 && key == "extends" {
                 problems
-                    .error(&place, "`extends` cannot be changed here")
-                    .fix("name each topology with `--topology`");
+                    .error(&place, "`extends` cannot be overridden on the command line")
+                    .fix("use `--topology` to select a different topology");
                 return None;
             }
             start += key.len() + 1;
             node = child(node, key, &place, problems)?;
             if key == "kubeadm" && !takes_key(node, keys.peek().unwrap_or(&"")) {
-                node = another_document(node, &place)?;
+                node = append_document(node, &place)?;
             }
         }
         *node = Node {
@@ -88,7 +89,7 @@ impl Override {
     }
 }
 
-/// The value of a key, which is added if it is missing, or an item of a list.
+/// Returns the mapping value or list item for `key`. A missing mapping key is inserted.
 fn child<'a>(
     node: &'a mut Node,
     key: &str,
@@ -104,7 +105,7 @@ fn child<'a>(
                 entries.push(MapEntry {
                     key: key.to_owned(),
                     place: place.clone(),
-                    value: nothing(place),
+                    value: null_node(place),
                 });
             }
             let entry = entries.iter_mut().find(|entry| entry.key == key)?;
@@ -116,20 +117,20 @@ fn child<'a>(
             if item.is_none() {
                 problems
                     .error(place, format!("this list has no item {}", quoted(key)))
-                    .fix(format!("write a number from 0 to {last}"));
+                    .fix(format!("use an index from 0 to {last}"));
             }
             item
         }
         Value::Null | Value::Scalar(_) => {
             problems
-                .error(place, "the value before this key is not a mapping")
-                .fix("set that value as a whole, or write it as a mapping in the file");
+                .error(place, "the parent of this key is not a mapping")
+                .fix("override the parent value instead, or change it to a mapping in the file");
             None
         }
     }
 }
 
-/// Whether a configuration of kubeadm is a single document, and the right one for this key.
+/// Returns true if the kubeadm configuration is a single document that `key` can be added to.
 fn takes_key(kubeadm: &Node, key: &str) -> bool {
     match kubeadm.value {
         Value::Null => true,
@@ -137,25 +138,25 @@ fn takes_key(kubeadm: &Node, key: &str) -> bool {
             let kind = kubeadm.get("kind").and_then(Node::scalar);
             let is_about_control_plane =
                 ["apiServer", "controllerManager", "scheduler", "etcd"].contains(&key);
-            !is_about_control_plane || kind.is_none_or(|it| it == "ClusterConfiguration")
+            !is_about_control_plane || kind.is_none_or(|kind| kind == "ClusterConfiguration")
         }
         Value::Scalar(_) | Value::List(_) => false,
     }
 }
 
-/// Adds a document to a configuration of kubeadm. It wins over the others.
-fn another_document<'a>(kubeadm: &'a mut Node, place: &Place) -> Option<&'a mut Node> {
+/// Appends an empty document to the kubeadm configuration. It takes precedence over earlier ones.
+fn append_document<'a>(kubeadm: &'a mut Node, place: &Place) -> Option<&'a mut Node> {
     if kubeadm.items().is_none() {
         kubeadm.value = Value::List(vec![kubeadm.clone()]);
     }
     let Value::List(documents) = &mut kubeadm.value else {
         return None;
     };
-    documents.push(nothing(place));
+    documents.push(null_node(place));
     documents.last_mut()
 }
 
-fn nothing(place: &Place) -> Node {
+fn null_node(place: &Place) -> Node {
     Node {
         place: place.clone(),
         value: Value::Null,

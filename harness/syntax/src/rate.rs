@@ -1,4 +1,4 @@
-//! Bandwidths: `500kbit`, `1mbit`.
+//! Parses bandwidths such as `500kbit` and `1mbit`.
 
 use quorate_model::text::unit;
 use quorate_model::text::unit::Units;
@@ -14,9 +14,9 @@ const UNITS: &Units = &[
 const MIN_RATE: u64 = 8_000;
 const MAX_RATE: u64 = 10_000_000_000;
 
-/// Reads a bandwidth in bits per second.
+/// Decodes a bandwidth into bits per second.
 pub fn decode(node: &Node, problems: &mut Problems) -> Option<u64> {
-    let fix = "write a whole number and a unit, from `8kbit` to `10gbit`, such as `1mbit`";
+    let fix = "use an integer with a unit, such as `1mbit`, between `8kbit` and `10gbit`";
     node.parse("a bandwidth", fix, problems, parse)
 }
 
@@ -24,12 +24,12 @@ fn parse(text: &str) -> Option<u64> {
     unit::parse(text, UNITS).filter(|rate| (MIN_RATE..=MAX_RATE).contains(rate))
 }
 
-/// Writes a bandwidth in the largest unit that divides it.
+/// Formats a bandwidth in the largest unit that divides it evenly.
 pub fn format_rate(bits: u64) -> String {
     unit::format(bits, UNITS)
 }
 
-/// The schema of a bandwidth.
+/// Returns the JSON Schema for a bandwidth.
 pub fn schema() -> Json {
     json!({ "type": "string", "pattern": "^[0-9]+(kbit|mbit|gbit)$", "examples": ["500kbit", "1mbit"] })
 }
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bandwidth_is_a_whole_number_with_a_unit() {
+    fn parse_requires_integer_with_unit() {
         for (text, rate) in [
             ("8kbit", 8_000),
             ("1mbit", 1_000_000),

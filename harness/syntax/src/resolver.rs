@@ -8,16 +8,16 @@ use quorate_model::{Cluster, Requirements};
 use crate::overrides::Override;
 use crate::{Node, Problems, Scope};
 
-/// Turns unparsed topologies into planned clusters. The builder implements it, and holds the
-/// command-line options that change or replace a topology.
+/// Turns undecoded topologies into planned clusters. The builder implements this trait, and holds
+/// the command-line options that modify or replace a topology.
 ///
 /// A method that returns `None` has added the reason to `problems`.
 pub trait Resolver: Debug + Send + Sync {
     /// Plans the cluster of a topology file, or of the default topology.
     fn resolve_topology(&self, file: Option<&Node>, problems: &mut Problems) -> Option<Cluster>;
 
-    /// Plans the cluster of a scenario from its keys `topology` and `images`. Fills `scope` with
-    /// the machines and the workload, even if the topology has errors.
+    /// Plans a scenario's cluster from its `topology` and `images` keys. Fills `scope` with the
+    /// machines and the workload, even if the topology has errors.
     fn resolve_scenario(
         &self,
         scenario: &Node,
@@ -25,17 +25,16 @@ pub trait Resolver: Debug + Send + Sync {
         problems: &mut Problems,
     ) -> Option<Cluster>;
 
-    /// Adapts a planned cluster to the requirements of its scenario, and reports those that it
-    /// cannot meet.
+    /// Adapts a planned cluster to its scenario's requirements, and reports any that cannot be met.
     fn require(&self, cluster: &mut Cluster, requirements: &Requirements, problems: &mut Problems);
 
-    /// Whether a topology with this name ships with Quorate.
+    /// Returns true if `name` is a built-in topology.
     fn ships(&self, name: &str) -> bool;
 
-    /// The values that the command line changes, as they would be written in a file.
+    /// Returns the values that the command line overrides, using the keys of a topology file.
     fn overrides(&self) -> Vec<Override>;
 
-    /// Returns a resolver that takes files as they are written. It keeps only the choice of an
-    /// existing cluster.
+    /// Returns a resolver that ignores all command-line options except the choice of an existing
+    /// cluster.
     fn without_overrides(&self) -> Arc<dyn Resolver>;
 }

@@ -1,4 +1,4 @@
-//! What the steps of a scenario can refer to.
+//! The names that a scenario's steps can refer to: machines, workloads, clients and selections.
 
 use std::collections::BTreeMap;
 
@@ -11,74 +11,76 @@ use quorate_model::{
 
 use crate::{Problems, did_you_mean, listed};
 
-/// What steps can refer to. Parts of the topology that could not be read are missing; errors about
-/// them were reported already.
+/// The context against which steps are validated.
+///
+/// Parts of the topology that failed to decode are absent. Their errors have already been reported,
+/// so validation skips checks that depend on them.
 #[derive(Debug, Clone, Default)]
 pub struct Scope {
-    /// The machines with their roles.
+    /// The machines, each with its role if that could be decoded.
     pub machines: IndexMap<MachineName, Option<Role>>,
-    /// The labels of their nodes, each as `KEY=VALUE`.
+    /// The node labels of each machine, as `KEY=VALUE`.
     pub labels: BTreeMap<MachineName, Vec<String>>,
-    /// Whether there are no other machines.
+    /// Whether `machines` lists every machine.
     pub complete: bool,
-    /// Whether somebody else built the cluster.
+    /// Whether the scenario runs on an existing cluster.
     pub is_existing_cluster: bool,
-    /// Whether each worker has its own balancer.
+    /// Whether each worker has a local load balancer.
     pub balancers_on_workers: bool,
-    /// HAProxy or nginx, if Quorate builds the cluster.
+    /// The load balancer service (HAProxy or nginx), if Quorate builds the cluster.
     pub balancer: Option<Service>,
-    /// The workloads of the topology and the scenario together.
+    /// The combined workload of the topology and the scenario.
     pub workload: Option<Workload>,
-    /// Whether the scenario runs commands, which can create more than the workload.
+    /// Whether the scenario runs commands, which can create objects that are not in the workload.
     pub runs: bool,
-    /// The clients of each application, by its name.
+    /// The clients of each application, by application name.
     pub clients: BTreeMap<String, Vec<App>>,
-    /// The names that steps give to choices with `as`.
+    /// The selection names that steps define with `as`.
     pub selections: Vec<(String, Place)>,
-    /// The machines of choices that were made already, by their name. `None` is the latest one.
-    /// Only Rust tests and the console read steps that late.
+    /// The selections that have already been resolved, by name. The key `None` is the latest. Only
+    /// Rust tests and the console decode steps late enough to have any.
     pub chosen: BTreeMap<Option<String>, Vec<MachineName>>,
 }
 
 impl Scope {
-    /// The number of etcd members, if all roles are known.
+    /// Returns the number of etcd members, if all roles are known.
     pub fn members(&self) -> Option<usize> {
         self.knows_roles()
             .then(|| self.of(Service::Etcd.roles(self.roles())).len())
     }
 
-    /// Whether all machines and their roles are known.
+    /// Returns true if all machines and their roles are known.
     pub fn knows_roles(&self) -> bool {
         self.complete && self.machines.values().all(Option::is_some)
     }
 
-    /// Which machines run etcd and the balancers.
+    /// Returns the roles of the machines that run etcd and the load balancers.
     pub fn roles(&self) -> Roles {
         let exists = |role| self.machines.values().any(|known| *known == Some(role));
         Roles::new(exists, self.balancers_on_workers)
     }
 
-    /// The role of a machine, if it is known.
+    /// Returns the role of `machine`, if known.
     pub fn role(&self, machine: &MachineName) -> Option<Role> {
         self.machines.get(machine).copied().flatten()
     }
 
-    /// Whether a machine has this name.
+    /// Returns true if a machine called `name` exists.
     pub fn has_machine(&self, name: &str) -> bool {
         self.machines.keys().any(|machine| machine.as_str() == name)
     }
 
-    /// The machines with one of these roles.
+    /// Returns the machines that have any of `roles`.
     pub fn of(&self, roles: &[Role]) -> Vec<MachineName> {
-        let is_meant = |role: &Option<Role>| role.is_some_and(|role| roles.contains(&role));
+        let is_wanted = |role: &Option<Role>| role.is_some_and(|role| roles.contains(&role));
         self.machines
             .iter()
-            .filter(|(_, role)| is_meant(role))
+            .filter(|(_, role)| is_wanted(role))
             .map(|(name, _)| name.clone())
             .collect()
     }
 
-    /// The target for an earlier choice with this name, or for the latest one.
+    /// Returns the target for the selection called `name`, or for the latest selection.
     pub(crate) fn selection(&self, name: Option<String>) -> Target {
         match self.chosen.get(&name) {
             Some(machines) => Target::Machines(machines.clone()),
@@ -90,8 +92,12 @@ impl Scope {
         self.selections.iter().any(|(known, _)| known == name)
     }
 
-    /// Whether the workload has an object of one of these kinds and this name, or may have it: it
-    /// is only one of several things outside the `default` namespace.
+    /// Checks that the workload defines an object called `name` with one of `kinds`, and returns
+    /// false after reporting an error.
+    ///
+    /// The check is skipped if the workload's objects are not all known, or if `name` has a
+    /// namespace. If the scenario runs commands, which could create the object, the error becomes a
+    /// warning.
     pub fn has_object(
         &self,
         kinds: &[&str],
@@ -108,7 +114,7 @@ impl Scope {
         if known.iter().any(|known| known == name) {
             return true;
         }
-        // The search for a similar name is slow.
+        // Skip the slow search for a similar name once diagnostics are being dropped.
         let similar = if problems.is_incomplete() {
             None
         } else {
@@ -116,7 +122,7 @@ impl Scope {
         };
         let fix = similar.unwrap_or_else(|| {
             format!(
-                "set `workload` to a manifest that has it, or write `NAMESPACE/{name}` if it is not in `default`"
+                "add the object's manifest to `workload`, or use `NAMESPACE/{name}` if the object is not in `default`"
             )
         });
         let problem = format!(
@@ -133,7 +139,7 @@ impl Scope {
         self.runs
     }
 
-    /// Whether all manifests of the cluster are known, and none contains all of these words.
+    /// Returns true if every manifest in the cluster is known, and none contains all of `words`.
     pub fn lacks_in_manifests(&self, words: &[&str]) -> bool {
         let is_known =
             |workload: &&Workload| !self.is_existing_cluster && !workload.has_unknown_objects();
@@ -156,8 +162,10 @@ impl Scope {
         })
     }
 
-    /// Reports a name that is no machine, unless there may be more machines. Never suggests another
-    /// target: it could mean more machines. `or_else` names what else can be there.
+    /// Reports an unknown machine, unless the machine list is incomplete. `or_else` describes the
+    /// other values allowed here.
+    ///
+    /// This never guesses at a typo, because a similar target could affect more machines.
     pub(crate) fn report_unknown(
         &self,
         name: &str,
@@ -170,7 +178,7 @@ impl Scope {
             let problem = format!("unknown machine {}", quoted(name));
             problems
                 .error(place, problem)
-                .fix(format!("write one of {machines}{or_else}"));
+                .fix(format!("use one of {machines}{or_else}"));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Pods by their labels: `SELECTOR`, or `SELECTOR in NAMESPACE`.
+//! Parses pod selectors: `LABELS` or `LABELS in NAMESPACE`.
 
 use quorate_model::PodSelector;
 use quorate_model::source::Place;
@@ -6,7 +6,7 @@ use quorate_model::text::quoted;
 
 use crate::{Problems, Scope, name};
 
-/// Labels that pods get from Kubernetes or from the add-ons of a cluster, and so from no manifest.
+/// Labels that Kubernetes or cluster add-ons set, and that therefore appear in no user manifest.
 const SYSTEM_LABELS: [&str; 6] = [
     "component",
     "tier",
@@ -16,7 +16,8 @@ const SYSTEM_LABELS: [&str; 6] = [
     "statefulset.kubernetes.io/pod-name",
 ];
 
-/// Reads a label selector, and the namespace after it. Warns about a label that no manifest has.
+/// Parses a label selector with an optional namespace. Warns about labels that no manifest
+/// contains.
 pub fn parse(
     text: &str,
     place: &Place,
@@ -24,26 +25,30 @@ pub fn parse(
     problems: &mut Problems,
 ) -> Option<PodSelector> {
     let (labels, namespace) = match text.rsplit_once(" in ") {
-        // In `tier in (web, db)`, the word belongs to the selector.
+        // In `tier in (web, db)`, `in` is the set operator and does not introduce a namespace.
         Some((labels, namespace)) if !namespace.contains('(') => (labels, Some(namespace.trim())),
         _ => (text, None),
     };
     let labels = labels.trim();
     if !is_selector(labels) {
         let fix = if labels.starts_with("$(") || labels.contains(" as ") {
-            "write only labels here; `on` takes a command or a name: `{ pods: app=db, on: node-of $(./primary.sh) as primary }`"
+            "only labels are allowed here; put a command or a selection name under `on`, for example `{ pods: app=db, on: node-of $(./primary.sh) as primary }`"
         } else {
-            "write labels as for `kubectl get --selector`, such as `app=db,role=primary`, or `app=db in NAMESPACE`"
+            "use `kubectl get --selector` syntax, such as `app=db,role=primary`, optionally followed by `in NAMESPACE`"
         };
         problems
-            .error(place, format!("{} is not a label selector", quoted(labels)))
+            .error(
+                place,
+                format!("{} is not a valid label selector", quoted(labels)),
+            )
             .fix(fix);
         return None;
     }
     if namespace != Some("kube-system") {
         warn_of_unknown_labels(labels, place, scope, problems);
     }
-    let is_valid = namespace.is_none_or(|it| name::check_label(it, "a namespace", place, problems));
+    let is_valid = namespace
+        .is_none_or(|namespace| name::check_label(namespace, "a namespace", place, problems));
     is_valid.then(|| PodSelector {
         labels: labels.to_owned(),
         namespace: namespace.map(str::to_owned),
@@ -61,12 +66,12 @@ fn warn_of_unknown_labels(labels: &str, place: &Place, scope: &Scope, problems: 
                     place,
                     format!("the label `{key}={value}` appears in none of the manifests"),
                 )
-                .fix("check its spelling, or add the manifest of these pods to `workload`");
+                .fix("check the spelling, or add the pods' manifest to `workload`");
         }
     }
 }
 
-/// Whether a text is a label selector.
+/// Returns true if `labels` is a valid Kubernetes label selector.
 pub fn is_selector(labels: &str) -> bool {
     let mut is_in_set = false;
     let separates = |letter| {
@@ -76,15 +81,18 @@ pub fn is_selector(labels: &str) -> bool {
     labels.split(separates).map(str::trim).all(is_requirement)
 }
 
-/// Source: pkg/labels/selector.go of k8s.io/apimachinery.
+/// Validates one requirement. See `pkg/labels/selector.go` in `k8s.io/apimachinery`.
 fn is_requirement(text: &str) -> bool {
     let is_value = |value: &str| value.trim().is_empty() || is_word(value.trim());
-    if let Some((before, values)) = text.strip_suffix(')').and_then(|it| it.split_once('(')) {
+    if let Some((before, values)) = text.strip_suffix(')').and_then(|rest| rest.split_once('(')) {
         let words: Vec<&str> = before.split_whitespace().collect();
         return matches!(words[..], [key, "in" | "notin"] if is_key(key))
             && values.split(',').all(is_value);
     }
-    match ["!=", "==", "="].iter().find_map(|it| text.split_once(it)) {
+    match ["!=", "==", "="]
+        .iter()
+        .find_map(|operator| text.split_once(operator))
+    {
         Some((key, value)) => is_key(key.trim()) && is_value(value),
         None => is_key(text.strip_prefix('!').unwrap_or(text)),
     }
@@ -102,7 +110,9 @@ pub(crate) fn is_word(word: &str) -> bool {
     word.len() <= 63
         && word.starts_with(is_plain)
         && word.ends_with(is_plain)
-        && word.chars().all(|it| is_plain(it) || "-_.".contains(it))
+        && word
+            .chars()
+            .all(|letter| is_plain(letter) || "-_.".contains(letter))
 }
 
 #[cfg(test)]
@@ -110,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_selector_is_written_as_for_kubectl() {
+    fn is_selector_accepts_kubectl_syntax() {
         for good in [
             "app",
             "!app",

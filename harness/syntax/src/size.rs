@@ -1,4 +1,4 @@
-//! Sizes: `256MiB`, `2GiB`.
+//! Parses sizes such as `256MiB` and `2GiB`.
 
 use quorate_model::text::{SIZES, unit};
 use serde_json::{Value as Json, json};
@@ -7,25 +7,25 @@ use crate::{Node, Problems};
 
 const MAX_SIZE: u64 = 1 << 40;
 const FIX: &str =
-    "write a whole number with `KiB`, `MiB`, `GiB` or `TiB`, such as `2GiB`; at most `1TiB`";
+    "use an integer followed by `KiB`, `MiB`, `GiB` or `TiB`, such as `2GiB`, up to `1TiB`";
 
-/// Reads a size in bytes.
+/// Decodes a size into bytes.
 pub fn decode(node: &Node, problems: &mut Problems) -> Option<u64> {
     node.parse("a size", FIX, problems, parse)
 }
 
 fn parse(text: &str) -> Option<u64> {
-    // Kubernetes writes `2Gi`.
+    // Also accept the Kubernetes spelling, `2Gi`.
     let text = format!("{}B", text.strip_suffix('B').unwrap_or(text));
     unit::parse(&text, SIZES).filter(|size| (1..=MAX_SIZE).contains(size))
 }
 
-/// Reads a size, for options of the command line.
+/// Parses a size in a command-line option.
 pub fn parse_size(text: &str) -> Result<u64, String> {
     parse(text).ok_or_else(|| FIX.to_owned())
 }
 
-/// The JSON Schema of a size.
+/// Returns the JSON Schema for a size.
 pub fn schema() -> Json {
     json!({ "type": "string", "pattern": "^[0-9]+[KMGT]iB?$", "examples": ["512MiB", "2GiB"] })
 }
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_size_is_a_whole_number_with_a_unit() {
+    fn parse_requires_integer_with_binary_unit() {
         for (text, size) in [
             ("256MiB", 256 << 20),
             ("2GiB", 2 << 30),
@@ -65,7 +65,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_formatted_size_parses_to_the_same(kib in 1u64..=(1 << 30)) {
+        fn format_size_round_trips(kib in 1u64..=(1 << 30)) {
             prop_assert_eq!(parse(&format_size(kib << 10)), Some(kib << 10));
         }
     }

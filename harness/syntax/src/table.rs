@@ -1,5 +1,7 @@
-//! Tables of the keys of mappings and of their allowed values. Decoders and JSON Schemas both use
-//! them, so they cannot differ.
+//! Declarative descriptions of YAML mappings: their keys, documentation and allowed values.
+//!
+//! The same [`Table`] drives both decoding and the JSON Schema, so the two cannot diverge. A
+//! decoder calls [`Table::open`] to validate the keys, then [`Fields::read`] for each value.
 
 use quorate_model::text::quoted;
 use serde_json::{Map, Value as Json, json};
@@ -7,25 +9,25 @@ use serde_json::{Map, Value as Json, json};
 use crate::diagnostic::{nearest, suggest};
 use crate::{MapEntry, Node, Problems, Value, known_failure, listed};
 
-/// How many keys of an unknown mapping are searched for a typo. No step or check has more.
+/// The number of keys to search for a typo in an unrecognized mapping. No step or check has more.
 const MAX_KEYS: usize = 10;
 
-/// A key of a mapping.
+/// The declaration of one key in a mapping.
 #[derive(Clone, Copy)]
 pub struct Field {
-    /// The key, as it is written in files.
+    /// The key as written in YAML.
     pub name: &'static str,
     pub(crate) doc: &'static str,
-    /// Whether it is an error to leave it out.
+    /// Whether omitting the key is an error.
     pub required: bool,
-    /// The key with a value, for error messages.
+    /// An example `key: value` pair, for error messages.
     pub example: &'static str,
-    /// The JSON Schema of its value.
+    /// Returns the JSON Schema for the value.
     pub schema: fn() -> Json,
 }
 
 impl Field {
-    /// A required key. The example begins with its name.
+    /// Declares a required key. The key's name is taken from `example`, such as `"role: master"`.
     pub const fn required(example: &'static str, doc: &'static str, schema: fn() -> Json) -> Self {
         let mut end = 0;
         while example.as_bytes()[end] != b':' {
@@ -40,7 +42,7 @@ impl Field {
         }
     }
 
-    /// A key that may be left out.
+    /// Declares an optional key.
     pub const fn optional(example: &'static str, doc: &'static str, schema: fn() -> Json) -> Self {
         Self {
             required: false,
@@ -49,28 +51,28 @@ impl Field {
     }
 }
 
-/// The keys of a mapping.
+/// The declaration of a mapping's keys.
 #[derive(Clone, Copy)]
 pub struct Table {
-    /// What the mapping is, in messages: `a machine`.
+    /// The name of the mapping in messages, such as `a machine`.
     pub what: &'static str,
-    /// Its keys, in the order of the reference.
+    /// The keys, in the order in which the reference lists them.
     pub fields: &'static [Field],
 }
 
-/// A mapping that was checked against its table.
+/// A mapping that has been validated against its [`Table`].
 pub struct Fields<'a> {
     table: Table,
     node: &'a Node,
 }
 
 impl Table {
-    /// Checks a mapping. Reports unknown and missing keys; the others can still be read.
+    /// Validates a mapping, reporting unknown and missing keys. The valid keys remain readable.
     pub fn open<'a>(&self, node: &'a Node, problems: &mut Problems) -> Option<Fields<'a>> {
         self.open_part(node, true, problems)
     }
 
-    /// The same for a mapping that may be incomplete: then no key is missing.
+    /// Like [`open`](Self::open), but reports missing keys only if `complete` is true.
     pub fn open_part<'a>(
         &self,
         node: &'a Node,
@@ -119,12 +121,12 @@ impl Table {
             let problem = format!("missing key{s} {names} in {}", self.what);
             problems
                 .error(&node.place, problem)
-                .fix(format!("add for example {examples}"));
+                .fix(format!("add the missing key{s}, for example {examples}"));
         }
         Some(Fields { table: *self, node })
     }
 
-    /// Whether it has this key.
+    /// Returns true if the table declares `key`.
     pub fn has(&self, key: &str) -> bool {
         self.keys().any(|known| known == key)
     }
@@ -133,7 +135,7 @@ impl Table {
         self.fields.iter().map(|field| field.name)
     }
 
-    /// The JSON Schema of the mapping.
+    /// Returns the JSON Schema for the mapping.
     pub fn schema(&self) -> Json {
         let describe = |field: &Field| {
             let mut schema = (field.schema)();
@@ -144,8 +146,8 @@ impl Table {
         let required: Vec<_> = self
             .fields
             .iter()
-            .filter(|f| f.required)
-            .map(|f| f.name)
+            .filter(|field| field.required)
+            .map(|field| field.name)
             .collect();
         let mut schema =
             json!({ "type": "object", "properties": properties, "additionalProperties": false });
@@ -156,34 +158,34 @@ impl Table {
     }
 }
 
-/// Reports another kind of value than a mapping.
+/// Reports a value that should have been a mapping.
 fn not_a_mapping(what: &str, example: &str, node: &Node, problems: &mut Problems) {
     let fix = match node.value {
         Value::Null => {
-            format!("indent the lines that belong to it, or write for example `{example}`")
+            format!("indent the nested keys, or use an inline value such as `{example}`")
         }
-        _ => format!("for example, write `{example}`"),
+        _ => format!("for example: `{example}`"),
     };
     node.expected(what, problems).fix(fix);
 }
 
-/// Names the nearest known key with an example, or else all known keys.
+/// Reports an unknown key. Suggests the closest known key, or else lists all known keys.
 fn unknown_key(entry: &MapEntry, what: &str, known: &[Field], problems: &mut Problems) {
     let names = known.iter().map(|field| field.name);
     let nearest = nearest(&entry.key, names.clone());
     let fix = match known.iter().find(|field| Some(field.name) == nearest) {
         _ if entry.key.contains(':') => "put a space after the colon".to_owned(),
         _ if entry.key.replace('_', "-") == known_failure::KEY => {
-            "write `known-failure: LINK` below the step or invariant that fails, indented like its first key".to_owned()
+            "put `known-failure: LINK` below the step or invariant that fails, aligned with its first key".to_owned()
         }
         _ if entry.key == "namespace" && names.clone().any(|name| ["deployment", "statefulset", "daemonset"].contains(&name)) => {
-            "put it before the name, for example `deployment: shop/web`".to_owned()
+            "prefix the name with the namespace, for example `deployment: shop/web`".to_owned()
         }
         _ if entry.key == "except" => {
-            "write `except` below an entry of `always`, indented like its first key".to_owned()
+            "put `except` below an entry of `always`, aligned with the entry's first key".to_owned()
         }
         Some(Field { name, example, .. }) => {
-            format!("did you mean `{name}`? For example, write `{example}`")
+            format!("did you mean `{name}`? For example: `{example}`")
         }
         None => suggest(&entry.key, names),
     };
@@ -196,10 +198,10 @@ fn unknown_key(entry: &MapEntry, what: &str, known: &[Field], problems: &mut Pro
 }
 
 impl<'a> Fields<'a> {
-    /// The value of a key.
+    /// Returns the value of a key, if present.
     ///
     /// # Panics
-    /// If the key is not in the table.
+    /// Panics if the table does not declare the key.
     pub fn get(&self, name: &'static str) -> Option<&'a Node> {
         assert!(
             self.table.has(name),
@@ -209,8 +211,8 @@ impl<'a> Fields<'a> {
         self.node.get(name)
     }
 
-    /// The decoded value of a key, if it is there and valid. If it is not valid, the file is
-    /// rejected, whatever the caller does.
+    /// Decodes the value of a key. Returns `None` if the key is absent or invalid. An invalid value
+    /// adds an error that rejects the file, so callers can safely fall back to a default.
     pub fn read<T>(
         &self,
         name: &'static str,
@@ -221,9 +223,9 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Several kinds of mappings. The first key of its table tells each from the others.
+/// A choice between several kinds of mapping, each identified by the first key of its table.
 pub struct TableUnion {
-    /// What all of them are, in messages: `a check`.
+    /// The collective name in messages, such as `a check`.
     pub what: &'static str,
     /// A valid example, for messages.
     pub example: &'static str,
@@ -232,8 +234,8 @@ pub struct TableUnion {
 }
 
 impl TableUnion {
-    /// Finds the table of a mapping, and checks the mapping against it. Returns the key that tells
-    /// it from the others.
+    /// Finds the table that matches a mapping, and validates the mapping against it. Returns the
+    /// identifying key and the fields.
     pub fn open<'a>(
         &self,
         node: &'a Node,
@@ -269,28 +271,28 @@ impl TableUnion {
             let problem = format!("{} cannot have both `{key}` and `{}`", self.what, other.key);
             problems
                 .error(&other.place, problem)
-                .fix("split it into two");
+                .fix("move one of the keys to a separate entry");
             return None;
         }
         Some((key, table.open(node, problems)?))
     }
 
-    /// The JSON Schema of all alternatives.
+    /// Returns the JSON Schema that accepts exactly one of the alternatives.
     pub fn schema(&self) -> Json {
         json!({ "oneOf": self.tables.iter().map(Table::schema).collect::<Vec<_>>() })
     }
 }
 
-/// The allowed values of a key.
+/// The keywords that a value can be, each mapped to a `T`.
 pub struct Keywords<T: 'static> {
-    /// What they are, in messages: `a role`.
+    /// The name of the value in messages, such as `a role`.
     pub what: &'static str,
-    /// Each word with its meaning.
+    /// Each keyword with its value.
     pub keywords: &'static [(&'static str, T)],
 }
 
 impl<T: Clone> Keywords<T> {
-    /// The meaning of a word.
+    /// Looks up a keyword.
     pub fn get(&self, word: &str) -> Option<T> {
         self.keywords
             .iter()
@@ -298,7 +300,7 @@ impl<T: Clone> Keywords<T> {
             .map(|(_, value)| value.clone())
     }
 
-    /// Reads one of the words.
+    /// Decodes a keyword. For any other value, reports an error with a suggestion.
     pub fn decode(&self, node: &Node, problems: &mut Problems) -> Option<T> {
         let fix = suggest(
             node.scalar().unwrap_or_default(),
@@ -307,27 +309,30 @@ impl<T: Clone> Keywords<T> {
         node.parse(self.what, &fix, problems, |word| self.get(word))
     }
 
-    /// The schema that allows just these words.
+    /// Returns the JSON Schema that accepts only these keywords.
     pub fn schema(&self) -> Json {
         json!({ "enum": self.keywords.iter().map(|(word, _)| *word).collect::<Vec<_>>() })
     }
 }
 
-/// Reads text that is not empty.
+/// Decodes a string that is not blank.
 pub fn text<'a>(node: &'a Node, problems: &mut Problems) -> Option<&'a str> {
-    node.parse("text", "write it after the key", problems, |text| {
-        Some(text).filter(|text| !text.trim().is_empty())
-    })
+    node.parse(
+        "a string",
+        "add a non-empty value after the key",
+        problems,
+        |text| Some(text).filter(|text| !text.trim().is_empty()),
+    )
 }
 
-/// Reads a whole number.
+/// Decodes an integer in `min..=max`.
 pub fn number<T: TryFrom<u32>>(
     node: &Node,
     min: u32,
     max: u32,
     problems: &mut Problems,
 ) -> Option<T> {
-    let what = format!("a whole number from {min} to {max}");
+    let what = format!("an integer from {min} to {max}");
     let parse = |text: &str| {
         text.parse()
             .ok()
@@ -335,33 +340,33 @@ pub fn number<T: TryFrom<u32>>(
             .try_into()
             .ok()
     };
-    node.parse(&what, "write a number in this range", problems, parse)
+    node.parse(&what, "use a number in this range", problems, parse)
 }
 
-/// The items of a list.
+/// Returns the items of a list, or reports an error if the value is not a list.
 pub fn list<'a>(node: &'a Node, problems: &mut Problems) -> Option<&'a [Node]> {
     if node.items().is_none() {
-        let fix = "start each item on its own line with `- `, or write `[ITEM, ITEM]`";
+        let fix = "start each item on its own line with `- `, or use `[ITEM, ITEM]`";
         node.expected("a list", problems).fix(fix);
     }
     node.items()
 }
 
-/// Reports a list or mapping with more than `most` items. `what` names them, in the plural.
-pub fn at_most(node: &Node, most: usize, what: &str, problems: &mut Problems) -> Option<()> {
+/// Reports an error if a list or mapping has more than `max` items. `what` is their plural name.
+pub fn at_most(node: &Node, max: usize, what: &str, problems: &mut Problems) -> Option<()> {
     let extra = match &node.value {
-        Value::List(items) => items.get(most).map(|item| &item.place),
-        Value::Map(entries) => entries.get(most).map(|entry| &entry.place),
+        Value::List(items) => items.get(max).map(|item| &item.place),
+        Value::Map(entries) => entries.get(max).map(|entry| &entry.place),
         Value::Null | Value::Scalar(_) => None,
     };
     let Some(place) = extra else { return Some(()) };
     problems
-        .error(place, format!("there are more than {most} {what}"))
+        .error(place, format!("there are more than {max} {what}"))
         .fix(format!("remove some {what}"));
     None
 }
 
-/// Reads `true` or `false`.
+/// Decodes `true` or `false`.
 pub fn boolean(node: &Node, problems: &mut Problems) -> Option<bool> {
     Keywords {
         what: "`true` or `false`",
@@ -370,17 +375,17 @@ pub fn boolean(node: &Node, problems: &mut Problems) -> Option<bool> {
     .decode(node, problems)
 }
 
-/// The schema of `true` or `false`.
+/// Returns the JSON Schema for a boolean.
 pub fn boolean_schema() -> Json {
     json!({ "type": "boolean" })
 }
 
-/// The schema of a text.
+/// Returns the JSON Schema for a non-empty string.
 pub fn text_schema() -> Json {
     json!({ "type": "string", "minLength": 1 })
 }
 
-/// The schema of a whole number in this range.
+/// Returns the JSON Schema for an integer in `min..=max`.
 pub fn number_schema(min: u32, max: u32) -> Json {
     json!({ "type": "integer", "minimum": min, "maximum": max })
 }

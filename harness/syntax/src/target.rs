@@ -1,4 +1,7 @@
-//! Targets: the machines that a step acts on.
+//! Parses targets, which specify the machines that a step acts on.
+//!
+//! A target is a machine (`master2`), a list, a group (`workers with zone=a`), a selector
+//! (`etcd-leader as victim`), or an earlier selection (`victim` or `chosen`).
 
 use std::collections::BTreeSet;
 
@@ -13,17 +16,17 @@ use crate::command::CommandLocation;
 use crate::scope::Scope;
 use crate::{Node, Problems, Value, command, listed, name, selector};
 
-/// The kinds of objects that `worker-of` can name.
+/// The kinds of workload that `worker-of` accepts.
 const OWNERS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
-/// The latest choice.
+/// The keyword that refers to the latest selection.
 pub const CHOSEN: &str = "chosen";
 const WITH: &str = " with ";
 const EXCEPT: &str = " except ";
 
-/// The usual names of the groups.
+/// The canonical group names.
 pub const GROUPS: [&str; 5] = ["masters", "workers", "nodes", "etcd", "machines"];
 
-/// The roles of the machines in a group.
+/// Returns the roles that make up a group, or `None` if `word` is not a group name.
 pub fn group(word: &str, roles: Roles) -> Option<&'static [Role]> {
     Some(match word {
         "masters" | "all-masters" | "control-plane" => &[Role::Master],
@@ -35,15 +38,14 @@ pub fn group(word: &str, roles: Roles) -> Option<&'static [Role]> {
     })
 }
 
-/// Whether a word has a meaning as a target, so that neither a machine nor a choice can have it as
-/// its name.
+/// Returns true if `word` is a target keyword, which cannot name a machine or a selection.
 pub fn is_reserved(word: &str) -> bool {
     matches!(word, CHOSEN | "others" | "other-masters")
         || group(word, Roles::new(|_| true, false)).is_some()
         || SelectorRule::of(word).is_some()
 }
 
-/// Reads a target.
+/// Decodes a target.
 pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Target> {
     match &node.value {
         Value::Scalar(word) => decode_word(word, &node.place, scope, problems),
@@ -51,14 +53,15 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Tar
             decode_list(items, scope, problems).map(Target::Machines)
         }
         _ => {
-            let fix = "write a machine or a group, such as `master2` or `masters`";
+            let fix = "use a machine or group name, such as `master2` or `masters`";
             node.expected("a machine or a group", problems).fix(fix);
             None
         }
     }
 }
 
-/// The choice that a word refers to, if it is `chosen` or a name from `as`.
+/// Returns the earlier selection that `word` refers to, if it is `chosen` or a name defined with
+/// `as`.
 pub fn earlier_selection(word: &str, scope: &Scope) -> Option<Target> {
     match word {
         CHOSEN => Some(Target::Chosen(None)),
@@ -73,16 +76,16 @@ fn decode_word(
     scope: &Scope,
     problems: &mut Problems,
 ) -> Option<Target> {
-    let (choice, name) = with_name(word);
+    let (expression, name) = with_name(word);
     if let Some(machines) = decode_group(word, place, scope, problems) {
         Some(Target::Machines(machines))
     } else if scope.has_machine(word) {
         Some(Target::Machines(vec![MachineName(word.to_owned())]))
     } else if let Some(Target::Chosen(name)) = earlier_selection(word, scope) {
         Some(scope.selection(name))
-    } else if let Some((rule, about)) = rule(choice) {
-        let of = match about {
-            Some(about) => Some(decode_of(rule, about, place, scope, problems)?),
+    } else if let Some((rule, argument)) = rule(expression) {
+        let of = match argument {
+            Some(argument) => Some(decode_argument(rule, argument, place, scope, problems)?),
             None => None,
         };
         if name.is_some_and(|name| !is_free(name, place, scope, problems)) {
@@ -96,34 +99,39 @@ fn decode_word(
                 name: name.map(str::to_owned),
             },
         })
-    } else if let Some(rule) = SelectorRule::of(choice) {
+    } else if let Some(rule) = SelectorRule::of(expression) {
         problems
-            .error(place, format!("`{rule}` is incomplete"))
-            .fix(format!("write for example `{}`", example(rule)));
+            .error(place, format!("`{rule}` has a missing or invalid argument"))
+            .fix(format!("for example: `{}`", example(rule)));
         None
     } else if name.is_some() {
         let problem = format!(
-            "{} is not a choice, so it cannot have a name",
-            quoted(choice)
+            "{} is not a selector, so it cannot be named with `as`",
+            quoted(expression)
         );
-        problems
-            .error(place, problem)
-            .fix(format!("choices are {}", listed(part_names())));
+        problems.error(place, problem).fix(format!(
+            "use one of these selectors: {}",
+            listed(selector_examples())
+        ));
         None
     } else {
-        let or_else = if word.split(' ').next().is_some_and(|it| it.contains('=')) {
+        let or_else = if word
+            .split(' ')
+            .next()
+            .is_some_and(|first| first.contains('='))
+        {
             format!(
                 ", `node-of {word}` for the nodes of pods, or `nodes with {word}`; some faults also take `{{ pods: {word} }}`"
             )
         } else {
-            ", a group such as `masters`, or a choice such as `one-master`".to_owned()
+            ", a group such as `masters`, or a selector such as `one-master`".to_owned()
         };
         scope.report_unknown(word, &or_else, place, problems);
         None
     }
 }
 
-/// The machines of a group, if the word is the name of one.
+/// Returns the machines of a group, or `None` if `word` is not a group.
 fn decode_group(
     word: &str,
     place: &Place,
@@ -137,7 +145,7 @@ fn decode_group(
         let all = decode_group(group, place, scope, problems)?;
         return Some(with_labels(&all, labels, place, scope, problems));
     }
-    // Unlike the other groups, this is also a common name for a machine.
+    // `balancer` is not reserved like the other groups, because it is a common machine name.
     let is_balancer = word == "balancer" && !scope.has_machine(word);
     let machines = scope.of(if is_balancer {
         &[Role::Balancer]
@@ -156,7 +164,7 @@ fn decode_group(
     Some(machines)
 }
 
-/// Those of some machines that have all of these labels.
+/// Filters `all` to the machines that have every label in the comma-separated `labels`.
 fn with_labels(
     all: &[MachineName],
     labels: &str,
@@ -169,36 +177,39 @@ fn with_labels(
     machines.retain(|machine| {
         labels
             .split(',')
-            .all(|label| labels_of(machine).any(|it| it == label.trim()))
+            .all(|label| labels_of(machine).any(|actual| actual == label.trim()))
     });
     if machines.is_empty() && !all.is_empty() && scope.complete {
         let known = BTreeSet::from_iter(all.iter().flat_map(labels_of).map(String::as_str));
         let fix = if known.is_empty() {
-            "add `labels: { KEY: VALUE }` to some of them under `machines`".to_owned()
+            "add `labels: { KEY: VALUE }` to the intended entries under `machines`".to_owned()
         } else {
-            format!("write one of their labels: {}", listed(known))
+            format!("use one of the group's labels: {}", listed(known))
         };
         problems
             .error(
                 place,
-                format!("none of these machines has {}", quoted(labels)),
+                format!("no machine in this group matches {}", quoted(labels)),
             )
             .fix(fix);
     }
     machines
 }
 
-/// Reads what a choice is about.
-fn decode_of(
+/// Decodes the argument of a selector.
+fn decode_argument(
     rule: SelectorRule,
-    about: &str,
+    argument: &str,
     place: &Place,
     scope: &Scope,
     problems: &mut Problems,
 ) -> Option<SelectorArgument> {
     match rule {
         SelectorRule::NodeOf => {
-            match about.strip_prefix("$(").and_then(|it| it.strip_suffix(')')) {
+            match argument
+                .strip_prefix("$(")
+                .and_then(|rest| rest.strip_suffix(')'))
+            {
                 Some(text) => {
                     let node = Node {
                         place: place.clone(),
@@ -207,29 +218,31 @@ fn decode_of(
                     command::decode(&node, CommandLocation::OnHost, problems)
                         .map(SelectorArgument::Command)
                 }
-                None => selector::parse(about, place, scope, problems).map(SelectorArgument::Pods),
+                None => {
+                    selector::parse(argument, place, scope, problems).map(SelectorArgument::Pods)
+                }
             }
         }
         SelectorRule::HolderOf => {
-            let lease = name::object(about);
+            let lease = name::object(argument);
             if lease.is_none() {
-                let problem = format!("{} is not the name of a Lease", quoted(about));
+                let problem = format!("{} is not a valid Lease name", quoted(argument));
                 problems.error(place, problem).fix(name::OBJECT);
             }
             lease.map(SelectorArgument::Lease)
         }
         SelectorRule::Except => {
-            decode_except(about, place, scope, problems).map(SelectorArgument::Rest)
+            decode_except(argument, place, scope, problems).map(SelectorArgument::Rest)
         }
         _ => {
-            let workload = name::object(about).unwrap_or_else(|| about.to_owned());
+            let workload = name::object(argument).unwrap_or_else(|| argument.to_owned());
             let exists = scope.has_object(&OWNERS, &workload, place, problems);
             exists.then_some(SelectorArgument::Workload(workload))
         }
     }
 }
 
-/// Reads `GROUP except TARGET`.
+/// Decodes `GROUP except TARGET`.
 fn decode_except(
     text: &str,
     place: &Place,
@@ -243,12 +256,9 @@ fn decode_except(
         problems
             .error(
                 place,
-                "`except` needs a group before it, and one machine or choice after it",
+                "`except` must have a group on the left and one machine or selector on the right",
             )
-            .fix(format!(
-                "write for example `{}`",
-                example(SelectorRule::Except)
-            ));
+            .fix(format!("for example: `{}`", example(SelectorRule::Except)));
         return None;
     };
     let without = decode_word(without.trim(), place, scope, problems)?;
@@ -261,7 +271,7 @@ fn decode_except(
         rest.machines.retain(|machine| !without.contains(machine));
         if rest.machines.is_empty() && scope.knows_roles() {
             problems
-                .error(place, format!("{} leaves no machine", quoted(text)))
+                .error(place, format!("{} excludes every machine", quoted(text)))
                 .fix("use a larger group, such as `nodes`");
             return None;
         }
@@ -269,7 +279,7 @@ fn decode_except(
     Some(rest)
 }
 
-/// Without a name, the rest of a group is a new choice only if what it leaves out is one.
+/// Converts an unnamed `except` target. It creates a new selection only if it excludes a selector.
 fn unnamed_rest(rest: Except) -> Target {
     match *rest.without {
         Target::Machines(_) => Target::Machines(rest.machines),
@@ -282,40 +292,43 @@ fn unnamed_rest(rest: Except) -> Target {
     }
 }
 
-/// The kind of a choice and what it is about: `one-master`, or `worker-of` and `web`.
-fn rule(choice: &str) -> Option<(SelectorRule, Option<&str>)> {
-    if before_command(choice).contains(EXCEPT) {
-        return Some((SelectorRule::Except, Some(choice)));
+/// Splits a selector into its rule and argument. For example, `worker-of web` has the argument
+/// `web`.
+fn rule(expression: &str) -> Option<(SelectorRule, Option<&str>)> {
+    if before_command(expression).contains(EXCEPT) {
+        return Some((SelectorRule::Except, Some(expression)));
     }
-    let (rule, about) = choice
+    let (rule, argument) = expression
         .split_once(' ')
-        .map_or((choice, None), |(rule, about)| (rule, Some(about.trim())));
+        .map_or((expression, None), |(rule, argument)| {
+            (rule, Some(argument.trim()))
+        });
     let rule = SelectorRule::of(rule)?;
     let valid = match rule {
         SelectorRule::Except => false,
-        SelectorRule::NodeOf | SelectorRule::HolderOf => about.is_some(),
-        SelectorRule::WorkerOf => about.is_some_and(|about| !about.contains(' ')),
-        _ => about.is_none(),
+        SelectorRule::NodeOf | SelectorRule::HolderOf => argument.is_some(),
+        SelectorRule::WorkerOf => argument.is_some_and(|argument| !argument.contains(' ')),
+        _ => argument.is_none(),
     };
-    valid.then_some((rule, about))
+    valid.then_some((rule, argument))
 }
 
-/// A target without the command of `node-of`, which can have any words.
+/// Returns the part of a target before any `$(COMMAND)`, whose text must not be parsed as keywords.
 fn before_command(text: &str) -> &str {
     text.split("$(").next().unwrap_or(text)
 }
 
-/// Separates a choice from its name: `one-master as victim`.
-fn with_name(choice: &str) -> (&str, Option<&str>) {
-    choice
+/// Splits the name off a selector such as `one-master as victim`.
+fn with_name(expression: &str) -> (&str, Option<&str>) {
+    expression
         .rsplit_once(" as ")
         .filter(|(_, name)| !name.contains(')'))
-        .map_or((choice, None), |(choice, name)| {
-            (choice.trim(), Some(name.trim()))
+        .map_or((expression, None), |(expression, name)| {
+            (expression.trim(), Some(name.trim()))
         })
 }
 
-/// The names that steps give to choices.
+/// Collects the selection names that `steps` define with `as`.
 pub fn selections(steps: &Node) -> Vec<(String, Place)> {
     match &steps.value {
         Value::Map(entries) => entries
@@ -324,7 +337,7 @@ pub fn selections(steps: &Node) -> Vec<(String, Place)> {
             .collect(),
         Value::List(items) => items.iter().flat_map(selections).collect(),
         Value::Scalar(text) => match with_name(text) {
-            (choice, Some(name)) if is_selector_syntax(choice) => {
+            (expression, Some(name)) if is_selector_syntax(expression) => {
                 vec![(name.to_owned(), steps.place.clone())]
             }
             _ => Vec::new(),
@@ -333,7 +346,7 @@ pub fn selections(steps: &Node) -> Vec<(String, Place)> {
     }
 }
 
-/// Whether a text is a choice, and not a command that happens to have the word `except`.
+/// Returns true if `text` is a selector, as opposed to a command that happens to contain `except`.
 fn is_selector_syntax(text: &str) -> bool {
     match before_command(text).split_once(EXCEPT) {
         Some((group, _)) => {
@@ -343,7 +356,7 @@ fn is_selector_syntax(text: &str) -> bool {
     }
 }
 
-/// Whether a choice can have this name.
+/// Returns true if `name` is valid and available for a selection, and reports an error otherwise.
 fn is_free(name: &str, place: &Place, scope: &Scope, problems: &mut Problems) -> bool {
     let is_taken = scope
         .selections
@@ -351,14 +364,14 @@ fn is_free(name: &str, place: &Place, scope: &Scope, problems: &mut Problems) ->
         .any(|(other, first)| other == name && first.start < place.start);
     if is_taken || is_reserved(name) || scope.has_machine(name) {
         let fix = format!(
-            "choose another name, or write only `{name}` for the machines that already have it"
+            "choose another name, or use `{name}` alone to target the machines that it already refers to"
         );
         problems
             .error(place, format!("the name {} is already taken", quoted(name)))
             .fix(fix);
         return false;
     }
-    name::check_label(name, "a choice", place, problems)
+    name::check_label(name, "a selection", place, problems)
 }
 
 fn decode_list(items: &[Node], scope: &Scope, problems: &mut Problems) -> Option<Vec<MachineName>> {
@@ -370,17 +383,17 @@ fn decode_list(items: &[Node], scope: &Scope, problems: &mut Problems) -> Option
         let name = item.scalar().unwrap_or_default();
         if !scope.has_machine(name) {
             if is_reserved(name) || scope.has_selection(name) {
-                let problem = format!("{} cannot be in a list", quoted(name));
+                let problem = format!("{} cannot be used in a list", quoted(name));
                 problems
                     .error(&item.place, problem)
-                    .fix("write it without a list, or list the machines");
+                    .fix("use it as the whole target, or list individual machine names");
             } else {
                 scope.report_unknown(name, "", &item.place, problems);
             }
         } else if machines.iter().any(|machine| machine.as_str() == name) {
             problems
                 .error(&item.place, format!("{} is listed twice", quoted(name)))
-                .fix("remove one of the two");
+                .fix("remove the duplicate");
         } else {
             machines.push(MachineName(name.to_owned()));
         }
@@ -388,7 +401,7 @@ fn decode_list(items: &[Node], scope: &Scope, problems: &mut Problems) -> Option
     (machines.len() == items.len()).then_some(machines)
 }
 
-/// Reads the other side of a partition.
+/// Decodes the other side of a partition.
 pub fn decode_peers(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Peers> {
     match node.scalar() {
         Some("others") => return Some(Peers::Others),
@@ -397,18 +410,18 @@ pub fn decode_peers(node: &Node, scope: &Scope, problems: &mut Problems) -> Opti
     }
     Some(match decode(node, scope, problems)? {
         Target::Machines(machines) => Peers::Machines(machines),
-        choice => Peers::Selector(choice),
+        target => Peers::Selector(target),
     })
 }
 
-fn part_names() -> Vec<&'static str> {
+fn selector_examples() -> Vec<&'static str> {
     SelectorRule::KEYWORDS
         .iter()
         .map(|(_, rule)| example(*rule))
         .collect()
 }
 
-/// How a choice is written.
+/// Returns an example of a selector that uses `rule`.
 fn example(rule: SelectorRule) -> &'static str {
     match rule {
         SelectorRule::WorkerOf => "worker-of web",
@@ -419,26 +432,27 @@ fn example(rule: SelectorRule) -> &'static str {
     }
 }
 
-/// The schema of a target.
+/// Returns the JSON Schema for a target.
 pub fn schema() -> Json {
-    let parts = part_names().join("`, `");
-    let words = format!(
-        "A machine; a group: `masters`, `workers`, `nodes`, `etcd`, `machines` or `balancer`; a choice that is made when the \
-         step runs: `{parts}`; or `{CHOSEN}`, the latest choice. `one-master as victim` names a choice for later steps"
+    let selectors = selector_examples().join("`, `");
+    let description = format!(
+        "A machine name, a group (`masters`, `workers`, `nodes`, `etcd`, `machines` or `balancer`), or a selector that is \
+         resolved when the step runs (`{selectors}`). `{CHOSEN}` refers to the latest selection. To name a selection for \
+         later steps, use `as`: `one-master as victim`"
     );
-    schema_with(&words)
+    schema_with(&description)
 }
 
-/// The schema of the other side of a partition.
+/// Returns the JSON Schema for the other side of a partition.
 pub fn peers_schema() -> Json {
     schema_with(
-        "`others`: all machines that are not in `on`; `other-masters`; or a target, such as `etcd-leader`",
+        "`others` (all machines that are not in `on`), `other-masters`, or any target, such as `etcd-leader`",
     )
 }
 
-fn schema_with(words: &str) -> Json {
+fn schema_with(description: &str) -> Json {
     json!({ "oneOf": [
-        { "type": "string", "description": words },
-        { "type": "array", "description": "Machines", "items": name::label_schema(), "minItems": 1, "uniqueItems": true },
+        { "type": "string", "description": description },
+        { "type": "array", "description": "List of machine names", "items": name::label_schema(), "minItems": 1, "uniqueItems": true },
     ] })
 }

@@ -1,4 +1,4 @@
-//! Versions of Kubernetes, such as `1.34` and `1.34.3`.
+//! Parses Kubernetes versions such as `1.34` and `1.34.3`.
 
 use quorate_model::KubernetesVersion;
 use quorate_model::problem::Problem;
@@ -6,12 +6,12 @@ use serde_json::{Value as Json, json};
 
 use crate::{Node, Problems};
 
-/// The JSON Schema of a version. Without quotes, 1.30 is a number in YAML.
+/// Returns the JSON Schema for a version. Numbers are allowed, because YAML reads `1.34` as one.
 pub fn schema() -> Json {
     json!({ "type": ["string", "number"] })
 }
 
-/// Reads a version of Kubernetes.
+/// Decodes a Kubernetes version.
 pub fn decode(node: &Node, problems: &mut Problems) -> Option<KubernetesVersion> {
     let version = node.scalar().unwrap_or_default().parse();
     version

@@ -1,4 +1,5 @@
-//! YAML text as a tree in which every value has a position. What the values mean is decided later.
+//! Parses YAML into an untyped tree in which every value has a position. Decoders interpret the
+//! tree.
 
 mod secrets;
 
@@ -16,42 +17,42 @@ use serde_saphyr::granit_parser::{
 
 use crate::{Diagnostic, Problems};
 
-/// A value with its position.
+/// A YAML value with its position.
 #[derive(Debug, Clone)]
 pub struct Node {
-    /// Where it is written.
+    /// The position of the value.
     pub place: Place,
-    /// What it contains.
+    /// The contents of the value.
     pub value: Value,
 }
 
 /// The content of a [`Node`].
 #[derive(Debug, Clone)]
 pub enum Value {
-    /// No value.
+    /// A null or missing value.
     Null,
-    /// A string, number or boolean as it was written: as a number, `1.20` would become `1.2`.
+    /// A string, number or boolean, kept as text so that the version `1.20` does not become `1.2`.
     Scalar(String),
     /// A list.
     List(Vec<Node>),
-    /// A mapping, in the order of the file.
+    /// A mapping, in file order.
     Map(Vec<MapEntry>),
 }
 
-/// A key with its value.
+/// A key-value pair in a mapping.
 #[derive(Debug, Clone)]
 pub struct MapEntry {
     /// The text of the key.
     pub key: String,
-    /// Where the key is written.
+    /// The position of the key.
     pub place: Place,
-    /// The value of the key.
+    /// The value.
     pub value: Node,
 }
 
 impl Node {
-    /// This mapping, or else the one in which it is the value of `key`. That reads short forms,
-    /// such as `drain: worker1`.
+    /// Expands shorthand by wrapping a non-mapping value as `{ key: value }`. For example, this
+    /// lets `drain: worker1` stand for `drain: { on: worker1 }`. A mapping is returned unchanged.
     #[must_use]
     pub fn or_value_of(&self, key: &str) -> Self {
         if self.entries().is_some() {
@@ -68,7 +69,7 @@ impl Node {
         }
     }
 
-    /// Reports that this value is of the wrong kind.
+    /// Reports the error `expected WHAT, found VALUE` at this node.
     pub fn expected<'a>(&self, what: &str, problems: &'a mut Problems) -> &'a mut Diagnostic {
         problems.error(
             &self.place,
@@ -76,11 +77,11 @@ impl Node {
         )
     }
 
-    /// The value in a message.
+    /// Describes the value for an error message.
     pub fn describe(&self) -> String {
         match &self.value {
-            Value::Null => "nothing".to_owned(),
-            Value::Scalar(text) if text.is_empty() => "empty text".to_owned(),
+            Value::Null => "no value".to_owned(),
+            Value::Scalar(text) if text.is_empty() => "an empty string".to_owned(),
             Value::Scalar(text) => quoted(text),
             Value::List(_) => "a list".to_owned(),
             Value::Map(entries) if entries.is_empty() => "an empty mapping".to_owned(),
@@ -88,7 +89,7 @@ impl Node {
         }
     }
 
-    /// The entries of a mapping.
+    /// Returns the entries if this is a mapping.
     pub fn entries(&self) -> Option<&[MapEntry]> {
         if let Value::Map(entries) = &self.value {
             Some(entries)
@@ -97,7 +98,7 @@ impl Node {
         }
     }
 
-    /// The items of a list.
+    /// Returns the items if this is a list.
     pub fn items(&self) -> Option<&[Self]> {
         if let Value::List(items) = &self.value {
             Some(items)
@@ -106,7 +107,7 @@ impl Node {
         }
     }
 
-    /// The value of a key of a mapping.
+    /// Returns the value of `key` if this is a mapping that contains it.
     pub fn get(&self, key: &str) -> Option<&Node> {
         self.entries()?
             .iter()
@@ -114,7 +115,7 @@ impl Node {
             .map(|entry| &entry.value)
     }
 
-    /// The same, to change it.
+    /// Like [`get`](Self::get), but returns a mutable reference.
     pub fn get_mut(&mut self, key: &str) -> Option<&mut Node> {
         let Value::Map(entries) = &mut self.value else {
             return None;
@@ -125,7 +126,7 @@ impl Node {
             .map(|entry| &mut entry.value)
     }
 
-    /// The text of a scalar.
+    /// Returns the text if this is a scalar.
     pub fn scalar(&self) -> Option<&str> {
         if let Value::Scalar(text) = &self.value {
             Some(text)
@@ -134,7 +135,7 @@ impl Node {
         }
     }
 
-    /// The number of levels of lists and mappings.
+    /// Returns the nesting depth of lists and mappings.
     fn depth(&self) -> usize {
         match &self.value {
             Value::Null | Value::Scalar(_) => 0,
@@ -149,7 +150,8 @@ impl Node {
         }
     }
 
-    /// The meaning of a scalar. `what` and `fix` are for the error if it has none.
+    /// Parses a scalar with `parse`. On failure, reports that `what` was expected and suggests
+    /// `fix`.
     pub fn parse<'a, T>(
         &'a self,
         what: &str,
@@ -165,34 +167,34 @@ impl Node {
     }
 }
 
-/// The limits for a tree, for each MiB of text. Aliases could make it far larger and deeper than its
-/// text.
+/// Size limits per MiB of input, and a depth limit. Without them, aliases could expand a small file
+/// into a huge tree (the "billion laughs" attack).
 const MAX_VALUES: usize = 100_000;
 const MAX_EXPANDED_BYTES: usize = 4 << 20;
 const MAX_ALIAS_DEPTH: usize = 64;
 
 const ALIASES_TOO_LARGE: &str = "aliases make the YAML too large";
 
-/// Parses a file with one document.
+/// Parses a file that must contain exactly one document.
 pub fn parse(source: &Arc<Source>, problems: &mut Problems) -> Option<Node> {
     let mut documents = documents(source, problems)?;
     if let Some(second) = documents.get(1) {
         let problem = "the file contains more than one YAML document";
         problems
             .error(&second.place, problem)
-            .fix("put each scenario and each topology into its own file");
+            .fix("put each scenario and topology in a separate file");
         return None;
     }
     let document = documents.pop();
     if document.is_none() {
         problems
             .file_error(&source.path, "the file is empty")
-            .fix("start from an example: `quorate scenarios kill-one-master` prints one");
+            .fix("run `quorate scenarios kill-one-master` to print an example to start from");
     }
     document
 }
 
-/// Parses a file with any number of documents, and skips empty ones.
+/// Parses a file with any number of documents, skipping empty ones.
 pub fn documents(source: &Arc<Source>, problems: &mut Problems) -> Option<Vec<Node>> {
     let parser = Parser::new_from_str_with_options(
         &source.text,
@@ -245,11 +247,11 @@ fn report(source: &Arc<Source>, error: &ScanError, problems: &mut Problems) {
         ),
         ErrorKind::UnknownAnchor => (
             "this alias is not defined".to_owned(),
-            "put `&NAME` in front of the value that you want to repeat",
+            "define an anchor by putting `&NAME` before the value that you want to reuse",
         ),
         problem => (
             format!("invalid YAML: {problem}"),
-            "check the indentation, the colons, the brackets and the quotes here and in the line before",
+            "check the indentation, colons, brackets and quotes on this line and the previous one",
         ),
     };
     problems.error(&place, problem).fix(fix);
@@ -264,14 +266,14 @@ fn place(source: &Arc<Source>, span: Span) -> Place {
 #[derive(Clone, Copy)]
 struct Size {
     values: usize,
-    /// The length of all its text.
+    /// The total length of all scalars.
     bytes: usize,
-    /// The size of its file, rounded up.
+    /// The size of the source file in MiB, rounded up.
     mebibytes: usize,
 }
 
 impl Size {
-    /// Counts a copy before it is made.
+    /// Adds the size of a copy, and checks the limits before the copy is made.
     fn add_copy(&mut self, copy: Self, span: Span) -> Result<(), ScanError> {
         self.values += copy.values;
         self.bytes += copy.bytes;
@@ -288,11 +290,11 @@ impl Size {
     }
 }
 
-/// Builds trees from the events of the parser.
+/// Builds trees from parser events.
 struct Reader<'a> {
     source: &'a Arc<Source>,
     parser: Parser<'a, StrInput<'a>>,
-    /// The values that aliases can stand for, each with its size.
+    /// The anchored values that aliases can refer to, each with its size.
     anchors: HashMap<usize, (Node, Size)>,
     /// The size of all values so far.
     size: Size,
@@ -300,12 +302,12 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// All values until the list or the file ends.
+    /// Reads values until the end of the current list or the file.
     fn values(&mut self) -> Result<Vec<Node>, ScanError> {
         iter::from_fn(|| self.value().transpose()).collect()
     }
 
-    /// The next value, unless the list, the mapping or the file ends.
+    /// Reads the next value. Returns `None` at the end of a list, a mapping or the file.
     fn value(&mut self) -> Result<Option<Node>, ScanError> {
         while let Some((event, span)) = self.parser.next().transpose()? {
             let before = self.size;
@@ -337,7 +339,7 @@ impl Reader<'_> {
             };
             self.size.check(span, "the YAML is too large")?;
             let node = Node { place, value };
-            // Values without an anchor have the number 0.
+            // Anchor ID 0 means that the value has no anchor.
             if anchor > 0 {
                 let size = Size {
                     values: self.size.values - before.values,
@@ -352,25 +354,22 @@ impl Reader<'_> {
         Ok(None)
     }
 
-    /// A copy of the value that has this anchor.
+    /// Expands an alias into a copy of its anchored value.
     fn alias(&mut self, anchor: usize, span: Span) -> Result<Node, ScanError> {
         let Some((node, size)) = self.anchors.get(&anchor) else {
-            return Err(ScanError::new(
-                span.start,
-                "this alias stands for a value that contains it",
-            ));
+            return Err(ScanError::new(span.start, "this alias is recursive"));
         };
         self.size.add_copy(*size, span)?;
         if node.depth() > MAX_ALIAS_DEPTH {
             return Err(ScanError::new(
                 span.start,
-                "this alias stands for a value that is too deeply nested",
+                "this alias refers to a value that is too deeply nested",
             ));
         }
         Ok(node.clone())
     }
 
-    /// The entries of the mapping that has begun.
+    /// Reads the entries of the current mapping.
     fn entries(&mut self) -> Result<Vec<MapEntry>, ScanError> {
         let mut entries: IndexMap<String, MapEntry> = IndexMap::new();
         while let Some(Node { place, value: key }) = self.value()?
@@ -378,21 +377,24 @@ impl Reader<'_> {
         {
             let Value::Scalar(key) = key else {
                 let fix = "put the key in quotes if it starts with a bracket";
-                self.problems.error(&place, "a key must be a word").fix(fix);
+                self.problems
+                    .error(&place, "a mapping key must be a string")
+                    .fix(fix);
                 continue;
             };
             if let Some(first) = entries.get(&key) {
                 let problem = format!(
-                    "duplicate key {}: the first is on line {}",
+                    "duplicate key {}: first defined on line {}",
                     quoted(&key),
                     first.place.line()
                 );
                 self.problems
                     .error(&place, problem)
-                    .fix("remove one of the two");
+                    .fix("remove one of the duplicate keys");
                 continue;
             }
-            // An error about a missing value or about a whole mapping is easier to find at its key.
+            // Report errors about a missing value or a whole mapping at the key, where they are
+            // easier to find.
             if matches!(value.value, Value::Null | Value::Map(_)) {
                 value.place = place.clone();
             }
@@ -449,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn every_value_has_a_position() {
+    fn parse_records_position_of_every_value() {
         let text = "ä: 1.20\r\nlist:\r\n  - \"x y\"\r\n  - { k: true, e: }\r\nanchor: &a [1]\r\nalias: *a\r\n";
         let mut out = String::new();
         dump(&tree(text), &mut out);

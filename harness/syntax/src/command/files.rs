@@ -1,4 +1,5 @@
-//! The files beside a scenario that a command on a machine names as `./NAME`. They are copied there.
+//! Copies local files to the machine on which a command runs. A command refers to a file next to
+//! the scenario as `./NAME`.
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
@@ -8,30 +9,30 @@ use quorate_model::text::quoted;
 
 use super::{quote, words};
 
-/// The most text in the files of a command, in bytes. For a fault, the ledger and the events repeat it.
+/// The size limit for all files of one command, in bytes.
 const MAX_TEXT_BYTES: usize = 64 << 10;
 
-/// The text of each file, by its path below the directory of the scenario.
+/// The contents of each file, by path relative to the scenario's directory.
 pub type Files = BTreeMap<PathBuf, String>;
 
-/// Reads the files that a command names, or says why one cannot be copied. A name that does not exist
-/// in the directory means something on the machine.
+/// Reads the files that `command` refers to, or returns the reason why one cannot be copied. A path
+/// that does not exist in `directory` is assumed to refer to a file on the machine.
 pub fn files(command: &str, directory: &Path) -> Result<Files, String> {
     let mut files = Files::new();
     for (word, path) in words(command).filter_map(|word| Some((word, path_of(word)?))) {
         if files.contains_key(&path) || !directory.join(&path).exists() {
             continue;
         }
-        let room = MAX_TEXT_BYTES - files.values().map(String::len).sum::<usize>();
-        let text = read(&path, directory, room)
+        let remaining = MAX_TEXT_BYTES - files.values().map(String::len).sum::<usize>();
+        let text = read(&path, directory, remaining)
             .map_err(|reason| format!("cannot copy {} to the machines: {reason}", quoted(word)))?;
         files.insert(path, text);
     }
     Ok(files)
 }
 
-/// Returns a script for a machine that runs `command` in a temporary directory with copies of its
-/// files. The directory is removed when the command and its background processes have ended.
+/// Returns a script that runs `command` on a machine, in a temporary directory that contains
+/// `files`. The directory is removed when the command and its background processes have exited.
 pub fn on_machine(command: &str, files: &Files) -> String {
     let pair = |(path, text): (&PathBuf, &String)| [quote(&path.to_string_lossy()), quote(text)];
     format!(
@@ -42,19 +43,19 @@ pub fn on_machine(command: &str, files: &Files) -> String {
     )
 }
 
-/// `NAME`, if the word is `./NAME`, or `@./NAME` as for curl.
+/// Extracts `NAME` from `./NAME`, or from curl's `@./NAME`.
 fn path_of(word: &str) -> Option<PathBuf> {
     let word = word.strip_prefix('@').unwrap_or(word);
     let path: PathBuf = Path::new(word).components().skip(1).collect();
     (word.starts_with("./") && path.file_name().is_some()).then_some(path)
 }
 
-fn read(path: &Path, directory: &Path, most: usize) -> Result<String, String> {
+fn read(path: &Path, directory: &Path, max_bytes: usize) -> Result<String, String> {
     if path.components().any(|part| part == Component::ParentDir) {
-        return Err("it is outside the directory of this file".to_owned());
+        return Err("the path is outside this file's directory".to_owned());
     }
-    match Source::open_up_to(&directory.join(path), directory, most as u64) {
-        Ok(file) if file.text.contains('\0') => Err("it is not text".to_owned()),
+    match Source::open_up_to(&directory.join(path), directory, max_bytes as u64) {
+        Ok(file) if file.text.contains('\0') => Err("only text files can be copied".to_owned()),
         Ok(file) => Ok(file.text.clone()),
         Err(error) => Err(error.to_string()),
     }

@@ -1,4 +1,4 @@
-//! Users' Bash commands: checks their syntax with `bash -n`, and prepares them for a shell.
+//! Validates user-supplied Bash commands with `bash -n`, and prepares them for execution.
 
 mod files;
 
@@ -13,29 +13,29 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{Node, Problems, text};
 
-/// The value of `on` for this host.
+/// The value of `on` that runs a command on the host.
 pub const HOST: &str = "host";
-/// The time limit for Bash to read a command.
-const LIMIT: Duration = Duration::from_secs(5);
-/// The words of Bash that can make a command of plain words wrong.
+/// The timeout for a syntax check.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The Bash keywords that can cause a syntax error in a command without special characters.
 const RESERVED: &str =
     "case coproc do done elif else esac fi for function if in select then time until while";
 
-/// Where a command runs, which decides whether its files are copied.
+/// Where a command runs, which determines whether its files need to be copied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommandLocation {
-    /// On this host, with the environment of Quorate.
+    /// On the host, with Quorate's environment.
     OnHost,
-    /// On machines.
+    /// On cluster machines.
     OnMachines,
 }
 
-/// The name of the variable for a machine or a choice, such as `IP_K8S_MASTER_1`.
+/// Returns the environment variable name for a machine or selection, such as `IP_K8S_MASTER_1`.
 pub fn variable(prefix: &str, name: &str) -> String {
     format!("{prefix}_{}", name.to_uppercase().replace('-', "_"))
 }
 
-/// A text as one word of Bash. Bash cannot hold a null character, so those are left out.
+/// Quotes `text` as a single Bash word. Null characters are dropped, as Bash cannot represent them.
 pub fn quote(text: &str) -> String {
     let text = text.replace('\0', "");
     shlex::try_quote(&text).unwrap_or_default().into_owned()
@@ -46,13 +46,13 @@ pub fn strict(command: &str) -> String {
     format!("set -euo pipefail; {command}")
 }
 
-/// Returns whether a command failed because it used an unset variable. Bash then exits with 1, so
-/// the exit status cannot tell this mistake from a failed assertion.
+/// Returns true if a command failed because it used an unset variable. Bash exits with 1 in that
+/// case, so the exit status alone cannot distinguish this mistake from a failed assertion.
 pub fn has_unset_variable(error: &ProcessError) -> bool {
     error.mentions(": unbound variable")
 }
 
-/// Reads a Bash command, and reports syntax errors and files that are missing or cannot be copied.
+/// Decodes a Bash command, reporting syntax errors and files that are missing or cannot be copied.
 pub fn decode(node: &Node, runs: CommandLocation, problems: &mut Problems) -> Option<String> {
     let command = text(node, problems)?;
     let place = &node.place;
@@ -60,31 +60,32 @@ pub fn decode(node: &Node, runs: CommandLocation, problems: &mut Problems) -> Op
         && !problems.has_too_many_errors()
         && let Some((line, message)) = syntax_error(command)
     {
-        let problem = format!("Bash cannot read this command: {message}");
+        let problem = format!("invalid Bash syntax: {message}");
         problems
             .error(&locate(command, line_range(command, line), place), problem)
-            .fix("close every quote, bracket, `if` and loop; in YAML, write `|` and put the command on the next lines to keep it as it is");
+            .fix("check for unclosed quotes, brackets, `if` statements and loops; to keep YAML from altering the command, use a `|` block scalar");
     }
     if let Some(program) = words(command).next().filter(|word| word.starts_with("./"))
         && !place.source.directory().join(program).exists()
     {
-        let problem = format!("there is no file {} next to this one", quoted(program));
+        let problem = format!("script {} not found", quoted(program));
         problems
             .warning(place, problem)
-            .fix("create it, or correct its path, which is relative to this file");
+            .fix("create the script, or correct the path, which is relative to this file");
     }
     if runs == CommandLocation::OnMachines
         && !problems.is_incomplete()
         && let Err(problem) = files(command, place.source.directory())
     {
         problems.error(place, problem).fix(
-            "name text files in this directory or below, with at most 64KiB together. For a file on the machine, leave out `./`",
+            "refer only to text files within this directory, up to 64KiB in total; for a file that is already on the machine, omit `./`",
         );
     }
     Some(command.to_owned())
 }
 
-/// The first line of a command after `#!` and `set`. If that is a comment, its text.
+/// Returns a command's title: its first line after any `#!` and `set` lines, without a leading
+/// `# `.
 pub fn title(command: &str) -> &str {
     let is_title =
         |line: &&str| !line.starts_with("#!") && (!line.starts_with("set -") || line.contains(';'));
@@ -92,14 +93,13 @@ pub fn title(command: &str) -> &str {
     line.strip_prefix("# ").unwrap_or(line)
 }
 
-/// The words of a command, roughly: quotes separate them too.
+/// Splits a command into words. This is approximate: quotes also act as separators.
 fn words(command: &str) -> impl Iterator<Item = &str> {
     let is_separator = |c: char| c.is_whitespace() || ";&|()<>`'\"=".contains(c);
     command.split(is_separator).filter(|word| !word.is_empty())
 }
 
-/// The byte range of a line without its indentation, counted from 1. After the end of the command,
-/// this is its last line.
+/// Returns the byte range of a one-based line, without indentation. Clamps to the last line.
 fn line_range(command: &str, number: usize) -> Range<usize> {
     let lines = command.split_inclusive('\n').take(number);
     let text = command[..lines.map(str::len).sum()].trim_end();
@@ -107,8 +107,8 @@ fn line_range(command: &str, number: usize) -> Range<usize> {
     text.len() - line.len()..text.len()
 }
 
-/// Finds a part of a command in the YAML at `place`, which may have indented, folded or escaped
-/// it. Falls back to the whole command.
+/// Maps a range in `command` to its position in the YAML at `place`, where the text may be
+/// indented, folded or escaped. Falls back to the whole command.
 fn locate(command: &str, range: Range<usize>, place: &Place) -> Place {
     let part = &command[range.clone()];
     let earlier = command[..range.start].matches(part).count();
@@ -119,28 +119,28 @@ fn locate(command: &str, range: Range<usize>, place: &Place) -> Place {
     Place::new(&place.source, start, start + part.len())
 }
 
-/// Whether a command is only words, so that Bash need not be started to check it.
+/// Returns true if a command has no special characters or keywords, and so needs no syntax check.
 fn is_plain(command: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || " \n./-_=:,".contains(c);
     command.chars().all(is_plain)
-        && !words(command).any(|word| RESERVED.split(' ').any(|it| it == word))
+        && !words(command).any(|word| RESERVED.split(' ').any(|keyword| keyword == word))
 }
 
-/// The line of a command's first syntax error, and what Bash says about it. A host without Bash
-/// finds none.
+/// Returns the line number and message of the first syntax error. Returns `None` if Bash is
+/// missing.
 fn syntax_error(command: &str) -> Option<(usize, String)> {
     let bash = Command::new("bash")
         .args(["-O", "extglob", "-n"])
         .env("LC_ALL", "C")
         .env("BASH_ENV", "")
         .stdin(command)
-        .deadline(LIMIT);
+        .deadline(TIMEOUT);
     let Err(ProcessError::Status { tail, .. }) = bash.run(&CancellationToken::new()) else {
         return None;
     };
     tail.iter().find_map(|line| {
         let (number, message) = line.split_once(": line ")?.1.split_once(": ")?;
-        // Bash opens its quotes with a backtick, and closes them with an apostrophe.
+        // Bash closes its quotations with an apostrophe. Replace it to match the opening backtick.
         let message = match message.strip_suffix('\'') {
             Some(start) => format!("{start}`"),
             None => message.to_owned(),

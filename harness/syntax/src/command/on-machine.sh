@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Runs a command of the user's on a machine. Quorate sets `text` to the command, and `files` to pairs of a path and a text.
-# shellcheck disable=SC2154 # these two variables
+# Runs a user command on a machine. Quorate prepends two variables: `text` holds the command, and
+# `files` holds alternating paths and contents.
+# shellcheck disable=SC2154 # Quorate sets `text` and `files`
 directory=''
 
 copy_files() {
@@ -16,21 +17,21 @@ remove_files() {
 }
 
 if [ "${#files[@]}" != 0 ]; then
-  # Memory comes first, because the disk may be full or slow. But some of these directories forbid programs.
+  # Prefer tmpfs, because the disk may be full or slow. Skip directories that are mounted noexec.
   for parent in /run /dev/shm /tmp /var/lib; do
     directory=$(mktemp --directory "$parent/quorate-files.XXXXXX") && copy_files && break
     remove_files
   done 2> /dev/null
-  [ -n "$directory" ] || { echo "this machine has no room for the files of the command" >&2; exit 126; }
-  # The background programs of the command inherit this pipe, so the files stay until the last one has ended.
+  [ -n "$directory" ] || { echo "cannot copy the command's files: no temporary directory on this machine is writable and executable" >&2; exit 126; }
+  # Background processes inherit this pipe, so the files are removed only after the last one exits.
   exec 9> >(exec &> /dev/null && cat && remove_files)
   cd "$directory" || exit 126
 fi
 
-# ssh waits for all programs that hold its connection. So the command and its background programs get only a pipe to it.
+# ssh waits for every process that holds its output open, so the command writes to a relay instead.
 exec 3> >(exec cat)
 relay=$!
-# If the text were an argument, a `pgrep --full` in it would find its shell.
+# Pass the command on stdin. As an argument, it would match its own `pgrep --full`.
 run() { bash -c 'eval "$(cat)" < /dev/null' bash >&3 2>&3 3>&-; }
 printf '%s' "$text" | run
 status=$?

@@ -5,7 +5,7 @@ use quorate_model::source::Source;
 use super::*;
 use crate::Value;
 
-/// The problems of a command for a machine, each as `LINE:COLUMN MESSAGE`.
+/// Decodes a machine command, and returns each diagnostic as `LINE:COLUMN MESSAGE`.
 fn problems(command: &str) -> Vec<String> {
     let source = Source::new(Path::new("x.yaml"), command);
     let place = Place::new(&source, 0, command.len());
@@ -23,7 +23,7 @@ fn problems(command: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_good_command_has_no_problems() {
+fn decode_accepts_valid_commands() {
     for command in [
         "for master in $MASTERS; do ping -c 1 $master; done",
         "cat <<'END'\nit's\nEND",
@@ -34,12 +34,12 @@ fn a_good_command_has_no_problems() {
 }
 
 #[test]
-fn a_mistake_is_reported_where_it_is() {
+fn decode_reports_position_of_errors() {
     for (command, expected) in [
-        ("./missing.sh", "1:1 there is no file `./missing.sh`"),
-        ("true\n  fi\ntrue", "2:3 Bash cannot read this command"),
-        ("if true", "1:1 Bash cannot read this command"),
-        ("echo \"a", "1:1 Bash cannot read this command"),
+        ("./missing.sh", "1:1 script `./missing.sh` not found"),
+        ("true\n  fi\ntrue", "2:3 invalid Bash syntax"),
+        ("if true", "1:1 invalid Bash syntax"),
+        ("echo \"a", "1:1 invalid Bash syntax"),
     ] {
         let found = problems(command);
         assert!(
@@ -50,7 +50,7 @@ fn a_mistake_is_reported_where_it_is() {
 }
 
 #[test]
-fn nothing_of_a_command_runs() {
+fn decode_never_executes_command() {
     let directory = tempfile::tempdir().unwrap();
     let touch = format!("touch {}/ran", directory.path().display());
     problems(&format!(

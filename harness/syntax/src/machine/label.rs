@@ -1,4 +1,4 @@
-//! The labels and taints of a machine.
+//! Parses the node labels and taints of a machine.
 
 use quorate_model::Role;
 use quorate_model::text::quoted;
@@ -17,7 +17,7 @@ pub(super) fn taints_schema() -> Json {
     json!({ "type": "array", "items": text_schema() })
 }
 
-/// Reads `labels`, each as `KEY=VALUE`.
+/// Decodes `labels` into `KEY=VALUE` strings.
 pub(super) fn labels(
     node: &Node,
     role: Option<Role>,
@@ -26,7 +26,7 @@ pub(super) fn labels(
     require_node(node, role, problems)?;
     let Some(entries) = node.entries() else {
         node.expected("a mapping", problems)
-            .fix("write `labels: { KEY: VALUE }`");
+            .fix("use `labels: { KEY: VALUE }`");
         return None;
     };
     let mut labels = Vec::new();
@@ -37,7 +37,7 @@ pub(super) fn labels(
             problems
                 .error(
                     &entry.place,
-                    format!("the label {} is not valid", quoted(&entry.key)),
+                    format!("invalid label {}", quoted(&entry.key)),
                 )
                 .fix(
                     "use up to 63 letters, digits, `-`, `_` and `.`, as in `example.com/disk: ssd`",
@@ -48,14 +48,14 @@ pub(super) fn labels(
     Some(labels)
 }
 
-/// Reads `taints`.
+/// Decodes `taints`.
 pub(super) fn taints(
     node: &Node,
     role: Option<Role>,
     problems: &mut Problems,
 ) -> Option<Vec<String>> {
     require_node(node, role, problems)?;
-    let fix = "write `KEY=VALUE:EFFECT` or `KEY:EFFECT`, with `NoSchedule`, `PreferNoSchedule` or `NoExecute`";
+    let fix = "use `KEY=VALUE:EFFECT` or `KEY:EFFECT`, where EFFECT is `NoSchedule`, `PreferNoSchedule` or `NoExecute`";
     let taints = list(node, problems)?.iter().filter_map(|taint| {
         taint.parse("a taint", fix, problems, |text| {
             let (pair, effect) = text.split_once(':')?;
@@ -69,14 +69,14 @@ pub(super) fn taints(
 fn require_node(node: &Node, role: Option<Role>, problems: &mut Problems) -> Option<()> {
     if matches!(role, Some(Role::Balancer | Role::Etcd)) {
         problems
-            .error(&node.place, "this machine is not a node of the cluster")
-            .fix("give labels and taints only to masters and workers");
+            .error(&node.place, "this machine is not a Kubernetes node")
+            .fix("set labels and taints only on masters and workers");
         return None;
     }
     Some(())
 }
 
-/// Whether Kubernetes allows this key and this value.
+/// Returns true if Kubernetes accepts this label key and value.
 fn is_pair(key: &str, value: &str) -> bool {
     selector::is_key(key) && (value.is_empty() || selector::is_word(value))
 }

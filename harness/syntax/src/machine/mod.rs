@@ -1,4 +1,4 @@
-//! `machines` in a topology or a cluster file.
+//! Parses `machines` in a topology or a cluster file.
 
 mod label;
 
@@ -30,7 +30,7 @@ static ROLE: Keywords<Role> = Keywords {
 
 const ROLE_KEY: Field = Field::required(
     "role: master",
-    "Role of the machine; `control-plane` is another word for `master`",
+    "Role of the machine. `control-plane` is an alias for `master`",
     || ROLE.schema(),
 );
 
@@ -40,60 +40,60 @@ static MACHINE: Table = Table {
         ROLE_KEY,
         Field::optional(
             "ip: 172.27.11.50",
-            "Address on the private network. Default: the lowest free one",
+            "IP address on the private network. Default: the lowest free address",
             network::address_schema,
         ),
         Field::optional(
             "memory: 2GiB",
-            "Memory. Default: 256MiB for a balancer, 1GiB for etcd, and 2GiB for a node",
+            "Amount of memory. Default: 256MiB for a load balancer, 1GiB for etcd, and 2GiB for a node",
             size::schema,
         ),
         Field::optional(
             "cpus: 2",
-            "Number of CPUs. Default: 1 for a balancer or etcd, and 2 for a node. For containers, this is a relative weight instead of a limit",
+            "Number of CPUs. For containers, this is a relative weight rather than a limit. Default: 1 for a load balancer or etcd, and 2 for a node",
             || number_schema(1, 256),
         ),
         Field::optional(
             "labels: { topology.kubernetes.io/zone: a }",
-            "Labels of the node",
+            "Labels to set on the node",
             label::labels_schema,
         ),
         Field::optional(
             "taints: [dedicated=db:NoSchedule]",
-            "Taints of the node, as `kubectl taint` takes them. Default: none, on masters too",
+            "Taints to set on the node, in `kubectl taint` syntax. Default: none, even on masters",
             label::taints_schema,
         ),
     ],
 };
 
-/// A machine in a cluster file.
+/// The keys of a machine in a cluster file.
 pub(crate) static EXISTING_MACHINE: Table = Table {
     what: "a machine",
     fields: &[
         ROLE_KEY,
         Field::required(
             "ip: 172.27.11.50",
-            "Address on the private network",
+            "IP address on the private network",
             network::address_schema,
         ),
         Field::optional(
             "vagrant: master1",
-            "Vagrant's name of the machine",
+            "Name of the machine in the Vagrantfile. Set either this or `ssh`",
             text_schema,
         ),
         Field::optional(
             "ssh: root@10.0.0.11",
-            "How to log in without Vagrant",
+            "SSH destination, for a machine that Vagrant does not manage",
             text_schema,
         ),
         Field::optional(
             "labels: { topology.kubernetes.io/zone: a }",
-            "Labels of the node, for targets such as `nodes with KEY=VALUE`. `attach` copies its zone",
+            "Node labels, for targets such as `nodes with KEY=VALUE`. `quorate attach` fills in the zone label",
             label::labels_schema,
         ),
         Field::optional(
             "power: { off: virsh destroy m1, on: virsh start m1, state: virsh domstate m1 }",
-            "Commands that switch the machine, if Vagrant cannot",
+            "Commands that control the machine's power, for a machine that Vagrant cannot control",
             || POWER.schema(),
         ),
     ],
@@ -104,20 +104,23 @@ pub(crate) static POWER: Table = Table {
     fields: &[
         Field::required(
             "off: virsh destroy m1",
-            "Cuts the power at once. All three commands run in the directory of this file",
+            "Command that cuts the power immediately. All three commands run in the directory of this file",
             text_schema,
         ),
-        Field::required("on: virsh start m1", "Switches the machine on", text_schema),
+        Field::required(
+            "on: virsh start m1",
+            "Command that powers the machine on",
+            text_schema,
+        ),
         Field::required(
             "state: virsh domstate m1",
-            "Prints whether it is on or off",
+            "Command that prints whether the machine is on or off",
             text_schema,
         ),
     ],
 };
 
-/// The JSON Schema of `machines`. In a topology that extends another, no key of a machine is
-/// required.
+/// Returns the JSON Schema for `machines`. If the topology extends another, all keys are optional.
 pub fn schema(extending: bool) -> Json {
     let mut machine = MACHINE.schema();
     if extending {
@@ -126,7 +129,7 @@ pub fn schema(extending: bool) -> Json {
     json!({ "type": "object", "propertyNames": name::label_schema(), "additionalProperties": machine, "minProperties": 1 })
 }
 
-/// Reads `machines`. Adds all of them to the scope, even those with errors.
+/// Decodes `machines`. Machines with errors are still added to `scope`, to avoid follow-up errors.
 pub fn decode(
     node: &Node,
     net: Option<Ipv4Net>,
@@ -137,23 +140,23 @@ pub fn decode(
 ) -> Option<IndexMap<MachineName, Machine>> {
     let Some(entries) = node.entries() else {
         node.expected("a mapping of names to machines", problems)
-            .fix("write `master1: { role: master }`");
+            .fix("use an entry such as `master1: { role: master }`");
         return None;
     };
     at_most(node, MAX_MACHINES, "machines", problems)?;
     scope.complete = complete;
     let mut machines: IndexMap<MachineName, Machine> = IndexMap::new();
-    let written = entries
+    let explicit = entries
         .iter()
-        .filter_map(|it| it.value.get("ip")?.scalar()?.parse().ok());
-    let taken: Vec<Ipv4Addr> = written.chain(virtual_ip).collect();
-    // The host has the first address.
+        .filter_map(|entry| entry.value.get("ip")?.scalar()?.parse().ok());
+    let taken: Vec<Ipv4Addr> = explicit.chain(virtual_ip).collect();
+    // The first address is reserved for the host.
     let hosts = net.iter().flat_map(Ipv4Net::hosts).skip(1);
-    let mut free = hosts.filter(|it| !taken.contains(it));
+    let mut free = hosts.filter(|ip| !taken.contains(ip));
     for MapEntry { key, place, value } in entries {
         if target::is_reserved(key) {
             let problem = format!(
-                "{} cannot be the name of a machine: it is a target",
+                "{} is a reserved target keyword and cannot be a machine name",
                 quoted(key)
             );
             problems
@@ -179,7 +182,7 @@ pub fn decode(
                 );
                 problems
                     .error(place, problem)
-                    .fix("give each machine its own address");
+                    .fix("assign a unique address to each machine");
             }
             machines.insert(machine.name.clone(), machine);
         }
@@ -198,9 +201,9 @@ fn decode_one(
     scope: &mut Scope,
     problems: &mut Problems,
 ) -> Option<Machine> {
-    let attached = scope.is_existing_cluster;
+    let is_existing = scope.is_existing_cluster;
     let role = scope.machines.entry(name.clone()).or_default();
-    let fields = if attached {
+    let fields = if is_existing {
         &EXISTING_MACHINE
     } else {
         &MACHINE
@@ -209,15 +212,15 @@ fn decode_one(
     *role = fields.read("role", problems, |n, p| ROLE.decode(n, p));
     let ip = fields.read("ip", problems, |node, problems| {
         let ip = network::decode_address(node, problems)?;
-        network::check_address(ip, net?, !attached, &node.place, problems);
+        network::check_address(ip, net?, !is_existing, &node.place, problems);
         Some(ip)
     });
     let labels = fields
         .read("labels", problems, |n, p| label::labels(n, *role, p))
         .unwrap_or_default();
     scope.labels.insert(name.clone(), labels.clone());
-    if attached {
-        // Only machines that Quorate creates have a size.
+    if is_existing {
+        // Memory and CPUs apply only to machines that Quorate creates.
         return Some(Machine {
             name,
             role: (*role)?,
@@ -230,20 +233,20 @@ fn decode_one(
     }
     let memory = fields.read("memory", problems, |node, problems| {
         let memory = size::decode(node, problems)?;
-        let least = match (*role)? {
+        let minimum = match (*role)? {
             Role::Master => 1700 << 20,
             Role::Worker => 768 << 20,
             Role::Etcd => 512 << 20,
             Role::Balancer => 64 << 20,
         };
-        if memory < least {
+        if memory < minimum {
             let problem = format!(
                 "{} of memory may not be enough for this machine",
                 format_size(memory)
             );
             problems
                 .warning(&node.place, problem)
-                .fix(format!("write at least `memory: {}`", format_size(least)));
+                .fix(format!("use at least `memory: {}`", format_size(minimum)));
         }
         Some(memory)
     });
@@ -254,7 +257,7 @@ fn decode_one(
         problems
             .error(
                 &node.place,
-                format!("{} has no address left for {name}", net?),
+                format!("the network {} has no free address for {name}", net?),
             )
             .fix("use a larger `network`");
         return None;

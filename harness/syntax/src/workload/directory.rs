@@ -1,4 +1,4 @@
-//! The directories of a workload. A directory is a Kustomize base, a Helm chart or a set of manifests.
+//! Classifies a workload directory as a Kustomize base, a Helm chart or a set of plain manifests.
 
 use std::ffi::OsStr;
 use std::io;
@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use crate::{Node, Problems};
 
 const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
-/// The most files and directories in a directory.
+/// The maximum number of entries in a manifest directory.
 const MAX_ENTRIES: usize = 10_000;
 
-/// How a directory is installed.
+/// The kind of a directory, which determines how it is installed.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum DirectoryKind {
     Kustomization,
@@ -33,7 +33,8 @@ impl DirectoryKind {
     }
 }
 
-/// The YAML and JSON files in a plain directory, in the order of `kubectl apply`. `by` names the directory.
+/// Lists the YAML and JSON files in a plain directory, in the order that `kubectl apply` uses.
+/// Errors are reported at `by`.
 pub(super) fn manifests(
     directory: &Path,
     by: &Node,
@@ -42,7 +43,7 @@ pub(super) fn manifests(
     let report = |error: io::Error| {
         problems
             .error(&by.place, format!("cannot apply this directory: {error}"))
-            .fix("list the subdirectories and files that you want, in the order in which to install them");
+            .fix("list the subdirectories and files individually, in installation order");
     };
     list(directory).map_err(report).ok()
 }
@@ -53,14 +54,14 @@ fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
         let entry = entry?;
         let path = entry.path();
         if index == MAX_ENTRIES {
-            let reason = format!("it has more than {MAX_ENTRIES} files");
+            let reason = format!("it contains more than {MAX_ENTRIES} files");
             return Err(io::Error::other(reason));
         }
         if !path.is_dir() {
             let extension = path.extension().and_then(OsStr::to_str);
             files.extend(matches!(extension, Some("yaml" | "yml" | "json")).then_some(path));
         } else if !entry.file_name().as_encoded_bytes().starts_with(b".") {
-            return Err(io::Error::other("it has subdirectories"));
+            return Err(io::Error::other("it contains subdirectories"));
         }
     }
     files.sort();

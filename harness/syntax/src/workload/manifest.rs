@@ -1,4 +1,4 @@
-//! Finds the objects in a manifest, and refuses files that only look like one.
+//! Extracts objects, images and ports from a Kubernetes manifest, and rejects invalid manifests.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,12 +8,12 @@ use quorate_model::{Manifest, Object};
 
 use crate::{Node, Problems, yaml};
 
-/// The most claims that are listed for a template of a StatefulSet.
+/// The maximum number of PersistentVolumeClaims to list per StatefulSet claim template.
 const MAX_CLAIMS: u32 = 100;
-/// The most templates of a StatefulSet whose claims are listed.
+/// The maximum number of claim templates to consider per StatefulSet.
 const MAX_TEMPLATES: usize = 10;
 
-/// Reads a manifest of the user's. `namespace` is the one that they have chosen for it.
+/// Decodes and validates a manifest. `namespace` is the namespace set on its workload entry.
 pub(super) fn decode(
     source: &Arc<Source>,
     namespace: Option<&str>,
@@ -21,8 +21,11 @@ pub(super) fn decode(
 ) -> Option<Manifest> {
     if let Some(line) = source.text.lines().position(is_helm_tag) {
         problems
-            .error(&source.line(line), "this is a template, not a manifest")
-            .fix("name the directory of its Helm chart instead");
+            .error(
+                &source.line(line),
+                "this file is a Helm template, not a manifest",
+            )
+            .fix("use the chart's directory instead");
         return None;
     }
     let documents = yaml::documents(source, problems)?;
@@ -37,7 +40,7 @@ pub(super) fn decode(
     Some(manifest)
 }
 
-/// Reads what Kustomize or Helm has printed.
+/// Parses the output of Kustomize or Helm, without validating its objects.
 pub fn rendered(text: &str, namespace: Option<&str>) -> Result<Manifest, String> {
     let mut problems = Problems::default();
     let source = Source::new(Path::new("the rendered manifest"), text);
@@ -46,12 +49,13 @@ pub fn rendered(text: &str, namespace: Option<&str>) -> Result<Manifest, String>
     Ok(collect(text, &items, namespace))
 }
 
-/// A tag at the beginning of a line is no YAML. Indented ones may be data, such as alerting rules.
+/// Detects a Helm template tag. Most indented tags are ignored, because they can be data, such as
+/// in alerting rules.
 fn is_helm_tag(line: &str) -> bool {
     line.starts_with("{{") || line.starts_with("  name: {{")
 }
 
-/// The objects in a document, which may be a list of them.
+/// Returns the objects in a document, flattening `List` kinds.
 fn items(document: &Node) -> Vec<&Node> {
     let is_list = text_at(document, &["kind"]).is_some_and(|kind| kind.ends_with("List"));
     match document.get("items").and_then(Node::items) {
@@ -110,31 +114,32 @@ fn collect(text: &str, items: &[&Node], namespace: Option<&str>) -> Manifest {
 }
 
 fn object(item: &Node, namespace: Option<&str>) -> Option<Object> {
-    let own = text_at(item, &["metadata", "namespace"]).filter(|own| !own.is_empty());
+    let explicit =
+        text_at(item, &["metadata", "namespace"]).filter(|explicit| !explicit.is_empty());
     Some(Object {
         api_version: text_at(item, &["apiVersion"])?.to_owned(),
         kind: text_at(item, &["kind"])?.to_owned(),
-        namespace: own.or(namespace).unwrap_or("default").to_owned(),
+        namespace: explicit.or(namespace).unwrap_or("default").to_owned(),
         name: text_at(item, &["metadata", "name"])?.to_owned(),
     })
 }
 
-/// The ports of a Service with a cluster IP.
+/// Returns the ports of a Service, unless it is headless.
 fn ports(item: &Node, object: &Object) -> Vec<(Object, u16)> {
     if object.kind != "Service" || text_at(item, &["spec", "clusterIP"]) == Some("None") {
         return Vec::new();
     }
     let ports = item
         .get("spec")
-        .and_then(|it| it.get("ports")?.items())
+        .and_then(|spec| spec.get("ports")?.items())
         .unwrap_or_default();
     ports
         .iter()
-        .filter_map(|it| Some((object.clone(), text_at(it, &["port"])?.parse().ok()?)))
+        .filter_map(|port| Some((object.clone(), text_at(port, &["port"])?.parse().ok()?)))
         .collect()
 }
 
-/// Adds the images and the privileges of all containers in a node.
+/// Adds the images and privileges of all containers under `node` to `manifest`.
 fn add_containers(node: &Node, manifest: &mut Manifest) {
     for entry in node.entries().unwrap_or_default() {
         if !matches!(entry.key.as_str(), "containers" | "initContainers") {
@@ -147,7 +152,8 @@ fn add_containers(node: &Node, manifest: &mut Manifest) {
                 _ => &mut manifest.images,
             };
             let image = container.get("image");
-            images.extend(image.and_then(|it| Some(it.place.with(it.scalar()?.to_owned()))));
+            images
+                .extend(image.and_then(|image| Some(image.place.with(image.scalar()?.to_owned()))));
             manifest.capabilities.extend(capabilities(container));
             if can_change_kernel(container) {
                 let name = text_at(container, &["name"]).unwrap_or_default();
@@ -163,16 +169,17 @@ fn is_privileged(container: &Node) -> bool {
     text_at(container, &["securityContext", "privileged"]) == Some("true")
 }
 
-/// The capabilities that a container adds. A privileged one gets all that its node has instead.
+/// Returns the capabilities that a container adds. Empty if it is privileged, and so has them all.
 fn capabilities(container: &Node) -> impl Iterator<Item = Placed<String>> {
     let added = items_at(container, &["securityContext", "capabilities", "add"]);
     added
         .iter()
         .filter(|_| !is_privileged(container))
-        .filter_map(|it| {
+        .filter_map(|capability| {
             Some(
-                it.place
-                    .with(it.scalar()?.trim_start_matches("CAP_").to_owned()),
+                capability
+                    .place
+                    .with(capability.scalar()?.trim_start_matches("CAP_").to_owned()),
             )
         })
 }
@@ -180,14 +187,14 @@ fn capabilities(container: &Node) -> impl Iterator<Item = Placed<String>> {
 fn can_change_kernel(container: &Node) -> bool {
     is_privileged(container)
         || capabilities(container)
-            .any(|it| ["ALL", "BPF", "SYS_ADMIN"].contains(&it.value.as_str()))
+            .any(|capability| ["ALL", "BPF", "SYS_ADMIN"].contains(&capability.value.as_str()))
 }
 
 fn claim_templates(item: &Node) -> &[Node] {
     items_at(item, &["spec", "volumeClaimTemplates"])
 }
 
-/// The claims that a StatefulSet creates for its pods. They stay when it is deleted.
+/// Returns the PersistentVolumeClaims that a StatefulSet creates, which outlive its deletion.
 fn claims(item: &Node, object: &Object) -> Vec<Object> {
     if object.kind != "StatefulSet" {
         return Vec::new();
@@ -205,14 +212,14 @@ fn claims(item: &Node, object: &Object) -> Vec<Object> {
         .collect()
 }
 
-/// Reports a document that `kubectl apply` would refuse.
+/// Reports a document that `kubectl apply` would reject.
 fn check_object(item: &Node, namespace: Option<&str>, problems: &mut Problems) -> Option<()> {
     let Some(object) = object(item, namespace) else {
         let fix = "give each object an `apiVersion`, a `kind` and a `metadata.name`. For Kustomize or Helm, \
-                   name the directory instead; chart values belong in `{ chart: DIRECTORY, values: FILE }`, and \
+                   specify the directory instead; chart values belong in `{ chart: DIRECTORY, values: FILE }`, and \
                    kubeadm settings in `kubernetes: { kubeadm: FILE }`";
         problems
-            .error(&item.place, "this is not a Kubernetes object")
+            .error(&item.place, "this document is not a Kubernetes object")
             .fix(fix);
         return None;
     };
@@ -221,9 +228,9 @@ fn check_object(item: &Node, namespace: Option<&str>, problems: &mut Problems) -
         problems
             .error(
                 place,
-                format!("the workload chooses the namespace `{chosen}`"),
+                format!("this namespace conflicts with the workload's namespace `{chosen}`"),
             )
-            .fix("remove `namespace` here, or from the workload");
+            .fix("remove `namespace` from either this object or the `workload` entry");
     }
     Some(())
 }
@@ -237,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn objects_come_from_all_documents_and_lists() {
+    fn rendered_collects_objects_from_documents_and_lists() {
         let text = "\
             { apiVersion: apps/v1, kind: DaemonSet, metadata: { name: one } }\n---\n# nothing\n---\n\
             kind: List\nitems:\n\
@@ -254,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn hooks_and_claims_are_companions_and_only_images_that_run_count() {
+    fn rendered_treats_hooks_and_claims_as_companions() {
         let text = "
 apiVersion: apps/v1
 kind: StatefulSet
@@ -279,7 +286,7 @@ spec: { containers: [{ image: unused }] }
                 "the Pod `test`"
             ]
         );
-        let images: Vec<&str> = manifest.images.iter().map(|it| &*it.value).collect();
+        let images: Vec<&str> = manifest.images.iter().map(|image| &*image.value).collect();
         assert_eq!(images, ["init", "db:1"]);
     }
 }

@@ -1,4 +1,4 @@
-//! `workload` in a topology or a scenario. Reading it installs and renders nothing.
+//! Parses `workload` in a topology or a scenario. Nothing is rendered or installed at this stage.
 
 mod directory;
 pub mod manifest;
@@ -21,7 +21,8 @@ use crate::{
     Field, Node, Problems, Table, TableUnion, at_most, command, duration, name, text, text_schema,
 };
 
-/// This crate links to `scenarios/workloads/`, so the files are part of its package.
+/// The built-in workloads. A symlink to `scenarios/workloads/` includes them in this crate's
+/// package.
 static WORKLOADS: Catalog = Catalog {
     what: "manifest",
     directory: "workloads",
@@ -32,20 +33,20 @@ static WORKLOADS: Catalog = Catalog {
     ],
 };
 
-/// The time limit of a part that has no `within`.
-const DEFAULT_LIMIT: Duration = Duration::from_secs(300);
+/// The timeout for a part that has no `within`.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(300);
 const MAX_PARTS: usize = 100;
-/// The most text in all manifests of a workload, in bytes.
+/// The size limit for all manifests in a workload, in bytes.
 const MAX_TEXT_BYTES: usize = 32 << 20;
 
 const NAMESPACE: Field = Field::optional(
     "namespace: shop",
-    "Namespace of its objects, which is created if it is missing. Default: `default`",
+    "Namespace to install into. Quorate creates the namespace if it does not exist. Default: `default`",
     name::label_schema,
 );
 const WITHIN: Field = Field::optional(
     "within: 10m",
-    "Time limit until it is installed and ready. Default: 5m",
+    "Timeout for installing this entry and for its pods to become ready. Default: 5m",
     duration::schema,
 );
 
@@ -55,7 +56,7 @@ pub static APPLY: Table = Table {
     fields: &[
         Field::required(
             "apply: deploy/shop.yaml",
-            "A manifest, a directory of manifests, a Kustomize directory, or the `https` address of a manifest",
+            "A manifest, a directory of manifests, a Kustomize directory, or the HTTPS URL of a manifest",
             text_schema,
         ),
         NAMESPACE,
@@ -69,32 +70,32 @@ pub static CHART: Table = Table {
     fields: &[
         Field::required(
             "chart: ./charts/shop",
-            "Helm chart as `helm install` takes it: a directory, an archive, a name in a repository, or an `oci://` address",
+            "Chart to pass to `helm install`: a directory, an archive, a name in a repository, or an `oci://` URL",
             text_schema,
         ),
         Field::optional(
             "values: values.yaml",
-            "File with its values, or a list of files",
+            "Values file, or a list of values files",
             || one_or_list(&text_schema()),
         ),
         Field::optional(
             "set: { replicas: 3 }",
-            "Single values, as for `helm --set`. They win over `values`",
+            "Individual values, as with `helm --set`. These take precedence over `values`",
             || json!({ "type": "object" }),
         ),
         Field::optional(
             "release: shop",
-            "Name of the release. Default: the last part of `chart`",
+            "Name of the Helm release. Default: the last path segment of `chart`, without a version",
             name::label_schema,
         ),
         Field::optional(
             "repo: https://charts.example.com",
-            "Repository of the chart",
+            "URL of the chart repository",
             text_schema,
         ),
         Field::optional(
             "version: 1.2.3",
-            "Version of the chart. Default: the newest",
+            "Version of the chart. Default: the latest version",
             || json!({ "type": ["string", "number"] }),
         ),
         NAMESPACE,
@@ -108,7 +109,7 @@ pub static COMMAND: Table = Table {
     fields: &[
         Field::required(
             "command: ./install.sh",
-            "Bash commands that run on this host, in the directory of this file, with the variables of `run`. Only in a topology",
+            "Bash commands to run on the host, in this file's directory, with the same environment variables as a `run` step. Allowed only in a topology",
             text_schema,
         ),
         WITHIN,
@@ -116,12 +117,12 @@ pub static COMMAND: Table = Table {
 };
 
 static PART: LazyLock<TableUnion> = LazyLock::new(|| TableUnion {
-    what: "a part of a workload",
+    what: "a workload entry",
     example: "apply: shop.yaml",
     tables: vec![APPLY, CHART, COMMAND],
 });
 
-/// The JSON Schema of `workload`.
+/// Returns the JSON Schema for `workload`.
 pub fn schema() -> Json {
     one_or_list(&json!({ "anyOf": [text_schema(), PART.schema()] }))
 }
@@ -130,7 +131,7 @@ fn one_or_list(item: &Json) -> Json {
     json!({ "anyOf": [item, { "type": "array", "items": item }] })
 }
 
-/// The workload of a topology that names none.
+/// Returns the workload for a topology that specifies none.
 pub fn default(problems: &mut Problems) -> Option<Workload> {
     let source = WORKLOADS.shipped(DEFAULT_WORKLOAD)?;
     let manifest = manifest::decode(&source, None, problems)?;
@@ -138,30 +139,33 @@ pub fn default(problems: &mut Problems) -> Option<Workload> {
         name: DEFAULT_WORKLOAD.to_owned(),
         source: WorkloadSource::Shipped(manifest),
         namespace: None,
-        within: DEFAULT_LIMIT,
+        within: DEFAULT_TIMEOUT,
         place: source.line(0),
     };
     Some(Workload { parts: vec![part] })
 }
 
-/// Reads the workload of a scenario, which comes after that of its topology.
+/// Decodes a scenario's workload, which is installed after the topology's and cannot use `command`.
 pub fn decode_own(node: &Node, problems: &mut Problems) -> Option<Workload> {
-    for command in one_or_many(node).iter().filter_map(|it| it.get("command")) {
+    for command in one_or_many(node)
+        .iter()
+        .filter_map(|entry| entry.get("command"))
+    {
         problems
             .error(
                 &command.place,
-                "Quorate cannot remove what a command creates",
+                "`command` is not allowed in a scenario's workload, because Quorate cannot uninstall it",
             )
-            .fix("move it to the `workload` of the topology, or use a `run` step and `finally`");
+            .fix("move the entry to the topology's `workload`, or use a `run` step and clean up in `finally`");
     }
     decode(node, problems)
 }
 
-/// Reads the workload of a topology.
+/// Decodes a topology's workload.
 pub fn decode(node: &Node, problems: &mut Problems) -> Option<Workload> {
     let items = one_or_many(node);
     if node.items().is_some() {
-        at_most(node, MAX_PARTS, "parts", problems)?;
+        at_most(node, MAX_PARTS, "workload entries", problems)?;
     }
     let mut reader = Reader { text: 0 };
     let parts: Vec<_> = items
@@ -177,9 +181,9 @@ fn one_or_many(node: &Node) -> &[Node] {
     node.items().unwrap_or(std::slice::from_ref(node))
 }
 
-/// Reads the parts of a workload in their order.
+/// Decodes the parts of a workload in order, enforcing the total size limit.
 struct Reader {
-    /// The size of the manifests so far in bytes.
+    /// The total size of the manifests read so far, in bytes.
     text: usize,
 }
 
@@ -190,14 +194,15 @@ impl Reader {
                 source: self.locate(node, None, problems)?,
                 name: node.scalar()?.to_owned(),
                 namespace: None,
-                within: DEFAULT_LIMIT,
+                within: DEFAULT_TIMEOUT,
                 place: node.place.clone(),
             });
         }
         let (key, fields) = PART.open(node, problems)?;
         let within = fields.read("within", problems, duration::decode);
         let namespace = node.get("namespace").filter(|_| key != "command");
-        let namespace = namespace.and_then(|it| name::decode_label(it, "a namespace", problems));
+        let namespace =
+            namespace.and_then(|value| name::decode_label(value, "a namespace", problems));
         let value = fields.get(key)?;
         let source = match key {
             "apply" => self.locate(value, namespace.as_deref(), problems)?,
@@ -211,12 +216,12 @@ impl Reader {
             name: value.scalar()?.trim().lines().next()?.to_owned(),
             source,
             namespace,
-            within: within.unwrap_or(DEFAULT_LIMIT),
+            within: within.unwrap_or(DEFAULT_TIMEOUT),
             place: value.place.clone(),
         })
     }
 
-    /// Finds out what a name, a path or an address stands for.
+    /// Resolves a name, path or URL to a workload source.
     fn locate(
         &mut self,
         node: &Node,
@@ -258,7 +263,7 @@ impl Reader {
         })
     }
 
-    /// Reads files as one manifest. `by` is the place that names them.
+    /// Combines `files` into one manifest. Errors about the whole set are reported at `by`.
     fn manifest(
         &mut self,
         files: &[Arc<Source>],
@@ -271,22 +276,22 @@ impl Reader {
             self.text += file.text.len();
             if self.text > MAX_TEXT_BYTES {
                 problems
-                    .error(by, "the manifests of this workload have more than 32 MiB")
-                    .fix("put some of them into a Kustomize directory");
+                    .error(by, "the workload's manifests exceed 32 MiB in total")
+                    .fix("move some manifests into a Kustomize directory");
                 return None;
             }
             all.append(manifest::decode(file, namespace, problems)?);
         }
         if all.objects.is_empty() && all.companions.is_empty() && !problems.has_errors() {
             problems
-                .error(by, "this has no objects of Kubernetes")
-                .fix("name a manifest, or a directory with manifests, a `kustomization.yaml` or a `Chart.yaml`");
+                .error(by, "this workload entry contains no Kubernetes objects")
+                .fix("specify a manifest, or a directory that contains manifests, a `kustomization.yaml` or a `Chart.yaml`");
         }
         Some(all)
     }
 }
 
-/// Reads files, and stops when they are too large for a workload.
+/// Reads manifest files, stopping as soon as their total size exceeds the workload limit.
 fn read_manifests(
     paths: Vec<PathBuf>,
     by: &Place,
@@ -309,27 +314,27 @@ fn check_url(url: &str, place: &Place, problems: &mut Problems) -> bool {
     let is_allowed = is_safe(url) && url.starts_with("http");
     if !is_allowed {
         problems
-            .error(place, "a manifest can only be downloaded with `https`")
-            .fix("write an `https://` address; for a Helm chart, write `{ chart: ADDRESS }`");
+            .error(place, "a manifest must be downloaded over HTTPS")
+            .fix("use an `https://` URL; for a Helm chart, use `{ chart: URL }`");
     }
     is_allowed
 }
 
 fn decode_chart(fields: &Fields<'_>, problems: &mut Problems) -> Option<Chart> {
-    let own_text = |node: &Node, problems: &mut Problems| text(node, problems).map(str::to_owned);
-    let repo = fields.read("repo", problems, own_text);
-    let version = fields.read("version", problems, own_text);
+    let owned_text = |node: &Node, problems: &mut Problems| text(node, problems).map(str::to_owned);
+    let repo = fields.read("repo", problems, owned_text);
+    let version = fields.read("version", problems, owned_text);
     let release = fields.read("release", problems, |node, problems| {
         name::decode_label(node, "a release", problems)
     });
     let values = fields.get("values").map(one_or_many).unwrap_or_default();
-    let values: Vec<_> = values.iter().map(|it| existing(it, problems)).collect();
+    let values: Vec<_> = values.iter().map(|file| existing(file, problems)).collect();
     let set = fields.read("set", problems, assignments);
     for key in ["chart", "repo"] {
         fields
             .get(key)
             .into_iter()
-            .for_each(|it| refuse_plain_http(it, problems));
+            .for_each(|node| reject_plain_http(node, problems));
     }
     let node = fields.get("chart")?;
     let written = text(node, problems)?;
@@ -353,20 +358,20 @@ fn decode_chart(fields: &Fields<'_>, problems: &mut Problems) -> Option<Chart> {
     })
 }
 
-fn refuse_plain_http(node: &Node, problems: &mut Problems) {
+fn reject_plain_http(node: &Node, problems: &mut Problems) {
     let address = node.scalar().unwrap_or_default().to_ascii_lowercase();
     if address.starts_with("http:") && !is_safe(&address) {
         problems
-            .error(&node.place, "a chart can only be downloaded with `https`")
-            .fix("write an `https://` address, or download the chart with `helm pull` and name its archive");
+            .error(&node.place, "a chart must be downloaded over HTTPS")
+            .fix("use an `https://` URL, or download the chart with `helm pull` and use the archive's path");
     }
 }
 
-/// The values of a mapping as `helm --set` takes them, such as `image.tag=v2`.
+/// Flattens a mapping into `helm --set` assignments, such as `image.tag=v2`.
 fn assignments(node: &Node, problems: &mut Problems) -> Option<Vec<String>> {
     let Some(entries) = node.entries() else {
         node.expected("a mapping", problems)
-            .fix("write `set: { replicas: 3 }`, and put lists into the file of `values`");
+            .fix("use a mapping such as `set: { replicas: 3 }`, and put lists in a `values` file");
         return None;
     };
     let mut all = Vec::new();
@@ -376,8 +381,12 @@ fn assignments(node: &Node, problems: &mut Problems) -> Option<Vec<String>> {
             let escaped = value.replace('\\', "\\\\").replace(',', "\\,");
             all.push(format!("{key}={escaped}"));
         } else {
-            let below = assignments(&entry.value, problems)?;
-            all.extend(below.iter().map(|it| format!("{key}.{it}")));
+            let nested = assignments(&entry.value, problems)?;
+            all.extend(
+                nested
+                    .iter()
+                    .map(|assignment| format!("{key}.{assignment}")),
+            );
         }
     }
     Some(all)
@@ -385,22 +394,22 @@ fn assignments(node: &Node, problems: &mut Problems) -> Option<Vec<String>> {
 
 fn local_chart(node: &Node, problems: &mut Problems) -> Option<PathBuf> {
     let path = existing(node, problems)?;
-    let is_chart =
-        path.join("Chart.yaml").is_file() || path.extension().is_some_and(|it| it == "tgz");
+    let is_chart = path.join("Chart.yaml").is_file()
+        || path.extension().is_some_and(|extension| extension == "tgz");
     if !is_chart {
         problems
-            .error(&node.place, "this is not a Helm chart")
-            .fix("name the directory with its `Chart.yaml`, or its `.tgz` archive");
+            .error(&node.place, "the path is not a Helm chart")
+            .fix("specify the directory that contains `Chart.yaml`, or a `.tgz` archive");
     }
     is_chart.then_some(path)
 }
 
-/// The name of a chart's release: the last part of its path, without a version.
+/// Derives a release name from a chart reference: the last path segment, without a version.
 fn release_of(reference: &str) -> String {
     let last = reference.trim_end_matches('/').rsplit('/').next();
     let last = last.unwrap_or_default().to_ascii_lowercase();
     let name = last.split([':', '@', '.']).next().unwrap_or_default();
-    // What is left of the version in `shop-1.2.3.tgz`.
+    // Strip the remaining `-1` from `shop-1.2.3.tgz`.
     let name = match name.rsplit_once('-') {
         Some((name, _)) if last.ends_with(".tgz") => name,
         _ => name,
@@ -413,7 +422,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_release_is_named_after_its_chart() {
+    fn release_of_strips_path_and_version() {
         for (reference, release) in [
             ("/deploy/charts/shop/", "shop"),
             ("cnpg/cloudnative-pg", "cloudnative-pg"),

@@ -1,4 +1,4 @@
-//! Finds the secrets in YAML that only its structure gives away.
+//! Detects secrets that only the YAML structure identifies, such as the `data` of a Secret.
 
 use quorate_model::secret;
 
@@ -19,17 +19,17 @@ pub(super) fn learn(node: &Node) {
             "headers" if node.get("url").is_some() => {
                 let headers = value.entries().unwrap_or_default().iter();
                 headers
-                    .filter(|it| !it.key.eq_ignore_ascii_case("host"))
-                    .for_each(|it| remember(&it.value));
+                    .filter(|header| !header.key.eq_ignore_ascii_case("host"))
+                    .for_each(|header| remember(&header.value));
             }
             "extraEnvs" => {
                 let variables = value.items().unwrap_or_default().iter();
                 variables
-                    .filter_map(|it| it.get("value"))
+                    .filter_map(|variable| variable.get("value"))
                     .for_each(remember);
             }
             "value" if name.is_some_and(secret::is_name) => remember(value),
-            // These often have the name of a Secret. The words around them tell.
+            // These keys often hold the name of a Secret, so leave them to the pattern matcher.
             _ if key.ends_with("secret") || key.ends_with("Secret") => learn(value),
             _ if value.scalar().is_some() && secret::is_name(key) => remember(value),
             _ => learn(value),
@@ -37,7 +37,7 @@ pub(super) fn learn(node: &Node) {
     }
 }
 
-/// People pass secrets to charts under any key. But names and images are needed to read the evidence.
+/// Treats chart values as secret under any key, except for the names and images that logs need.
 fn remember_chart_values(node: &Node) {
     const PUBLIC: [&str; 6] = [
         "name",
@@ -48,14 +48,17 @@ fn remember_chart_values(node: &Node) {
         "tag",
     ];
     for MapEntry { key, value, .. } in node.entries().unwrap_or_default() {
-        if !PUBLIC.iter().any(|it| key.to_lowercase().ends_with(it)) {
+        if !PUBLIC
+            .iter()
+            .any(|suffix| key.to_lowercase().ends_with(suffix))
+        {
             remember(value);
         }
         remember_chart_values(value);
     }
 }
 
-/// Whether a text may have secrets that are only found once it is parsed.
+/// Returns true if `text` may contain secrets that can only be detected after successful parsing.
 pub(super) fn may_hide_in(text: &str) -> bool {
     text.contains("extraEnvs") || text.contains("chart:") && text.contains("set:")
 }
