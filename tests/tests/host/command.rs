@@ -20,7 +20,7 @@ fn no_secret_is_in_a_message_about_a_mistake() {
         ("secret.yaml", "secret.yaml:4"),
         (
             "{ chart: a, repo: 'http://ada:Planted-login@example.invalid' }",
-            "only be downloaded with `https`",
+            "must be downloaded over HTTPS",
         ),
         (
             "{ chart: a/b, set: { seed: Planted-set }, relaese: a }",

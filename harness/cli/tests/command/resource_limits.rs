@@ -197,7 +197,7 @@ fn validate_does_not_read_devices() {
     ] {
         assert_rejected(&scenario, "cannot read the");
     }
-    assert!(printed("validate", &[("/dev/zero", "")]).contains("there is no file with this path"));
+    assert!(printed("validate", &[("/dev/zero", "")]).contains("no such file"));
 }
 
 #[test]

@@ -160,7 +160,7 @@ fn validate_rejects_files_outside_the_repository_without_quoting_them() {
     ]);
     let printed = String::from_utf8(link.stderr).unwrap();
     assert!(
-        printed.contains("or a link that leads there") && !printed.contains(SECRET),
+        printed.contains("or its symlink target") && !printed.contains(SECRET),
         "{printed}"
     );
 }

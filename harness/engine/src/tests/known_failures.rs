@@ -104,7 +104,7 @@ fn invalid_known_failures_are_rejected_with_a_fix() {
     for (text, fix) in [
         (
             format!("steps: [{{ {TRUE}, known-failure: soon }}]"),
-            "address of the bug report",
+            "URL of the bug report",
         ),
         (
             format!("steps: [{{ hold: 1s, {LINK} }}]"),

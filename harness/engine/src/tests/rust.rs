@@ -265,7 +265,7 @@ fn custom_step_must_succeed_before_timeout() {
     );
     assert_verdict(custom(soon, None), &[], Error, "the test dropped this step");
     let late = || custom(2 * MINUTE, Some(Ok(())));
-    assert_verdict(late(), &[], Failed, "not done within 1m: no widget yet");
+    assert_verdict(late(), &[], Failed, "timed out after 1m: no widget yet");
     assert_verdict(
         late(),
         &[(10.0..50.0, Stall)],

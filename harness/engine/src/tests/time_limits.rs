@@ -26,7 +26,7 @@ fn failed_or_hung_injection_errors_unless_interrupted() {
         text,
         &[(0.0..400.0, FaultsHang), (0.0..FOREVER, Silent)],
         Error,
-        "not done within 6m",
+        "timed out after 6m",
     );
     assert_verdict(
         text,

@@ -117,9 +117,9 @@ fn set_errors_point_to_command_line() {
     for (set, expected) in [
         ("load-balancer.chek=readyz", "<command line>:1:15"),
         ("load-balancer.check=redy", "<command line>:1:21"),
-        ("extends=stacked-5", "with `--topology`"),
+        ("extends=stacked-5", "use `--topology`"),
         ("machines.master1.cpus.name=x", "is not a mapping"),
-        ("workload.1.set.replicas=3", "write a number from 0 to 0"),
+        ("workload.1.set.replicas=3", "use an index from 0 to 0"),
     ] {
         let keys = "topology: stacked-3\nworkload: [{ chart: ./shop }]";
         let error = load(keys, None, &[set]).unwrap_err();

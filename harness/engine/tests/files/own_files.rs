@@ -139,7 +139,7 @@ fn kubernetes_version_defaults_to_kubeadm_file() {
 fn unsupported_kubernetes_version_is_rejected() {
     for (written, message) in [
         ("v1.28.2", "does not support"),
-        ("$VERSION", "not a version"),
+        ("$VERSION", "not a valid Kubernetes version"),
     ] {
         let keys = format!("kubernetes: {{ kubeadm: {{ kubernetesVersion: {written} }} }}");
         assert_one(&Directory::new().errors(&keys), message);
@@ -162,7 +162,10 @@ fn workload_directory_is_installed_in_name_order() {
     assert_eq!(names, ["a", "b"]);
 
     let directory = directory.with("app/db/c.yaml", object("c"));
-    assert_one(&directory.errors("workload: app"), "it has subdirectories");
+    assert_one(
+        &directory.errors("workload: app"),
+        "it contains subdirectories",
+    );
 }
 
 #[test]
@@ -172,7 +175,7 @@ fn kube_vip_must_be_a_file_in_the_repository() {
     assert_eq!(inside.recipe(KEYS).load_balancer.process, None);
 
     let other = Directory::new();
-    assert_one(&other.errors(KEYS), "there is no file");
+    assert_one(&other.errors(KEYS), "no such file");
     symlink(
         inside.0.path().join("program"),
         other.0.path().join("program"),

@@ -1,4 +1,4 @@
-//! The result of each invariant, in words. All numbers are the engine's.
+//! Formats invariant results. The engine computes all measurements; this module only renders them.
 
 use quorate_model::event::{Exclusion, InvariantOutcome};
 use quorate_model::text::time;
@@ -6,7 +6,7 @@ use quorate_model::text::time;
 use super::summary::{Always, Summary};
 
 impl Always {
-    /// Its outcome, as reports label it.
+    /// Returns the label for the invariant's outcome.
     pub(super) fn label(&self) -> &'static str {
         match self.result.outcome {
             InvariantOutcome::Inconclusive => "inconclusive",
@@ -15,7 +15,7 @@ impl Always {
         }
     }
 
-    /// What must hold, its number, and all that did not count.
+    /// Describes the invariant with its measurement and any excluded or unobserved time.
     pub(super) fn describe(&self) -> String {
         let result = &self.result;
         let mut parts = Vec::from_iter(result.measurement.as_ref().map(ToString::to_string));
@@ -23,10 +23,13 @@ impl Always {
             parts.extend(result.reason.clone());
         }
         if !result.excluded.is_empty() {
-            parts.push(format!("left out {}", excluded(&result.excluded)));
+            parts.push(format!("excluded {}", excluded(&result.excluded)));
         }
         if !result.unobserved.is_zero() {
-            parts.push(format!("no evidence for up to {}", time(result.unobserved)));
+            parts.push(format!(
+                "no observations for up to {}",
+                time(result.unobserved)
+            ));
         }
         if parts.is_empty() {
             return self.invariant.clone();
@@ -35,7 +38,7 @@ impl Always {
     }
 }
 
-/// Names machines together if the same was left out on each.
+/// Describes exclusions, grouping machines that have the same reason and duration.
 fn excluded(all: &[Exclusion]) -> String {
     let mut all = all.to_vec();
     all.sort_by(|one, other| one.why.cmp(&other.why));
@@ -45,7 +48,7 @@ fn excluded(all: &[Exclusion]) -> String {
         let Exclusion { why, duration, .. } = &group[0];
         let machines: Vec<&str> = group
             .iter()
-            .filter_map(|it| it.machine.as_deref())
+            .filter_map(|exclusion| exclusion.machine.as_deref())
             .collect();
         match machines.as_slice() {
             [] => format!("{} {why}", time(*duration)),
@@ -56,15 +59,15 @@ fn excluded(all: &[Exclusion]) -> String {
 }
 
 impl Summary {
-    /// A line for each invariant.
+    /// Returns one line per invariant.
     pub(super) fn results(&self) -> Vec<String> {
         self.always
             .iter()
-            .map(|it| format!("{}: {}", it.label(), it.describe()))
+            .map(|always| format!("{}: {}", always.label(), always.describe()))
             .collect()
     }
 
-    /// The invariant that the reason for the verdict is about.
+    /// Returns the invariant that determined the verdict, if any.
     pub fn decisive_invariant(&self) -> Option<&Always> {
         self.always.get(self.failure.as_ref()?.invariant?)
     }
@@ -83,7 +86,7 @@ mod tests {
     use crate::report::{html, junit, markdown, testing, text};
 
     #[test]
-    fn every_report_of_a_passed_run_has_the_number_and_what_did_not_count() {
+    fn all_formats_show_measurement_and_exclusions() {
         let mut events = testing::passed();
         let result = InvariantResult {
             outcome: InvariantOutcome::Held,
@@ -112,7 +115,7 @@ mod tests {
         let mut xml = Vec::new();
         junit::write(&[(&Summary::of(&events), Path::new("x"))], &mut xml).unwrap();
         let log = Log { events };
-        let expected = "longest pause 6.9 s (threshold 8s); left out 20.0 s on worker1 while cut off; no evidence for up to 3.0 s";
+        let expected = "longest pause 6.9 s (threshold 8s); excluded 20.0 s on worker1 while cut off; no observations for up to 3.0 s";
         for report in [
             text::report(&log, None, None).join("\n"),
             markdown::markdown(&log, None),

@@ -1,4 +1,4 @@
-//! Logs that are cut off, invalid or full of odd numbers must not break a report.
+//! Tests that truncated logs, invalid logs and extreme values do not break a report.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,13 +15,13 @@ fn parsed(text: &[u8]) -> Result<Log, String> {
 }
 
 #[test]
-fn a_log_is_read_back_as_it_was_written() {
+fn log_round_trips() {
     let events = testing::passed();
     assert!(parsed(&testing::jsonl(&events)) == Ok(Log { events }));
 }
 
 #[test]
-fn a_line_that_is_incomplete_is_left_out() {
+fn parse_ignores_an_incomplete_last_line() {
     let events = testing::failed();
     let whole = testing::jsonl(&events);
     let last = whole[..whole.len() - 1]
@@ -37,25 +37,25 @@ fn a_line_that_is_incomplete_is_left_out() {
 }
 
 #[test]
-fn a_complete_last_line_needs_no_line_break() {
+fn parse_accepts_a_last_line_without_newline() {
     let events = testing::passed();
     let text = testing::jsonl(&events);
     assert!(parsed(&text[..text.len() - 1]) == Ok(Log { events }));
 }
 
-/// The paths of all numbers and times in a value.
+/// Collects the JSON pointers of all numbers and timestamps in `value`.
 fn quantities(value: &Value, path: &str, found: &mut Vec<String>) {
     match value {
         Value::Object(fields) => {
             fields
                 .iter()
-                .for_each(|(key, it)| quantities(it, &format!("{path}/{key}"), found));
+                .for_each(|(key, field)| quantities(field, &format!("{path}/{key}"), found));
         }
         Value::Array(items) => {
             items
                 .iter()
                 .enumerate()
-                .for_each(|(at, it)| quantities(it, &format!("{path}/{at}"), found));
+                .for_each(|(at, item)| quantities(item, &format!("{path}/{at}"), found));
         }
         Value::Number(_) => found.push(path.to_owned()),
         Value::String(text) if text.parse::<Timestamp>().is_ok() => found.push(path.to_owned()),
@@ -64,7 +64,7 @@ fn quantities(value: &Value, path: &str, found: &mut Vec<String>) {
 }
 
 #[test]
-fn no_number_or_time_in_a_log_makes_a_report_panic() {
+fn reports_do_not_panic_on_extreme_values() {
     let odd = [
         json!(-1),
         json!(1e300),
@@ -81,7 +81,7 @@ fn no_number_or_time_in_a_log_makes_a_report_panic() {
     ] {
         let mut lines: Vec<Value> = events.iter().map(|event| json!(event)).collect();
         let mut seen = BTreeMap::new();
-        // A few of each kind of measurement are enough.
+        // A few samples of each event kind are enough.
         lines.retain(|line| {
             let count = seen.entry(line["kind"].to_string()).or_insert(0);
             *count += 1;
@@ -110,7 +110,7 @@ fn no_number_or_time_in_a_log_makes_a_report_panic() {
     assert!(tried.len() > 50, "{tried:?}");
 }
 
-/// Writes the report in all formats.
+/// Renders the report in all formats.
 fn show(log: &Log) {
     let summary = Summary::of(&log.events);
     let directory = Path::new("runs/x");
@@ -122,7 +122,7 @@ fn show(log: &Log) {
 }
 
 #[test]
-fn an_invalid_log_is_rejected_with_the_line_number() {
+fn parse_rejects_invalid_logs_with_the_line_number() {
     let first = String::from_utf8(testing::jsonl(&testing::passed()[..1])).unwrap();
     let newer = first.replace("\"format\":3", "\"format\":99");
     for (text, message) in [
@@ -130,9 +130,9 @@ fn an_invalid_log_is_rejected_with_the_line_number() {
         ("{\"at\":0".to_owned(), "has no complete event"),
         (
             format!("{first}nonsense\n{first}"),
-            "events.jsonl:2: not an event: expected",
+            "events.jsonl:2: invalid event: expected",
         ),
-        (format!("{first}\n"), "events.jsonl:2: not an event"),
+        (format!("{first}\n"), "events.jsonl:2: invalid event"),
         (newer, "has format 99, but this version reads only format 3"),
         (
             r#"{"at":1,"wall":"2026-01-01T00:00:00Z","kind":"notice","message":""}"#.to_owned(),
@@ -145,7 +145,7 @@ fn an_invalid_log_is_rejected_with_the_line_number() {
 }
 
 #[test]
-fn requests_that_hang_when_a_run_is_interrupted_count_as_failed() {
+fn requests_in_flight_at_an_interrupt_count_as_failed() {
     let events = testing::recorded("interrupted-outage");
     let api = Summary::of(&events).api.unwrap();
     assert_eq!(
