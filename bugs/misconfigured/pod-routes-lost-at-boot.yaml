@@ -3,7 +3,7 @@
 # scenario: kill-each-master
 # twin: stacked-3
 # cause: pod-routes|routes? (to|for) (the )?(pod|10\.244)|missing route
-# check: routes are not added again
+# check: routes are not restored
 extends: stacked-3
 workload:
   - sh-cgi

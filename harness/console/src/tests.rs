@@ -246,7 +246,7 @@ fn failed_check_outranks_interrupt_and_known_failure() {
 fn why_diagnoses_current_state() {
     for (fault, answer) in [
         ("hold: 1s", "no cause found"),
-        ("kill: [master1, master2]", "etcd has lost its quorum"),
+        ("kill: [master1, master2]", "etcd has lost quorum"),
     ] {
         let frontend = ScriptedFrontend::new(&[(1, fault), (10, "why")]);
         frontend.run_session(&cluster(), &[]);

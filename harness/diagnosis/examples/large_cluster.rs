@@ -1,7 +1,8 @@
-//! Measures the rules of `quorate check` on 200 nodes and 5,000 pods. They must take less than 2 s and
-//! 200 MB: `cargo run --release --package quorate-diagnosis --example large_cluster`.
+//! Benchmarks the `quorate check` rules on 200 nodes and 5,000 pods. The budget is 2 s and 200 MB.
+//!
+//! Run with `cargo run --release --package quorate-diagnosis --example large_cluster`.
 
-#![allow(clippy::print_stdout, reason = "it is a program")]
+#![allow(clippy::print_stdout, reason = "the benchmark prints its results")]
 
 use std::time::Instant;
 
@@ -23,7 +24,7 @@ fn main() {
     println!("peak memory: {}", peak.unwrap_or("unknown").trim());
 }
 
-/// The worst case: each pod is a Deployment with its own Service, and no kubelet starts at boot.
+/// Builds the worst case: one Deployment and Service per pod, and no kubelet enabled at boot.
 fn snapshot() -> Snapshot {
     let mut snapshot = Snapshot::default();
     for index in 0..NODES {

@@ -1,4 +1,7 @@
-//! The observations about one failure, and the questions that the diagnosis asks about them.
+//! The input to a diagnosis: one failure, the run's history, and the state before the fault.
+//!
+//! The rules in `confirmed`, `platform` and `workloads` query a [`Case`] for facts such as which
+//! machines were down and which objects the failed check refers to.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -20,13 +23,13 @@ const RECENT: Duration = Duration::from_secs(10);
 
 pub(crate) struct Case<'a> {
     pub(crate) history: &'a History,
-    /// When the failure was noticed.
+    /// The time at which the failure was detected.
     pub(crate) at: Moment,
-    /// When the oldest active fault began, or else the latest one.
+    /// The start of the oldest active fault, or of the latest fault if none is active.
     pub(crate) fault_began: Moment,
-    /// The state of the cluster just before that fault.
+    /// The state of the cluster at `fault_began`.
     pub(crate) before: Snapshot,
-    /// The predictions for that state.
+    /// The `quorate check` predictions for `before`.
     pub(crate) predictions: Vec<Prediction>,
     symptom: Option<&'a Symptom>,
     /// The names of the symptom's subjects.
@@ -69,7 +72,7 @@ impl<'a> Case<'a> {
             ])
     }
 
-    /// Whether failing requests to the API could explain the failure.
+    /// Whether failed API requests could explain the failure.
     pub(crate) fn needs_api(&self) -> bool {
         use SymptomKind::{
             ApiUnavailable, ClusterNotWorking, LossUnnoticed, NodeNotReady, Unobservable,
@@ -84,12 +87,12 @@ impl<'a> Case<'a> {
             ])
     }
 
-    /// Whether something has failed. Otherwise, somebody only wants to know what is broken.
+    /// Whether a check or invariant failed. Without a symptom, every broken component is relevant.
     pub(crate) fn has_symptom(&self) -> bool {
         self.symptom.is_some()
     }
 
-    /// Whether there is a symptom with one of these kinds.
+    /// Whether the symptom has any of the given kinds.
     pub(crate) fn reports(&self, kinds: &[SymptomKind]) -> bool {
         self.symptom
             .is_some_and(|symptom| kinds.iter().any(|kind| symptom.kinds.contains(kind)))
@@ -101,19 +104,19 @@ impl<'a> Case<'a> {
             .flat_map(|symptom| &symptom.subjects)
     }
 
-    /// Whether a subject of the symptom is named like the last part of `name`, such as `web` in
-    /// `deployment/shop/web`. True without a symptom.
+    /// Whether the symptom refers to the last segment of `name`, for example `web` in
+    /// `deployment/shop/web`. Always true if there is no symptom.
     pub(crate) fn names(&self, name: &str) -> bool {
         let name = name.rsplit('/').next().unwrap_or(name);
         !self.has_symptom() || self.names.contains(name)
     }
 
-    /// The clients whose requests have failed.
+    /// Returns the clients whose requests failed.
     pub(crate) fn clients(&self) -> impl Iterator<Item = &'a App> {
         self.symptom.into_iter().flat_map(Symptom::clients)
     }
 
-    /// Whether the symptom is about a Service, or about a client that needs the Service.
+    /// Whether the symptom refers to the named Service, or to a client that depends on it.
     pub(crate) fn is_about(&self, name: &str) -> bool {
         let mut services = self
             .before
@@ -141,17 +144,17 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// Whether a machine is [`lost`], or NotReady behind any partition.
+    /// Whether a machine is [`lost`], or is partitioned and NotReady.
     pub(crate) fn is_lost(&self, machine: &str) -> bool {
         let mut partitions = self
             .history
             .injected()
             .filter(|fault| fault.verb.partitioned_from().is_some());
-        let is_cut_off = partitions
-            .any(|it| it.machine == machine && it.period().contains(&self.at))
+        let is_partitioned = partitions
+            .any(|fault| fault.machine == machine && fault.period().contains(&self.at))
             && self.history.nodes.contains_key(machine)
             && !self.is_ready(machine);
-        is_cut_off || lost(self.history, machine).overlaps(self.at, self.at)
+        is_partitioned || lost(self.history, machine).overlaps(self.at, self.at)
     }
 
     pub(crate) fn has_booted(&self, machine: &str) -> bool {
@@ -167,20 +170,20 @@ impl<'a> Case<'a> {
         self.active_faults(machine).next().is_some()
     }
 
-    /// Whether the API reported a node as Ready when the failure was noticed.
+    /// Whether the API reported the node as Ready when the failure was detected.
     pub(crate) fn is_ready(&self, node: &str) -> bool {
         let mut turns = self
             .history
             .nodes
             .get(node)
             .into_iter()
-            .flat_map(|it| &it.turns);
+            .flat_map(|node| &node.turns);
         turns
             .rfind(|(at, _)| *at <= self.at)
-            .is_some_and(|(_, it)| *it == Ready::True)
+            .is_some_and(|(_, ready)| *ready == Ready::True)
     }
 
-    /// The machines without a fault.
+    /// Returns the machines that have no active fault.
     pub(crate) fn survivors(&self) -> impl Iterator<Item = (&'a String, &'a MachineSnapshot)> {
         self.history
             .snapshot
@@ -189,7 +192,7 @@ impl<'a> Case<'a> {
             .filter(|(name, _)| !self.has_fault(name))
     }
 
-    /// The machine with this address or host name.
+    /// Returns the machine with the given address or hostname.
     pub(crate) fn machine_at(&self, host: &str) -> Option<&str> {
         let mut machines = self.before.addresses.iter();
         let found = machines
@@ -197,10 +200,10 @@ impl<'a> Case<'a> {
         found.map(|(name, _)| name.as_str())
     }
 
-    /// Whether no etcd member is healthy and follows a leader that still exists.
+    /// Whether every etcd member is unhealthy or follows a leader that is down.
     pub(crate) fn is_etcd_down(&self) -> bool {
         let members = &self.history.etcd;
-        // A member names its leader until the election timeout, even if the leader is gone.
+        // A member keeps reporting a dead leader until the election timeout expires.
         let has_lost_leader = |member: &Etcd| {
             let leader = member
                 .leader
@@ -216,7 +219,8 @@ impl<'a> Case<'a> {
                 .all(|member| !member.healthy || has_lost_leader(member))
     }
 
-    /// Whether recent requests to the API failed although an API server was ready, and that matters.
+    /// Whether the failure involves the API, and a recent request failed while an API server was
+    /// ready. That combination points to the load balancer.
     pub(crate) fn is_api_path_broken(&self) -> bool {
         let mut requests = self.history.requests.iter();
         let failed = requests
@@ -228,7 +232,8 @@ impl<'a> Case<'a> {
             })
     }
 
-    /// Whether the requests of this host pass through a machine. A node may run a load balancer only for itself.
+    /// Whether Quorate's API requests pass through the machine. A load balancer on a node may serve
+    /// only local clients.
     pub(crate) fn is_on_api_path(&self, name: &str) -> bool {
         match self.history.addressed.get(name) {
             Some(holds_virtual_ip) => **holds_virtual_ip,
@@ -240,8 +245,8 @@ impl<'a> Case<'a> {
     }
 }
 
-/// Reconstructs the state at a time of the run. The machines are those before the first fault, the pods
-/// come from the history, and the other objects from the latest snapshot that has them.
+/// Reconstructs the cluster state at `at`. Machine state comes from the snapshot before the first
+/// fault, pods from the history, and other objects from the latest snapshot that includes them.
 fn state_at(history: &History, at: Moment) -> Snapshot {
     let first: &Snapshot = &history.first_snapshot;
     let latest: &Snapshot = &history.snapshot;
@@ -277,7 +282,7 @@ fn state_at(history: &History, at: Moment) -> Snapshot {
     }
 }
 
-/// When a machine was off, unplugged, or cut off from all others.
+/// Returns the periods in which a machine was off, unplugged, or partitioned from all others.
 pub(crate) fn lost(history: &History, machine: &str) -> Periods {
     let others = history.first_snapshot.addresses.len().saturating_sub(1);
     let partitions = history.faults_of(machine).filter(|fault| {
@@ -285,7 +290,7 @@ pub(crate) fn lost(history: &History, machine: &str) -> Periods {
             && matches!(&fault.verb.from, Some(Peers::Machines(peers)) if peers.len() == others)
     });
     partitions
-        .map(|it| it.period())
+        .map(|fault| fault.period())
         .chain(history.lost(machine).iter())
         .collect()
 }

@@ -1,4 +1,7 @@
-//! Predictions that came true: their trigger has happened, and their subject is broken.
+//! Turns `quorate check` predictions into findings.
+//!
+//! A prediction is confirmed if its trigger occurred during the run and the affected component was
+//! observed to be broken.
 
 use quorate_model::SymptomKind::{
     ControllersStalled, EtcdUnhealthy, LossUnnoticed, NotScheduled, RequestsFailed, StaleEndpoints,
@@ -9,13 +12,13 @@ use crate::predict::{Component, Prediction, Rule, Severity, Subject, Trigger, co
 use crate::text::list;
 use crate::{Cause, Finding, FindingKind, platform};
 
-/// The confirmed predictions about the platform.
+/// Returns the confirmed predictions about platform components.
 pub(crate) fn causes(case: &Case<'_>) -> Vec<Cause> {
     confirmed(case, false)
 }
 
-/// The confirmed predictions that are only risks, such as a file that was edited before a reboot.
-/// Most of these are harmless, so they count only if nothing else explains the failure.
+/// Returns the confirmed predictions that are only risks, such as a file edited before a reboot.
+/// Most are harmless, so they are reported only if nothing else explains the failure.
 pub(crate) fn suspects(case: &Case<'_>) -> Vec<Cause> {
     confirmed(case, true)
 }
@@ -23,7 +26,7 @@ pub(crate) fn suspects(case: &Case<'_>) -> Vec<Cause> {
 fn confirmed(case: &Case<'_>, wants_risks: bool) -> Vec<Cause> {
     let each = case.predictions.iter().filter_map(|prediction| {
         let is_risk = match (prediction.severity, prediction.rule) {
-            // Machines of different types are not a cause. The clues list their differences.
+            // Drift is expected between different machine types, so it is reported only as a clue.
             (Severity::Warning, Rule::Drift) => return None,
             (severity, rule) => severity == Severity::Warning && rule == Rule::Restart,
         };
@@ -39,8 +42,8 @@ fn finding(prediction: &Prediction, machines: &[&str]) -> Finding {
     let condition = match &prediction.trigger {
         Trigger::Now if machines.is_empty() => String::new(),
         Trigger::Now => format!("on {machines}, "),
-        Trigger::Fails => format!("without {machines}, "),
-        Trigger::ServiceStops { service } => format!("without {service} on {machines}, "),
+        Trigger::Fails => format!("with {machines} unavailable, "),
+        Trigger::ServiceStops { service } => format!("with {service} stopped on {machines}, "),
         Trigger::Reboots => format!("after the restart of {machines}, "),
     };
     Finding::new(
@@ -51,7 +54,7 @@ fn finding(prediction: &Prediction, machines: &[&str]) -> Finding {
     .fix(&prediction.fix)
 }
 
-/// The machines on which the trigger of a prediction has happened. `None` if it has not.
+/// Returns the machines on which the prediction's trigger occurred, or `None` if it did not occur.
 fn triggered<'a>(case: &Case<'_>, prediction: &'a Prediction) -> Option<Vec<&'a str>> {
     let has_happened = |machine: &&str| {
         let mut services = case
@@ -62,7 +65,7 @@ fn triggered<'a>(case: &Case<'_>, prediction: &'a Prediction) -> Option<Vec<&'a 
             Trigger::ServiceStops { service } => {
                 services.any(|stopped| stopped.as_str() == service)
             }
-            // For its clients, a server is also gone if only its service has stopped.
+            // To its clients, a stopped service looks the same as a failed machine.
             Trigger::Fails => {
                 case.is_lost(machine)
                     || services.any(|stopped| {
@@ -95,17 +98,17 @@ fn triggered<'a>(case: &Case<'_>, prediction: &'a Prediction) -> Option<Vec<&'a 
     (prediction.trigger == Trigger::Now || !machines.is_empty()).then_some(machines)
 }
 
-/// The component that a prediction is about, if the observations or the symptom show that it is
-/// broken. `machines` are those of the trigger.
+/// Returns the prediction's component if the observations or the symptom show that it is broken.
+/// `machines` are the machines on which the trigger occurred.
 fn broken(case: &Case<'_>, prediction: &Prediction, machines: &[&str]) -> Option<Component> {
     let has_bad_routing = case.reports(&[StaleEndpoints, RequestsFailed]);
     let (component, on) = match &prediction.subject {
         Subject::Component { component, on } => (*component, on),
-        // The module `workloads` explains missing pods.
+        // Missing pods are diagnosed in `workloads`.
         Subject::Workload { services, .. } => {
-            let is_meant = prediction.rule == Rule::NoFailover
+            let is_relevant = prediction.rule == Rule::NoFailover
                 && services.iter().any(|service| case.is_about(service));
-            return (is_meant && has_bad_routing).then_some(Component::KubeProxy);
+            return (is_relevant && has_bad_routing).then_some(Component::KubeProxy);
         }
     };
     let history = case.history;
@@ -119,7 +122,7 @@ fn broken(case: &Case<'_>, prediction: &Prediction, machines: &[&str]) -> Option
         .keys()
         .any(|node| is_affected(node) && !case.is_ready(node));
     let is_broken = match component {
-        // A critical problem may keep the whole node from returning.
+        // A critical restart problem can prevent the whole node from recovering.
         _ if has_restarted && is_node_down && prediction.severity == Severity::Critical => true,
         Component::Machine | Component::ContainerRuntime | Component::Kubelet => is_node_down,
         Component::Etcd if prediction.trigger == Trigger::Fails => case.is_etcd_down(),
@@ -131,7 +134,7 @@ fn broken(case: &Case<'_>, prediction: &Prediction, machines: &[&str]) -> Option
                 || !has_restarted && case.reports(&[EtcdUnhealthy])
         }
         Component::ApiServer if prediction.rule == Rule::SingleInstance => case.needs_api(),
-        // These rules are about the Service through which pods reach the API.
+        // These rules concern `default/kubernetes`, the Service through which pods reach the API.
         Component::ApiServer if prediction.trigger == Trigger::Fails && on.is_empty() => {
             has_bad_routing && case.is_about("default/kubernetes")
         }
@@ -155,8 +158,8 @@ fn broken(case: &Case<'_>, prediction: &Prediction, machines: &[&str]) -> Option
     is_broken.then_some(component)
 }
 
-/// The predicted damage to the pod network of the machines that have rebooted. The health check
-/// does not test every path between pods, so a run can pass in spite of it.
+/// Returns the predicted pod network problems on machines that rebooted. The health check does not
+/// test every path between pods, so a run can pass despite these problems.
 pub(crate) fn after_reboots(case: &Case<'_>) -> Vec<Finding> {
     let predictions = case.predictions.iter().filter(|prediction| {
         prediction.trigger == Trigger::Reboots

@@ -1,40 +1,40 @@
-//! One cause, with its evidence and its remedy.
+//! Findings: the causes that a diagnosis reports, each with evidence and a suggested fix.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::rule::Rule;
 
-/// The remedy if a program itself says what is wrong.
-pub(crate) const REMOVE_CAUSE: &str = "remove the cause that this message names";
+/// The fix for findings whose evidence quotes another component's error message.
+pub(crate) const REMOVE_CAUSE: &str = "resolve the error quoted in the evidence";
 
-/// The rule that produced a finding. Unlike the finding's text, this is stable.
+/// The rule that produced a finding. Match on the kind, because the wording may change.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum FindingKind {
-    /// A prediction of this `quorate check` rule came true.
+    /// A prediction of the given `quorate check` rule was confirmed.
     Predicted(Rule),
-    /// A systemd unit that ran before the first fault no longer runs.
+    /// A systemd unit that was active before the first fault is no longer running.
     UnitStopped,
     /// A node lost its routes to other nodes' pods.
     RoutesLost,
-    /// A firewall drops traffic between machines without a fault.
+    /// A firewall drops traffic between machines that have no active fault.
     Firewall,
-    /// An etcd member left its cluster.
+    /// An etcd member formed a separate cluster.
     EtcdSplit,
-    /// etcd has raised an alarm.
+    /// etcd raised an alarm.
     EtcdAlarm,
-    /// Too few etcd members are left.
+    /// Too few etcd members are running to form a quorum.
     QuorumLost,
-    /// The load balancer uses a failed server.
+    /// The load balancer keeps sending requests to a failed API server.
     HealthCheck,
-    /// The load balancer keeps connections to a failed server open.
+    /// The load balancer does not close connections to a failed API server.
     StalledConnection,
-    /// Kubernetes was slow to notice a lost node.
+    /// Kubernetes was slow to mark a failed node as NotReady.
     LossUnnoticed,
-    /// The API cannot call a required webhook.
+    /// The API server cannot call a required webhook.
     Webhook,
     /// A workload had only one pod, or all its pods on one machine.
     SingleInstance,
@@ -42,33 +42,33 @@ pub enum FindingKind {
     NotReplaced,
     /// A PodDisruptionBudget blocks a drain.
     DisruptionBudget,
-    /// A workload keeps its data only in its pod.
+    /// A workload has no persistent volume and lost its data.
     NoVolume,
-    /// A container was killed for lack of memory.
+    /// A container was OOM-killed.
     OutOfMemory,
-    /// A container keeps crashing.
+    /// A container is in a crash loop.
     CrashLoop,
     /// An application lost acknowledged writes.
     WritesLost,
-    /// A run failed, and no rule found a cause. Only batch reports list this.
+    /// A run failed and no rule found a cause. Used only in batch reports.
     Unexplained,
 }
 
 /// A cause of a failure.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Finding {
-    /// The rule that produced it.
+    /// The rule that produced the finding.
     pub kind: FindingKind,
-    /// What is wrong, and on which machines.
+    /// A one-line description of the problem and the affected machines.
     pub cause: String,
-    /// The observations and settings that show it.
+    /// The observations and settings that support the finding.
     pub evidence: Vec<String>,
-    /// What to change, if that is known.
+    /// The suggested fix, if one is known.
     pub fix: Option<String>,
 }
 
 impl Finding {
-    /// A finding that says this.
+    /// Creates a finding without evidence or a fix.
     pub fn new(kind: FindingKind, cause: impl Into<String>) -> Self {
         Self {
             kind,
@@ -79,14 +79,14 @@ impl Finding {
         }
     }
 
-    /// Adds observations or settings that show it.
+    /// Appends supporting observations or settings.
     #[must_use]
     pub fn evidence(mut self, evidence: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.evidence.extend(evidence.into_iter().map(Into::into));
         self
     }
 
-    /// Says what to change.
+    /// Sets the suggested fix.
     #[must_use]
     pub fn fix(self, fix: impl Into<String>) -> Self {
         Self {
@@ -95,11 +95,12 @@ impl Finding {
         }
     }
 
-    /// Its lines, each with a label. The first one gets this `label`.
+    /// Returns the finding as `(label, text)` lines: the cause under `label`, followed by
+    /// `evidence` and `fix` if present.
     pub fn lines(&self, label: &'static str) -> Vec<(&'static str, String)> {
         let mut lines = vec![(label, self.cause.clone())];
         lines.extend((!self.evidence.is_empty()).then(|| ("evidence", self.evidence.join("; "))));
-        lines.extend(self.fix.clone().map(|it| ("fix", it)));
+        lines.extend(self.fix.clone().map(|fix| ("fix", fix)));
         lines
     }
 }

@@ -1,12 +1,14 @@
-//! Predicts what a failure would break, and explains why a run has failed. All functions are pure, and
-//! none changes a verdict.
+//! Predicts what a machine failure would break, and explains why a run failed.
 //!
-//! [`predict`] applies rules to a snapshot of a healthy cluster. [`diagnose`] applies the same rules to
-//! the state before the fault, and keeps the predictions that came true (`confirmed`). It adds the
-//! causes that no snapshot can predict (`platform` and `workloads`), and reports the component that
-//! all other broken ones depend on.
+//! [`predict`](mod@predict) applies rules to a snapshot of a healthy cluster. [`diagnose`] applies
+//! the same rules to the state before the fault and keeps the predictions that the run confirmed.
+//! It then adds causes that are visible only after the fault (see `platform` and `workloads`). If
+//! several components are broken, only the one that the others depend on is reported.
 //!
-//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
+//! All functions are pure, and a diagnosis never changes a verdict.
+//!
+//! This crate is internal to Quorate and has no stable API. To write tests, use the `quorate`
+//! crate.
 
 mod case;
 mod confirmed;
@@ -36,32 +38,32 @@ pub use self::stops::{Recovery, Stop, stops};
 use self::text::{describe, list};
 pub use self::weaknesses::weaknesses;
 
-/// The most findings in a diagnosis, and the most clues of one kind.
+/// The maximum number of findings in a diagnosis, and of differing settings quoted with them.
 const MAX_FINDINGS: usize = 3;
 
-/// A finding about the platform, with the component that it breaks.
+/// A platform finding and the component that it affects.
 type Cause = (Component, Finding);
 
 /// The explanation of a failure.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct Diagnosis {
-    /// The causes that the observations show. There may be none.
+    /// The causes that the observations support. May be empty.
     pub findings: Vec<Finding>,
-    /// Unusual observations, the most telling first. Empty if a finding has a fix.
+    /// Unusual observations, most relevant first. Empty if a finding has a fix.
     pub clues: Vec<String>,
-    /// The observations that could not be collected.
+    /// The observations that could not be collected, each with the reason.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub not_collected: Vec<String>,
 }
 
 impl Diagnosis {
-    /// Whether a finding says what to change.
+    /// Whether any finding has a fix.
     pub fn has_remedy(&self) -> bool {
         self.findings.iter().any(|finding| finding.fix.is_some())
     }
 
-    /// The findings and the clues, each line with a label.
+    /// Returns the findings, clues and missing observations as `(label, text)` lines.
     pub fn lines(&self) -> Vec<(&'static str, String)> {
         let mut lines = Vec::from_iter(
             self.findings
@@ -75,14 +77,14 @@ impl Diagnosis {
         lines.extend(
             self.not_collected
                 .iter()
-                .map(|gap| ("not seen", gap.clone())),
+                .map(|gap| ("evidence", format!("not collected: {gap}"))),
         );
         lines
     }
 }
 
-/// Looks for the cause of a failure that was noticed `at` this time of the run. Without a `symptom`,
-/// everything that is broken counts.
+/// Looks for the cause of a failure that was detected at `at`. If `symptom` is `None`, any broken
+/// component is reported.
 pub fn diagnose(history: &History, symptom: Option<&Symptom>, at: Moment) -> Diagnosis {
     let case = Case::new(history, symptom, at);
     let mut diagnosis = Diagnosis {
@@ -102,7 +104,7 @@ pub fn diagnose(history: &History, symptom: Option<&Symptom>, at: Moment) -> Dia
 }
 
 fn causes(case: &Case<'_>) -> Vec<Finding> {
-    // A split etcd comes first, because it also explains lost data.
+    // Check for a split etcd cluster first, because it also explains data loss.
     let mut findings = platform::etcd_split(case);
     if findings.is_empty() && case.is_about_availability() {
         findings = first_broken(confirmed::causes(case), platform::causes(case));
@@ -116,8 +118,9 @@ fn causes(case: &Case<'_>) -> Vec<Finding> {
     findings
 }
 
-/// The findings about the earliest component, of which all later ones are victims. A prediction
-/// names the faulty setting, so it replaces an observation about the same component.
+/// Returns the findings for the first broken component in dependency order, since later components
+/// fail as a consequence. Predictions are preferred over observations because they name the faulty
+/// setting.
 fn first_broken(predicted: Vec<Cause>, observed: Vec<Cause>) -> Vec<Finding> {
     let first = predicted
         .iter()
@@ -137,7 +140,7 @@ fn first_broken(predicted: Vec<Cause>, observed: Vec<Cause>) -> Vec<Finding> {
         .collect()
 }
 
-/// Describes what the snapshot after the failure lacks.
+/// Describes the data that is missing from the snapshot taken after the failure.
 fn gaps(case: &Case<'_>) -> Vec<String> {
     let snapshot = &case.history.snapshot;
     let mut gaps = Vec::new();
@@ -148,12 +151,12 @@ fn gaps(case: &Case<'_>) -> Vec<String> {
     let incomplete = list(incomplete);
     if !incomplete.is_empty() {
         gaps.push(format!(
-            "some logs and connections of {incomplete}, because the time was up"
+            "some logs and connections of {incomplete} (collection timed out)"
         ));
     }
-    // Every cluster has the Service `kubernetes`.
+    // Every cluster has the `kubernetes` Service, so an empty list means that the request failed.
     if !snapshot.machines.is_empty() && snapshot.services.is_empty() {
-        gaps.push("pods and Services, because no API server answered".to_owned());
+        gaps.push("pods and Services (no API server responded)".to_owned());
     }
     gaps
 }

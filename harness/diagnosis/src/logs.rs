@@ -1,4 +1,7 @@
-//! What is new in the logs.
+//! Finds errors that started appearing in component logs after a fault.
+//!
+//! The results become clues when no rule can suggest a fix. `quorate logs --errors` uses
+//! [`is_error`] to filter lines.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,16 +13,18 @@ use quorate_model::snapshot::LoggedError;
 use crate::case::Case;
 use crate::text::list;
 
-/// An error still repeats if it was logged within this time. Kubernetes waits up to a minute between attempts.
+/// An error is ongoing if it was logged this recently. Kubernetes waits up to a minute between
+/// retries.
 const REPEAT_WINDOW: Duration = Duration::from_secs(60);
-/// How many kinds of errors are kept for each program.
+/// The maximum number of distinct errors kept per process.
 const MAX_PER_PROCESS: usize = 4;
-/// How many a diagnosis shows.
+/// The maximum number of errors shown in a diagnosis.
 const MAX_SHOWN: usize = 3;
-/// How many characters are kept from each end of a long message.
+/// The number of characters kept from each end of a long message.
 const EXCERPT_LENGTH: usize = 120;
 
-/// What a healthy cluster logs while it lacks a machine: the program, and a part of the message.
+/// Errors that a healthy cluster logs while a machine is down, as substrings of the process name
+/// and the message.
 const ROUTINE: &[(&str, &str)] = &[
     ("containerd", "shim disconnected"),
     ("etcd", "read index"),
@@ -45,16 +50,18 @@ const ROUTINE: &[(&str, &str)] = &[
     ("", "quorate-"),
 ];
 
-/// Whether a line of any log reports an error or a warning.
+/// Whether a log line reports an error or a warning. Uses keywords if the line has no known level.
 pub fn is_error(line: &str) -> bool {
-    // Kubernetes begins its lines with the level and the date, as in `E1231`.
-    if line.get(1..5).is_some_and(|it| it.parse::<u16>().is_ok())
+    // klog lines start with the level and the date, as in `E1231`.
+    if line
+        .get(1..5)
+        .is_some_and(|date| date.parse::<u16>().is_ok())
         && line.starts_with(['I', 'W', 'E', 'F'])
     {
         return !line.starts_with('I');
     }
     let line = line.to_lowercase();
-    let has = |words: &[&str]| words.iter().any(|it| line.contains(it));
+    let has = |words: &[&str]| words.iter().any(|word| line.contains(word));
     !has(&["level=info", "\"level\":\"info\""])
         && has(&[
             "error",
@@ -70,8 +77,8 @@ pub fn is_error(line: &str) -> bool {
         ])
 }
 
-/// The errors that began after the fault and still repeat, the most frequent first. Each line comes with its
-/// age and its program.
+/// Returns the errors that began after the fault and are still being logged, most frequent first.
+/// Each item of `lines` is `(age, process name, line)`.
 pub fn new_errors<'a>(
     lines: impl Iterator<Item = (Duration, &'a str, &'a str)>,
     age_of_fault: Duration,
@@ -100,39 +107,40 @@ pub fn new_errors<'a>(
             });
         }
     }
-    errors.sort_by_key(|it| Reverse(it.count));
+    errors.sort_by_key(|error| Reverse(error.count));
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    errors.retain(|it| {
+    errors.retain(|error| {
         *counts
-            .entry(it.program.clone())
-            .and_modify(|it| *it += 1)
+            .entry(error.program.clone())
+            .and_modify(|count| *count += 1)
             .or_default()
             < MAX_PER_PROCESS
     });
     errors
 }
 
-/// What the lines of one error have in common: their words without digits, and their addresses.
+/// Reduces a line to a key that is equal for repetitions of an error: its IPv4 addresses and the
+/// words that contain no digits.
 fn pattern(line: &str) -> Vec<&str> {
     let words = line
-        .split(|it: char| !it.is_alphanumeric() && it != '.')
-        .filter(|it| !it.is_empty());
+        .split(|c: char| !c.is_alphanumeric() && c != '.')
+        .filter(|word| !word.is_empty());
     words
-        .filter(|it| !it.contains(char::is_numeric) || it.parse::<Ipv4Addr>().is_ok())
+        .filter(|word| !word.contains(char::is_numeric) || word.parse::<Ipv4Addr>().is_ok())
         .collect()
 }
 
-/// The message of a line, without its time and its place in the code.
+/// Strips the timestamp and source location from a line, masks secrets, and truncates the result.
 fn strip_metadata(line: &str) -> String {
-    // Masked first, because a part of a secret would not be recognized.
+    // Mask before truncating, because a partial secret would not be recognized.
     let line = quorate_model::secret::mask(line).replace("\\\"", "");
     let message = after_header(&line)
         .or(line.split_once(" msg=").map(|(_, rest)| rest))
         .unwrap_or(&line);
-    shortened(message.split(" logger=").next().unwrap_or(message))
+    truncate_middle(message.split(" logger=").next().unwrap_or(message))
 }
 
-/// What follows the header of a line of Kubernetes or etcd, without etcd's stack trace.
+/// Returns the message of a klog or etcd JSON line, without the header or stack trace.
 fn after_header(line: &str) -> Option<&str> {
     if let Some((_, message)) = line.split_once("\"msg\":") {
         return message.split(",\"stacktrace\"").next();
@@ -141,39 +149,39 @@ fn after_header(line: &str) -> Option<&str> {
     header.contains(".go:").then_some(rest)
 }
 
-/// Keeps the beginning and the end of a long message.
-fn shortened(message: &str) -> String {
-    let letters = Vec::from_iter(message.chars());
-    if letters.len() <= 2 * EXCERPT_LENGTH {
+/// Replaces the middle of a long message with an ellipsis.
+fn truncate_middle(message: &str) -> String {
+    let chars = Vec::from_iter(message.chars());
+    if chars.len() <= 2 * EXCERPT_LENGTH {
         return message.to_owned();
     }
-    letters[..EXCERPT_LENGTH]
+    chars[..EXCERPT_LENGTH]
         .iter()
         .chain(&['…'])
-        .chain(&letters[letters.len() - EXCERPT_LENGTH..])
+        .chain(&chars[chars.len() - EXCERPT_LENGTH..])
         .collect()
 }
 
-/// The lines of a log without repetitions and headers.
+/// Removes line headers and repeated messages from a log.
 pub fn condense(text: &str) -> String {
     let mut seen = BTreeSet::new();
-    let lines = text.lines().map(|it| after_header(it).unwrap_or(it));
-    Vec::from_iter(lines.filter(|it| seen.insert(pattern(it)))).join("\n")
+    let lines = text.lines().map(|line| after_header(line).unwrap_or(line));
+    Vec::from_iter(lines.filter(|line| seen.insert(pattern(line)))).join("\n")
 }
 
-/// Such an error usually follows from another one.
-fn is_about_a_connection(error: &LoggedError) -> bool {
+/// Connection errors are usually a consequence of another error, so they rank last.
+fn is_connection_error(error: &LoggedError) -> bool {
     error.message.contains("dial tcp")
 }
 
-/// The most telling new error of each program, on the machines without a fault.
+/// Returns the most relevant new error of each process on the machines without a fault.
 pub(crate) fn unusual(case: &Case<'_>) -> Vec<String> {
     let mut by_program: BTreeMap<&str, (&LoggedError, Vec<&str>)> = BTreeMap::new();
     let mut machines = Vec::from_iter(case.survivors());
     machines.sort_by_key(|(name, _)| !case.names(name));
     for (name, machine) in machines {
         let mut errors = Vec::from_iter(&machine.errors);
-        errors.sort_by_key(|it| is_about_a_connection(it));
+        errors.sort_by_key(|error| is_connection_error(error));
         for error in errors {
             let (first, machines) = by_program
                 .entry(&error.program)
@@ -189,7 +197,7 @@ pub(crate) fn unusual(case: &Case<'_>) -> Vec<String> {
     errors.sort_by_key(|(error, machines)| {
         (
             !case.names(machines[0]),
-            is_about_a_connection(error),
+            is_connection_error(error),
             Reverse(error.count),
         )
     });
@@ -206,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_condensed_log_has_each_error_once() {
+    fn condense_removes_headers_and_repetitions() {
         let log = "it exited:\nW0101 02:18:17.1 1 a.go:55] port 51842: broken pipe\nW0101 02:18:18.2 1 a.go:55] port 51848: broken pipe";
         assert_eq!(condense(log), "it exited:\nport 51842: broken pipe");
         let etcd = r#"{"level":"fatal","msg":"no port","stacktrace":"main"}"#;
@@ -214,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_is_new_if_it_began_after_the_fault_and_still_repeats() {
+    fn new_errors_keeps_only_ongoing_errors_that_began_after_the_fault() {
         let error = "E1231 06:00:01.1 7 a.go:3] no route to 192.0.2.1:6443";
         for (ages, line, is_new) in [
             (&[80.0, 5.0][..], error, true),
@@ -234,12 +242,12 @@ mod tests {
         ] {
             let found = new_errors(
                 ages.iter()
-                    .map(|it| (Duration::from_secs_f64(*it), "kubelet", line)),
+                    .map(|age| (Duration::from_secs_f64(*age), "kubelet", line)),
                 Duration::from_secs(100),
             );
             let expected = is_new.then_some("no route to 192.0.2.1:6443");
             assert_eq!(
-                found.first().map(|it| it.message.as_str()),
+                found.first().map(|error| error.message.as_str()),
                 expected,
                 "{ages:?} {line}"
             );

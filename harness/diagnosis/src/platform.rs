@@ -1,4 +1,7 @@
-//! Broken parts of the platform that show only after the fault, or that the rules did not predict.
+//! Diagnoses platform failures from observations made after the fault.
+//!
+//! These rules cover problems that a snapshot of the healthy cluster did not predict, such as a
+//! stopped unit, a split etcd cluster, or firewall rules loaded at boot.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -15,11 +18,11 @@ use crate::predict::{Component, component};
 use crate::text::{describe, list};
 use crate::{Cause, Finding, FindingKind, MAX_FINDINGS, stalls};
 
-/// By default, Kubernetes notices a lost node within this time, even if it led the controller manager.
+/// With default timers, Kubernetes marks a failed node as NotReady within this time, even if the
+/// node ran the leading controller manager.
 const DEFAULT_DETECTION_TIME: Duration = Duration::from_secs(80);
-pub(crate) const FASTER_DETECTION_FIX: &str =
-    "lower `node-monitor-grace-period` of the controller manager. Its default is 40s or 50s";
-/// The ports of etcd and of the API servers.
+pub(crate) const FASTER_DETECTION_FIX: &str = "lower the controller manager's `--node-monitor-grace-period` (default 50s, or 40s before Kubernetes 1.32)";
+/// The etcd client, etcd peer and API server ports.
 const PORTS: [u16; 3] = [2379, 2380, 6443];
 
 pub(crate) fn causes(case: &Case<'_>) -> Vec<Cause> {
@@ -45,7 +48,7 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Cause> {
     );
     add(Component::LoadBalancer, stalls::behind_violation(case));
     for node in undetected_node_failures(case) {
-        let cause = format!("Kubernetes has not noticed yet that {node} is gone");
+        let cause = format!("{node} is down, but Kubernetes still reports it as Ready");
         add(
             Component::ControllerManager,
             Some(Finding::new(FindingKind::LossUnnoticed, cause).fix(FASTER_DETECTION_FIX)),
@@ -54,7 +57,7 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Cause> {
     causes
 }
 
-/// A unit that ran before the first fault, and no longer does.
+/// Reports a unit that was active before the first fault and is no longer running.
 fn stopped_unit(
     case: &Case<'_>,
     name: &str,
@@ -66,7 +69,7 @@ fn stopped_unit(
         .machines
         .get(name)
         .filter(|before| before.runs(unit) && !machine.runs(unit))?;
-    // The cause may be in another unit, which this one needs.
+    // Include edits to other units' files, because the stopped unit may depend on them.
     let edits = before.edited.iter().map(|file| {
         format!(
             "{} was edited while {} was running",
@@ -81,32 +84,32 @@ fn stopped_unit(
     let error = machine.errors.iter().find(|error| error.program == unit);
     let finding = Finding::new(
         FindingKind::UnitStopped,
-        format!("{unit} on {name} does not run"),
+        format!("{unit} is not running on {name}"),
     )
     .evidence([format!(
-        "the unit was active before the first fault, and is {} now",
+        "the unit was active before the first fault and is now {}",
         machine.units[unit].state
     )])
     .evidence(edits.chain(only_here.map(describe)).take(MAX_FINDINGS))
-    .evidence(error.map(|error| format!("it logs `{}`", error.message)));
+    .evidence(error.map(|error| format!("{unit} logged `{}`", error.message)));
     Some(Finding {
         fix: error.map(|_| REMOVE_CAUSE.to_owned()),
         ..finding
     })
 }
 
-/// The members that have left the others after a reboot, and serve alone.
+/// Reports etcd members that came back from a reboot as single-member clusters.
 pub(crate) fn etcd_split(case: &Case<'_>) -> Vec<Finding> {
     let members = &case.history.etcd;
     let alone = members.iter().filter(|(name, member)| {
-        // A procedure may shrink etcd on purpose.
+        // A `run` or `upgrade` step may shrink etcd deliberately.
         let has_only_booted = case.history.booted.get(*name).copied() > case.history.last_procedure;
         members.len() > 1 && member.healthy && member.members == Some(1) && has_only_booted
     });
     let each = alone.map(|(name, _)| {
-        Finding::new(FindingKind::EtcdSplit, format!("etcd on {name} has formed a cluster of its own"))
-            .evidence([format!("since {name} has booted, it lists 1 member instead of {}", members.len())])
-            .fix("make it return as a member: it must keep its data, and must not have `--force-new-cluster`")
+        Finding::new(FindingKind::EtcdSplit, format!("etcd on {name} has formed a separate cluster"))
+            .evidence([format!("after the reboot, its member list has 1 entry instead of {}", members.len())])
+            .fix("keep etcd's data directory across reboots, and do not run etcd with `--force-new-cluster`")
     });
     each.collect()
 }
@@ -118,14 +121,15 @@ fn etcd_alarm(case: &Case<'_>) -> Option<Finding> {
         .values()
         .flat_map(|member| &member.alarms)
         .next()?;
-    let cause = format!("etcd refuses writes: it reports the alarm {alarm}");
+    let cause = format!("etcd has raised the {alarm} alarm and rejects writes");
     Some(
         Finding::new(FindingKind::EtcdAlarm, cause)
-            .fix("remove its cause, and run `etcdctl alarm disarm`"),
+            .fix("resolve the cause of the alarm, then run `etcdctl alarm disarm`"),
     )
 }
 
-/// The rules predict the loss of one member, but a scenario can stop several.
+/// Reports a lost quorum. Predictions assume a single failure, but a scenario can stop several
+/// members.
 fn etcd_quorum(case: &Case<'_>) -> Option<Finding> {
     let members = &case.history.etcd;
     let listed = case.history.etcd_size.unwrap_or(members.len());
@@ -135,20 +139,24 @@ fn etcd_quorum(case: &Case<'_>) -> Option<Finding> {
     let (down, left): (Vec<_>, Vec<_>) = members.keys().partition(is_down);
     (case.is_etcd_down() && left.len() < needed).then(|| {
         let cause = format!(
-            "etcd has lost its quorum: it needs {needed} of its {listed} members, and has {}",
+            "etcd has lost quorum: {} of {listed} members available, {needed} required",
             left.len()
         );
         let is_intended = listed == members.len() && down.iter().all(|name| case.has_fault(name));
         Finding {
-            fix: is_intended
-                .then(|| format!("to survive this, run {} members", 2 * down.len() + 1)),
+            fix: is_intended.then(|| {
+                format!(
+                    "run {} etcd members to tolerate this many failures",
+                    2 * down.len() + 1
+                )
+            }),
             ..Finding::new(FindingKind::QuorumLost, cause)
-                .evidence([format!("etcd does not answer on {}", list(&down))])
+                .evidence([format!("etcd is not responding on {}", list(&down))])
         }
     })
 }
 
-/// HAProxy still uses an API server that has a fault and is not ready.
+/// Reports an HAProxy instance that still routes to an API server that is faulted and not ready.
 fn failed_backend(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> Option<Finding> {
     let (master, status) = machine.backends.iter().find_map(|(address, status)| {
         let master = case.machine_at(host_and_port(address).0)?;
@@ -161,12 +169,12 @@ fn failed_backend(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> Opt
             FindingKind::HealthCheck,
             format!("the load balancer on {name} keeps sending requests to {master}"),
         )
-        .evidence([format!("its status there is `{status}`")])
+        .evidence([format!("HAProxy reports the server's status as `{status}`")])
         .fix("check /readyz every two seconds, as `load-balancer: { check: readyz }` does")
     })
 }
 
-/// The lost nodes that are still Ready, if that matters to the failure.
+/// Returns the failed nodes that are still reported as Ready and could explain the failure.
 pub(crate) fn undetected_node_failures<'a>(case: &'a Case<'_>) -> impl Iterator<Item = &'a String> {
     case.history.nodes.keys().filter(move |node| {
         let is_here = |address: &String| {
@@ -175,7 +183,7 @@ pub(crate) fn undetected_node_failures<'a>(case: &'a Case<'_>) -> impl Iterator<
                 .iter()
                 .any(|pod| pod.address == *address && pod.node == **node)
         };
-        // If a Service has no other pod, it would not help to notice the loss sooner.
+        // Faster detection helps only if the Service has pods on other nodes.
         let gets_requests = case.before.services.iter().any(|service| {
             case.is_about(&service.name)
                 && service.endpoints.iter().any(is_here)
@@ -193,9 +201,13 @@ pub(crate) fn undetected_node_failures<'a>(case: &'a Case<'_>) -> impl Iterator<
     })
 }
 
-/// The rules that have dropped packets since the first snapshot. If there is none, or the machine
-/// has rebooted, those that have dropped any since the boot.
-fn dropping<'a>(case: &Case<'_>, name: &str, machine: &'a MachineSnapshot) -> Vec<&'a String> {
+/// Returns the firewall rules that dropped packets since the first snapshot. Without a first
+/// snapshot, or after a reboot, all packets dropped since boot count.
+fn dropping_rules<'a>(
+    case: &Case<'_>,
+    name: &str,
+    machine: &'a MachineSnapshot,
+) -> Vec<&'a String> {
     let before = case.history.first_snapshot.machines.get(name);
     let rules = machine.firewall.iter().filter(|(rule, packets)| {
         **packets > 0 && before.and_then(|before| before.firewall.get(*rule)) != Some(*packets)
@@ -214,37 +226,40 @@ fn firewall(cause: String, rules: &[&String], fix: &str) -> Option<Finding> {
     })
 }
 
-/// Many firewalls drop the packets of strangers all day. So a rule counts only if calls to its port get no answer.
+/// Reports a firewall that blocks an etcd or API port. Firewalls routinely drop unrelated traffic,
+/// so a rule counts only if connections to its port are going unanswered.
 fn closed_port(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> Option<Finding> {
     let mut calls = case.survivors().flat_map(|(_, caller)| &caller.calls);
     calls.find_map(|call| {
         let (host, port) = host_and_port(&call.to);
         let port = port.filter(|port| PORTS.contains(port) && case.machine_at(host) == Some(name))?;
-        let mut rules = dropping(case, name, machine);
+        let mut rules = dropping_rules(case, name, machine);
         rules.retain(|rule| rule.contains(&port.to_string()) || !rule.contains("--dport"));
-        let fix = "open this port to all machines of the cluster, also in the rules that are loaded at boot";
-        firewall(format!("the firewall of {name} blocks port {port}"), &rules, fix)
+        let fix = "open the port to all cluster machines, in both the active rules and the rules loaded at boot";
+        firewall(format!("the firewall on {name} blocks port {port}"), &rules, fix)
     })
 }
 
-/// Rules with a source (`-s`) are ignored, because they change often.
+/// Reports drop rules that appeared after a reboot. Rules with a source address (`-s`) change often
+/// and are ignored.
 fn stricter_firewall(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> Option<Finding> {
     let before = case
         .before
         .machines
         .get(name)
         .filter(|_| case.has_booted(name))?;
-    let mut rules = dropping(case, name, machine);
+    let mut rules = dropping_rules(case, name, machine);
     rules.retain(|rule| !before.firewall.contains_key(*rule) && !rule.contains(" -s "));
-    let fix = "correct the rules that are loaded at boot, for example in /etc/iptables";
+    let fix = "correct the firewall rules loaded at boot, for example in /etc/iptables";
     firewall(
-        format!("{name} has booted with a stricter firewall than it had before"),
+        format!("{name} has a stricter firewall after rebooting"),
         &rules,
         fix,
     )
 }
 
-/// Network plugins remove routes that nobody needs, so only those to pods on other survivors count.
+/// Reports lost routes to ready pods on other healthy machines. Other routes are ignored, because
+/// network plugins remove unused ones.
 fn lost_routes(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> Option<Finding> {
     // Every machine has some routes, so an empty list means that they could not be read.
     let before = case
@@ -263,10 +278,10 @@ fn lost_routes(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> Option
     (!nodes.is_empty()).then(|| {
         Finding::new(
             FindingKind::RoutesLost,
-            format!("{name} has lost its routes to the pods of {}", list(nodes)),
+            format!("{name} lost its routes to the pods on {}", list(nodes)),
         )
-        .evidence([format!("before the first fault, it had {}", list(routes))])
-        .fix("set these routes at each boot, or repair the network plugin that sets them")
+        .evidence([format!("routes before the first fault: {}", list(routes))])
+        .fix("add the routes at boot, or fix the network plugin that manages them")
     })
 }
 

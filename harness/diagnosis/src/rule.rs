@@ -1,4 +1,4 @@
-//! The rules of `quorate check`, which both predictions and findings refer to.
+//! Identifies the `quorate check` rules. Both predictions and findings refer to them.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,17 +11,17 @@ use serde::{Deserialize, Serialize};
 pub enum Rule {
     /// etcd has too few running members to keep its quorum.
     Quorum,
-    /// A client or load balancer knows only one server.
+    /// A client or load balancer is configured with only one server.
     SingleServer,
     /// A component or workload runs on only one machine.
     SingleInstance,
-    /// Traffic keeps going to a failed server.
+    /// Traffic continues to go to a failed server.
     NoFailover,
     /// A timer delays the failover.
     SlowFailover,
     /// A pod cannot be replaced on another node.
     NotReplaced,
-    /// A restart would load something other than the running state.
+    /// The state after a restart would differ from the running state.
     Restart,
     /// Machines with the same role have different settings.
     Drift,

@@ -1,4 +1,4 @@
-//! Long-lived API connections hang on a faulted master, although new connections work.
+//! Detects long-lived API connections that hang on a faulted master while new connections work.
 
 use std::time::Duration;
 
@@ -10,14 +10,14 @@ use crate::case::{Case, lost};
 use crate::requests::{WINDOW, is_degraded};
 use crate::{Finding, FindingKind};
 
-/// Explains a violated threshold if a reused connection was the worst client.
+/// Explains a violated threshold if a client with a reused connection violated it.
 pub(crate) fn behind_violation(case: &Case<'_>) -> Option<Finding> {
     case.clients()
         .find(|client| matches!(client, App::ReusedApi(..)))?;
     longest(case.history, case.at, 2 * WINDOW)
 }
 
-/// Explains the longest stall before `until`, if one lasted for `shortest` or more.
+/// Explains the longest avoidable stall before `until` that lasted at least `shortest`.
 pub(crate) fn longest(history: &History, until: Moment, shortest: Duration) -> Option<Finding> {
     let mut stalls = Vec::new();
     for (client, requests) in &history.apps {
@@ -33,10 +33,10 @@ pub(crate) fn longest(history: &History, until: Moment, shortest: Duration) -> O
         })
         .max_by_key(|(_, stall)| stall.duration())?;
     let finding = Finding::new(FindingKind::StalledConnection, format!(
-        "the load balancer keeps connections to {master} open during its fault, so long-lived clients such as controllers hang"
+        "the load balancer does not close connections to {master} during its fault, so long-lived clients such as controllers hang"
     ))
     .evidence([format!(
-        "a reused connection got no answer for {}, while new connections worked. Kubernetes clients wait 45 s before they drop a silent connection",
+        "a reused connection got no response for {} while new connections worked (Kubernetes clients drop a silent connection after 45 s)",
         whole_seconds(stall.duration())
     )]);
     let files = history
@@ -45,9 +45,9 @@ pub(crate) fn longest(history: &History, until: Moment, shortest: Duration) -> O
         .values()
         .flat_map(|machine| machine.files.values());
     Some(match files.flatten().find(|line| line.contains("shutdown-sessions")) {
-Some(_) => finding.fix("make HAProxy mark a master as down sooner: lower `inter` and `fall`"),
+Some(_) => finding.fix("lower `inter` and `fall` so that HAProxy marks the master as down sooner"),
 None => finding.fix(
-            "close the connections to a master that fails its health check: `on-marked-down shutdown-sessions` in HAProxy, \
+            "close connections when a master fails its health check: set `on-marked-down shutdown-sessions` in HAProxy, \
              or `load-balancer: { shutdown-sessions: true }` in a topology",
         ),
     })

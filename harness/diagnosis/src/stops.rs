@@ -1,4 +1,6 @@
-//! What else has stopped during a run, whether the scenario asked or not.
+//! Finds nodes and applications that became unavailable during a run.
+//!
+//! Reports show these outages as warnings, even if no check or invariant covers them.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -17,40 +19,40 @@ use serde::{Deserialize, Serialize};
 use crate::case::lost;
 use crate::text::application;
 
-/// A shorter stop is not reported. The API reports pods with about this delay.
-const SHORTEST: Duration = Duration::from_secs(2);
-/// How long after its end a fault explains that its node becomes NotReady.
-const AFTERMATH: Duration = Duration::from_secs(60);
+/// Shorter outages are ignored, because pod status updates lag by about this much.
+const MIN_DURATION: Duration = Duration::from_secs(2);
+/// How long a reverted fault can still explain a NotReady node, if the node sends no heartbeats.
+const RECOVERY_ALLOWANCE: Duration = Duration::from_secs(60);
 
-/// A time in which a node without a fault was NotReady, or an application had no ready pod.
+/// A period in which a node without a fault was NotReady, or an application had no ready pod.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Stop {
-    /// The node, or the owner of the pods, such as `deployment/shop/web`.
+    /// The node name or the pods' owner, such as `deployment/shop/web`.
     pub name: String,
-    /// Whether it is a node.
+    /// True for a node, false for an application.
     pub is_node: bool,
-    /// When it began, in seconds since the run started.
+    /// The start of the outage, in seconds since the run started.
     pub start: Moment,
-    /// How many seconds it lasted, at most until the end of the steps.
+    /// The duration in seconds, measured at most until the end of the last step.
     #[serde(rename = "seconds", with = "quorate_model::seconds")]
     #[schemars(with = "f64")]
     pub duration: Duration,
-    /// The lost machine on which the last pod ran, if that is how it began.
+    /// The failed machine that ran the last ready pod, if its failure started the outage.
     pub machine: Option<String>,
-    /// How it ended.
+    /// How the outage ended.
     pub recovery: Recovery,
 }
 
-/// How a stop has ended.
+/// How an outage ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Recovery {
-    /// Without the end of a fault.
+    /// The node or application recovered without a fault being reverted.
     Automatic,
-    /// Only after a fault had ended.
+    /// The node or application recovered only after a fault was reverted.
     AfterRevert,
-    /// Not before the end of the steps.
+    /// The node or application had not recovered by the end of the last step.
     Never,
 }
 
@@ -60,17 +62,19 @@ impl fmt::Display for Stop {
             true => write!(f, "{} was NotReady", self.name)?,
             false => write!(f, "{} had no ready pod", application(&self.name))?,
         }
-        write!(f, " for {}, and ", whole_seconds(self.duration))?;
+        write!(f, " for {} and ", whole_seconds(self.duration))?;
         match (self.recovery, &self.machine) {
-            (Recovery::Automatic, _) => f.write_str("came back by itself"),
-            (Recovery::AfterRevert, Some(machine)) => write!(f, "came back only with {machine}"),
-            (Recovery::AfterRevert, None) => f.write_str("came back only after the fault"),
-            (Recovery::Never, _) => f.write_str("was not back at the end"),
+            (Recovery::Automatic, _) => f.write_str("recovered on its own"),
+            (Recovery::AfterRevert, Some(machine)) => {
+                write!(f, "recovered only after {machine} returned")
+            }
+            (Recovery::AfterRevert, None) => f.write_str("recovered only after the fault ended"),
+            (Recovery::Never, _) => f.write_str("had not recovered by the end of the scenario"),
         }
     }
 }
 
-/// All stops that began during this time of a run, the longest first.
+/// Returns the outages that began within `time`, longest first.
 pub fn stops(events: &[Event], history: &History, time: Range<Moment>) -> Vec<Stop> {
     let mut by_owner: BTreeMap<&str, PodReports<'_>> = BTreeMap::new();
     for event in events {
@@ -88,17 +92,17 @@ pub fn stops(events: &[Event], history: &History, time: Range<Moment>) -> Vec<St
         }
     }
     let run = ObservedRun { history, time };
-    let mut stops = Vec::from_iter(history.nodes.keys().flat_map(|it| run.of_node(it)));
+    let mut stops = Vec::from_iter(history.nodes.keys().flat_map(|node| run.of_node(node)));
     stops.extend(
         by_owner
             .iter()
             .flat_map(|(owner, reports)| run.of_application(owner, reports)),
     );
-    stops.sort_by_key(|it| Reverse(it.duration));
+    stops.sort_by_key(|stop| Reverse(stop.duration));
     stops
 }
 
-/// All that the API has reported about each pod of an application, with the times.
+/// The timestamped status updates of an application's pods, keyed by pod name.
 type PodReports<'a> = BTreeMap<&'a str, Vec<(Moment, &'a Pod)>>;
 
 struct ObservedRun<'a> {
@@ -107,26 +111,27 @@ struct ObservedRun<'a> {
 }
 
 impl ObservedRun<'_> {
-    /// The times between those in which something worked.
+    /// Returns the gaps between the `working` periods, clipped to the run.
     fn gaps(&self, working: &Periods) -> Vec<Range<Moment>> {
         let gaps = Periods::always().without(working);
         let gaps = gaps
             .iter()
-            .filter(|it| self.time.contains(&it.start))
-            .map(|it| it.start..it.end.min(self.time.end));
-        gaps.filter(|it| it.end - it.start >= SHORTEST).collect()
+            .filter(|gap| self.time.contains(&gap.start))
+            .map(|gap| gap.start..gap.end.min(self.time.end));
+        gaps.filter(|gap| gap.end - gap.start >= MIN_DURATION)
+            .collect()
     }
 
     fn stop(&self, name: &str, gap: &Range<Moment>) -> Stop {
         let mut faults = self
             .history
             .injected()
-            .filter(|it| it.verb.lasts() || it.verb.powers_off());
+            .filter(|fault| fault.verb.lasts() || fault.verb.powers_off());
         let recovery = if gap.end >= self.time.end {
             Recovery::Never
-        } else if faults
-            .any(|it| it.begun <= gap.start && it.over.is_some_and(|over| gap.contains(&over)))
-        {
+        } else if faults.any(|fault| {
+            fault.begun <= gap.start && fault.over.is_some_and(|over| gap.contains(&over))
+        }) {
             Recovery::AfterRevert
         } else {
             Recovery::Automatic
@@ -142,7 +147,11 @@ impl ObservedRun<'_> {
     }
 
     fn ready_times(&self, node: &str) -> Periods {
-        let turns = self.history.nodes.get(node).map_or(&[][..], |it| &it.turns);
+        let turns = self
+            .history
+            .nodes
+            .get(node)
+            .map_or(&[][..], |status| &status.turns);
         let ends = turns
             .iter()
             .skip(1)
@@ -151,14 +160,14 @@ impl ObservedRun<'_> {
         turns
             .iter()
             .zip(ends)
-            .filter(|((_, it), _)| *it == Ready::True)
+            .filter(|((_, ready), _)| *ready == Ready::True)
             .map(|((start, _), end)| *start..end)
             .collect()
     }
 
     fn of_node(&self, node: &str) -> Vec<Stop> {
         let own = self.history.faults_of(node);
-        // Once the node has reported after its fault, that fault explains nothing more.
+        // A fault no longer explains NotReady once the node has renewed its Lease twice after it.
         let renewals = &self.history.nodes[node].renewals;
         let explained = Periods::from_iter(own.map(|fault| {
             let Range { start, end } = fault.period();
@@ -168,12 +177,12 @@ impl ObservedRun<'_> {
                     .map(|(at, _)| *at)
                     .filter(|at| *at > end)
                     .nth(1)
-                    .unwrap_or(end + AFTERMATH)
+                    .unwrap_or(end + RECOVERY_ALLOWANCE)
         }));
         let gaps = self
             .gaps(&self.ready_times(node))
             .into_iter()
-            .filter(|it| !explained.overlaps(it.start, it.start));
+            .filter(|gap| !explained.overlaps(gap.start, gap.start));
         let each = gaps.map(|gap| Stop {
             is_node: true,
             ..self.stop(node, &gap)
@@ -182,7 +191,11 @@ impl ObservedRun<'_> {
     }
 
     fn of_application(&self, owner: &str, reports: &PodReports<'_>) -> Vec<Stop> {
-        let served = Vec::from_iter(reports.values().flat_map(|it| self.times_served(it)));
+        let served = Vec::from_iter(
+            reports
+                .values()
+                .flat_map(|updates| self.times_served(updates)),
+        );
         let gaps = self.gaps(&served.iter().map(|(_, time)| time.clone()).collect());
         let each = gaps.iter().map(|gap| {
             let mut stop = self.stop(owner, gap);
@@ -197,7 +210,7 @@ impl ObservedRun<'_> {
         each.collect()
     }
 
-    /// When a pod was ready on a machine that could be reached, and which machine that was.
+    /// Returns the periods in which a pod was ready on a reachable node, each with the node's name.
     fn times_served<'a>(&self, reports: &[(Moment, &'a Pod)]) -> Vec<(&'a str, Range<Moment>)> {
         let ends = reports
             .iter()
@@ -208,24 +221,23 @@ impl ObservedRun<'_> {
         for ((at, pod), end) in reports
             .iter()
             .zip(ends)
-            .filter(|((_, it), _)| it.ready && !it.is_gone())
+            .filter(|((_, report), _)| report.ready && !report.is_gone())
         {
             let node = pod.node.as_deref().unwrap_or_default();
-            // After a power cut, the API goes on reporting the containers from before.
+            // After a power cut, the API keeps reporting the old containers as ready.
             let first_seen = reports
                 .iter()
-                .find(|(_, it)| it.started == pod.started)
+                .find(|(_, report)| report.started == pod.started)
                 .map_or(*at, |(at, _)| *at);
-            let cuts = self
-                .history
-                .injected()
-                .filter(|it| it.machine == node && it.verb.powers_off() && it.begun > first_seen);
-            let end = cuts.map(|it| it.begun).fold(end, Moment::min);
+            let cuts = self.history.injected().filter(|fault| {
+                fault.machine == node && fault.verb.powers_off() && fault.begun > first_seen
+            });
+            let end = cuts.map(|fault| fault.begun).fold(end, Moment::min);
             served.extend(
                 Periods::from(*at..end)
                     .without(&lost(self.history, node))
                     .iter()
-                    .map(|it| (node, it)),
+                    .map(|period| (node, period)),
             );
         }
         served

@@ -1,4 +1,5 @@
-//! Cases in which the diagnosis must say something, or nothing. The misconfigured clusters in `bugs/misconfigured` have more.
+//! Tests that each diagnosis rule fires only when it should. The recordings in `bugs/misconfigured`
+//! cover real clusters.
 
 use quorate_model::event::Event;
 use quorate_model::history::History;
@@ -44,7 +45,7 @@ impl Run {
         self.add(at, json!({ "kind": "pod", "owner": WEB, "pod": name, "node": node, "phase": phase, "ready": phase == "Running", "terminating": false }));
     }
 
-    /// Adds a request for each second up to 40 s. Those from this second on fail.
+    /// Adds one request per second until 40 s. Requests fail from second `failing_from` onward.
     fn with_requests(mut self, failing_from: u32) -> Self {
         for at in 11..=40 {
             self.add(
@@ -67,7 +68,7 @@ impl Run {
         self
     }
 
-    /// The diagnosis, if these are the machines of the snapshot.
+    /// Diagnoses the run, using `machines` as the snapshot after the failure.
     fn diagnosis(
         mut self,
         at: f64,
@@ -101,7 +102,7 @@ impl Run {
 }
 
 #[test]
-fn without_a_failure_a_normal_wait_is_no_finding() {
+fn ready_lost_node_is_reported_only_if_late_or_relevant() {
     for (at, symptom, is_named) in [
         (20.0, None, false),
         (120.0, None, true),
@@ -109,7 +110,7 @@ fn without_a_failure_a_normal_wait_is_no_finding() {
     ] {
         let lines = Run::new().lines(at, symptom, &json!({}));
         assert_eq!(
-            lines.contains("has not noticed yet"),
+            lines.contains("still reports it as Ready"),
             is_named,
             "{at} {lines}"
         );
@@ -117,7 +118,7 @@ fn without_a_failure_a_normal_wait_is_no_finding() {
 }
 
 #[test]
-fn only_an_application_can_be_said_to_wait_until_a_node_is_not_ready() {
+fn slow_detection_applies_only_to_application_clients() {
     for (to, findings) in [(json!({ "http": "http://shop" }), 1), (json!("api"), 0)] {
         let client = json!({ "probe": { "to": to, "reused": true } });
         let mut run = Run::new();
@@ -140,7 +141,7 @@ fn only_an_application_can_be_said_to_wait_until_a_node_is_not_ready() {
 }
 
 #[test]
-fn a_member_that_is_alone_after_a_boot_is_named_unless_a_procedure_came_later() {
+fn etcd_split_is_reported_unless_a_procedure_followed_the_boot() {
     for has_procedure in [false, true] {
         let mut run = Run::new().with_start();
         if has_procedure {
@@ -156,7 +157,7 @@ fn a_member_that_is_alone_after_a_boot_is_named_unless_a_procedure_came_later() 
         );
         let lines = run.lines(30.0, Some(SymptomKind::DataLost), &json!({}));
         assert_eq!(
-            lines.contains("a cluster of its own"),
+            lines.contains("a separate cluster"),
             !has_procedure,
             "{lines}"
         );
@@ -164,7 +165,7 @@ fn a_member_that_is_alone_after_a_boot_is_named_unless_a_procedure_came_later() 
 }
 
 #[test]
-fn a_firewall_is_blamed_only_if_it_can_explain_an_unanswered_call() {
+fn firewall_is_reported_only_if_it_explains_an_unanswered_connection() {
     for (rule, to, is_blamed) in [
         ("-P INPUT DROP", "192.0.2.2:6443", true),
         ("-P INPUT DROP", "192.0.2.1:6443", false),
@@ -194,7 +195,7 @@ fn no_cause_found_is_printed_only_without_evidence() {
 }
 
 #[test]
-fn a_prediction_is_a_cause_only_if_its_trigger_happened_and_its_subject_is_broken() {
+fn prediction_is_confirmed_only_if_triggered_and_broken() {
     for (machine, is_ready, is_cause) in [
         ("master1", false, true),
         ("master1", true, false),
@@ -213,7 +214,7 @@ fn a_prediction_is_a_cause_only_if_its_trigger_happened_and_its_subject_is_broke
 }
 
 #[test]
-fn the_first_broken_component_hides_its_victims() {
+fn first_broken_component_hides_dependent_ones() {
     let machines = json!({ "master1": {
         "misnamed": [{ "program": "etcd", "path": "/etc/peer.crt" }],
         "missing": [{ "program": "kube-apiserver", "path": "/etc/audit.yaml" }],
@@ -239,7 +240,7 @@ fn the_first_broken_component_hides_its_victims() {
 }
 
 #[test]
-fn a_lost_sysctl_is_a_weakness_only_of_a_rebooted_machine() {
+fn lost_sysctl_is_reported_only_after_a_reboot() {
     for (machine, is_reported) in [("master1", true), ("master2", false)] {
         let change = json!({ "kind": "lost-sysctl", "item": "net.ipv4.ip_forward", "file": "" });
         let machines = json!({ machine: { "boot-changes": [change] } });
@@ -280,7 +281,7 @@ fn evicted(has_persistent_volume: bool) -> Run {
     run
 }
 
-/// The kinds of findings for a symptom about one subject.
+/// Returns the kinds of the findings for a symptom with one subject.
 fn explain(run: &Run, kind: SymptomKind, subject: Subject) -> Vec<FindingKind> {
     let symptom = Symptom::from(kind).with(subject);
     let diagnosis = diagnose(
@@ -300,7 +301,7 @@ fn web() -> Subject {
 }
 
 #[test]
-fn a_drained_single_replica_explains_only_its_own_outage() {
+fn single_replica_explains_only_its_own_outage() {
     let run = evicted(true);
     assert_eq!(
         explain(&run, SymptomKind::RequestsFailed, web()),
@@ -317,7 +318,7 @@ fn a_drained_single_replica_explains_only_its_own_outage() {
 }
 
 #[test]
-fn a_budget_explains_only_a_refused_eviction() {
+fn disruption_budget_explains_only_refused_evictions() {
     let run = drained(true);
     assert_eq!(
         explain(
@@ -331,7 +332,7 @@ fn a_budget_explains_only_a_refused_eviction() {
 }
 
 #[test]
-fn a_missing_volume_explains_lost_data_only_after_a_pod_was_deleted() {
+fn missing_volume_explains_data_loss_only_after_pod_deletion() {
     assert_eq!(
         explain(&evicted(false), SymptomKind::DataLost, web()),
         [FindingKind::NoVolume]
@@ -341,7 +342,7 @@ fn a_missing_volume_explains_lost_data_only_after_a_pod_was_deleted() {
 }
 
 #[test]
-fn a_crash_is_blamed_on_memory_only_after_an_oom_kill() {
+fn out_of_memory_is_reported_only_after_an_oom_kill() {
     for is_out_of_memory in [true, false] {
         let mut run = drained(true);
         run.add(15.0, json!({ "kind": "exit", "pod": "web-1", "container": "web", "node": "worker1", "code": 137, "out-of-memory": is_out_of_memory, "memory-limit": "32Mi" }));
@@ -351,7 +352,7 @@ fn a_crash_is_blamed_on_memory_only_after_an_oom_kill() {
 }
 
 #[test]
-fn a_webhook_is_blamed_only_if_the_api_cannot_call_it() {
+fn webhook_is_reported_only_if_the_call_fails() {
     for (error, is_blamed) in [
         (
             r#"failed calling webhook "policy.example.com": x509: unknown authority"#,
@@ -372,7 +373,7 @@ fn a_webhook_is_blamed_only_if_the_api_cannot_call_it() {
 }
 
 #[test]
-fn a_rule_that_a_boot_has_brought_is_blamed_only_if_it_has_dropped_packets() {
+fn new_firewall_rule_is_reported_only_if_it_dropped_packets() {
     let with = |firewall| json!({ "master1": { "firewall": firewall } });
     let rule = |packets| json!({ "-P FORWARD DROP": packets });
     for (before, now, is_blamed) in [

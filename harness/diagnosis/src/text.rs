@@ -2,21 +2,22 @@
 
 use quorate_model::snapshot::Difference;
 
-/// `a`, `a and b`, or `a, b and c`.
+/// Joins names as `a`, `a and b`, or `a, b and c`.
 pub(crate) fn list(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
-    let names = Vec::from_iter(names.into_iter().map(|it| it.as_ref().to_owned()));
+    let names = Vec::from_iter(names.into_iter().map(|name| name.as_ref().to_owned()));
     match names.split_last() {
         Some((last, others @ [_, ..])) => format!("{} and {last}", others.join(", ")),
         _ => names.concat(),
     }
 }
 
-/// The owner of a pod in words, such as `the Deployment shop/web`.
+/// Formats a pod owner for messages. For example, `deployment/shop/web` becomes
+/// `Deployment shop/web`.
 pub(crate) fn application(owner: &str) -> String {
     match owner.split_once('/') {
-        Some(("deployment", name)) => format!("the Deployment {name}"),
-        Some(("statefulset", name)) => format!("the StatefulSet {name}"),
-        Some(("pod", name)) => format!("the pod {name}"),
+        Some(("deployment", name)) => format!("Deployment {name}"),
+        Some(("statefulset", name)) => format!("StatefulSet {name}"),
+        Some(("pod", name)) => format!("pod {name}"),
         _ => owner.to_owned(),
     }
 }

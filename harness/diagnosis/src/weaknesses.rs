@@ -1,4 +1,6 @@
-//! The harm that a fault has done although the run went on.
+//! Finds weaknesses: causes of disruption that do not have to fail a run.
+//!
+//! Reports show them as warnings, and batch reports rank them across runs.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -13,15 +15,15 @@ use crate::predict::Component;
 use crate::requests::{WINDOW, is_degraded, loses_requests};
 use crate::{Finding, FindingKind, Stop, confirmed, platform, stalls, workloads};
 
-/// A good balancer avoids a broken master within this time.
+/// A well-configured load balancer stops routing to a failed master within this time.
 const BACKEND_REMOVAL_TIME: Duration = Duration::from_secs(15);
-/// A load balancer that closes the connections to a broken master ends a stall within this time.
+/// A load balancer that closes connections to failed masters ends a stall within this time.
 const CONNECTION_CLOSE_TIME: Duration = Duration::from_secs(20);
-/// It takes Kubernetes at least this long to notice a lost node, unless somebody has tuned it.
+/// With default timers, Kubernetes takes at least this long to detect a failed node.
 const MIN_DETECTION_TIME: Duration = Duration::from_secs(35);
 
-/// The causes of what clients and applications have felt of each fault. `history` is that of all
-/// `events`, and the steps have `ended` at this time.
+/// Returns the causes of the disruption that clients and applications experienced during each
+/// fault. `history` must be built from `events`, and `ended` is the end of the last step.
 pub fn weaknesses(
     events: &[Event],
     history: &History,
@@ -50,14 +52,15 @@ pub fn weaknesses(
     findings
 }
 
-/// Whether no other fault was active at the same time. Otherwise, nobody knows which one did the harm.
+/// Whether no other fault overlapped this one. Disruption cannot be attributed to overlapping
+/// faults.
 fn is_alone(fault: &FaultRecord, history: &History) -> bool {
     let Range { start, end } = fault.period();
-    let overlaps = |it: &&FaultRecord| it.begun < end && it.period().end > start;
+    let overlaps = |other: &&FaultRecord| other.begun < end && other.period().end > start;
     history.injected().filter(overlaps).count() == 1
 }
 
-/// The applications that had all their pods on the machine of a fault, the shortest outage first.
+/// Reports the applications whose pods were all on the faulted machine, shortest outage first.
 fn stranded_by(fault: &FaultRecord, stops: &[Stop], history: &History) -> Vec<Finding> {
     let is_spread = |owner: &str| {
         let mut pods = history.live_pods_at(fault.begun);
@@ -67,7 +70,7 @@ fn stranded_by(fault: &FaultRecord, stops: &[Stop], history: &History) -> Vec<Fi
     stranded.retain(|stop| {
         stop.start == fault.begun && stop.machine.is_some() && !is_spread(&stop.name)
     });
-    // On the only node, no application has a choice.
+    // In a single-node cluster, pods cannot be spread.
     if stranded.is_empty() || history.nodes.len() < 2 {
         return Vec::new();
     }
@@ -78,20 +81,20 @@ fn stranded_by(fault: &FaultRecord, stops: &[Stop], history: &History) -> Vec<Fi
         workloads::on_one_machine(&case, &stop.name, &fault.machine)
             .evidence(refusal.map(workloads::describe_refusal))
             .evidence([format!(
-                "it had no ready pod for {}",
+                "no pod was ready for {}",
                 whole_seconds(stop.duration)
             )])
     });
     each.collect()
 }
 
-/// The requests to an application have failed until a node with a fault became NotReady.
+/// Reports an application whose requests failed until the faulted node became NotReady.
 fn slow_detection(node: &str, time: &Range<Moment>, history: &History) -> Option<Finding> {
     let mut turns = history.nodes.get(node)?.turns.iter();
     let (noticed, _) = turns.find(|(at, ready)| time.contains(at) && *ready != Ready::True)?;
-    // Otherwise, the revert may have helped.
-    let later = Some(*noticed + 2 * WINDOW).filter(|it| time.contains(it))?;
-    // Requests to the API do not depend on the state of a node.
+    // The fault must still be active, or the recovery could be due to the revert.
+    let later = Some(*noticed + 2 * WINDOW).filter(|at| time.contains(at))?;
+    // API requests do not depend on node status.
     let mut applications = history.apps.iter().filter(|(client, _)| !client.is_api());
     let (application, _) = applications.find(|(_, requests)| {
         is_degraded(requests, *noticed) == Some(true) && is_degraded(requests, later) == Some(false)
@@ -100,9 +103,12 @@ fn slow_detection(node: &str, time: &Range<Moment>, history: &History) -> Option
     (took >= MIN_DETECTION_TIME).then(|| {
         Finding::new(
             FindingKind::LossUnnoticed,
-            format!("requests to {application} failed until Kubernetes noticed the loss of {node}"),
+            format!("requests to {application} failed until Kubernetes marked {node} as NotReady"),
         )
-        .evidence([format!("that took {}", whole_seconds(took))])
+        .evidence([format!(
+            "detecting the failure took {}",
+            whole_seconds(took)
+        )])
         .fix(platform::FASTER_DETECTION_FIX)
     })
 }

@@ -1,4 +1,6 @@
-//! Why an application that the failure depends on has lost its pods or its data.
+//! Diagnoses why an application involved in the failure lost its pods or its data.
+//!
+//! These rules run only if no platform component explains the failure.
 
 use std::collections::BTreeSet;
 
@@ -44,7 +46,7 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Finding> {
     }
 }
 
-/// Whether the symptom is about a workload, one of its pods, or a Service in front of it.
+/// Whether the symptom refers to the workload, one of its pods, or a Service that selects them.
 fn is_affected(case: &Case<'_>, owner: &str) -> bool {
     let is_needed = |service: &String| {
         case.is_about(service)
@@ -61,7 +63,7 @@ fn is_affected(case: &Case<'_>, owner: &str) -> bool {
         || known.any(|pod| pod.services.iter().any(is_needed))
 }
 
-/// The pods of a workload when the failure was noticed.
+/// Returns the workload's pods at the time of the failure.
 fn pods_of<'a>(case: &Case<'a>, owner: &'a str) -> impl Iterator<Item = &'a Pod> + use<'a> {
     let pods = case.history.pods.values();
     pods.filter(move |pod| pod.owner == owner && !pod.has_ended())
@@ -78,7 +80,7 @@ fn without_pods(case: &Case<'_>, owner: &str) -> Option<Finding> {
     });
     let obstacle = obstacle(case, owner, &others);
     if others.iter().any(|pod| pod.ready && pod.is_live()) {
-        // It still serves, so only a check of its pods can have failed.
+        // The workload is still serving, so only a check on its pods can have failed.
         let is_stuck = |pod: &&&Pod| {
             pod.terminating && owner.starts_with("statefulset/") && case.reports(&[PodsMissing])
         };
@@ -90,13 +92,13 @@ fn without_pods(case: &Case<'_>, owner: &str) -> Option<Finding> {
                     pod.pod
                 ),
             )
-            .fix("give a dead node the taint `node.kubernetes.io/out-of-service`")
+            .fix("taint the failed node with `node.kubernetes.io/out-of-service`")
         });
         return obstacle
             .filter(|_| case.reports(&[PodsMissing, PodsNotReady]))
             .or(stuck);
     }
-    // Pods elsewhere that merely are not ready have another problem.
+    // Unready pods on healthy nodes indicate a different problem.
     if !stranded.is_empty() && (others.is_empty() || stranded.iter().all(|pod| pod.terminating)) {
         let nodes = BTreeSet::from_iter(stranded.iter().map(|pod| node_of(pod)));
         let evidence = obstacle.into_iter().flat_map(|obstacle| obstacle.evidence);
@@ -105,7 +107,8 @@ fn without_pods(case: &Case<'_>, owner: &str) -> Option<Finding> {
     obstacle.or_else(|| single_replica(case, owner))
 }
 
-/// The finding for a workload whose pods were all on these lost machines, with what the rules predicted for it.
+/// Builds the finding for a workload whose pods were all on the failed `machines`. Includes the
+/// evidence and fix of a matching prediction, if there is one.
 pub(crate) fn on_one_machine(case: &Case<'_>, owner: &str, machines: &str) -> Finding {
     let cause = format!("all pods of {} were on {machines}", application(owner));
     let finding = Finding::new(FindingKind::SingleInstance, cause);
@@ -124,7 +127,7 @@ pub(crate) fn on_one_machine(case: &Case<'_>, owner: &str, machines: &str) -> Fi
 fn not_replaced(owner: &str, evidence: String) -> Finding {
     Finding::new(
         FindingKind::NotReplaced,
-        format!("{} does not get all its pods back", application(owner)),
+        format!("{} cannot replace its missing pods", application(owner)),
     )
     .evidence([evidence])
 }
@@ -136,10 +139,11 @@ pub(crate) fn describe_refusal(refusal: &Refusal) -> String {
     )
 }
 
-/// The reason that Kubernetes gives for not running a new pod. `pods` are those on working machines.
+/// Reports the reason that Kubernetes gives for not running a replacement pod. `pods` are the
+/// workload's pods on healthy machines.
 fn obstacle(case: &Case<'_>, owner: &str, pods: &[&Pod]) -> Option<Finding> {
     let history = case.history;
-    // A refusal is over if a pod has come after it.
+    // Ignore a rejection if a pod was created after it.
     let refusal = history
         .refusal(owner, &(history.last_change()..Moment::NEVER))
         .filter(|refusal| {
@@ -154,7 +158,7 @@ fn obstacle(case: &Case<'_>, owner: &str, pods: &[&Pod]) -> Option<Finding> {
         .pods
         .iter()
         .filter(|pod| pod.owner == owner && !case.is_lost(&pod.node));
-    // The container of a pod that has just been scheduled is always waiting.
+    // A newly scheduled pod is always in ContainerCreating for a while.
     let (pod, trouble) = current.find_map(|pod| {
         Some((
             pod,
@@ -168,9 +172,9 @@ fn obstacle(case: &Case<'_>, owner: &str, pods: &[&Pod]) -> Option<Finding> {
             .evidence(
                 pod.placement
                     .iter()
-                    .map(|placement| format!("it has {placement}")),
+                    .map(|placement| format!("the pod has {placement}")),
             )
-            .fix("make sure that another node can take it")
+            .fix("make sure that another node can run the pod")
     } else {
         not_replaced(
             owner,
@@ -179,7 +183,7 @@ fn obstacle(case: &Case<'_>, owner: &str, pods: &[&Pod]) -> Option<Finding> {
     })
 }
 
-/// The only pod of a workload, if it had exactly one before the fault.
+/// Returns the workload's pod if it had exactly one before the fault.
 fn only_pod<'a>(case: &Case<'a>, owner: &str) -> Option<&'a Pod> {
     let mut pods = case
         .history
@@ -195,7 +199,7 @@ fn single_replica(case: &Case<'_>, owner: &str) -> Option<Finding> {
         .injected()
         .find(|fault| fault.machine == node && fault.begun >= case.fault_began)?;
     let cause = format!(
-        "{} has only one replica, and `{}` took it down before another was ready",
+        "{} has only one replica, and `{}` took it down before a replacement was ready",
         application(owner),
         fault.verb.describe(&node)
     );
@@ -237,13 +241,14 @@ fn out_of_memory(case: &Case<'_>, owner: &str) -> Option<Finding> {
     let cause = format!("{} in pod {} was OOM-killed", exit.container, exit.pod);
     Some(match &exit.memory_limit {
         Some(limit) => Finding::new(FindingKind::OutOfMemory, format!("{cause} at its memory limit of {limit}"))
-            .fix("raise `resources.limits.memory`, or make the application use less"),
-        None => Finding::new(FindingKind::OutOfMemory, format!("{cause}, because {} ran out of memory", exit.node))
+            .fix("raise `resources.limits.memory`, or reduce the application's memory usage"),
+        None => Finding::new(FindingKind::OutOfMemory, format!("{cause} because {} ran out of memory", exit.node))
             .fix("set `resources.requests.memory` for the pods on that node, or give the node more memory"),
     })
 }
 
-/// A drain evicts all pods except those of DaemonSets, so the others that remain are protected by a budget.
+/// Reports a PodDisruptionBudget that blocks a drain. A drain evicts all pods except those of
+/// DaemonSets, so any other remaining pod is protected by a budget.
 fn refused_eviction(case: &Case<'_>, owner: &str) -> Option<Finding> {
     let node = &case.history.injected().last()?.machine;
     let is_evictable = ["deployment/", "statefulset/", "replicaset/"]
@@ -255,20 +260,18 @@ fn refused_eviction(case: &Case<'_>, owner: &str) -> Option<Finding> {
         .filter(|pod| pod.ready && pod.is_live())
         .count();
     let cause = format!(
-        "a PodDisruptionBudget does not let {} lose the pod {}",
-        application(owner),
-        pod.pod
+        "a PodDisruptionBudget blocks the eviction of pod {} of {}",
+        pod.pod,
+        application(owner)
     );
     Some(
         Finding::new(FindingKind::DisruptionBudget, cause)
-            .evidence([format!(
-                "it has {ready} ready, and the budget allows no disruption"
-            )])
+            .evidence([format!("ready pods: {ready}; disruptions allowed: 0")])
             .fix("add a replica, or relax the budget to `maxUnavailable: 1`"),
     )
 }
 
-/// A required webhook that runs, and that the API names when it rejects a request.
+/// Reports a required webhook that the API server failed to call, according to a rejection message.
 fn failing_webhook(case: &Case<'_>) -> Option<Finding> {
     let mentions = case.subjects().filter_map(|subject| match subject {
         Subject::Mention(text) => Some(text),
@@ -296,7 +299,7 @@ fn failing_webhook(case: &Case<'_>) -> Option<Finding> {
         false => ("cannot call", REMOVE_CAUSE),
     };
     let cause = format!(
-        "the API {problem} the webhook {webhook}, and rejects requests without it (`failurePolicy: Fail`)"
+        "the API server {problem} the webhook {webhook}, so it rejects matching requests (`failurePolicy: Fail`)"
     );
     Some(
         Finding::new(FindingKind::Webhook, cause)

@@ -1,4 +1,4 @@
-//! HAProxy and nginx configurations that do not avoid a failed API server.
+//! Finds HAProxy and nginx configurations that keep routing to a failed API server.
 
 use std::collections::BTreeSet;
 
@@ -9,18 +9,18 @@ use super::{Component, Forecast, Prediction, Rule, Severity, Subject, Trigger};
 use crate::text::list;
 
 const DEFAULT_API_PORT: u16 = 6443;
-/// A health check is slow if it needs at least this many seconds to notice a failed server.
+/// A health check is reported as slow if detecting a failure takes at least this many seconds.
 const SLOW_CHECK: u64 = 30;
 /// The default `proxy_connect_timeout` of nginx, in seconds.
 const NGINX_CONNECT_TIMEOUT: u64 = 60;
 
-/// A HAProxy backend or an nginx upstream with API servers of this cluster.
+/// An HAProxy backend or nginx upstream that contains this cluster's API servers.
 struct Backend<'a> {
-    /// The machine of the load balancer.
+    /// The machine that runs the load balancer.
     machine: &'a str,
     program: &'static str,
     path: &'a str,
-    /// The lines that apply to all servers, with defaults first.
+    /// The lines that apply to all servers, starting with the defaults.
     settings: Vec<&'a str>,
     servers: Vec<Server<'a>>,
 }
@@ -36,10 +36,10 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     let masters = BTreeSet::from_iter(api_servers.iter().map(|server| server.machine.as_str()));
     for (name, machine) in &snapshot.machines {
         let backends = backends(snapshot, name, machine);
-        // A node may run a proxy for another purpose.
+        // A proxy on a Kubernetes node may be unrelated to the API.
         if backends.is_empty() && proxy(machine).is_some() && !machine.runs("kubelet") {
             let what = format!("the load balancer on {name}");
-            forecast.unknown(what, "its configuration names no known API server");
+            forecast.unknown(what, "its configuration lists no known API server");
         }
         for backend in backends {
             if let Some(prediction) = backend.missing_servers(&masters) {
@@ -68,7 +68,7 @@ fn backends<'a>(
         .find_map(|line| line.strip_prefix("--secure-port=")?.parse().ok())
         .unwrap_or(DEFAULT_API_PORT);
     let server = |line: &'a str| {
-        // HAProxy has a name before the address.
+        // HAProxy's syntax is `server NAME ADDRESS`; nginx's is `server ADDRESS`.
         let position = usize::from(program == "haproxy");
         let address = line.strip_prefix("server ")?.split(' ').nth(position)?;
         let (host, port) = host_and_port(address.trim_end_matches(';'));
@@ -87,7 +87,7 @@ fn backends<'a>(
         }
         for section in lines.chunk_by(|_, next| !starts_section(next)) {
             let section = Vec::from_iter(section.iter().map(String::as_str));
-            // These nginx settings are outside the upstream.
+            // nginx's `proxy_*` settings are outside the upstream block.
             defaults.extend(
                 section.iter().copied().filter(|line| {
                     section[0].starts_with("defaults") || line.starts_with("proxy_")
@@ -134,7 +134,7 @@ impl Backend<'_> {
         let listed = self.servers.iter().map(|server| server.machine);
         let listed = listed.collect::<Option<BTreeSet<&str>>>()?;
         let missing = Vec::from_iter(masters.difference(&listed).copied());
-        // A proxy for only the local API server fails together with it.
+        // A proxy for only the local API server shares its machine, so it adds no failure mode.
         if missing.is_empty() || listed.iter().all(|name| *name == self.machine) {
             return None;
         }
@@ -160,7 +160,7 @@ impl Backend<'_> {
             let Some(master) = server.machine else {
                 continue;
             };
-            // A load balancer does not survive its own machine.
+            // If the load balancer runs on the failed master, it is down too.
             if let Some(prediction) = self.after_loss(server).filter(|_| master != self.machine) {
                 forecast.add(prediction.when(Trigger::Fails, [master]));
             }
@@ -170,19 +170,19 @@ impl Backend<'_> {
                         .any(|line| line.starts_with("--etcd-servers=") && !line.contains(','))
             });
             if uses_own_etcd && !self.has_setting("option httpchk") {
-                let consequence = "keeps using an API server that has lost its etcd member";
+                let consequence = "keeps routing to an API server whose etcd member is down";
                 let service = "etcd".to_owned();
                 forecast.add(
                     self.prediction(Severity::Warning, Rule::NoFailover, consequence)
                         .when(Trigger::ServiceStops { service }, [master])
                         .evidence([format!("{}: no HTTP health check", self.path)])
-                        .fix("check /readyz, with `option httpchk GET /readyz` in HAProxy"),
+                        .fix("add an HTTP health check (in HAProxy, `option httpchk GET /readyz`)"),
                 );
             }
         }
     }
 
-    /// The problem that remains after the machine of a server has failed, if any.
+    /// Predicts how the load balancer misbehaves after the server's machine fails, if at all.
     fn after_loss(&self, server: &Server<'_>) -> Option<Prediction> {
         let slow = |consequence: &str, seconds: u64| {
             self.prediction(Severity::Warning, Rule::SlowFailover, consequence)
@@ -230,7 +230,8 @@ impl Backend<'_> {
         let later = milliseconds(option("fastinter", "")).or(milliseconds(interval))?;
         let seconds = (milliseconds(interval)? + later * failures.saturating_sub(1)) / 1000;
         (seconds >= SLOW_CHECK).then(|| {
-            let consequence = format!("uses the failed API server for up to {seconds} s");
+            let consequence =
+                format!("keeps routing to the failed API server for up to {seconds} s");
             slow(&consequence, seconds)
                 .evidence([format!("{}: inter {interval} fall {fall}", self.path)])
                 .fix("lower `inter` and `fall`")
@@ -238,7 +239,7 @@ impl Backend<'_> {
     }
 }
 
-/// Parses a duration of HAProxy, such as `500` or `2s`.
+/// Parses an HAProxy duration, such as `500` or `2s`, into milliseconds.
 fn milliseconds(duration: &str) -> Option<u64> {
     let number = duration.trim_end_matches(char::is_alphabetic);
     let unit = match &duration[number.len()..] {

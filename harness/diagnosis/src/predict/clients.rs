@@ -1,4 +1,4 @@
-//! Clients that reach the API or etcd through only one machine.
+//! Finds clients that reach the API or etcd through a single machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use super::inventory::{
 };
 use super::{Component, Forecast, Prediction, Rule, Severity, Subject, Trigger, abbreviated};
 
-/// Programs, and how the paths of their kubeconfig files end.
+/// Component names and the path suffixes of their kubeconfig files.
 const KUBECONFIGS: [(&str, &str); 4] = [
     ("kubelet", "/kubelet.conf"),
     (CONTROLLER_MANAGER, "/controller-manager.conf"),
@@ -18,14 +18,14 @@ const KUBECONFIGS: [(&str, &str); 4] = [
     ("kube-proxy", "/kubeproxy.kubeconfig"),
 ];
 const PODS: &str = "every pod";
-const USER: &str = "this kubeconfig";
+const USER: &str = "your kubeconfig";
 
-/// A client that knows only one address.
+/// A client that is configured with a single server address.
 struct Client<'a> {
     name: &'static str,
     /// Empty if the setting applies to the whole cluster.
     machine: &'a str,
-    /// Where the address is set.
+    /// The file, flag or object that sets the address.
     source: &'a str,
     url: &'a str,
 }
@@ -42,7 +42,7 @@ fn clients<'a>(snapshot: &'a Snapshot, api_servers: &'a [Instance]) -> Vec<Clien
             });
         }
     };
-    add(USER, "", "the kubeconfig", &snapshot.api);
+    add(USER, "", "kubeconfig", &snapshot.api);
     if let Some(url) = &snapshot.kube_proxy_server {
         add("kube-proxy", "", "ConfigMap kube-system/kube-proxy", url);
     }
@@ -56,7 +56,7 @@ fn clients<'a>(snapshot: &'a Snapshot, api_servers: &'a [Instance]) -> Vec<Clien
     }
     for (machine, state) in &snapshot.machines {
         for (path, lines) in &state.files {
-            // With several clusters in one file, the one in use is unknown.
+            // Skip files with several clusters, because the active one is unknown.
             if let Some(&(name, _)) = KUBECONFIGS.iter().find(|(_, end)| path.ends_with(end))
                 && let [line] = &lines[..]
                 && let Some(url) = line.strip_prefix("server: ")
@@ -88,7 +88,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
             if !has_virtual_ip {
                 forecast.unknown(
                     format!("the load balancer at {host}"),
-                    "it is not an inspected machine",
+                    "the address does not belong to an inspected machine",
                 );
             }
             continue;
@@ -98,7 +98,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         }
         if !masters.contains(&server) && snapshot.machines.get(server).and_then(proxy).is_some() {
             by_balancer.entry(server).or_default().push(client);
-        // If there is only one master, another rule reports that.
+        // `control_plane` reports clusters with a single master.
         } else if masters.iter().any(|master| *master != server) {
             by_server
                 .entry((server, client.name))
@@ -108,18 +108,25 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     }
 
     for (balancer, clients) in by_balancer {
-        let summary = format!("the API is unreachable: {balancer} is its only load balancer");
+        let summary =
+            format!("the API is unreachable because {balancer} is the only load balancer");
         let subject = Component::LoadBalancer.into();
         forecast.add(
             Prediction::new(Severity::Critical, Rule::SingleInstance, subject, summary)
                 .when(Trigger::Fails, [balancer])
                 .evidence(evidence(&clients))
-                .fix("run two load balancers that share a virtual IP, and point clients at it"),
+                .fix(
+                    "run two load balancers that share a virtual IP, and point clients at that IP",
+                ),
         );
     }
     for ((server, name), clients) in by_server {
         let (component, target, fix) = match name {
-            API_SERVER => (Component::ApiServer, "etcd", "list all etcd members"),
+            API_SERVER => (
+                Component::ApiServer,
+                "etcd",
+                "list all etcd members in `--etcd-servers`",
+            ),
             PODS => (
                 Component::ApiServer,
                 "the API",
@@ -128,9 +135,13 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
             USER => (
                 Component::LoadBalancer,
                 "the API",
-                "point it at the load balancer",
+                "use the load balancer's address",
             ),
-            _ => (component(name), "the API", "point it at the load balancer"),
+            _ => (
+                component(name),
+                "the API",
+                "use the load balancer's address",
+            ),
         };
         let severity = if name == USER {
             Severity::Warning

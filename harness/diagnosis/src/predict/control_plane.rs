@@ -1,4 +1,4 @@
-//! Control plane components that run only once, or have a flag that prevents a failover.
+//! Finds control plane components that have a single instance or a flag that prevents failover.
 
 use std::collections::BTreeSet;
 
@@ -11,11 +11,11 @@ use super::{Forecast, Prediction, Rule, Severity, Trigger};
 
 pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     let api_servers = instances(snapshot, API_SERVER);
-    // Managed control planes, and some controllers of k0s, are not nodes.
+    // Managed control planes and some k0s controllers are not registered as nodes.
     if api_servers.len() < api_endpoints(snapshot).len().max(1) {
         forecast.unknown(
             "the control plane",
-            "not all of it runs on visible machines",
+            "some components do not run on a visible machine",
         );
     } else {
         single_instances(snapshot, forecast);
@@ -23,12 +23,12 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     if api_servers.iter().all(|server| server.flags.is_empty()) {
         forecast.unknown(
             "the control plane's flags",
-            "no static pod shows them; downtimes assume the defaults",
+            "no static pods found; downtime estimates assume the defaults",
         );
     }
     for program in [ETCD, API_SERVER, CONTROLLER_MANAGER] {
         let instances = instances(snapshot, program);
-        // A lone instance has nothing to fail over to.
+        // A single instance has nothing to fail over to.
         for instance in instances.iter().filter(|_| instances.len() > 1) {
             for (flag, value) in &instance.flags {
                 if let Some((rule, trigger, summary, fix)) = harmful_flag(flag, value) {
@@ -55,8 +55,8 @@ fn single_instances(snapshot: &Snapshot, forecast: &mut Forecast) {
     let mut reported = BTreeSet::new();
     for (program, summary) in [
         (API_SERVER, "the API goes down"),
-        (CONTROLLER_MANAGER, "no controller replaces pods"),
-        (SCHEDULER, "no new pod is scheduled"),
+        (CONTROLLER_MANAGER, "pods are no longer replaced"),
+        (SCHEDULER, "new pods are not scheduled"),
     ] {
         if let [machine] = running(&instances(snapshot, program))[..]
             && reported.insert(machine.to_owned())
@@ -66,7 +66,7 @@ fn single_instances(snapshot: &Snapshot, forecast: &mut Forecast) {
                 Prediction::new(Severity::Critical, Rule::SingleInstance, subject, summary)
                     .when(Trigger::Fails, [machine])
                     .evidence([format!("only {machine} runs {program}")])
-                    .fix("run the whole control plane on three masters"),
+                    .fix("run all control plane components on three masters"),
             );
         }
     }
@@ -80,8 +80,8 @@ fn harmful_flag(flag: &str, value: &str) -> Option<(Rule, Trigger, &'static str,
         "--force-new-cluster" if value != "false" => Some((
             Rule::Restart,
             Trigger::Reboots,
-            "etcd leaves the other members and forms a cluster of its own",
-            "remove the flag, which is only for the first start after a recovery",
+            "etcd leaves the other members and forms a separate cluster",
+            "remove the flag; it is needed only for the first start after disaster recovery",
         )),
         "--endpoint-reconciler-type" if value != "lease" => Some((
             Rule::NoFailover,

@@ -1,5 +1,5 @@
-//! Settings that differ between machines with the same role. A standby's settings take effect only
-//! after a failover.
+//! Finds settings that differ between machines with the same role. Such drift often goes unnoticed,
+//! because a standby's settings take effect only after a failover.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,9 +9,10 @@ use super::inventory::component;
 use super::{Forecast, Prediction, Rule, Severity, Trigger};
 use crate::text::describe;
 
-/// A program fails, or allocates wrong addresses, if these differ from those of its predecessor.
+/// Flags that must be equal on all instances. Otherwise, a new leader crashes or allocates the
+/// wrong addresses.
 const MUST_AGREE: [&str; 2] = ["--cluster-cidr", "--service-cluster-ip-range"];
-/// These describe their own machine.
+/// Settings that are expected to differ on each machine.
 const PER_MACHINE: [&str; 6] = [
     "--hostname-override",
     "--node-ip",
@@ -43,13 +44,13 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
             Prediction::new(severity, Rule::Drift, component(program).into(), summary)
                 .when(Trigger::Now, BTreeSet::from_iter(machines))
                 .evidence(differences.iter().copied().map(describe))
-                .fix("use the same settings on all of them"),
+                .fix("use the same settings on all of these machines"),
         );
     }
 }
 
-/// Whether a setting is meant to differ. If three or more machines each have their own value, it
-/// usually contains an address or a name that Quorate does not know.
+/// Whether a difference is probably intentional. A setting with a distinct value on each of three
+/// or more machines usually contains an address or name that Quorate does not recognize.
 fn is_expected(difference: &Difference) -> bool {
     let is_file = difference.flag.starts_with('/');
     let is_unique = difference.without.is_empty()

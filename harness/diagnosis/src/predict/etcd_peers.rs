@@ -1,5 +1,5 @@
-//! etcd members that run, but cannot reach each other. The cluster works as long as its leader
-//! reaches a majority, so this stays unnoticed until the next election.
+//! Finds running etcd members that cannot reach each other. The cluster works as long as the leader
+//! reaches a majority, so the problem stays hidden until the next election.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use quorate_model::snapshot::{EtcdMember, Snapshot};
 use super::{Component, Forecast, Prediction, Rule, Severity, Trigger};
 
 pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
-    // The machines on which etcd has answered, by peer address.
+    // The machines on which etcd responded, keyed by peer address.
     let mut running = BTreeMap::new();
     for (name, machine) in &snapshot.machines {
         if let Some(local) = machine.etcd_members.iter().find(|member| member.is_local) {
@@ -19,11 +19,12 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     let mut evidence = BTreeSet::new();
     for (name, machine) in running.values() {
         let members = machine.etcd_members.iter();
-        let cut_off = members.filter(|member| member.is_connected == Some(false));
-        for (peer, other) in cut_off.filter_map(|member| running.get(member.address.as_str())) {
+        let disconnected = members.filter(|member| member.is_connected == Some(false));
+        for (peer, other) in disconnected.filter_map(|member| running.get(member.address.as_str()))
+        {
             evidence.insert(format!("{name} cannot connect to {peer}"));
             let rules = other.firewall.keys().filter(|rule| rule.contains("2380"));
-            evidence.extend(rules.map(|rule| format!("firewall of {peer}: {rule}")));
+            evidence.extend(rules.map(|rule| format!("firewall on {peer}: {rule}")));
         }
     }
     if evidence.is_empty() {
@@ -49,12 +50,13 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         prediction(Severity::Warning, summary)
             .when(Trigger::Now, running.values().map(|(name, _)| *name))
     } else {
-        let summary = "etcd loses its quorum: the other members cannot reach each other";
+        let summary = "etcd loses quorum because the remaining members cannot reach each other";
         prediction(Severity::Critical, summary).when(Trigger::Fails, indispensable)
     });
 }
 
-/// Whether the member with this view gets a majority of votes without the member at the address `lost`.
+/// Whether a member whose member list is `members` can reach a majority of voters after the member
+/// at address `lost` fails.
 fn reaches_majority(members: &[EtcdMember], lost: &str) -> bool {
     let voters = members.iter().filter(|member| !member.is_learner);
     let reachable = voters

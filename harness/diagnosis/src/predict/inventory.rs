@@ -1,4 +1,4 @@
-//! Answers what runs where, and which machine has an address.
+//! Snapshot queries shared by the rules: where components run, and which machine has an address.
 
 use std::collections::BTreeMap;
 use std::iter;
@@ -13,8 +13,8 @@ pub(super) const API_SERVER: &str = "kube-apiserver";
 pub(super) const CONTROLLER_MANAGER: &str = "kube-controller-manager";
 pub(super) const SCHEDULER: &str = "kube-scheduler";
 
-/// Returns the instances of a program from the best source that shows any. Empty means unknown, as
-/// with a managed control plane.
+/// Returns a component's instances from the most reliable source that lists any. An empty result
+/// means unknown, as with a managed control plane.
 pub(super) fn instances(snapshot: &Snapshot, program: &str) -> Vec<Instance> {
     let sources = [from_api, from_machines, from_node_roles];
     let mut found = sources.iter().map(|source| source(snapshot, program));
@@ -27,9 +27,9 @@ fn from_api(snapshot: &Snapshot, program: &str) -> Vec<Instance> {
     instances
 }
 
-/// External etcd has no mirror pods.
+/// Reads instances from ssh data, which also covers external etcd (it has no mirror pods).
 fn from_machines(snapshot: &Snapshot, program: &str) -> Vec<Instance> {
-    // A machine that did not answer might run another instance.
+    // An unreachable machine might run another instance.
     if snapshot.machines.len() < snapshot.addresses.len() {
         return Vec::new();
     }
@@ -50,9 +50,10 @@ fn from_machines(snapshot: &Snapshot, program: &str) -> Vec<Instance> {
     each.collect()
 }
 
-/// k3s runs all components in one process, and labels its nodes.
+/// Infers instances from node role labels, for distributions such as k3s that run all components in
+/// one process.
 fn from_node_roles(snapshot: &Snapshot, program: &str) -> Vec<Instance> {
-    // Where static pods are in use, a master without one does not run the program.
+    // In a cluster with static pods, a master without the pod does not run the component.
     if !snapshot.control_plane.is_empty() {
         return Vec::new();
     }
@@ -71,7 +72,7 @@ fn from_node_roles(snapshot: &Snapshot, program: &str) -> Vec<Instance> {
     each.collect()
 }
 
-/// Returns the machines of the instances that are ready.
+/// Returns the machines of the ready instances.
 pub(super) fn running(instances: &[Instance]) -> Vec<&str> {
     let ready = instances.iter().filter(|instance| instance.ready);
     ready.map(|instance| instance.machine.as_str()).collect()
@@ -86,7 +87,7 @@ pub(super) fn api_endpoints(snapshot: &Snapshot) -> &[String] {
     }
 }
 
-/// The component that a unit or a static pod provides.
+/// Returns the component that a unit or static pod provides.
 pub(crate) fn component(program: &str) -> Component {
     match program {
         "containerd" | "crio" | "docker" => Component::ContainerRuntime,
@@ -101,7 +102,7 @@ pub(crate) fn component(program: &str) -> Component {
     }
 }
 
-/// The recorded lines of the files whose paths end with `suffix`.
+/// Returns the recorded lines of all files whose paths end with `suffix`.
 pub(super) fn lines<'a>(
     machine: &'a MachineSnapshot,
     suffix: &'a str,
@@ -112,26 +113,28 @@ pub(super) fn lines<'a>(
         .flat_map(|(_, lines)| lines.iter().map(String::as_str))
 }
 
-/// Whether a program has a static pod, such as `nginx-proxy.yml` for nginx.
+/// Whether the machine has a static pod manifest for `program`, such as `nginx-proxy.yml` for
+/// nginx.
 pub(super) fn has_static_pod(machine: &MachineSnapshot, program: &str) -> bool {
     let start = format!("manifests/{program}");
     machine.files.keys().any(|path| path.contains(&start))
 }
 
-/// Whether a program runs as a unit or as a static pod.
+/// Whether `program` runs as a systemd unit or a static pod.
 pub(super) fn runs(machine: &MachineSnapshot, program: &str) -> bool {
     machine.runs(program) || has_static_pod(machine, program)
 }
 
-/// HAProxy or nginx, if the machine runs one.
+/// Returns `haproxy` or `nginx` if the machine runs either.
 pub(super) fn proxy(machine: &MachineSnapshot) -> Option<&'static str> {
     ["haproxy", "nginx"]
         .into_iter()
         .find(|program| runs(machine, program))
 }
 
-/// Returns the machine that `from` reaches at an address or a host name. `from` is empty for a client
-/// outside the machines. Only `/etc/hosts` is used, so a virtual IP or a name in the DNS yields `None`.
+/// Resolves an address or hostname to a machine, as seen from the machine `from` (empty for an
+/// external client). Only `/etc/hosts` is consulted, so virtual IPs and unknown DNS names yield
+/// `None`.
 pub(super) fn resolve<'a>(snapshot: &'a Snapshot, from: &'a str, host: &str) -> Option<&'a str> {
     let machines = &snapshot.machines;
     let machine = machines.get(from).or(machines.values().next());
@@ -152,7 +155,7 @@ pub(super) fn resolve<'a>(snapshot: &'a Snapshot, from: &'a str, host: &str) -> 
         let addresses = node.addresses.iter();
         addresses.map(move |address| (&node.name, address))
     });
-    // Older snapshots have no addresses, but `/etc/hosts` leads to the names.
+    // Older snapshots have no addresses, but `/etc/hosts` maps addresses to machine names.
     let names = machines.keys().zip(machines.keys());
     let mut known = snapshot.addresses.iter().chain(of_nodes).chain(names);
     let (name, _) = known.find(|(name, address)| {

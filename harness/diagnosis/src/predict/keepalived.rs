@@ -1,4 +1,4 @@
-//! keepalived configurations in which the virtual IP does not move to a working machine.
+//! Finds keepalived configurations that do not move the virtual IP to a working machine.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::text::list;
 const CONFIG: &str = "/etc/keepalived/keepalived.conf";
 
 pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
-    // The machines that can hold the virtual IP, each with the service that answers there.
+    // The machines that can hold the virtual IP, each with the service behind the address.
     let mut holders = BTreeMap::new();
     let mut unusable = Vec::new();
     let masters = instances(snapshot, API_SERVER);
@@ -24,28 +24,31 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         match service {
             _ if !runs(machine, "keepalived") => unusable.push((name, "keepalived")),
             Some(service) => _ = holders.insert(name.as_str(), (machine, service)),
-            // On a worker, the virtual IP has another purpose.
+            // A virtual IP on a worker is unrelated to the API.
             None if machine.runs("kubelet") => {}
             None => unusable.push((name, "the load balancer")),
         }
     }
 
     if holders.len() == 1 && unusable.is_empty() {
-        let reason = format!("no inspected machine but {} runs it", list(holders.keys()));
-        forecast.unknown("the failover of keepalived", reason);
+        let reason = format!(
+            "{} is the only inspected machine that runs it",
+            list(holders.keys())
+        );
+        forecast.unknown("keepalived failover", reason);
     } else if holders.len() == 1 {
         let stopped = unusable.iter();
         forecast.add(
             no_failover("no working load balancer takes over the virtual IP".to_owned())
                 .when(Trigger::Fails, holders.keys().copied())
-                .evidence(stopped.map(|(name, what)| format!("{what} does not run on {name}")))
+                .evidence(stopped.map(|(name, what)| format!("{what} is not running on {name}")))
                 .fix("start and enable keepalived and the load balancer on every standby"),
         );
     }
 
     for (name, (machine, service)) in &holders {
         if has_setting(machine, "include") {
-            let what = format!("the health checks of keepalived on {name}");
+            let what = format!("keepalived's health checks on {name}");
             forecast.unknown(what, "its configuration includes other files");
             continue;
         }
@@ -54,7 +57,8 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
             .filter_map(|(_, (machine, _))| number(machine, "priority"))
             .max();
         if let Some((setting, fix)) = failover_blocker(machine, rival) {
-            let summary = format!("keepalived keeps the virtual IP although {service} is down");
+            let summary =
+                format!("keepalived does not release the virtual IP when {service} is down");
             let service = (*service).to_owned();
             forecast.add(
                 no_failover(summary)
@@ -71,8 +75,8 @@ fn no_failover(summary: String) -> Prediction {
     Prediction::new(Severity::Critical, Rule::NoFailover, subject, summary)
 }
 
-/// The setting that keeps the virtual IP on a machine whose service has stopped, and its fix. `rival`
-/// is the highest priority of the other machines.
+/// Returns the setting that keeps the virtual IP on a machine whose service has stopped, and a fix.
+/// `rival` is the highest priority among the other machines.
 fn failover_blocker(
     machine: &MachineSnapshot,
     rival: Option<i32>,
@@ -90,7 +94,8 @@ fn failover_blocker(
     }
     let lead = number(machine, "priority")?.saturating_sub(rival?);
     (lead > weight.saturating_abs()).then(|| {
-        let setting = format!("`weight {weight}`, but the priority leads by {lead}");
+        let setting =
+            format!("`weight {weight}`, but the priority is {lead} higher than the standby's");
         (setting, REMOVE_WEIGHT)
     })
 }
@@ -99,8 +104,8 @@ fn has_setting(machine: &MachineSnapshot, start: &str) -> bool {
     lines(machine, CONFIG).any(|line| line.starts_with(start))
 }
 
-/// The value of a setting. `None` if several scripts or instances have one, because the snapshot
-/// does not show which belong together.
+/// Returns a numeric setting. Returns `None` if it occurs more than once, because the snapshot does
+/// not record which script or instance each occurrence belongs to.
 fn number(machine: &MachineSnapshot, key: &str) -> Option<i32> {
     let mut values = lines(machine, CONFIG).filter_map(|line| line.strip_prefix(key));
     match (values.next(), values.next()) {

@@ -1,4 +1,5 @@
-//! Tests of the rules that need ssh. Each test changes a healthy cluster, and checks the findings before and after.
+//! Tests for the rules that need ssh data. Each test modifies a healthy cluster and checks the
+//! findings.
 
 use quorate_model::snapshot::{
     BootChange, BootChangeKind, Difference, EtcdMember, MachineSnapshot, ProgramFile, Snapshot,
@@ -44,7 +45,7 @@ impl Cluster {
         self.0.machines.entry(name.to_owned()).or_default()
     }
 
-    /// `|` separates the lines.
+    /// Sets a file's contents. Lines in `text` are separated by `|`.
     fn file(&mut self, machine: &str, path: &str, text: &str) {
         let lines = text.split('|').map(str::to_owned).collect();
         self.machine(machine).files.insert(path.to_owned(), lines);
@@ -58,7 +59,7 @@ impl Cluster {
         self.machine(machine).units.insert(name.to_owned(), unit);
     }
 
-    /// Also adds an unrelated backend without health checks.
+    /// Writes an HAProxy configuration that also has an unrelated backend without health checks.
     fn haproxy(&mut self, machine: &str, settings: &str, masters: &[u8]) {
         let mut text = format!("backend web|server web 192.0.2.1:80|backend api|{settings}");
         for number in masters {
@@ -93,7 +94,7 @@ impl Cluster {
         forecast
     }
 
-    /// The machines of a finding are separated by spaces.
+    /// Asserts the findings. Each finding's machines are given as a space-separated list.
     #[track_caller]
     fn expect(&self, expected: &[(Severity, Rule, Trigger, &str)]) {
         let findings = self.forecast().findings;
@@ -119,12 +120,12 @@ fn file(program: &str, path: &str) -> ProgramFile {
 }
 
 #[test]
-fn a_healthy_cluster_has_no_findings_and_nothing_unknown() {
+fn predict_reports_nothing_for_healthy_machines() {
     assert_eq!(Cluster::healthy().forecast(), Forecast::default());
 }
 
 #[test]
-fn a_client_of_another_master_is_critical() {
+fn clients_reports_kubelet_pinned_to_another_master() {
     let mut cluster = Cluster::healthy();
     cluster.file("master1", KUBELET, "server: https://192.0.2.1:6443");
     cluster.expect(&[]);
@@ -136,14 +137,14 @@ fn a_client_of_another_master_is_critical() {
 }
 
 #[test]
-fn the_own_address_of_a_load_balancer_is_a_single_point_of_failure() {
+fn clients_reports_single_load_balancer() {
     let mut cluster = Cluster::healthy();
     cluster.0.api = "https://192.0.2.4:6443".to_owned();
     cluster.expect(&[(Critical, Rule::SingleInstance, Trigger::Fails, "lb1")]);
 }
 
 #[test]
-fn an_external_load_balancer_is_unknown() {
+fn clients_treats_external_load_balancer_as_unknown() {
     let mut cluster = Cluster::healthy();
     let machines = &mut cluster.0.machines;
     machines.retain(|name, _| name.starts_with("master"));
@@ -221,7 +222,7 @@ fn keepalived_needs_a_working_standby() {
 }
 
 #[test]
-fn etcd_members_that_cannot_reach_each_other_depend_on_the_third() {
+fn etcd_peers_reports_dependence_on_a_single_member() {
     let with_links = |is_connected: fn(u8, u8) -> bool| {
         let mut cluster = Cluster::healthy();
         for own in 1..=3 {
@@ -245,7 +246,7 @@ fn etcd_members_that_cannot_reach_each_other_depend_on_the_third() {
 }
 
 #[test]
-fn units_must_be_the_same_after_a_reboot() {
+fn restart_reports_units_that_change_state_at_boot() {
     for (unit, state, at_boot, severity) in [
         ("kubelet", "active", "disabled", Some(Critical)),
         ("containerd", "active", "indirect", None),
@@ -279,7 +280,7 @@ fn unusable_files_are_critical() {
 }
 
 #[test]
-fn an_edited_file_is_critical_if_it_is_invalid_or_must_be_shared() {
+fn edited_file_is_critical_if_invalid_or_different_from_peers() {
     let edited = |severity: Severity| (severity, Rule::Restart, Trigger::Reboots, "master1");
     let mut cluster = Cluster::healthy();
     cluster.machine("master1").edited = vec![file("kube-apiserver", "/etc/keys.yaml")];
@@ -313,7 +314,7 @@ fn boot_changes_of_one_kind_form_one_finding() {
 }
 
 #[test]
-fn drift_is_reported_unless_a_setting_describes_its_machine() {
+fn drift_ignores_per_machine_settings() {
     let one_differs = ["master1", "master2 master3"].as_slice();
     let all_differ = ["master1", "master2", "master3"].as_slice();
     for (flag, groups, severity) in [

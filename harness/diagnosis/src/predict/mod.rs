@@ -1,7 +1,8 @@
 //! Predicts what breaks if a machine fails or reboots.
 //!
-//! Each rule is a pure function over a [`Snapshot`]. Rules must accept snapshots from earlier
-//! releases, in which newer fields are absent: absent means unknown.
+//! Each rule is a pure function over a [`Snapshot`]. Both `quorate check` and the diagnosis of a
+//! failed run use these rules. Snapshots from earlier releases lack newer fields, so rules must
+//! treat an absent field as unknown.
 
 mod balancer;
 mod clients;
@@ -32,7 +33,7 @@ pub(crate) use self::workloads::is_dns;
 pub use crate::rule::Rule;
 use crate::text::list;
 
-/// The groups of rules, in the order in which they run.
+/// The rule groups in execution order. `workloads` must be last, because it reads earlier findings.
 const RULES: [fn(&Snapshot, &mut Forecast); 10] = [
     quorum::predict,
     control_plane::predict,
@@ -50,7 +51,7 @@ const RULES: [fn(&Snapshot, &mut Forecast); 10] = [
 #[derive(Debug, Clone, Default, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Forecast {
-    /// The predicted problems, the most severe first.
+    /// The predicted problems, most severe first.
     pub findings: Vec<Prediction>,
     /// Everything that could not be read or evaluated.
     pub not_checked: Vec<Unknown>,
@@ -76,10 +77,7 @@ pub fn predict(snapshot: &Snapshot) -> Forecast {
         forecast.unknown(&unknown.what, &unknown.reason);
     }
     if snapshot.machines.is_empty() {
-        forecast.unknown(
-            "load balancers, and the effects of reboots",
-            "no ssh access",
-        );
+        forecast.unknown("load balancers and the effects of reboots", "no ssh access");
     }
     for rules in RULES {
         rules(snapshot, &mut forecast);
@@ -106,7 +104,8 @@ fn merge(predictions: Vec<Prediction>) -> Vec<Prediction> {
     with_machines.collect()
 }
 
-/// Joins names for a sentence. Of more than five, it names four and counts the others.
+/// Joins names into an English list. Lists of more than five are shortened to
+/// `a, b, c, d and N more`.
 pub fn abbreviated(names: &[impl AsRef<str>]) -> String {
     if names.len() <= 5 {
         return list(names);

@@ -1,4 +1,4 @@
-//! One predicted problem.
+//! The result types of the prediction rules. They are part of the JSON output of `quorate check`.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -15,7 +15,7 @@ pub struct Prediction {
     pub rule: Rule,
     /// The event that causes the problem.
     pub trigger: Trigger,
-    /// The trigger causes the problem if it happens to any one of these machines.
+    /// The machines to which the trigger applies. Any one of them is enough to cause the problem.
     pub machines: Vec<String>,
     /// The component or workload that breaks.
     pub subject: Subject,
@@ -25,15 +25,15 @@ pub struct Prediction {
     pub evidence: Vec<String>,
     /// How to prevent the problem.
     pub fix: String,
-    /// The expected downtime in seconds. Absent if the problem lasts until somebody intervenes or the
-    /// machine returns, or if the duration is unknown.
+    /// The expected downtime in seconds. Absent if the duration is unknown, or if the problem lasts
+    /// until an operator intervenes or the machine returns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub downtime_seconds: Option<u64>,
 }
 
 impl Prediction {
-    /// Starts a prediction without machines, evidence or fix. Predictions that differ only in their
-    /// machines are merged, so the texts should not name the machine of the trigger.
+    /// Creates a prediction without machines, evidence or a fix. Predictions that differ only in
+    /// their machines are merged, so the text should not name the trigger's machine.
     pub(super) fn new(
         severity: Severity,
         rule: Rule,
@@ -84,10 +84,10 @@ impl Prediction {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Severity {
-    /// Something stays down until the machine returns or somebody intervenes, or cluster DNS or a
-    /// required webhook goes down.
+    /// A component or workload stays down until the machine returns or an operator intervenes, or
+    /// cluster DNS or a required webhook goes down.
     Critical,
-    /// An outage is partial or ends by itself, or the evidence shows only a risk.
+    /// The outage is partial or temporary, or the evidence shows only a risk.
     Warning,
 }
 
@@ -95,11 +95,11 @@ pub enum Severity {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Trigger {
-    /// None is needed: the problem already exists on the machines.
+    /// The problem already exists and needs no trigger.
     Now,
-    /// The machine loses power or its network, and stays down.
+    /// The machine loses power or network connectivity and stays down.
     Fails,
-    /// A service stops, while its machine keeps running.
+    /// A service stops while its machine keeps running.
     ServiceStops {
         /// The systemd unit or the static pod, such as `haproxy`.
         service: String,
@@ -112,28 +112,28 @@ pub enum Trigger {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Subject {
-    /// A part of the platform.
+    /// A platform component.
     Component {
-        /// The part that breaks.
+        /// The component that breaks.
         component: Component,
-        /// The machines on which it breaks. Empty if it breaks on the machine of the trigger, or in
-        /// the whole cluster.
+        /// The machines on which the component breaks. Empty if it breaks on the trigger's machine
+        /// or cluster-wide.
         on: Vec<String>,
     },
     /// An application.
     Workload {
-        /// The controller of its pods, such as `deployment/shop/web`. The namespace `default` is omitted.
+        /// The pods' controller, such as `deployment/shop/web`. The `default` namespace is omitted.
         owner: String,
         /// The Services that select its pods, as `NAMESPACE/NAME`.
         services: Vec<String>,
-        /// The part of the platform that the application provides, if any.
+        /// The platform component that the application provides, if any.
         #[serde(skip_serializing_if = "Option::is_none")]
         provides: Option<Component>,
     },
 }
 
 impl Subject {
-    /// Returns the part of the platform that breaks, or `None` for an ordinary application.
+    /// Returns the platform component that breaks, or `None` for an ordinary application.
     pub fn component(&self) -> Option<Component> {
         match self {
             Self::Component { component, .. } => Some(*component),
@@ -151,7 +151,7 @@ impl From<Component> for Subject {
     }
 }
 
-/// A part of the platform. Each part depends only on earlier ones.
+/// A platform component, in dependency order: each component depends only on earlier ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Component {
@@ -165,7 +165,7 @@ pub enum Component {
     Etcd,
     /// kube-apiserver.
     ApiServer,
-    /// The load balancer of the API, including its virtual IP.
+    /// The API load balancer, including its virtual IP.
     LoadBalancer,
     /// kube-controller-manager.
     ControllerManager,
@@ -173,10 +173,10 @@ pub enum Component {
     Scheduler,
     /// kube-proxy.
     KubeProxy,
-    /// The network between pods.
+    /// The pod network.
     PodNetwork,
     /// Cluster DNS.
     Dns,
-    /// An admission webhook without which the API rejects requests.
+    /// An admission webhook with `failurePolicy: Fail`.
     Webhook,
 }

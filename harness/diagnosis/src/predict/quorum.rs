@@ -1,4 +1,4 @@
-//! Quorum arithmetic: how many etcd members can fail.
+//! Checks whether etcd keeps its quorum after losing one member.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,10 +18,10 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     let mut members = listed_members(snapshot);
     if members.is_empty() {
         if instances.is_empty() {
-            return forecast.unknown("etcd's quorum", "etcd does not run on any visible machine");
+            return forecast.unknown("etcd quorum", "etcd does not run on any visible machine");
         }
         forecast.unknown(
-            "leftover entries in etcd's member list",
+            "stale entries in etcd's member list",
             "the list is only available over ssh",
         );
         let each = instances.iter();
@@ -35,7 +35,8 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
 
     let finding = |severity: Severity, summary: &str| {
         let noun = if total == 1 { "member" } else { "members" };
-        let counts = format!("etcd has {total} voting {noun}: {running} running, {quorum} needed");
+        let counts =
+            format!("etcd has {total} voting {noun}: {running} running, {quorum} required");
         let finding = Prediction::new(severity, Rule::Quorum, Component::Etcd.into(), summary);
         if stopped.is_empty() {
             return finding.evidence([counts]).fix("run three etcd members");
@@ -47,7 +48,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     if running < quorum {
         forecast.add(finding(Severity::Critical, "etcd has no quorum"));
     } else if running == quorum {
-        let summary = "etcd loses its quorum, and the API goes down";
+        let summary = "etcd loses quorum and the API goes down";
         forecast.add(finding(Severity::Critical, summary).when(Trigger::Fails, machines));
     } else if running < total {
         let summary = "etcd tolerates fewer failures than its size suggests";
@@ -55,7 +56,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     }
 }
 
-/// Returns whether each voting member in etcd's own list runs, by a description of the member.
+/// Maps each voting member in etcd's member list, as `NAME at ADDRESS`, to whether it is running.
 fn listed_members(snapshot: &Snapshot) -> BTreeMap<String, bool> {
     let machines = snapshot.machines.values();
     let reports = machines.flat_map(|machine| &machine.etcd_members);

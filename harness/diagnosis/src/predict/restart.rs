@@ -1,4 +1,4 @@
-//! Differences between what runs on a machine and what a restart would load.
+//! Finds differences between a machine's running state and the state that it would boot into.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::Severity::{Critical, Warning};
 use super::inventory::{component, has_static_pod};
 use super::{Component, Forecast, Prediction, Rule, Severity, Trigger};
 
-/// The values of systemd's `UnitFileState` with which a unit does not start at the next boot.
+/// The systemd `UnitFileState` values for which a unit does not start at the next boot.
 const NOT_AT_BOOT: [&str; 5] = [
     "disabled",
     "enabled-runtime",
@@ -28,7 +28,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         for prediction in after_reboot.into_iter().flatten() {
             forecast.add(prediction.when(Trigger::Reboots, [name]));
         }
-        // etcd reads its certificates for each new connection, so any machine's restart reveals this.
+        // etcd reloads its certificates for each connection, so restarting any peer exposes this.
         for (program, paths) in by_program(&machine.misnamed) {
             let summary = format!(
                 "{program} cannot reconnect to its peers: its certificate is for another machine"
@@ -67,12 +67,12 @@ fn units(machine: &MachineSnapshot) -> Vec<Prediction> {
             ),
             ("inactive" | "failed", "enabled") if has_static_pod(machine, name) => (
                 Critical,
-                "starts twice, and the unit takes the ports of the static pod",
+                "starts as both a systemd unit and a static pod, which compete for the same ports",
                 format!("run `systemctl disable {name}`"),
             ),
             ("inactive" | "failed", "enabled") => (
                 Warning,
-                "starts at boot, although it does not run now",
+                "starts at boot but is not running now",
                 "start the unit now, or disable it".to_owned(),
             ),
             _ => return None,
@@ -90,17 +90,17 @@ fn unusable_files(machine: &MachineSnapshot) -> Vec<Prediction> {
         (
             &machine.missing,
             "needs a file that no longer exists",
-            "restore the file, or remove the setting that names it",
+            "restore the file, or remove the setting that refers to it",
         ),
         (
             &machine.volatile,
             "needs a file that is stored only in memory",
-            "move the file to a disk",
+            "move the file to persistent storage",
         ),
         (
             &machine.expired,
             "cannot open new connections: its certificate has expired",
-            "renew the certificate, and restart the program",
+            "renew the certificate and restart the component",
         ),
     ] {
         for (program, paths) in by_program(files) {
@@ -112,14 +112,14 @@ fn unusable_files(machine: &MachineSnapshot) -> Vec<Prediction> {
     predictions.extend(machine.etcd_in_memory.iter().map(|directory| {
         restart(Critical, Component::Etcd, "etcd loses its data")
             .evidence([format!("{directory} is on a tmpfs")])
-            .fix("put etcd's `--data-dir` on a disk")
+            .fix("put etcd's `--data-dir` on persistent storage")
     }));
     predictions
 }
 
 fn edited_files(snapshot: &Snapshot, machine: &MachineSnapshot) -> Vec<Prediction> {
     let mut edited = by_program(&machine.edited);
-    // A failed reload hides the edit, but not the validator's error.
+    // A failed reload hides the edit, but the validator still reports the error.
     for program in machine.invalid.keys() {
         edited.entry(program).or_default();
     }
@@ -130,7 +130,7 @@ fn edited_files(snapshot: &Snapshot, machine: &MachineSnapshot) -> Vec<Predictio
     let each = edited.into_iter().map(|(program, paths)| {
         let error = machine.invalid.get(program);
         let (severity, consequence, fix) = match error {
-            // keepalived skips the lines that it cannot parse.
+            // keepalived skips lines that it cannot parse.
             Some(_) if program == "keepalived" => (
                 Warning,
                 "loads a configuration with errors",
@@ -149,7 +149,7 @@ fn edited_files(snapshot: &Snapshot, machine: &MachineSnapshot) -> Vec<Predictio
             None => (
                 Warning,
                 "loads files that have changed since it started",
-                "review the changes, and restart the program while the other machines are healthy",
+                "review the changes, then restart the component while the other machines are healthy",
             ),
         };
         let summary = format!("{program} {consequence}");
@@ -175,7 +175,8 @@ fn boot_changes(machine: &MachineSnapshot) -> Vec<Prediction> {
         .collect()
 }
 
-/// Most of these are warnings, because a script or a network plugin may restore the state at boot.
+/// Describes a change that takes effect at boot. Most are only warnings, because a script or
+/// network plugin may restore the state.
 fn boot_change(kind: BootChangeKind) -> Prediction {
     use BootChangeKind as Kind;
     use Component::{Kubelet, LoadBalancer, Machine, PodNetwork};
@@ -183,29 +184,33 @@ fn boot_change(kind: BootChangeKind) -> Prediction {
     match kind {
         Kind::Swap => restart(Critical, Kubelet, "kubelet will not start: swap is enabled")
             .fix("remove the swap entry, or set `failSwapOn: false`"),
-        Kind::MissingDevice => restart(Critical, Machine, "the boot waits for a missing device")
-            .fix("remove the entry, or add the option `nofail`"),
-        Kind::LostAddress => restart(Critical, LoadBalancer, "the load balancer cannot bind")
-            .fix("assign the address at boot, or set `net.ipv4.ip_nonlocal_bind = 1`"),
-        Kind::LostMount => restart(Warning, Machine, "a data directory is not mounted again")
+        Kind::MissingDevice => restart(Critical, Machine, "booting blocks on a missing device")
+            .fix("remove the mount entry, or add the `nofail` option"),
+        Kind::LostAddress => restart(
+            Critical,
+            LoadBalancer,
+            "the load balancer cannot bind its address",
+        )
+        .fix("assign the address at boot, or set `net.ipv4.ip_nonlocal_bind = 1`"),
+        Kind::LostMount => restart(Warning, Machine, "a data directory is not remounted")
             .fix("add the mount to /etc/fstab"),
-        Kind::LostSysctl => restart(Warning, PodNetwork, "a sysctl that pods need is turned off")
-            .fix("set it to 1 in /etc/sysctl.d"),
-        Kind::LostModule => restart(Warning, PodNetwork, "a kernel module is not loaded again")
-            .fix("add it to /etc/modules-load.d"),
-        Kind::LostRoute => restart(Warning, PodNetwork, "routes are not added again")
-            .fix("add them to the network configuration"),
+        Kind::LostSysctl => restart(Warning, PodNetwork, "a sysctl that pods need is disabled")
+            .fix("set the sysctl to 1 in /etc/sysctl.d"),
+        Kind::LostModule => restart(Warning, PodNetwork, "a kernel module is not reloaded")
+            .fix("add the module to /etc/modules-load.d"),
+        Kind::LostRoute => restart(Warning, PodNetwork, "routes are not restored")
+            .fix("add the routes to the persistent network configuration"),
         Kind::LostFirewallRule => restart(Warning, Machine, "the firewall no longer opens a port")
-            .fix("save the running rules"),
+            .fix("save the active firewall rules"),
         Kind::NewFirewallRule => {
-            restart(Warning, Machine, "the firewall drops more than it does now")
-                .fix("make the saved rules match the running ones")
+            restart(Warning, Machine, "the firewall loads additional drop rules")
+                .fix("make the saved rules match the active ones")
         }
         Kind::LostUnit => restart(Warning, Machine, "active units do not start at boot")
-            .fix("run `systemctl enable` for those that the cluster needs"),
-        Kind::NewUnit => restart(Warning, Machine, "units that do not run now start at boot")
-            .fix("start them now to test them, or disable them"),
-        Kind::NewHostname => restart(Warning, Kubelet, "the host name changes")
-            .fix("write the current name to /etc/hostname, because it names the node"),
+            .fix("run `systemctl enable` for the units that the cluster needs"),
+        Kind::NewUnit => restart(Warning, Machine, "currently inactive units start at boot")
+            .fix("start the units now to test them, or disable them"),
+        Kind::NewHostname => restart(Warning, Kubelet, "the hostname changes")
+            .fix("write the current hostname to /etc/hostname, because it is also the node name"),
     }
 }

@@ -1,4 +1,5 @@
-//! Each test changes one thing in a healthy cluster, and expects exactly the findings for that change.
+//! Tests for the rules that need only API data. Each test changes one thing in a healthy cluster
+//! and expects exactly the findings for that change.
 
 use quorate_model::snapshot::{
     EtcdMember, Instance, LeaseSnapshot, MachineSnapshot, NodeConstraint, NodeSnapshot, Obstacle,
@@ -12,7 +13,7 @@ const MASTERS: [&str; 3] = ["master1", "master2", "master3"];
 const LOAD_BALANCER: &str = "https://192.0.2.100:6443";
 const WEB: &str = "deployment/shop/web";
 
-/// Three masters and two workers, with DNS on both workers. master1 leads.
+/// Returns three masters and two workers, with DNS on both workers. master1 is the leader.
 fn healthy() -> Snapshot {
     let names = MASTERS.into_iter().chain(["worker1", "worker2"]);
     let nodes = names
@@ -77,7 +78,7 @@ fn pod(owner: &str, service: &str, node: &str) -> PodSnapshot {
     }
 }
 
-/// A healthy cluster with a Deployment that has one pod on each of these nodes.
+/// Returns a healthy cluster with a Deployment that has one pod on each given node.
 fn with_web(nodes: &[&str]) -> Snapshot {
     let mut snapshot = healthy();
     let pods = nodes.iter().map(|node| pod(WEB, "shop/web", node));
@@ -97,7 +98,7 @@ fn set_flag(snapshot: &mut Snapshot, program: &str, flag: &str, value: &str) {
     }
 }
 
-/// Returns the kind, trigger, machines and figures of each finding.
+/// Summarizes each finding as its severity, rule, component, trigger, machines and downtime.
 fn findings(snapshot: &Snapshot) -> Vec<String> {
     let each = predict(snapshot).findings.into_iter().map(|finding| {
         let Prediction {
@@ -145,7 +146,7 @@ fn predict_reports_missing_data_as_unknown() {
 }
 
 #[test]
-fn a_managed_control_plane_is_unknown_but_workloads_are_checked() {
+fn predict_checks_workloads_on_managed_control_plane() {
     let mut snapshot = with_web(&["worker1"]);
     let known = predict(&snapshot).not_checked.len();
     snapshot.control_plane.clear();
@@ -205,7 +206,7 @@ fn quorum_uses_node_roles_without_static_pods() {
 }
 
 #[test]
-fn a_component_on_one_master_is_critical_and_blocks_replacements() {
+fn single_instance_component_is_critical_and_blocks_replacement() {
     let mut snapshot = with_web(&["master2"]);
     snapshot
         .control_plane
@@ -299,7 +300,7 @@ fn flags_are_reported_only_with_harmful_values() {
 }
 
 #[test]
-fn downtime_follows_the_clusters_timers() {
+fn downtime_follows_configured_timers() {
     let mut snapshot = with_web(&["worker1"]);
     assert_findings(&snapshot, &["Warning SingleInstance Fails worker1 355"]);
     web(&mut snapshot).toleration_seconds = Some(15);
@@ -359,7 +360,7 @@ fn dns_and_required_webhooks_on_one_node_are_critical() {
 }
 
 #[test]
-fn a_pod_that_cannot_move_has_no_downtime_estimate() {
+fn unmovable_pod_has_no_downtime_estimate() {
     let changes: [fn(&mut PodSnapshot); 5] = [
         |pod| pod.toleration_seconds = None,
         |pod| pod.tie = Some(NodeConstraint::Claim("data".to_owned())),
@@ -411,7 +412,7 @@ fn obstacles_depend_on_whether_other_pods_remain() {
 }
 
 #[test]
-fn a_service_that_publishes_unready_pods_is_reported_unless_it_is_headless() {
+fn publish_not_ready_service_is_reported_unless_headless() {
     let mut snapshot = with_web(&["worker1", "worker2"]);
     snapshot.services.push(ServiceSnapshot {
         name: "shop/web".to_owned(),
@@ -424,7 +425,7 @@ fn a_service_that_publishes_unready_pods_is_reported_unless_it_is_headless() {
 }
 
 #[test]
-fn a_cluster_with_one_node_gets_one_finding_for_all_workloads() {
+fn single_node_cluster_gets_one_finding_for_all_workloads() {
     let mut snapshot = with_web(&["worker1"]);
     snapshot.control_plane.clear();
     snapshot.nodes.retain(|node| node.name == "worker1");

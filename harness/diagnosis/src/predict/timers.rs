@@ -1,4 +1,4 @@
-//! The timers that decide how long a failover takes.
+//! Reads the timers that determine how long a failover takes, and reports unusually slow ones.
 
 use jiff::SignedDuration;
 use quorate_model::snapshot::Snapshot;
@@ -26,15 +26,15 @@ pub(super) fn grace_seconds(snapshot: &Snapshot) -> u64 {
     longest(snapshot, CONTROLLER_MANAGER, GRACE_PERIOD).unwrap_or(default)
 }
 
-/// If a node runs the leading controller manager, returns the seconds until another one takes over.
-/// The new leader starts the grace period from the beginning.
+/// Returns the seconds until a standby controller manager takes over, or `None` if `node` is not
+/// the leader. The new leader restarts the grace period.
 pub(super) fn takeover_seconds(snapshot: &Snapshot, node: &str) -> Option<u64> {
     let lease = snapshot.leases.get(CONTROLLER_MANAGER)?;
     (lease.holder == node).then_some(lease.seconds + TAKEOVER_SECONDS)
 }
 
-/// Returns the longest value of a flag in seconds. A value is a duration such as `1m30s`, or a number
-/// of milliseconds.
+/// Returns a flag's largest value across all instances, in seconds. Accepts a duration such as
+/// `1m30s` or a number of milliseconds.
 fn longest(snapshot: &Snapshot, program: &str, flag: &str) -> Option<u64> {
     let values = instances(snapshot, program)
         .into_iter()
@@ -43,7 +43,7 @@ fn longest(snapshot: &Snapshot, program: &str, flag: &str) -> Option<u64> {
             let millis = value.parse().map(SignedDuration::from_millis).ok();
             u64::try_from(millis.or(value.parse().ok())?.as_secs()).ok()
         });
-    // The Lease also reflects a configuration file.
+    // The Lease shows the effective duration even if it was set in a configuration file.
     let lease = snapshot
         .leases
         .get(program)
@@ -51,7 +51,7 @@ fn longest(snapshot: &Snapshot, program: &str, flag: &str) -> Option<u64> {
     values.chain(lease.map(|lease| lease.seconds)).max()
 }
 
-/// Writes an estimate, such as `about 75 s` or `about 6 min`.
+/// Formats an estimate, such as `about 75 s` or `about 6 min`.
 pub(super) fn about(seconds: u64) -> String {
     if seconds < 180 {
         format!("about {seconds} s")
@@ -61,11 +61,16 @@ pub(super) fn about(seconds: u64) -> String {
 }
 
 pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
-    // Each threshold, in seconds, is at least the default of the common distributions.
+    // Thresholds are in seconds, and are no lower than the defaults of common distributions.
     for (program, flag, threshold, consequence) in [
-        (CONTROLLER_MANAGER, GRACE_PERIOD, 90, "its pods get traffic"),
-        (CONTROLLER_MANAGER, LEASE_DURATION, 60, "no leader runs"),
-        (SCHEDULER, LEASE_DURATION, 60, "no leader runs"),
+        (
+            CONTROLLER_MANAGER,
+            GRACE_PERIOD,
+            90,
+            "the node stays Ready and its pods keep receiving traffic",
+        ),
+        (CONTROLLER_MANAGER, LEASE_DURATION, 60, "controllers stop"),
+        (SCHEDULER, LEASE_DURATION, 60, "scheduling stops"),
         (ETCD, ELECTION_TIMEOUT, 5, "the API is down"),
     ] {
         let Some(seconds) = longest(snapshot, program, flag).filter(|value| *value > threshold)
@@ -76,17 +81,17 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         let mut machines = running(&instances);
         let condition = if flag == GRACE_PERIOD {
             machines.extend(snapshot.nodes.iter().map(|node| node.name.as_str()));
-            "the node stays Ready, and".to_owned()
+            String::new()
         } else {
-            format!("if it leads {program},")
+            format!(" if that machine was the {program} leader")
         };
         if machines.len() > 1 {
-            let summary = format!("{condition} {consequence} for {}", about(seconds));
+            let summary = format!("{consequence} for {}{condition}", about(seconds));
             let subject = component(program).into();
             let finding = Prediction::new(Severity::Warning, Rule::SlowFailover, subject, summary)
                 .when(Trigger::Fails, machines)
-                .evidence([format!("`{flag}` of {program} is {seconds} s")])
-                .fix("lower it, or use the default");
+                .evidence([format!("{program} has `{flag}` set to {seconds} s")])
+                .fix("lower the value, or use the default");
             forecast.add(finding.downtime(seconds));
         }
     }

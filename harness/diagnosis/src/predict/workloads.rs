@@ -1,4 +1,4 @@
-//! Workloads that depend on one node, and pods that could not be replaced.
+//! Finds workloads that depend on a single node, and pods that Kubernetes could not replace.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,8 +9,8 @@ use super::{Component, Forecast, Prediction, Rule, Severity, Subject, Trigger, a
 use crate::text::application;
 
 const SPREAD: &str = "run two or more pods on different nodes (`topologySpreadConstraints`)";
-/// The assumed time from scheduling a pod until it is ready. A pod's conditions do not show the real
-/// time, because a restart of kubelet resets them.
+/// The assumed time from scheduling until a pod is ready. Pod conditions cannot provide the real
+/// time, because a kubelet restart resets them.
 const STARTUP_SECONDS: u64 = 5;
 
 /// The ready pods of one controller.
@@ -22,7 +22,7 @@ struct Workload<'a> {
     obstacles: Vec<&'a Obstacle>,
 }
 
-/// A reason why a pod is not replaced, with the change that removes the reason.
+/// A reason why a pod would not be replaced, and its fix.
 type Blocker = (String, &'static str);
 
 /// Must run after the other rules, whose findings show which failures stop the control plane.
@@ -93,11 +93,11 @@ fn workloads<'a>(snapshot: &'a Snapshot, forecast: &mut Forecast) -> Vec<Workloa
     each.collect()
 }
 
-/// The facts about the whole cluster that the rules need for each workload.
+/// Cluster-wide facts, computed once and shared by all workloads.
 struct Context<'a> {
     snapshot: &'a Snapshot,
     grace_seconds: u64,
-    /// The nodes with ready pods of each Service.
+    /// For each Service, the nodes that run its ready pods.
     service_nodes: BTreeMap<&'a str, BTreeSet<&'a str>>,
     /// The Services with a cluster IP that also route to pods that are not ready.
     unready_services: BTreeSet<&'a str>,
@@ -132,19 +132,20 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Returns the part of the platform that fails with a workload's only node, and the consequence.
+    /// Returns the platform component that fails with the workload's only node, and the
+    /// consequence.
     fn provided_by(&self, workload: &Workload<'_>) -> Option<(Component, String)> {
         workload.services.iter().find_map(|&service| {
             if self.service_nodes.get(service)?.len() > 1 {
                 return None;
             }
             if is_dns(service) {
-                return Some((Component::Dns, "meanwhile, no pod can resolve names".to_owned()));
+                return Some((Component::Dns, "cluster DNS is unavailable during the outage".to_owned()));
             }
             let mut webhooks = self.snapshot.webhooks.iter();
             let (webhook, _) = webhooks.find(|(_, target)| *target == service)?;
             let consequence =
-                format!("meanwhile, the API rejects requests that need its webhook {webhook} (`failurePolicy: Fail`)");
+                format!("during the outage, the API server rejects requests that need the webhook {webhook} (`failurePolicy: Fail`)");
             Some((Component::Webhook, consequence))
         })
     }
@@ -156,7 +157,7 @@ pub(crate) fn is_dns(service: &str) -> bool {
 }
 
 impl Workload<'_> {
-    /// Returns the kind of its controller in lower case. DaemonSets have no meaningful one.
+    /// Returns the controller's kind in lowercase. The result is not meaningful for DaemonSets.
     fn kind(&self) -> &str {
         self.owner.split_once('/').map_or("", |(kind, _)| kind)
     }
@@ -174,7 +175,7 @@ fn on_one_node(workload: &Workload<'_>, context: &Context<'_>) -> Option<Predict
     let node = *workload.nodes.first()?;
     let kind = workload.kind();
     let is_known_kind = ["deployment", "replicaset", "statefulset"].contains(&kind);
-    // Debugging pods, and DaemonSets for one special node, serve nobody else.
+    // Ignore debug pods and single-node DaemonSets that no Service selects.
     if !is_known_kind && workload.services.is_empty() {
         return None;
     }
@@ -218,11 +219,11 @@ fn on_one_node(workload: &Workload<'_>, context: &Context<'_>) -> Option<Predict
     let phases = [
         (
             takeover_seconds(context.snapshot, node),
-            "until another controller manager leads",
+            "controller manager failover",
         ),
         (Some(context.grace_seconds), "until NotReady"),
         (u64::try_from(toleration).ok(), "toleration"),
-        (Some(STARTUP_SECONDS), "to start"),
+        (Some(STARTUP_SECONDS), "startup"),
     ];
     let seconds: u64 = phases.iter().filter_map(|(seconds, _)| *seconds).sum();
     let phases = phases
@@ -239,7 +240,8 @@ fn on_one_node(workload: &Workload<'_>, context: &Context<'_>) -> Option<Predict
         });
     if let Some(message) = quota {
         let outage = format!("for more than {seconds} s ({phases})");
-        let reason = format!("the terminating pod fills the quota for a while; dry run: {message}");
+        let reason =
+            format!("the terminating pod temporarily counts against the quota; dry run: {message}");
         let finding = finding(Severity::Warning, Rule::NotReplaced, &outage).evidence([reason]);
         return Some(finding.fix(format!(
             "{SPREAD}, and leave room in the quota for one more pod"
@@ -259,12 +261,15 @@ fn blockers(workload: &Workload<'_>, node: &str, context: &Context<'_>) -> Vec<B
                 .find_map(|pod| pod.tie.as_ref())
                 .map(|tie| match tie {
                     NodeConstraint::Claim(claim) => (
-                        format!("the volume of its claim {claim} exists only on {node}"),
+                        format!(
+                            "the volume for PersistentVolumeClaim {claim} exists only on {node}"
+                        ),
                         "replicate the data or use storage that other nodes can mount",
                     ),
-                    NodeConstraint::Field(field) => {
-                        (format!("its `{field}` names {node}"), "allow other nodes")
-                    }
+                    NodeConstraint::Field(field) => (
+                        format!("the pod's `{field}` pins it to {node}"),
+                        "allow the pod to run on other nodes",
+                    ),
                 }),
         );
     }
@@ -277,8 +282,8 @@ fn blockers(workload: &Workload<'_>, node: &str, context: &Context<'_>) -> Vec<B
             "taint failed nodes with `node.kubernetes.io/out-of-service`",
         )),
         _ if pods().all(|pod| pod.toleration_seconds.is_none()) => Some((
-            "it tolerates an unreachable node forever",
-            "narrow its `tolerations` or set `tolerationSeconds`",
+            "the pod tolerates an unreachable node indefinitely",
+            "narrow the pod's `tolerations` or set `tolerationSeconds`",
         )),
         _ => None,
     };
@@ -290,7 +295,7 @@ fn blockers(workload: &Workload<'_>, node: &str, context: &Context<'_>) -> Vec<B
     blockers
 }
 
-/// Returns `None` for an obstacle that goes away by itself.
+/// Returns `None` for an obstacle that resolves itself.
 fn blocker(obstacle: &Obstacle) -> Option<Blocker> {
     Some(match obstacle {
         Obstacle::Quota(_) => return None,
@@ -299,32 +304,32 @@ fn blocker(obstacle: &Obstacle) -> Option<Blocker> {
             "change the pod template or the policy that rejects it",
         ),
         Obstacle::MissingConfigMap(name) => (
-            format!("it needs the ConfigMap {name}, which no longer exists"),
+            format!("the pod needs the ConfigMap {name}, which no longer exists"),
             "restore the ConfigMap",
         ),
         Obstacle::OwnWebhook(name) => (
             format!("a new pod must be admitted by its own webhook {name}"),
-            "exclude its namespace with the webhook's `namespaceSelector`",
+            "exclude the workload's namespace with the webhook's `namespaceSelector`",
         ),
         Obstacle::LocalImage(image) => (
-            format!("it has `imagePullPolicy: Never`, and no other node has the image {image}"),
+            format!("the pod has `imagePullPolicy: Never`, and no other node has the image {image}"),
             "push the image to a registry",
         ),
         Obstacle::AttachedVolume(claim) => (
             format!(
-                "the ReadWriteOnce volume of its claim {claim} stays attached to a failed node"
+                "the ReadWriteOnce volume for PersistentVolumeClaim {claim} stays attached to a failed node"
             ),
             "taint failed nodes with `node.kubernetes.io/out-of-service`",
         ),
         Obstacle::NoOtherNode => (
-            "every other node is not ready, cordoned, tainted or excluded by its `nodeSelector`"
+            "every other node is not ready, cordoned, tainted or excluded by the pod's `nodeSelector`"
                 .to_owned(),
-            "provide a second node that accepts it",
+            "provide a second node that can run the pod",
         ),
     })
 }
 
-/// A workload on several nodes stays up, but may not recover fully.
+/// Checks a workload that spans several nodes. It stays up, but may not recover fully.
 fn on_several_nodes(workload: &Workload<'_>, context: &Context<'_>) -> Vec<Prediction> {
     let name = application(workload.owner);
     let finding = |severity: Severity, rule: Rule, trigger: Trigger, summary: String| {
@@ -339,7 +344,7 @@ fn on_several_nodes(workload: &Workload<'_>, context: &Context<'_>) -> Vec<Predi
             _ => return None,
         };
         let (reason, fix) = blocker(obstacle)?;
-        let summary = format!("{name} loses a pod, and cannot start another one");
+        let summary = format!("{name} loses a pod and cannot start a replacement");
         Some(
             finding(severity, Rule::NotReplaced, trigger, summary)
                 .evidence([reason])
@@ -351,7 +356,7 @@ fn on_several_nodes(workload: &Workload<'_>, context: &Context<'_>) -> Vec<Predi
     let unready = unready.map(|service| {
         let summary = format!("the Service {service} keeps sending requests to the lost pod");
         finding(Severity::Warning, Rule::NoFailover, Trigger::Fails, summary)
-            .evidence(["it has `publishNotReadyAddresses: true`"])
+            .evidence(["the Service has `publishNotReadyAddresses: true`"])
             .fix("remove that setting, or give clients a second Service without it")
     });
     not_replaced.chain(unready).collect()
