@@ -1,14 +1,16 @@
-//! Batches: the runs that one command starts, with one report for all of them.
+//! Runs several scenarios from one command and produces a combined report.
 //!
-//! A [`Batch`] runs a list of scenarios, compares `variants`, or searches for failures (`explore`).
-//! These differ only in how they choose the next run. The [`Report`] that reports on a batch is computed
-//! from its [`Results`], and [`merge()`] combines the results of parts that ran on different hosts.
+//! A [`Batch`] runs a list of scenarios, compares `variants` of a cluster, or searches for failures
+//! (`explore`). These kinds differ only in how they select the next run. The [`Report`] is computed
+//! from the batch's [`Results`], and [`merge()`] combines the results of parts that ran on
+//! different hosts.
 //!
-//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
+//! This crate is internal to Quorate and has no stable API. To write tests, use the `quorate`
+//! crate.
 
 #![allow(
     rustdoc::private_intra_doc_links,
-    reason = "maintainers read it with `--document-private-items`"
+    reason = "the docs are built with `--document-private-items`"
 )]
 
 mod batch;

@@ -1,4 +1,4 @@
-//! Combines the batches and runs that several hosts or commands have left in their directories.
+//! Merges batches and runs from several state directories, for `quorate report --batch`.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -13,16 +13,17 @@ use crate::plan::{BatchKind, CompletedTask, Partition, Plan, Task};
 use crate::results::Results;
 use crate::store::{LEDGER, Ledger, id};
 
-/// How many levels below a directory runs and batches are found.
+/// The maximum directory depth at which runs and batches are found.
 const DEPTH: usize = 6;
 
-/// The combined results of all batches and runs in these directories and below.
+/// Merges the results of all batches and runs found under `directories`.
 ///
-/// If the newest batch is one part of several, only the newest batch of each part counts, because
-/// state directories also hold the batches of earlier days.
+/// If the newest batch is partitioned, only the newest batch of each part is included, because
+/// state directories may also hold older batches.
 ///
 /// # Errors
-/// If a directory has neither, or if the batches compare or explore different things.
+/// Fails if a directory contains no run or batch, or if the batches compare different variants or
+/// explore different scenarios.
 pub fn merge(directories: &[PathBuf]) -> Result<Results, Box<dyn Error>> {
     let (mut ledgers, mut loose_runs) = find(directories)?;
     let plan = ledgers.last().map(|newest| newest.plan.clone());
@@ -34,8 +35,7 @@ pub fn merge(directories: &[PathBuf]) -> Result<Results, Box<dyn Error>> {
     let is_one_batch = parts > 1 || !matches!(results.plan.kind, BatchKind::List(_));
     let differs = |ledger: &Ledger| ledger.plan.fingerprint != results.plan.fingerprint;
     if is_one_batch && ledgers.iter().any(differs) {
-        let note =
-            "The parts had different options, files or paths. Make sure that they tested the same.";
+        let note = "The parts used different options, files or paths. Check that they tested the same configuration.";
         results.notes.push(note.to_owned());
     }
     if let BatchKind::List(names) = &mut results.plan.kind {
@@ -44,7 +44,7 @@ pub fn merge(directories: &[PathBuf]) -> Result<Results, Box<dyn Error>> {
     for ledger in ledgers {
         add_batch(&mut results, ledger)?;
     }
-    // Runs outside of a batch, such as those of nextest, can only join a list.
+    // Standalone runs, such as those started by nextest, can be merged only into a list.
     if let BatchKind::List(names) = &mut results.plan.kind {
         for directory in loose_runs {
             let run = Finished::read(&directory)?;
@@ -66,8 +66,8 @@ fn find(directories: &[PathBuf]) -> Result<(Vec<Ledger>, Vec<PathBuf>), Box<dyn 
         let path = path.map_err(|error| format!("{}: {error}", directory.display()))?;
         let below = search(&path, DEPTH);
         if below.is_empty() {
-            let problem = format!("there is no run and no batch in {}", directory.display());
-            return Err(Problem::new(problem, "name a state directory, or a copy of one").into());
+            let problem = format!("no runs or batches found in {}", directory.display());
+            return Err(Problem::new(problem, "pass a state directory, or a copy of one").into());
         }
         found.extend(below);
     }
@@ -78,7 +78,7 @@ fn find(directories: &[PathBuf]) -> Result<(Vec<Ledger>, Vec<PathBuf>), Box<dyn 
     let mut ledgers = ledgers.collect::<Result<Vec<_>, _>>()?;
     let in_batches: BTreeSet<_> = ledgers.iter().flat_map(Ledger::run_directories).collect();
     runs.retain(|run| !in_batches.contains(run));
-    // Of several copies of a batch, keep the one with the most runs.
+    // If a batch was copied, keep the copy with the most runs.
     ledgers.sort_by_key(|ledger| (id(&ledger.directory), Reverse(ledger.runs.len())));
     ledgers.dedup_by_key(|ledger| id(&ledger.directory));
     Ok((ledgers, runs))
@@ -106,7 +106,9 @@ fn select_parts(ledgers: &mut Vec<Ledger>, loose_runs: &[PathBuf], parts: usize)
             .rposition(|ledger| ledger.plan.partition == partition)
         {
             Some(index) => selected.push(ledgers.remove(index)),
-            None => notes.push(format!("Part {part} of {parts} is not on this page.")),
+            None => notes.push(format!(
+                "Part {part} of {parts} is missing from this report."
+            )),
         }
     }
     let excluded = ledgers
@@ -116,7 +118,7 @@ fn select_parts(ledgers: &mut Vec<Ledger>, loose_runs: &[PathBuf], parts: usize)
     let excluded = Vec::from_iter(excluded.map(|directory| id(directory))).join(", ");
     if !excluded.is_empty() {
         notes.push(format!(
-            "This page has the newest batch of each part. Left out: {excluded}."
+            "This report includes only the newest batch of each part. Excluded: {excluded}."
         ));
     }
     *ledgers = selected;
@@ -130,14 +132,14 @@ fn add_batch(results: &mut Results, ledger: Ledger) -> Result<(), Problem> {
         (kind, other) if *kind == other => {}
         _ => {
             return Err(Problem::new(
-                "these batches compare or explore different things",
-                "name only the parts of one batch",
+                "cannot merge batches with different kinds, variants or explored scenarios",
+                "pass only the parts of one batch",
             ));
         }
     }
     if let without @ 1.. = ledger.runs.len() - done.len() {
         results.notes.push(format!(
-            "Left out {without} of the runs of batch {}: they ended without a result, or their logs are missing.",
+            "Excluded {without} of the runs in batch {}: they ended without a result, or their logs are missing.",
             id(&ledger.directory)
         ));
     }

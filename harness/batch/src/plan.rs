@@ -1,4 +1,4 @@
-//! The description of a batch and its runs, as stored in the batch's directory.
+//! The serializable description of a batch and its runs, as stored in `batch.json`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 use crate::explore::{Exploration, Schedule, Trial};
 use crate::variants::Variants;
 
-/// What a batch does.
+/// The description of a batch.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Plan {
     pub(crate) kind: BatchKind,
-    /// The part of the work that this host does.
+    /// The part of the batch that this host runs.
     pub(crate) partition: Partition,
-    /// Equal for parts that had the same scenarios, topologies and options.
+    /// A hash that is equal for parts with the same scenarios, topologies and options.
     pub(crate) fingerprint: String,
     /// The excluded scenarios or faults, each with the reason.
     pub(crate) skipped: Vec<String>,
@@ -26,11 +26,11 @@ pub(crate) struct Plan {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum BatchKind {
-    /// Runs the scenarios with these names. A name occurs once for each of its runs.
+    /// Runs the named scenarios. A name appears once per run.
     List(Vec<String>),
-    /// Finds out which variant is better.
+    /// Compares variants of a cluster.
     Variants(Variants),
-    /// Looks for failures.
+    /// Searches for failing fault schedules.
     Explore(Exploration),
 }
 
@@ -38,7 +38,7 @@ pub(crate) enum BatchKind {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Task {
-    /// A scenario of the list.
+    /// A scenario from the list.
     Listed,
     /// The variant with this index.
     Variant(usize),
@@ -54,7 +54,7 @@ pub(crate) struct CompletedTask {
 }
 
 impl Plan {
-    /// A plan for one host, in which nothing is skipped.
+    /// Creates an unpartitioned plan with nothing skipped.
     pub(crate) fn new(kind: BatchKind) -> Self {
         Self {
             kind,
@@ -64,7 +64,7 @@ impl Plan {
         }
     }
 
-    /// The number of runs, unless it depends on their results.
+    /// Returns the number of runs, or `None` if it depends on their results.
     pub(crate) fn runs(&self) -> Option<usize> {
         match &self.kind {
             BatchKind::List(names) => Some(names.len()),
@@ -75,7 +75,7 @@ impl Plan {
         }
     }
 
-    /// The name of the variant with this index, if the batch compares variants.
+    /// Returns the name of the variant at `index`, if the batch compares variants.
     pub(crate) fn variant(&self, index: usize) -> Option<&str> {
         match &self.kind {
             BatchKind::Variants(variants) => variants.names.get(index).map(String::as_str),
@@ -83,20 +83,20 @@ impl Plan {
         }
     }
 
-    /// Whether a command can have made this plan. A plan from a file may be damaged.
-    pub(crate) fn is_possible(&self) -> bool {
+    /// Whether the plan is valid. A plan that was read from a file may be corrupt.
+    pub(crate) fn is_valid(&self) -> bool {
         let lacks_variants =
             matches!(&self.kind, BatchKind::Variants(variants) if variants.names.len() < 2);
-        self.partition.is_possible() && !lacks_variants
+        self.partition.is_valid() && !lacks_variants
     }
 
-    /// Whether the batch has more than one run, on this host or on others.
+    /// Whether the batch has more than one run, counting all parts.
     pub(crate) fn has_several_runs(&self) -> bool {
         self.partition.of > 1 || self.runs() != Some(1)
     }
 }
 
-/// The runs of each variant.
+/// Groups the finished runs by variant.
 pub(crate) fn by_variant<'a>(
     variants: &Variants,
     done: &'a [CompletedTask],
@@ -108,7 +108,7 @@ pub(crate) fn by_variant<'a>(
     (0..variants.names.len()).map(runs).collect()
 }
 
-/// The runs of an exploration.
+/// Returns the finished runs of an exploration.
 pub(crate) fn trials(done: &[CompletedTask]) -> Vec<Trial> {
     let trials = |done: &CompletedTask| match &done.task {
         Task::Schedule(schedule) => Some(Trial::of(schedule, &done.run.summary)),
@@ -117,21 +117,21 @@ pub(crate) fn trials(done: &[CompletedTask]) -> Vec<Trial> {
     done.iter().filter_map(trials).collect()
 }
 
-/// One of several parts of a batch, written as `1/3`.
+/// One part of a batch that is split across hosts, written as `M/N` (for example, `1/3`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Partition {
-    /// Its number, from 1.
+    /// The part number, starting at 1.
     pub(crate) part: usize,
     /// The number of parts.
     pub(crate) of: usize,
 }
 
 impl Partition {
-    fn is_possible(self) -> bool {
+    fn is_valid(self) -> bool {
         (1..=self.of).contains(&self.part) && self.of <= 1000
     }
 
-    /// Whether this part has the item with this index.
+    /// Whether the item at the zero-based `index` belongs to this part.
     pub(crate) fn includes(self, index: usize) -> bool {
         index % self.of + 1 == self.part
     }
@@ -154,8 +154,8 @@ impl FromStr for Partition {
             })
         });
         parsed
-            .filter(|it| it.is_possible())
-            .ok_or("write the part and the number of parts, such as `1/3`")
+            .filter(|partition| partition.is_valid())
+            .ok_or("expected M/N with 1 <= M <= N <= 1000, such as `1/3`")
     }
 }
 

@@ -17,7 +17,7 @@ pub struct Results {
     pub(crate) done: Vec<CompletedTask>,
     /// The comparisons with baselines.
     pub(crate) comparisons: Vec<Comparison>,
-    /// Remarks about the parts of the batch, one sentence each.
+    /// Notes about the batch's parts, one sentence each.
     pub(crate) notes: Vec<String>,
 }
 
@@ -35,12 +35,12 @@ impl Results {
         self.done.iter().map(|done| &done.run)
     }
 
-    /// The scenario name of each listed run that has not finished.
+    /// Returns the scenario name of each listed run that has not finished.
     pub(crate) fn missing(&self) -> Vec<String> {
         let BatchKind::List(names) = &self.plan.kind else {
             return Vec::new();
         };
-        // The names in event logs are masked.
+        // Secrets are masked in event logs, so mask the planned names before comparing.
         let mut missing = quorate_model::secret::masked(names);
         for run in self.runs() {
             let name = &run.summary.run.scenario;
@@ -51,11 +51,11 @@ impl Results {
         missing
     }
 
-    /// The Markdown summary for a CI job: `overview`, followed by the reports of the listed runs that
-    /// did not pass. Without an overview, it has the report of every run.
+    /// Renders the Markdown summary for a CI job: `overview`, followed by the reports of the listed
+    /// runs that did not pass. Without an overview, includes the report of every run.
     ///
     /// # Errors
-    /// If an event log can no longer be read.
+    /// Fails if an event log can no longer be read.
     pub fn markdown(&self, overview: Option<String>) -> Result<String, Box<dyn Error>> {
         let Some(mut text) = overview else {
             return self.runs().map(Finished::markdown).collect();
@@ -71,7 +71,7 @@ impl Results {
         Ok(text)
     }
 
-    /// Writes a JUnit report with one test suite for each run. Fails if writing fails.
+    /// Writes a JUnit report with one test suite per run.
     pub fn junit(&self, to: impl Write) -> Result<(), Box<dyn Error>> {
         let runs = Vec::from_iter(
             self.runs()

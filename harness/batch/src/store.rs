@@ -1,5 +1,7 @@
-//! The directory of a batch. Its ledger lists each run before the run starts, so nothing is lost if
-//! the batch is killed. The results are in the directories of the runs.
+//! Stores a batch in the state directory.
+//!
+//! The ledger (`batch.json`) records each run before it starts, so nothing is lost if the batch is
+//! killed. The results themselves are in the runs' directories.
 
 use std::error::Error;
 use std::fs::File;
@@ -16,28 +18,28 @@ use serde::{Deserialize, Serialize};
 
 use crate::plan::{CompletedTask, Plan, Task};
 
-/// The file with the [`Ledger`], in the directory of a batch.
+/// The file name of the [`Ledger`] in a batch's directory.
 pub(crate) const LEDGER: &str = "batch.json";
 
-/// The plan of a batch, and the runs that it has started.
+/// A batch's plan and the runs that it has started.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Ledger {
     /// The batch's directory.
     #[serde(skip)]
     pub(crate) directory: PathBuf,
     pub(crate) plan: Plan,
-    /// The ID of each run, with its task.
+    /// The ID and task of each run.
     pub(crate) runs: Vec<(String, Task)>,
 }
 
 impl Ledger {
-    /// Reads the ledger in the directory of a batch. Fails if it is damaged.
+    /// Reads the ledger in a batch's directory. Fails if it is unreadable or corrupt.
     pub(crate) fn read(directory: &Path) -> Result<Self, String> {
         let path = directory.join(LEDGER);
         let read = || -> Result<Self, Box<dyn Error>> {
             let mut ledger: Self = serde_json::from_slice(&std::fs::read(&path)?)?;
-            if !ledger.plan.is_possible() {
-                return Err("it is damaged".into());
+            if !ledger.plan.is_valid() {
+                return Err("the batch plan is invalid".into());
             }
             directory.clone_into(&mut ledger.directory);
             Ok(ledger)
@@ -45,8 +47,8 @@ impl Ledger {
         read().map_err(|error| format!("cannot read {}: {error}", path.display()))
     }
 
-    /// The directories of the runs. They are relative to the batch, so a copy of the state
-    /// directory works too.
+    /// Returns the runs' directories. They are resolved relative to the batch, so a copy of the
+    /// state directory works too.
     pub(crate) fn run_directories(&self) -> impl Iterator<Item = PathBuf> {
         let state = self.directory.ancestors().nth(2).unwrap_or(&self.directory);
         self.runs
@@ -54,7 +56,8 @@ impl Ledger {
             .map(move |(id, _)| state.join("runs").join(id))
     }
 
-    /// The runs that have a result. The others were interrupted, killed or deleted.
+    /// Returns the runs that have a result, omitting those that were interrupted, killed or
+    /// deleted.
     pub(crate) fn done(&self) -> Vec<CompletedTask> {
         let runs = self.run_directories().zip(&self.runs);
         let done = runs.filter_map(|(directory, (_, task))| {
@@ -66,10 +69,11 @@ impl Ledger {
     }
 }
 
-/// The directory of the batch that this process runs.
+/// The directory of the batch that this process is running.
 pub(crate) struct Store {
     ledger: Ledger,
-    /// Keeps [`tidy`] from deleting a running batch. The kernel releases it even if the process is killed.
+    /// Prevents [`remove_empty`] from deleting a running batch. The kernel releases the lock even
+    /// if the process is killed.
     _lock: File,
 }
 
@@ -98,13 +102,13 @@ impl Store {
         &self.ledger.directory
     }
 
-    /// Adds the run in `directory` to the ledger, and returns its number, from 1.
+    /// Adds the run in `directory` to the ledger and returns its number, starting at 1.
     pub(crate) fn add_run(&mut self, directory: &Path, task: &Task) -> Result<usize, String> {
         self.ledger.runs.push((id(directory), task.clone()));
         self.save().map(|()| self.ledger.runs.len())
     }
 
-    /// Replaces the ledger. It is on disk when this returns, and never half written.
+    /// Replaces the ledger atomically, syncing the new contents to disk first.
     fn save(&self) -> Result<(), String> {
         let path = self.directory().join(LEDGER);
         let write = || -> std::io::Result<()> {
@@ -128,7 +132,7 @@ fn root() -> PathBuf {
     paths::state().join("batches")
 }
 
-/// The ID of the batch or run in a directory. It begins with the start time.
+/// Returns the ID of the batch or run in `directory`. IDs begin with the start time.
 pub fn id(directory: &Path) -> String {
     directory
         .file_name()
@@ -137,7 +141,7 @@ pub fn id(directory: &Path) -> String {
         .to_string()
 }
 
-/// The directories of all batches on this host, oldest first.
+/// Returns the directories of all batches on this host, oldest first.
 pub fn all() -> Vec<PathBuf> {
     let entries = std::fs::read_dir(root()).into_iter().flatten().flatten();
     let mut directories: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();

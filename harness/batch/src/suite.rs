@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::say;
 
-/// The scenarios of the suite that can run on a cluster, and those that cannot.
+/// The suite's scenarios, split by whether they can run on the selected cluster.
 #[derive(Debug, Default)]
 pub struct Suite {
     /// The files of the scenarios to run.
@@ -26,7 +26,7 @@ impl Suite {
     /// does not depend on this host, so all parts of a partitioned suite agree on it.
     ///
     /// # Errors
-    /// If an existing cluster is unreachable.
+    /// Fails if an existing cluster is unreachable.
     pub async fn select(options: &LoadOptions) -> Result<Self, Box<dyn Error>> {
         let all = || ShippedScenario::all().filter(|scenario| scenario.in_suite);
         let mut suite = Self::default();
@@ -40,7 +40,7 @@ impl Suite {
                 suite.skipped.push(format!("{}: {reason}", scenario.name));
             }
         }
-        // If none fits, all of them report why.
+        // If no scenario fits, select all of them so that each reports its error.
         if suite.files.is_empty() {
             suite.files.extend(all().map(ShippedScenario::path));
         }
@@ -48,19 +48,17 @@ impl Suite {
     }
 }
 
-/// Why a scenario does not fit the user's cluster, topology or network plugin.
+/// Returns the reason why a scenario does not fit the user's cluster, topology or network plugin.
 async fn skip_reason(file: &Path, options: &LoadOptions) -> Result<Option<String>, Box<dyn Error>> {
-    let is_users = options.cluster.is_some() || options.topology.is_some();
+    let has_custom_cluster = options.cluster.is_some() || options.topology.is_some();
     let mut overrides = options.overrides.iter();
-    if is_users || overrides.any(|change| change.key == "kubernetes.network-plugin") {
+    if has_custom_cluster || overrides.any(|change| change.key == "kubernetes.network-plugin") {
         let shipped = plan::load(file, &LoadOptions::default())?.scenario.cluster;
         if matches!(shipped.network_plugin, Some(NetworkPlugin::Calico(_))) {
-            return Ok(Some(
-                "it is about a cluster of its own, with Calico".to_owned(),
-            ));
+            return Ok(Some("it requires its own topology with Calico".to_owned()));
         }
     }
-    if !is_users {
+    if !has_custom_cluster {
         return Ok(None);
     }
     let problems = match plan::load(file, options) {

@@ -1,4 +1,4 @@
-//! Tests pages with the logs of real runs.
+//! Tests batch reports and merging, using recordings of real runs.
 
 use std::path::Path;
 
@@ -49,7 +49,7 @@ fn text(report: &Report) -> String {
 }
 
 #[test]
-fn each_weakness_is_named_where_a_run_shows_it_and_nowhere_else() {
+fn weaknesses_match_the_recordings() {
     for (name, expected) in [
         ("tcp-check", Some(FindingKind::Predicted(Rule::NoFailover))),
         (
@@ -70,19 +70,19 @@ fn each_weakness_is_named_where_a_run_shows_it_and_nowhere_else() {
 }
 
 #[test]
-fn findings_with_the_same_remedy_are_one_weakness() {
+fn findings_with_the_same_fix_form_one_weakness() {
     let report = list(
         ["dns-together", "one-pod", "one-pod"]
             .map(recorded)
             .to_vec(),
     );
     let spread = report.weaknesses.unwrap().pop().unwrap();
-    let scenarios = Vec::from_iter(spread.evidence.iter().map(|it| &it.scenario));
+    let scenarios = Vec::from_iter(spread.evidence.iter().map(|evidence| &evidence.scenario));
     assert_eq!(scenarios, ["dns-together", "one-pod"]);
 }
 
 #[test]
-fn lost_writes_of_an_application_come_before_everything_else() {
+fn lost_writes_rank_first() {
     let mut lossy = recorded("passed");
     let end = lossy.len() - 1;
     let write =
@@ -103,7 +103,13 @@ fn lost_writes_of_an_application_come_before_everything_else() {
         );
     }
     let report = list(vec![recorded("tcp-check"), recorded("failed"), lossy]);
-    let severities = Vec::from_iter(report.weaknesses.unwrap().iter().map(|it| it.severity));
+    let severities = Vec::from_iter(
+        report
+            .weaknesses
+            .unwrap()
+            .iter()
+            .map(|weakness| weakness.severity),
+    );
     assert_eq!(
         severities,
         [Severity::LostWrites, Severity::Failed, Severity::Tolerated]
@@ -111,7 +117,7 @@ fn lost_writes_of_an_application_come_before_everything_else() {
 }
 
 #[test]
-fn the_page_of_a_suite() {
+fn suite_report_matches_snapshot() {
     let names = ["balancer-lost", "worker-lost", "tcp-check", "error"];
     let report = list(names.map(recorded).to_vec());
     insta::assert_snapshot!("suite", text(&report));
@@ -119,7 +125,7 @@ fn the_page_of_a_suite() {
 }
 
 #[test]
-fn the_page_of_variants() {
+fn variants_report_matches_snapshot() {
     let variants = Variants {
         scenario: "frozen-leader".to_owned(),
         names: vec!["tcp".to_owned(), "readyz".to_owned()],
@@ -132,15 +138,15 @@ fn the_page_of_variants() {
 }
 
 #[test]
-fn runs_that_are_missing_or_broken_are_no_good_news() {
+fn report_notes_missing_runs_and_errors() {
     let kind = BatchKind::List(vec!["long-hold".to_owned(), "b".to_owned()]);
     let text = text(&report(kind, vec![(Task::Listed, recorded("error"))]));
-    for expected in ["nothing is known", "1 of 2 runs are missing: b."] {
+    for expected in ["was not evaluated", "1 of 2 runs are missing: b."] {
         assert!(text.contains(expected), "{text}");
     }
 }
 
-/// Writes the state directory of a host that has begun to run a part of a list.
+/// Writes the state directory of a host that started one part of a list.
 fn host(directory: &Path, id: &str, partition: &str, logs: &[&[Event]]) {
     let batch = directory.join("batches").join(id);
     let names = logs.iter().map(|log| Summary::of(log).run.scenario);
@@ -167,7 +173,7 @@ fn merged(directory: &Path) -> Report {
 }
 
 #[test]
-fn parts_are_merged_and_what_is_missing_is_said() {
+fn merge_combines_parts_and_notes_missing_ones() {
     let directory = tempfile::tempdir().unwrap();
     let root = directory.path().canonicalize().unwrap();
     let passed = recorded("passed");
@@ -182,7 +188,7 @@ fn parts_are_merged_and_what_is_missing_is_said() {
     assert_eq!(report.totals, "2 runs: 1 passed, 1 failed");
     assert_eq!(report.rows[0].link, "../b%20b/runs/0/report.html");
     let notes = report.notes.join("\n");
-    for expected in ["Left out 1 of", "Part 2 of 3", "1 of 3 runs are missing"] {
+    for expected in ["Excluded 1 of", "Part 2 of 3", "1 of 3 runs are missing"] {
         assert!(notes.contains(expected), "{notes}");
     }
 }
@@ -220,7 +226,7 @@ fn merged_summaries_explain_failed_runs_and_count_missing_ones() {
 }
 
 #[test]
-fn older_batches_and_older_copies_are_not_mixed_into_the_parts() {
+fn merge_excludes_older_batches_and_copies() {
     let directory = tempfile::tempdir().unwrap();
     let root = directory.path();
     let passed = recorded("passed");
@@ -232,14 +238,14 @@ fn older_batches_and_older_copies_are_not_mixed_into_the_parts() {
     let report = merged(root);
     assert_eq!(report.totals, "3 runs: 3 passed");
     assert!(
-        report.notes[0].ends_with("Left out: 1, 2."),
+        report.notes[0].ends_with("Excluded: 1, 2."),
         "{:?}",
         report.notes
     );
 }
 
 #[test]
-fn an_old_split_batch_hides_no_newer_one() {
+fn merge_keeps_batches_newer_than_a_partitioned_one() {
     let directory = tempfile::tempdir().unwrap();
     let root = directory.path();
     host(&root.join("old"), "1", "1/2", &[&recorded("passed")]);
@@ -249,7 +255,7 @@ fn an_old_split_batch_hides_no_newer_one() {
 }
 
 #[test]
-fn ledger_counts_broken_runs_but_not_interrupted_ones() {
+fn ledger_counts_errors_but_not_interrupted_runs() {
     let directory = tempfile::tempdir().unwrap();
     let logs: [&[Event]; 2] = [&recorded("error"), &recorded("interrupted")];
     host(directory.path(), "1", "1/1", &logs);
@@ -260,7 +266,7 @@ fn ledger_counts_broken_runs_but_not_interrupted_ones() {
 }
 
 #[test]
-fn runs_without_a_batch_are_merged_too() {
+fn merge_includes_standalone_runs() {
     let directory = tempfile::tempdir().unwrap();
     let root = [directory.path().to_owned()];
     assert!(merge(&root).is_err());
@@ -276,7 +282,7 @@ fn runs_without_a_batch_are_merged_too() {
 }
 
 #[test]
-fn the_worst_run_decides() {
+fn exit_code_follows_the_worst_run() {
     let conclusion = |logs: &[Vec<Event>]| {
         let runs = Vec::from_iter(logs.iter().map(|log| finished(log)));
         Conclusion::of(&runs, &[]).exit_code()
@@ -294,7 +300,7 @@ fn the_worst_run_decides() {
 }
 
 #[test]
-fn a_damaged_ledger_is_refused() {
+fn ledger_read_rejects_invalid_plans() {
     let directory = tempfile::tempdir().unwrap();
     let plan = Plan::new(BatchKind::List(vec!["a".to_owned()]));
     let good = serde_json::json!({ "plan": plan, "runs": [["a", "listed"]] }).to_string();

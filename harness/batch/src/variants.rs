@@ -1,5 +1,7 @@
-//! Which variant is better? They run in turns until the answer is clear.
-//! `docs/explanation/statistics.md` explains the method.
+//! Compares variants of a cluster by running one scenario on each of them in turn.
+//!
+//! The metrics are compared with a permutation test at a few fixed run counts. The batch stops as
+//! soon as a difference is significant, or all differences are negligible.
 
 use indexmap::IndexMap;
 use quorate_model::comparison::{Spread, Unit};
@@ -13,119 +15,125 @@ use quorate_reports::report::Summary;
 use quorate_reports::report::metrics::MetricName;
 use quorate_reports::report::regression::value;
 
-/// After this many runs of each variant, the batch looks whether the answer is clear. It ends at
-/// the last number.
+/// The numbers of runs per variant at which the batch checks for a conclusive result. The last
+/// entry is the maximum.
 const INTERIM_ANALYSES: [usize; 4] = [5, 7, 10, 20];
-/// The accepted probability that one look finds a difference where there is none. With the look
-/// when the time is up, there are at most five, so that is 5 % for a batch.
+/// The significance level of each analysis. Including the analysis at the time limit, there are at
+/// most five, so a batch's false-positive rate is at most 5%.
 const ALPHA: f64 = 0.01;
-/// The batch gives up when this many runs of a variant were broken.
-const MAX_BROKEN: usize = 3;
-/// Ends the names of numbers that say in what share of the runs something has happened.
-const SHARE: &str = "-runs";
-/// These measure Quorate and the host, not the cluster.
+/// The batch stops once this many runs of a variant have ended with an error.
+const MAX_ERRORS: usize = 3;
+/// The name suffix of metrics that give the percentage of runs in which an event occurred.
+const RATE_SUFFIX: &str = "-runs";
+/// Metrics that measure Quorate and the host rather than the cluster.
 const OVERHEAD: [MetricName; 3] = [
     MetricName::CommandToFirstFault,
     MetricName::BringUp,
     MetricName::LastCheckToExit,
 ];
 
-/// A scenario on several variants of a cluster.
+/// A scenario to run on several variants of a cluster.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Variants {
-    /// The name of the scenario.
+    /// The scenario name.
     pub(crate) scenario: String,
-    /// The names of the variants. All others are compared with the first.
+    /// The variant names. All other variants are compared with the first.
     pub(crate) names: Vec<String>,
-    /// How often each one runs. By default, until the answer is clear.
+    /// The number of runs per variant. If `None`, runs continue until the result is conclusive.
     pub(crate) count: Option<usize>,
 }
 
-/// What the runs say about the variants.
+/// The result of comparing variants.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct VariantComparison {
-    /// The conclusion in sentences.
+    /// The conclusion, one sentence per entry.
     pub conclusion: Vec<String>,
     /// The settings and versions in which the variants differ.
     pub differences: Vec<String>,
-    /// The numbers, those that differ first.
+    /// The compared metrics, with significant differences first.
     pub metrics: Vec<MetricComparison>,
 }
 
-/// One number in all runs.
+/// One metric across all variants.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct MetricComparison {
-    /// Its name, as in a baseline.
+    /// The metric's ID, as used in baselines.
     pub name: String,
-    /// Its unit.
+    /// The metric's unit.
     pub unit: Unit,
-    /// Its values in each variant.
+    /// The values for each variant.
     pub samples: Vec<Sample>,
 }
 
-/// The values of a number in one variant.
+/// The values of one metric in one variant.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Sample {
-    /// The name of the variant.
+    /// The variant name.
     pub variant: String,
-    /// The value in each run that has one.
+    /// The value in each run that has this metric.
     pub values: Vec<f64>,
-    /// Their median. For a share of the runs, their mean.
+    /// The median of the values, or the mean for a percentage of runs.
     pub typical: Option<f64>,
     /// The difference from the first variant, if both have values.
     pub change: Option<Change>,
-    /// That and the difference in words.
+    /// The typical value and the difference, formatted for display.
     pub text: String,
 }
 
-/// How much higher a number is than in the first variant.
+/// A metric's difference from the first variant.
 #[derive(Debug, Clone, Copy, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Change {
-    /// The best estimate.
+    /// The estimated difference. Positive if this variant's value is higher.
     pub by: f64,
-    /// Its confidence interval of 95 %, for this number alone. Absent with too few runs.
+    /// The 95% confidence interval, not adjusted for multiple metrics. Absent with too few runs.
     pub interval: Option<(f64, f64)>,
-    /// What the runs show.
+    /// Whether the difference is significant.
     pub significance: Significance,
 }
 
-/// What runs show about a difference.
+/// The significance of a difference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Significance {
-    /// It is no accident, and large enough to matter.
+    /// The difference is statistically significant and exceeds the metric's tolerance.
     Different,
     /// More runs are needed.
     Unclear,
-    /// It is too small to matter, if it exists.
+    /// The confidence interval lies within the metric's tolerance.
     Negligible,
 }
 
 impl Variants {
-    /// The variant whose turn it is, given the runs of each.
+    /// Returns the index of the variant to run next, or `None` if the batch is complete. `runs`
+    /// holds the finished runs of each variant.
     pub(crate) fn next(&self, runs: &[Vec<&Summary>]) -> Option<usize> {
-        let counts: Vec<usize> = runs.iter().map(|it| evaluated(it).len()).collect();
+        let counts: Vec<usize> = runs
+            .iter()
+            .map(|variant| evaluated(variant).len())
+            .collect();
         let rounds = *counts.iter().min()?;
         let mut each = runs.iter().zip(&counts);
-        let keeps_breaking = each.any(|(all, evaluated)| all.len() - evaluated >= MAX_BROKEN);
-        let is_look = INTERIM_ANALYSES.contains(&rounds) && counts.iter().all(|it| *it == rounds);
+        let has_too_many_errors = each.any(|(all, evaluated)| all.len() - evaluated >= MAX_ERRORS);
+        let is_analysis =
+            INTERIM_ANALYSES.contains(&rounds) && counts.iter().all(|count| *count == rounds);
         let mut all = runs.iter().flatten();
-        let is_hopeless = is_look && all.all(|it| it.verdict != Verdict::Passed);
+        let has_only_failures = is_analysis && all.all(|run| run.verdict != Verdict::Passed);
         let is_done = match self.count {
             Some(count) => rounds >= count,
             None => {
                 rounds >= INTERIM_ANALYSES[INTERIM_ANALYSES.len() - 1]
-                    || is_look && self.is_clear(runs)
+                    || is_analysis && self.is_conclusive(runs)
             }
         };
-        if is_done || is_hopeless || keeps_breaking {
+        if is_done || has_only_failures || has_too_many_errors {
             return None;
         }
-        // A B, B A: a host that gets slower affects all equally.
+        // Alternate the order (A B, B A) so that a gradually slowing host affects all variants
+        // equally.
         let mut waiting = (0..counts.len()).filter(|index| counts[*index] == rounds);
         if rounds % 2 == 0 {
             waiting.next()
@@ -134,7 +142,7 @@ impl Variants {
         }
     }
 
-    fn is_clear(&self, runs: &[Vec<&Summary>]) -> bool {
+    fn is_conclusive(&self, runs: &[Vec<&Summary>]) -> bool {
         runs[1..].iter().all(|other| {
             let changes = self.changes(&runs[0], other);
             let clearest = changes.values().map(|change| change.significance).min();
@@ -142,7 +150,7 @@ impl Variants {
         })
     }
 
-    /// How each number of a variant differs from the first one.
+    /// Returns each metric's difference between a variant and the first one.
     fn changes(&self, first: &[&Summary], other: &[&Summary]) -> IndexMap<String, Change> {
         let earlier = evaluated(first).len();
         let all = table(&[evaluated(first), evaluated(other)].concat());
@@ -178,7 +186,7 @@ impl Variants {
 
     pub(crate) fn comparison(&self, runs: &[Vec<&Summary>]) -> VariantComparison {
         let mut changes = vec![IndexMap::new()];
-        changes.extend(runs[1..].iter().map(|it| self.changes(&runs[0], it)));
+        changes.extend(runs[1..].iter().map(|other| self.changes(&runs[0], other)));
         let mut metrics = Vec::new();
         for (name, entry) in table(&evaluated(&runs.concat())).metrics {
             let mut values = entry.samples.0.into_iter();
@@ -216,11 +224,12 @@ impl Variants {
         for metric in metrics {
             let first = &metric.samples[0];
             for other in &metric.samples[1..] {
-                if let Some(Significance::Different) = other.change.map(|it| it.significance)
+                if let Some(Significance::Different) =
+                    other.change.map(|change| change.significance)
                     && let Some((before, after)) = first.typical.zip(other.typical)
                 {
                     sentences.push(format!(
-                        "{} is {} with {}, and {} with {}.",
+                        "{}: {} with {}, compared to {} with {}.",
                         metric.name,
                         value(after, metric.unit),
                         other.variant,
@@ -233,37 +242,46 @@ impl Variants {
         if !sentences.is_empty() {
             return sentences;
         }
-        let rounds = runs.iter().map(|it| evaluated(it).len()).min().unwrap_or(0);
-        let has_passed = |runs: &Vec<&Summary>| runs.iter().any(|it| it.verdict == Verdict::Passed);
+        let rounds = runs
+            .iter()
+            .map(|variant| evaluated(variant).len())
+            .min()
+            .unwrap_or(0);
+        let has_passed =
+            |runs: &Vec<&Summary>| runs.iter().any(|run| run.verdict == Verdict::Passed);
         let detail = if rounds > 0 && !runs.iter().all(has_passed) {
-            "A variant has never passed, and only runs that pass have numbers. Loosen the limits of the scenario.".to_owned()
+            "One variant never passed, and only passing runs provide metrics. Relax the scenario's thresholds.".to_owned()
         } else if rounds < INTERIM_ANALYSES[0] {
             format!(
-                "That takes at least {} runs of each variant, and one has only {rounds}.",
+                "At least {} runs per variant are required, but one variant has only {rounds}.",
                 INTERIM_ANALYSES[0]
             )
         } else if metrics
             .iter()
-            .all(|it| it.significance() == Significance::Negligible)
+            .all(|metric| metric.significance() == Significance::Negligible)
         {
-            "If there is one, it is too small to matter.".to_owned()
+            "Any difference is within the tolerance.".to_owned()
         } else {
-            "More runs might show one in the numbers that are marked as unclear.".to_owned()
+            "More runs might show one in the metrics marked as unclear.".to_owned()
         };
-        vec![format!("No difference that these runs can show. {detail}")]
+        vec![format!("No significant difference was found. {detail}")]
     }
 
-    /// What the runs themselves say about their clusters: an option may have overridden a variant.
+    /// Lists the differences in the settings that the runs recorded. These may not match the
+    /// variant definitions, because a command-line option can override a variant.
     fn differences(&self, runs: &[Vec<&Summary>]) -> Vec<String> {
-        let made = |runs: &[&Summary]| evaluated(runs).first().map(|it| Baseline::of_run(it));
-        let Some(first) = made(&runs[0]) else {
+        let environment =
+            |runs: &[&Summary]| evaluated(runs).first().map(|run| Baseline::of_run(run));
+        let Some(first) = environment(&runs[0]) else {
             return Vec::new();
         };
         let mut lines = Vec::new();
         for (name, runs) in self.names.iter().zip(runs).skip(1) {
-            let Some(other) = made(runs) else { continue };
+            let Some(other) = environment(runs) else {
+                continue;
+            };
             let mut all = first.differences(&other);
-            all.retain(|it| it.setting != "topology");
+            all.retain(|difference| difference.setting != "topology");
             if all.is_empty() {
                 lines.push(format!("{name} has the same settings as {}", self.names[0]));
             }
@@ -274,11 +292,12 @@ impl Variants {
 }
 
 impl MetricComparison {
-    /// The clearest difference of any variant.
+    /// Returns the strongest significance among the variants.
     pub(crate) fn significance(&self) -> Significance {
         let others = self.samples[1..].iter();
-        let significance = others.map(|it| {
-            it.change
+        let significance = others.map(|sample| {
+            sample
+                .change
                 .map_or(Significance::Unclear, |change| change.significance)
         });
         significance.min().unwrap_or(Significance::Unclear)
@@ -298,11 +317,11 @@ impl Sample {
             let sign = if number < 0.0 { "−" } else { "+" };
             format!("{sign}{}", value(number.abs(), unit))
         };
-        let mut text = typical.map_or("no value".to_owned(), |it| value(it, unit));
+        let mut text = typical.map_or("no value".to_owned(), |typical| value(typical, unit));
         if let Some(change) = change {
             let interval = change
                 .interval
-                .map(|(low, high)| format!(" (between {} and {})", signed(low), signed(high)));
+                .map(|(low, high)| format!(" (95% CI {} to {})", signed(low), signed(high)));
             let significance = match change.significance {
                 Significance::Different => "different",
                 Significance::Unclear => "unclear",
@@ -321,16 +340,16 @@ impl Sample {
     }
 }
 
-/// The runs that say something about the cluster.
+/// Returns the runs that passed or failed.
 fn evaluated<'a>(runs: &[&'a Summary]) -> Vec<&'a Summary> {
     let is_evaluated = |run: &&Summary| matches!(run.verdict, Verdict::Passed | Verdict::Failed);
     runs.iter().copied().filter(is_evaluated).collect()
 }
 
-/// The numbers of runs. One that has failed has ended early, so it counts only in `failed-runs`.
+/// Tabulates the runs' metrics. A failed run ends early, so it contributes only to `failed-runs`.
 fn table(runs: &[&Summary]) -> Baseline {
     let has_passed = |run: &Summary| run.verdict == Verdict::Passed;
-    let is_overhead = |name: &str| OVERHEAD.iter().any(|it| it.as_str() == name);
+    let is_overhead = |name: &str| OVERHEAD.iter().any(|metric| metric.as_str() == name);
     let mut all = Baseline::of_run(&Summary::default());
     all.runs.clear();
     all.metrics.clear();
@@ -343,38 +362,41 @@ fn table(runs: &[&Summary]) -> Baseline {
             .retain(|name, _| has_passed(run) && !is_overhead(name));
         all.add(&own);
     }
-    let mut shares = Vec::new();
+    let mut rates = Vec::new();
     if !runs.iter().all(|run| has_passed(run)) {
         let failed = runs.iter().map(|run| Some(!has_passed(run)));
-        shares.push((format!("failed{SHARE}"), metric::rate(failed)));
+        rates.push((format!("failed{RATE_SUFFIX}"), metric::rate(failed)));
     }
-    // A node may become NotReady in one variant only.
+    // A node may become NotReady in only one variant.
     for (name, entry) in &all.metrics {
         let each = runs.iter().zip(&entry.samples.0);
         let happened = each.map(|(run, value)| has_passed(run).then_some(value.is_some()));
         if let Some(step) = name.strip_suffix(MetricName::FaultToNotReady.as_str())
-            && happened.clone().any(|it| it == Some(false))
+            && happened.clone().any(|occurred| occurred == Some(false))
         {
-            shares.push((format!("{step}not-ready{SHARE}"), metric::rate(happened)));
+            rates.push((
+                format!("{step}not-ready{RATE_SUFFIX}"),
+                metric::rate(happened),
+            ));
         }
     }
-    all.metrics.extend(shares);
+    all.metrics.extend(rates);
     all
 }
 
-/// How the values of a number are summarized.
+/// How a metric's values are summarized.
 #[derive(Clone, Copy)]
 enum Scale {
-    /// By their ranks, so that one run on a busy host does not matter.
+    /// Summarized by rank, so that a single run on a busy host has little effect.
     Measured,
-    /// They are 0 or 100 %, so only their mean says something.
-    Share,
+    /// Each value is 0% or 100%, so only the mean is meaningful.
+    Rate,
 }
 
 impl Scale {
     fn of(name: &str) -> Self {
-        if name.ends_with(SHARE) {
-            Self::Share
+        if name.ends_with(RATE_SUFFIX) {
+            Self::Rate
         } else {
             Self::Measured
         }
@@ -384,27 +406,28 @@ impl Scale {
         let spread = Spread::of(values.to_vec())?;
         Some(match self {
             Self::Measured => spread.median,
-            Self::Share => values.iter().sum::<f64>() / spread.count as f64,
+            Self::Rate => values.iter().sum::<f64>() / spread.count as f64,
         })
     }
 
     fn change(self, before: &[f64], after: &[f64]) -> Option<f64> {
         match self {
             Self::Measured => evaluate::change(before, after),
-            Self::Share => Some(self.typical(after)? - self.typical(before)?),
+            Self::Rate => Some(self.typical(after)? - self.typical(before)?),
         }
     }
 
-    /// The confidence interval of 95 % for the change.
+    /// Returns the 95% confidence interval for the change.
     fn interval(self, before: &[f64], after: &[f64]) -> Option<(f64, f64)> {
         match self {
             Self::Measured => interval_of_ranks(before, after),
-            Self::Share => Some(interval_of_shares(before, after)),
+            Self::Rate => Some(interval_of_rates(before, after)),
         }
     }
 }
 
-/// Source: Hollander and Wolfe, Nonparametric Statistical Methods, section 4.3.
+/// The Hodges-Lehmann interval (Hollander and Wolfe, Nonparametric Statistical Methods, section
+/// 4.3).
 fn interval_of_ranks(before: &[f64], after: &[f64]) -> Option<(f64, f64)> {
     let mut differences = evaluate::differences(before, after);
     differences.sort_by(f64::total_cmp);
@@ -415,12 +438,12 @@ fn interval_of_ranks(before: &[f64], after: &[f64]) -> Option<(f64, f64)> {
     Some((differences[outside], high))
 }
 
-/// Source: Agresti and Caffo, The American Statistician 54, 2000.
-fn interval_of_shares(before: &[f64], after: &[f64]) -> (f64, f64) {
+/// The adjusted Wald interval (Agresti and Caffo, The American Statistician 54, 2000).
+fn interval_of_rates(before: &[f64], after: &[f64]) -> (f64, f64) {
     let estimate = |values: &[f64]| {
         let runs = values.len() as f64 + 2.0;
-        let share = (values.iter().sum::<f64>() + 100.0) / runs;
-        (share, share * (100.0 - share) / runs)
+        let rate = (values.iter().sum::<f64>() + 100.0) / runs;
+        (rate, rate * (100.0 - rate) / runs)
     };
     let (old, old_variance) = estimate(before);
     let (new, new_variance) = estimate(after);

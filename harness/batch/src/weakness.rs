@@ -1,4 +1,4 @@
-//! What to fix first: the findings of all runs, grouped by their remedies.
+//! Ranks the findings of all runs in a batch, grouping those that have the same fix.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -10,54 +10,54 @@ use serde::Serialize;
 
 use quorate_reports::report::Summary;
 
-/// How a weakness has shown, the most urgent first.
+/// The impact of a weakness, most urgent first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Severity {
-    /// An application has lost acknowledged writes.
+    /// An application lost acknowledged writes.
     LostWrites,
-    /// A run has failed.
+    /// A run failed.
     Failed,
-    /// Clients or applications have felt it, but within the limits of the scenario.
+    /// Clients or applications were disrupted, but within the scenario's thresholds.
     Tolerated,
 }
 
-/// Something to fix.
+/// A problem that one or more runs revealed.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Weakness {
-    /// The rule that found it.
+    /// The rule that found the weakness.
     pub kind: FindingKind,
-    /// The worst that it has caused.
+    /// The worst impact in any run.
     pub severity: Severity,
-    /// What is wrong, in one sentence.
+    /// A one-line description of the problem.
     pub title: String,
-    /// What the runs of this batch show.
+    /// The supporting evidence from each run.
     pub evidence: Vec<Evidence>,
-    /// What to change, if that is known.
+    /// The suggested fix, if one is known.
     pub fix: Option<String>,
 }
 
-/// What a run shows.
+/// The evidence from one run.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Evidence {
-    /// The id of the run.
+    /// The run ID.
     pub run: String,
-    /// Its scenario.
+    /// The scenario name.
     pub scenario: String,
-    /// What happened.
+    /// A description of what the run observed.
     pub text: String,
 }
 
-/// The weaknesses that these runs show, by their severity and then by the number of their scenarios.
+/// Returns the runs' weaknesses, ordered by severity and then by the number of affected scenarios.
 pub(crate) fn ranked(runs: &[&Summary]) -> Vec<Weakness> {
     let mut all = Vec::from_iter(runs.iter().flat_map(|run| {
         let each = findings(run).into_iter();
         each.map(move |(severity, finding)| (severity, finding, run))
     }));
     all.sort_by_key(|(severity, ..)| *severity);
-    // The first run of a scenario that shows a weakness stands for its repetitions.
+    // If a scenario was repeated, keep only the first run that shows each finding.
     let mut seen = BTreeSet::new();
     all.retain(|(_, finding, run)| {
         seen.insert((&run.run.scenario, finding.kind, finding.cause.clone()))
@@ -65,12 +65,15 @@ pub(crate) fn ranked(runs: &[&Summary]) -> Vec<Weakness> {
 
     let mut weaknesses: Vec<Weakness> = Vec::new();
     for (severity, finding, run) in all {
-        match weaknesses.iter_mut().find(|it| it.covers(&finding)) {
+        match weaknesses
+            .iter_mut()
+            .find(|weakness| weakness.covers(&finding))
+        {
             Some(weakness) => weakness.add(&finding, run),
             None => weaknesses.push(Weakness::new(severity, &finding, run)),
         }
     }
-    weaknesses.sort_by_key(|it| (it.severity, Reverse(it.scenarios())));
+    weaknesses.sort_by_key(|weakness| (weakness.severity, Reverse(weakness.scenarios())));
     weaknesses
 }
 
@@ -87,7 +90,7 @@ impl Weakness {
         weakness
     }
 
-    /// Findings of one kind share an entry if it would otherwise repeat their title or their remedy.
+    /// Whether the finding belongs to this entry: it has the same kind, and the same cause or fix.
     fn covers(&self, finding: &Finding) -> bool {
         self.kind == finding.kind
             && (self.title == finding.cause || self.fix.is_some() && self.fix == finding.fix)
@@ -107,27 +110,27 @@ impl Weakness {
     }
 
     fn scenarios(&self) -> usize {
-        BTreeSet::from_iter(self.evidence.iter().map(|it| &it.scenario)).len()
+        BTreeSet::from_iter(self.evidence.iter().map(|evidence| &evidence.scenario)).len()
     }
 }
 
-/// All that the report of a run has found. One that did not get a verdict proves nothing.
+/// Returns all findings of a run. A run that neither passed nor failed has none.
 fn findings(run: &Summary) -> Vec<(Severity, Finding)> {
     if !matches!(run.verdict, Verdict::Passed | Verdict::Failed) {
         return Vec::new();
     }
-    let mut all = Vec::from_iter(lost_writes(run).map(|it| (Severity::LostWrites, it)));
+    let mut all = Vec::from_iter(lost_writes(run).map(|finding| (Severity::LostWrites, finding)));
     if let Some(failure) = run
         .failure
         .as_ref()
         .filter(|_| run.effective_verdict() == Verdict::Failed)
     {
         let causes = failure.diagnosis.findings.iter();
-        all.extend(causes.map(|it| (Severity::Failed, it.clone())));
+        all.extend(causes.map(|finding| (Severity::Failed, finding.clone())));
         if all.is_empty() {
             let unexplained = Finding::new(
                 FindingKind::Unexplained,
-                "a run has failed, and Quorate has found no cause",
+                "a run failed and no cause was found",
             );
             all.push((
                 Severity::Failed,
@@ -138,19 +141,19 @@ fn findings(run: &Summary) -> Vec<(Severity, Finding)> {
     all.extend(
         run.weaknesses
             .iter()
-            .map(|it| (Severity::Tolerated, it.clone())),
+            .map(|finding| (Severity::Tolerated, finding.clone())),
     );
     all
 }
 
 fn lost_writes(run: &Summary) -> impl Iterator<Item = Finding> {
     run.applications.iter().filter_map(|application| {
-        let read = application.read_back.as_ref().filter(|it| it.lost > 0)?;
-        let finding = Finding::new(FindingKind::WritesLost, format!("{} loses writes that it has acknowledged", application.name));
+        let read = application.read_back.as_ref().filter(|read| read.lost > 0)?;
+        let finding = Finding::new(FindingKind::WritesLost, format!("{} lost acknowledged writes", application.name));
         Some(
             finding
-                .evidence([format!("it lost {} of {}", read.lost, read.acknowledged)])
-                .fix("let it acknowledge a write only when a second copy has it: synchronous replication"),
+                .evidence([format!("{} of {} acknowledged writes lost", read.lost, read.acknowledged)])
+                .fix("enable synchronous replication, so that a write is acknowledged only after a replica has stored it"),
         )
     })
 }

@@ -179,7 +179,7 @@ impl Job {
             }
             let mut cluster = None;
             let terminal = if is_parallel {
-                Terminal::labelled(Mode::Normal, format!("{} ", self.name))
+                Terminal::labeled(Mode::Normal, format!("{} ", self.name))
             } else {
                 Terminal::new(Mode::Normal)
             };

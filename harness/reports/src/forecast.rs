@@ -1,4 +1,4 @@
-//! The report of `quorate check`, as text and as JSON.
+//! Renders the predictions of `quorate check` as text or JSON.
 
 use std::collections::BTreeMap;
 
@@ -10,22 +10,22 @@ use serde::Serialize;
 
 use crate::report::style::bold;
 
-/// The version of the JSON format. It changes if readers of the old version would misread the new one.
+/// The JSON format version. Increase it if older readers would misinterpret the output.
 const SCHEMA: &str = "quorate-check/1";
-/// How many findings of one kind the short text shows.
+/// The maximum number of findings of one kind shown without `--all`.
 const MAX_SIMILAR: usize = 5;
-/// How many lines of evidence the short text shows for one finding.
+/// The maximum number of evidence lines per finding shown without `--all`.
 const MAX_DETAILS: usize = 6;
-/// How many machines a heading of the short text names.
+/// The maximum number of machines named in a heading without `--all`.
 const MAX_MACHINES: usize = 4;
 
 /// The result of `quorate check`.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct CheckReport {
-    /// The version of this format: `quorate-check/1`.
+    /// The format version: `quorate-check/1`.
     schema: &'static str,
-    /// The URL of the API. Empty if the cluster has no single URL.
+    /// The API server URL. Empty if the cluster has no single URL.
     api: String,
     /// The number of nodes that were read.
     nodes: usize,
@@ -63,8 +63,8 @@ impl CheckReport {
         self.forecast.findings.len() - self.critical()
     }
 
-    /// Returns the report for a terminal. Unless `shows_all` is set, it abbreviates long lists of
-    /// machines, evidence and similar findings.
+    /// Renders the report for a terminal. Long lists of machines, evidence and similar findings are
+    /// abbreviated unless `shows_all` is set.
     pub fn text(&self, shows_all: bool) -> String {
         let mut lines = vec![self.scope(), String::new()];
         let shown = self.shown(shows_all);
@@ -79,13 +79,13 @@ impl CheckReport {
         if hidden > 0 {
             let hidden = counted(hidden, "similar finding");
             lines.extend([
-                format!("Not shown: {hidden}; `--all` lists them"),
+                format!("{hidden} not shown (use `--all` to list them)"),
                 String::new(),
             ]);
         }
         lines.extend(self.not_checked());
         lines.push(format!(
-            "{} and {} in what was checked",
+            "Found {} and {}",
             counted(self.critical(), "critical finding"),
             counted(self.warnings(), "warning")
         ));
@@ -127,7 +127,7 @@ impl CheckReport {
         findings
     }
 
-    /// Lists the unknown parts, with one line for each reason.
+    /// Lists what could not be checked, with one line per reason.
     fn not_checked(&self) -> Vec<String> {
         let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for unknown in &self.forecast.not_checked {
@@ -147,7 +147,7 @@ impl CheckReport {
 /// A trigger, its machines, and its findings.
 type Section<'a> = (&'a Trigger, &'a [String], Vec<&'a Prediction>);
 
-/// Groups findings by their triggers. Sections with critical findings come first.
+/// Groups findings by trigger. Sections with critical findings come first.
 fn sections<'a>(findings: &[&'a Prediction]) -> Vec<Section<'a>> {
     let mut groups: BTreeMap<_, Vec<&Prediction>> = BTreeMap::new();
     for &finding in findings {
@@ -203,7 +203,7 @@ fn finding_lines(finding: &Prediction, shows_all: bool) -> Vec<String> {
     let mut details = finding.evidence.clone();
     if !shows_all && details.len() > MAX_DETAILS {
         let hidden = details.split_off(MAX_DETAILS - 1).len();
-        details.push(format!("and {hidden} more; `--all` lists them"));
+        details.push(format!("and {hidden} more (use `--all` to list them)"));
     }
     details.push(format!("fix: {}", finding.fix));
     lines.extend(details.iter().map(|detail| format!("{:12}{detail}", "")));
@@ -221,7 +221,7 @@ mod tests {
 
     use super::*;
 
-    /// Each node has one Deployment of its own.
+    /// Builds a report for a cluster with one single-pod Deployment per node.
     fn report(nodes: usize) -> CheckReport {
         let pods = (0..nodes).map(|index| PodSnapshot {
             owner: format!("deployment/app{index}"),
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn text_does_not_grow_with_similar_findings_unless_all_are_requested() {
+    fn text_limits_similar_findings_unless_all_are_requested() {
         let lines = |nodes: usize, shows_all: bool| report(nodes).text(shows_all).lines().count();
         assert_eq!(report(200).warnings(), 200);
         assert_eq!(lines(200, false), lines(10, false));

@@ -1,13 +1,14 @@
-//! Everything that people and CI systems read about a run, computed from its events.
+//! Reports for people and CI systems, all computed from the event log of a run.
 //!
-//! [`report`] describes one run, and [`compare`] tells a regression from noise. [`forecast`]
-//! shows the result of `quorate check`.
+//! [`report`] describes a single run, [`compare`] detects regressions against a baseline, and
+//! [`forecast`] renders the result of `quorate check`.
 //!
-//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
+//! This crate is internal to Quorate and has no stable API. To write tests, use the `quorate`
+//! crate.
 
 #![allow(
     rustdoc::private_intra_doc_links,
-    reason = "maintainers read it with `--document-private-items`"
+    reason = "the docs are built with `--document-private-items`"
 )]
 
 pub mod compare;

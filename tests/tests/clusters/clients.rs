@@ -100,6 +100,6 @@ fn each_kind_of_client_survives_its_node_and_one_lost_write_is_found(bench: Benc
     let page = std::fs::read_to_string(run.directory().join("report.html")).unwrap();
     assert!(
         page.contains("the client of built-in on worker1")
-            && page.contains("lost by the client of on-host")
+            && page.contains("lost writes: the client of on-host")
     );
 }

@@ -125,7 +125,7 @@ fn the_timeline_starts_at_zero_with_the_clients_and_has_no_empty_row() {
     );
     assert_eq!(
         browser.eval("document.querySelector('.axis + .row .name').textContent"),
-        "reads of the API"
+        "API reads"
     );
     assert_eq!(
         browser.eval("document.querySelectorAll('.row:not(.axis):not(:has(.bar))').length"),
@@ -564,7 +564,7 @@ fn variants_page_lists_each_variant_under_each_measurement() {
     ];
     let (_state, mut browser) = open_batch(&variants, &runs);
     let title = browser.eval("document.querySelector('h1').textContent");
-    assert_eq!(title, "Which variant is better in <b>?");
+    assert_eq!(title, "Variant comparison for <b>");
     let variants = browser.eval(
         "[...document.querySelector('.metric').querySelectorAll('dt')].map((term) => term.textContent)",
     );

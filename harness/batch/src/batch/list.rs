@@ -1,4 +1,4 @@
-//! A fixed list of scenarios, each of which runs once or several times.
+//! The list strategy: runs a fixed set of scenarios, each one or more times.
 
 use std::cmp::Reverse;
 use std::error::Error;
@@ -18,15 +18,16 @@ use crate::plan::{BatchKind, Partition, Plan, Task};
 /// A request to run scenarios.
 #[derive(Debug, Default)]
 pub struct List {
-    /// The scenarios, in the order in which the user named them.
+    /// The scenarios, in command-line order.
     pub scenarios: Vec<Scenario>,
-    /// The options of every run.
+    /// The options for every run.
     pub options: Options,
-    /// How often each scenario runs. By default once, or as often as its baseline requires.
+    /// The number of runs per scenario. Defaults to one, or to the number that its baseline
+    /// requires.
     pub count: Option<usize>,
-    /// A baseline file, or a directory with one file for each scenario.
+    /// A baseline file, or a directory with one file per scenario.
     pub baseline: Option<PathBuf>,
-    /// The part of the runs that this host executes.
+    /// The partition of the runs that this host executes.
     pub partition: Partition,
     /// `NAME: REASON` for each scenario that was excluded from the list.
     pub skipped: Vec<String>,
@@ -48,7 +49,7 @@ impl Batch {
             let spec = RunSpec { scenario, options };
             queue.entries.push(Entry { spec, remaining });
         }
-        // All parts have the same fingerprint.
+        // Compute the fingerprint before partitioning, so that it is equal for all parts.
         let fingerprint = fingerprint(queue.specs());
         queue.keep_part(list.partition);
         let name = |entry: &Entry| vec![entry.spec.scenario.name.clone(); entry.remaining];
@@ -74,7 +75,7 @@ struct Queue {
 
 struct Entry {
     spec: RunSpec,
-    /// The number of its runs that have not started yet.
+    /// The number of runs that have not started yet.
     remaining: usize,
 }
 
@@ -84,7 +85,7 @@ impl Queue {
             .sort_by_cached_key(|entry| Reverse(estimated_duration(&entry.spec.scenario)));
     }
 
-    /// Deals the runs out to the parts, longest first, and keeps those of one part.
+    /// Distributes the runs round-robin, longest first, and keeps those assigned to `partition`.
     fn keep_part(&mut self, partition: Partition) {
         if partition.of > 1 {
             self.sort_longest_first();
@@ -98,7 +99,7 @@ impl Queue {
         });
     }
 
-    /// The index of the first entry that can reuse the cluster of `scenario`.
+    /// Returns the index of the first entry that can reuse the cluster of `scenario`.
     fn successor(&self, scenario: &Scenario) -> Option<usize> {
         self.entries.iter().position(|entry| {
             self.reuses_clusters && can_share_cluster(scenario, &entry.spec.scenario)
@@ -130,9 +131,9 @@ impl Strategy for Queue {
 
     fn parallelize(&mut self, requested: Option<NonZeroUsize>) -> Result<usize, &'static str> {
         if self.has_baseline {
-            return Err("other clusters would distort the comparison with the baseline");
+            return Err("parallel runs would distort the baseline comparison");
         }
-        // Repetitions often become a baseline, so they overlap only on request.
+        // Repeated runs are often saved as a baseline, so they run in parallel only on request.
         let requested = requested.or(self.is_repeated.then_some(NonZeroUsize::MIN));
         let mut limit: usize = self.entries.iter().map(|entry| entry.remaining).sum();
         for RunSpec { scenario, options } in self.specs() {
@@ -147,7 +148,7 @@ impl Strategy for Queue {
     }
 }
 
-/// A rough estimate of how long the steps take. It only decides the order of the runs.
+/// Roughly estimates how long the steps take. Used only to order the runs.
 fn estimated_duration(scenario: &Scenario) -> Duration {
     let estimate = |step: &Step| match &step.action {
         Action::Hold { time, .. } => *time,

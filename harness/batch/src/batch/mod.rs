@@ -1,7 +1,7 @@
-//! A batch from its plan to its report.
+//! Runs a batch and reports its results.
 //!
-//! `list`, `variants` and `search` each plan one kind of batch and implement its [`Strategy`]. `pool`
-//! executes the runs that the strategy chooses.
+//! `list`, `variants` and `search` each plan one kind of batch and implement its [`Strategy`].
+//! `pool` executes the runs that the strategy selects.
 
 mod list;
 mod pool;
@@ -34,13 +34,14 @@ use crate::results::Results;
 use crate::say;
 use crate::store::{self, Store};
 
-/// The runs of one command. Creating a batch changes nothing on the host; [`Batch::run`] does.
+/// The runs started by one command. Creating a batch has no effect on the host until [`Batch::run`]
+/// is called.
 pub struct Batch {
     strategy: Box<dyn Strategy>,
     results: Results,
-    /// Created when the batch starts. A single run needs no directory besides its own.
+    /// The batch's directory, created when the batch starts. `None` for a single run.
     store: Option<Store>,
-    /// No run starts once the finished runs have taken this long.
+    /// No new run starts once the finished runs have taken this long in total.
     time_limit: Option<Duration>,
     baselines: Baselines,
     /// The maximum number of runs in flight.
@@ -50,11 +51,11 @@ pub struct Batch {
 /// Where a batch reports its progress and results.
 #[derive(Debug)]
 pub struct Output {
-    /// How much progress to print.
+    /// The verbosity of progress output.
     pub mode: Mode,
-    /// The file for a Markdown summary.
+    /// The path for a Markdown summary.
     pub summary: Option<PathBuf>,
-    /// The file for a JUnit report.
+    /// The path for a JUnit report.
     pub junit: Option<PathBuf>,
 }
 
@@ -63,7 +64,8 @@ impl Batch {
         let mut results = Results::new(plan);
         if results.plan.partition.of > 1 {
             let part = results.plan.partition;
-            let note = format!("This is part {part}. `quorate report --batch` merges the parts.");
+            let note =
+                format!("This is part {part}. Use `quorate report --batch` to merge the parts.");
             results.notes.push(note);
         }
         Self {
@@ -76,23 +78,23 @@ impl Batch {
         }
     }
 
-    /// The distinct scenarios of the batch. A comparison has one for each variant.
+    /// Returns the batch's distinct scenarios. A comparison has one per variant.
     pub fn specs(&self) -> Vec<&RunSpec> {
         self.strategy.specs()
     }
 
-    /// The name of the variant with this index, if the batch compares variants.
+    /// Returns the name of the variant at `index`, if the batch compares variants.
     pub fn variant(&self, index: usize) -> Option<&str> {
         self.results.plan.variant(index)
     }
 
-    /// Allows up to `requested` runs at a time, or by default as many as suit this host. If the runs
-    /// cannot overlap although that was requested, prints the reason.
+    /// Allows up to `requested` parallel runs, defaulting to as many as the host can support.
+    /// Prints the reason if parallel runs were requested but are not possible.
     pub fn parallelize(&mut self, requested: Option<NonZeroUsize>) {
         match self.strategy.parallelize(requested) {
             Ok(jobs) => self.jobs = jobs,
             Err(reason) if requested > Some(NonZeroUsize::MIN) => {
-                say(&format!("running one scenario at a time, because {reason}"));
+                say(&format!("running one scenario at a time because {reason}"));
             }
             Err(_) => {}
         }
@@ -108,7 +110,7 @@ impl Batch {
         Ok(())
     }
 
-    /// The next run, unless the batch is complete or its time is up.
+    /// Returns the next run, or `None` if the batch is complete or has reached its time limit.
     fn next_run(
         &mut self,
         reusable: Option<&Scenario>,
@@ -123,7 +125,8 @@ impl Batch {
         })
     }
 
-    /// Records and announces the run in `directory`. If runs overlap, returns a label for its progress.
+    /// Records and announces the run in `directory`. Returns a label for its progress lines if runs
+    /// are parallel.
     fn start(
         &mut self,
         task: &Task,
@@ -146,7 +149,7 @@ impl Batch {
         Ok((self.jobs > 1).then(|| format!("{number:>2} {scenario:<22} ")))
     }
 
-    /// Records a finished run, and updates the report.
+    /// Records a finished run and updates the report.
     fn finish(&mut self, task: Task, run: Finished) -> Result<(), Box<dyn Error>> {
         self.results.done.push(CompletedTask { task, run });
         self.write_report().map(drop)
@@ -159,7 +162,7 @@ impl Batch {
             .sum()
     }
 
-    /// The total number of runs and the remaining time, as far as they are known.
+    /// Formats the total number of runs and the estimated remaining time, where known.
     fn progress_estimate(&self) -> String {
         let minutes = |time: Duration| (time.as_secs_f64() / 60.0).ceil();
         let done = self.results.done.len();
@@ -178,7 +181,7 @@ impl Batch {
         }
     }
 
-    /// Writes the report, and returns it with its directory. Does nothing for a single run.
+    /// Writes the report and returns it with its directory. Returns `None` for a single run.
     fn write_report(&self) -> Result<Option<(Report, &Path)>, Box<dyn Error>> {
         let Some(directory) = self.store.as_ref().map(Store::directory) else {
             return Ok(None);
@@ -219,14 +222,14 @@ impl Batch {
                 say(&format!("\n{}", regression::lines(comparison).join("\n")));
             }
         }
-        // An interrupt between two runs appears in neither of them.
+        // An interrupt between two runs is not reflected in either verdict.
         if is_interrupted && report.is_some() {
             return Ok(Verdict::Interrupted.exit_code());
         }
         Ok(Conclusion::of(results.runs(), &results.comparisons).exit_code())
     }
 
-    /// Prints the command that saves the runs as baselines, if they repeat their scenarios.
+    /// Prints the command for saving the runs as a baseline, if any scenario passed more than once.
     fn suggest_baseline(&self) {
         let summaries = self.results.runs().map(|run| &run.summary);
         let (scenarios, ids): (BTreeSet<_>, Vec<_>) = summaries
@@ -242,7 +245,8 @@ impl Batch {
         }
     }
 
-    /// Deletes old runs other than those of this batch, and the batches that have no runs left.
+    /// Applies the retention policy, sparing this batch's runs, and deletes batches with no runs
+    /// left.
     fn delete_old_runs(&self, retention: Retention) -> Result<(), Box<dyn Error>> {
         let own = Vec::from_iter(self.results.runs().map(|run| run.directory.clone()));
         retention.apply(&own)?;

@@ -1,4 +1,4 @@
-//! Executes the runs of a batch. Each worker has one cluster at a time.
+//! The worker pool that executes a batch's runs. Each worker owns at most one cluster at a time.
 //!
 //! Every worker has its own thread and runtime. On a shared runtime, one run's blocking work, such
 //! as rendering its report, would delay another run's observers and distort their measurements.
@@ -19,15 +19,16 @@ use super::strategy::RunSpec;
 use super::{Batch, Output};
 use crate::say;
 
-/// Creates the session of a run, which ends early when the token is cancelled.
+/// Creates the session for a run. Canceling the token interrupts the run.
 pub type OpenSession = fn(RunSpec, CancellationToken) -> Result<Session, StoreError>;
 
 impl Batch {
-    /// Executes the runs, reports the results, and returns the command's exit code. Cancelling the
+    /// Executes the runs, reports the results, and returns the command's exit code. Canceling the
     /// token interrupts all runs in flight, which then clean up.
     ///
     /// # Errors
-    /// If a run cannot be recorded, a cluster cannot be removed, or a report cannot be written.
+    /// Fails if a run cannot be recorded, a cluster cannot be removed, or a report cannot be
+    /// written.
     pub async fn run(
         mut self,
         output: &Output,
@@ -54,14 +55,14 @@ impl Batch {
     }
 }
 
-/// The state that the workers share.
+/// The state shared by all workers.
 struct Pool {
     batch: Mutex<Batch>,
     mode: Mode,
     open: OpenSession,
     /// Interrupts all runs.
     cancel: CancellationToken,
-    /// Lets the runs in flight finish, but starts no more. `cancel` cancels this too.
+    /// Prevents new runs but lets those in flight finish. A child token of `cancel`.
     stop: CancellationToken,
 }
 
@@ -82,17 +83,17 @@ impl Pool {
         let others: Vec<_> = (1..workers).flat_map(spawn).collect();
         let mut result = self.work().await;
         for other in others {
-            // Joining directly would keep this thread from handling Ctrl-C.
+            // A blocking join would prevent this thread from handling Ctrl-C.
             let ended = match tokio::task::spawn_blocking(move || other.join()).await {
                 Ok(Ok(ended)) => ended,
-                _ => Err("bug in Quorate: a worker has panicked".to_owned()),
+                _ => Err("bug in Quorate: a batch worker panicked".to_owned()),
             };
             result = result.and(ended.map_err(Into::into));
         }
         result
     }
 
-    /// One worker: executes runs until none is left, then removes its cluster.
+    /// Runs one worker, which executes runs until none are left and then removes its cluster.
     async fn work(&self) -> Result<(), Box<dyn Error>> {
         let mut cluster = None;
         let mut result = self.execute_runs(&mut cluster).await;
@@ -119,7 +120,7 @@ impl Pool {
             let session = (self.open)(spec, self.cancel.child_token())?;
             let label = self.batch().start(&task, &scenario.name, session.path())?;
             let terminal = match label {
-                Some(label) => Terminal::labelled(self.mode, label),
+                Some(label) => Terminal::labeled(self.mode, label),
                 None => Terminal::new(self.mode),
             };
             let run = Finished::run(session, cluster, terminal).await?;

@@ -1,4 +1,4 @@
-//! Turns the schedules of an exploration into runs.
+//! The strategy for `quorate explore`: turns the schedules of an [`Exploration`] into runs.
 
 use std::error::Error;
 use std::path::Path;
@@ -21,10 +21,12 @@ use crate::say;
 
 impl Batch {
     /// Plans an exploration with the cluster, clients and invariants of `base`, which was loaded
-    /// with `load`. No run starts after `time_limit`. Without a seed, it prints a random one.
+    /// with `load`. No run starts after `time_limit`. If `seed` is `None`, a random seed is chosen
+    /// and printed.
     ///
     /// # Errors
-    /// If the scenario has no usable invariants, or the cluster can survive no fault.
+    /// Fails if the scenario has no usable invariants, or if the cluster is not expected to survive
+    /// any fault.
     pub async fn explore(
         mut base: RunSpec,
         load: LoadOptions,
@@ -61,7 +63,7 @@ impl Batch {
 
 fn check_invariants(scenario: &Scenario) -> Result<(), Problem> {
     if scenario.always.is_empty() {
-        let fix = "list what must hold under `always`, such as `api: { outage-below: 1m }`";
+        let fix = "add at least one under `always`, such as `api: { outage-below: 1m }`";
         return Err(Problem::new("the scenario has no invariants", fix));
     }
     if scenario
@@ -69,17 +71,17 @@ fn check_invariants(scenario: &Scenario) -> Result<(), Problem> {
         .iter()
         .any(|always| always.known_failure.is_some())
     {
-        let problem = "an invariant with a known failure cannot tell a new failure from that one";
+        let problem = "cannot explore with an invariant that has `known-failure`, because it would hide new failures";
         return Err(Problem::new(
             problem,
-            "explore with a copy that lacks this invariant",
+            "use a copy of the scenario without that invariant",
         ));
     }
     Ok(())
 }
 
-/// Commands before the first fault may trip over what they created in the previous run, unless
-/// `finally` removes it.
+/// Whether runs can share a cluster. Setup commands before the first fault may conflict with
+/// objects left by the previous run, unless `finally` removes them.
 fn can_reuse_cluster(scenario: &Scenario) -> bool {
     let mut preparation = scenario
         .steps
@@ -127,7 +129,7 @@ impl Strategy for Search {
 }
 
 impl Search {
-    /// The scenario of a schedule. `file` names it in reports.
+    /// Builds the scenario for a schedule. `file` is its path in reports.
     fn load(&self, schedule: &Schedule, file: &Path) -> Result<Scenario, Problems> {
         let text = self.exploration.scenario(schedule);
         let directory = self.exploration.directory();
@@ -135,7 +137,7 @@ impl Search {
         Ok(plan::checked(loaded)?.scenario)
     }
 
-    /// Excludes the faults that cannot run on this cluster, and returns the reasons.
+    /// Excludes the faults that cannot run on this cluster and returns the reasons.
     async fn exclude_impossible_faults(&mut self) -> Result<Vec<String>, Box<dyn Error>> {
         let mut skipped = Vec::new();
         for sample in self.exploration.samples() {
@@ -150,21 +152,22 @@ impl Search {
                 .map(|reason| format!("\nskipped {reason}"))
                 .collect();
             return Err(Problem::new(
-                format!("there is no fault that this cluster should survive{reasons}"),
-                "use a cluster with three masters, or with two workers",
+                format!("this cluster is not expected to survive any fault{reasons}"),
+                "use a cluster with three masters or at least two workers",
             )
             .into());
         }
         Ok(skipped)
     }
 
-    /// Why a schedule cannot run, if it cannot.
+    /// Returns the reason why a schedule cannot run, if any.
     async fn skip_reason(&self, schedule: &Schedule) -> Result<Option<String>, Box<dyn Error>> {
         let problems = match self.load(schedule, Path::new("schedule.yaml")) {
             Err(problems) => problems,
             Ok(scenario) if scenario.cluster.attachment().is_none() => return Ok(None),
             Ok(scenario) if !scenario.faults_end_themselves() => {
-                let reason = "on your own cluster, it would not end by itself if this host died";
+                let reason =
+                    "on an existing cluster, the fault would not revert itself if this host failed";
                 return Ok(Some(reason.to_owned()));
             }
             Ok(scenario) => unsupported(&scenario, None, &CancellationToken::new())

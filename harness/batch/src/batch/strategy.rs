@@ -1,4 +1,4 @@
-//! How a batch chooses its next run.
+//! The [`Strategy`] trait, which selects the next run of a batch.
 
 use std::error::Error;
 use std::num::NonZeroUsize;
@@ -15,11 +15,11 @@ use crate::plan::{CompletedTask, Task};
 pub struct RunSpec {
     /// The scenario, including its cluster.
     pub scenario: Scenario,
-    /// How the run gets its cluster, and what happens to the cluster afterwards.
+    /// How the run obtains its cluster, and whether the cluster is kept afterward.
     pub options: Options,
 }
 
-/// A hash that changes when one of the scenarios, topologies, manifests or options changes.
+/// Returns a hash of the scenarios, topologies, manifests and options.
 pub(super) fn fingerprint<'a>(specs: impl IntoIterator<Item = &'a RunSpec>) -> String {
     let mut hash = Sha256::new();
     for RunSpec { scenario, options } in specs {
@@ -31,27 +31,28 @@ pub(super) fn fingerprint<'a>(specs: impl IntoIterator<Item = &'a RunSpec>) -> S
     format!("{:.16x}", hash.finalize())
 }
 
-/// What a strategy can use to choose the next run.
+/// The information available to a strategy when it selects the next run.
 #[derive(Default)]
 pub(super) struct Context<'a> {
     /// The runs that have finished.
     pub(super) done: &'a [CompletedTask],
     /// The scenario whose cluster is available for reuse.
     pub(super) reusable: Option<&'a Scenario>,
-    /// The batch's directory. A single run has none.
+    /// The batch's directory, or `None` for a single run.
     pub(super) directory: Option<&'a Path>,
 }
 
-/// Chooses the runs of one kind of batch.
+/// Selects the runs for one kind of batch.
 pub(super) trait Strategy: Send {
-    /// The distinct scenarios that the batch runs, or from which it derives its runs.
+    /// Returns the distinct scenarios that the batch runs or derives its runs from.
     fn specs(&self) -> Vec<&RunSpec>;
 
-    /// The next run to start, or `None` if the batch needs no more.
+    /// Returns the next run to start, or `None` if the batch is complete.
     fn next(&mut self, context: &Context<'_>) -> Result<Option<(Task, RunSpec)>, Box<dyn Error>>;
 
-    /// Prepares for parallel runs. Returns how many may be in flight, or why they cannot overlap.
+    /// Prepares for parallel execution. Returns the number of runs that may be in flight, or the
+    /// reason why runs must be sequential.
     fn parallelize(&mut self, _requested: Option<NonZeroUsize>) -> Result<usize, &'static str> {
-        Err("the choice of each run depends on the earlier results")
+        Err("each run is selected based on earlier results")
     }
 }

@@ -1,4 +1,4 @@
-//! Runs the variants in turn, each time on a new cluster.
+//! The strategy for comparing variants: alternates between them, using a new cluster for each run.
 
 use std::error::Error;
 use std::time::Duration;
@@ -8,12 +8,12 @@ use super::strategy::{Context, RunSpec, Strategy, fingerprint};
 use crate::plan::{BatchKind, Partition, Plan, Task, by_variant};
 use crate::variants::Variants;
 
-/// The time limit of a comparison without a fixed number of runs.
+/// The time limit for a comparison without a fixed number of runs.
 const TIME_LIMIT: Duration = Duration::from_secs(2 * 60 * 60);
 
 impl Batch {
-    /// Plans a comparison of two or more variants, given as one name and one spec for each. Every
-    /// variant runs `count` times, or by default until the answer is clear.
+    /// Plans a comparison of two or more variants, with one entry per variant in `names` and
+    /// `specs`. Each variant runs `count` times, or by default until the result is conclusive.
     pub fn variants(
         names: Vec<String>,
         specs: Vec<RunSpec>,

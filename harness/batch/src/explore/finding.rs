@@ -1,5 +1,5 @@
-//! What to do about a schedule that has failed: repeat it until its frequency is known, and shrink
-//! it until every fault is needed.
+//! Investigates a failing schedule: repeats it to estimate its failure rate, then shrinks it to the
+//! smallest schedule that still fails.
 
 use quorate_model::Moment;
 use quorate_model::event::Verdict;
@@ -9,27 +9,27 @@ use serde::Serialize;
 use super::schedule::Schedule;
 use quorate_reports::report::Summary;
 
-/// A schedule that always fails is run this often. Any other is run twice as often.
+/// The number of runs for a schedule that always fails. A flaky schedule gets twice as many.
 const REPEATS: usize = 4;
-/// A schedule is given up after this many broken runs.
-const MAX_BROKEN: usize = 2;
+/// A schedule is abandoned after this many runs with an error.
+const MAX_ERRORS: usize = 2;
 
-/// A run of a schedule.
+/// One run of a schedule.
 #[derive(Debug, Clone)]
 pub(crate) struct Trial {
     pub(super) schedule: Schedule,
-    /// The schedule without the faults that came after its failure.
+    /// The schedule without the faults injected after the failure.
     pub(super) reached: Schedule,
     pub(super) run: String,
     pub(super) outcome: Outcome,
-    /// Why it did not pass.
+    /// The failure message, or an empty string if the run passed.
     pub(super) reason: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Outcome {
     Passed,
-    /// It has violated this promise.
+    /// The run violated the named invariant.
     Failed(String),
     Error,
 }
@@ -37,14 +37,14 @@ pub(super) enum Outcome {
 impl Trial {
     pub(crate) fn of(schedule: &Schedule, summary: &Summary) -> Self {
         let violated = summary.decisive_invariant();
-        let invariant = violated.map_or("the cluster recovers", |it| &it.invariant);
+        let invariant = violated.map_or("the cluster recovers", |always| &always.invariant);
         let failed_at = violated
-            .and_then(|it| it.violation.as_ref())
-            .map_or(Moment::NEVER, |it| it.at);
+            .and_then(|always| always.violation.as_ref())
+            .map_or(Moment::NEVER, |violation| violation.at);
         let faults = summary
             .faults
             .iter()
-            .filter(|it| !it.reverts && it.begun < failed_at)
+            .filter(|fault| !fault.reverts && fault.begun < failed_at)
             .count();
         Self {
             schedule: schedule.clone(),
@@ -58,7 +58,7 @@ impl Trial {
                 Verdict::Failed if faults > 0 || schedule.0.is_empty() => {
                     Outcome::Failed(invariant.to_owned())
                 }
-                // A failure before the first fault says nothing about the schedule.
+                // A failure before the first fault is unrelated to the schedule.
                 Verdict::Failed | Verdict::Error | Verdict::Interrupted => Outcome::Error,
             },
             reason: summary.failure_reason().to_owned(),
@@ -69,7 +69,7 @@ impl Trial {
 /// The runs of one schedule.
 pub(super) struct Tally<'a> {
     all: Vec<&'a Trial>,
-    /// How many have a verdict.
+    /// The number of runs that passed or failed.
     pub(super) runs: usize,
 }
 
@@ -77,25 +77,30 @@ impl<'a> Tally<'a> {
     pub(super) fn of(schedule: &Schedule, trials: &'a [Trial]) -> Self {
         let all: Vec<_> = trials
             .iter()
-            .filter(|it| it.schedule == *schedule || it.reached == *schedule)
+            .filter(|trial| trial.schedule == *schedule || trial.reached == *schedule)
             .collect();
-        let runs = all.iter().filter(|it| it.outcome != Outcome::Error).count();
+        let runs = all
+            .iter()
+            .filter(|trial| trial.outcome != Outcome::Error)
+            .count();
         Self { all, runs }
     }
 
-    /// Whether it should run again to have this many verdicts.
+    /// Whether the schedule must run again to reach `runs` results.
     pub(super) fn needs(&self, runs: usize) -> bool {
-        self.runs < runs && self.all.len() - self.runs < MAX_BROKEN
+        self.runs < runs && self.all.len() - self.runs < MAX_ERRORS
     }
 
     fn failures(&self, invariant: &str) -> Vec<&'a Trial> {
         let all = self.all.iter().copied();
-        all.filter(|it| matches!(&it.outcome, Outcome::Failed(its) if its == invariant))
-            .collect()
+        all.filter(
+            |trial| matches!(&trial.outcome, Outcome::Failed(violated) if violated == invariant),
+        )
+        .collect()
     }
 
-    /// Whether it violates a promise again and again. `None` if that takes another run. If it does
-    /// not fail in `tries` runs, it counts as sound.
+    /// Whether the schedule repeatedly violates `invariant`, or `None` if more runs are needed. A
+    /// schedule that does not fail within `tries` runs counts as passing.
     fn reproduces(&self, invariant: &str, tries: usize) -> Option<bool> {
         let failures = self.failures(invariant).len();
         let wanted = match failures {
@@ -107,29 +112,31 @@ impl<'a> Tally<'a> {
     }
 
     fn has_always_passed(&self) -> bool {
-        self.all.iter().all(|it| it.outcome == Outcome::Passed)
+        self.all
+            .iter()
+            .all(|trial| trial.outcome == Outcome::Passed)
     }
 }
 
-/// A failure, as far as it has been investigated.
+/// The state of the investigation into one failure.
 pub(super) struct Investigation {
     invariant: String,
-    /// The schedule that has failed first, and each smaller one that reproduces the failure.
+    /// The original failing schedule, followed by each smaller one that reproduces the failure.
     trail: Vec<Schedule>,
-    /// Other schedules that have violated the promise, and resemble the smallest one.
+    /// Other schedules that violated the same invariant and resemble the smallest one.
     similar: Vec<Schedule>,
     state: State,
 }
 
 #[derive(Debug, PartialEq)]
 enum State {
-    /// This schedule must run to go on.
+    /// The given schedule must run next.
     Needs(Schedule),
-    /// It has failed only once, so smaller schedules would pass by chance.
+    /// The schedule failed only once, so smaller schedules would pass by chance.
     Rare,
-    /// All smaller schedules have passed.
+    /// All smaller schedules passed.
     Smallest,
-    /// No smaller schedule reproduces it, but not all have passed.
+    /// No smaller schedule reproduces the failure, but not all of them passed.
     Stuck,
 }
 
@@ -137,26 +144,27 @@ enum State {
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Finding {
-    /// The name of its scenario.
+    /// The name of the generated scenario.
     pub name: String,
-    /// The faults in words.
+    /// A description of the faults.
     pub schedule: String,
     /// The number of faults.
     pub faults: usize,
-    /// What happened, and how often.
+    /// The failure message and how often it occurred.
     pub result: String,
-    /// The ids of the runs that have failed.
+    /// The IDs of the failed runs.
     pub failed: Vec<String>,
-    /// The number of runs with a verdict.
+    /// The number of runs that passed or failed.
     pub runs: usize,
-    /// Other schedules that have failed in the same way. They were not investigated.
+    /// Other schedules that failed in the same way. These were not investigated.
     pub similar: Vec<String>,
-    /// The text of the scenario file.
+    /// The contents of the generated scenario file.
     pub scenario: String,
 }
 
 impl Investigation {
-    /// One for each failure that no earlier one covers. `allows` says which schedules may run.
+    /// Returns an investigation for each failure that an earlier one does not cover. `allows`
+    /// filters the schedules that may run.
     pub(super) fn all(trials: &[Trial], allows: &dyn Fn(&Schedule) -> bool) -> Vec<Self> {
         let mut all: Vec<Self> = Vec::new();
         for Trial {
@@ -168,7 +176,10 @@ impl Investigation {
             let Outcome::Failed(invariant) = outcome else {
                 continue;
             };
-            match all.iter_mut().find(|it| it.covers(schedule, invariant)) {
+            match all
+                .iter_mut()
+                .find(|known| known.covers(schedule, invariant))
+            {
                 Some(known) if known.trail.contains(schedule) => {}
                 Some(known) if known.next() == Some(schedule) => {}
                 Some(known) if known.similar.contains(schedule) => {}
@@ -192,7 +203,7 @@ impl Investigation {
         &self.trail[self.trail.len() - 1]
     }
 
-    /// The schedule that must run to go on.
+    /// Returns the schedule that must run next, if the investigation is incomplete.
     pub(super) fn next(&self) -> Option<&Schedule> {
         match &self.state {
             State::Needs(schedule) => Some(schedule),
@@ -211,7 +222,7 @@ impl Investigation {
         self.invariant == invariant && (is_own || is_similar)
     }
 
-    /// Shrinks as far as the runs allow.
+    /// Shrinks the schedule as far as the completed runs allow.
     fn shrink(&mut self, trials: &[Trial], allows: &dyn Fn(&Schedule) -> bool) -> State {
         match Tally::of(self.smallest(), trials).reproduces(&self.invariant, 1) {
             None => return State::Needs(self.smallest().clone()),
@@ -219,14 +230,14 @@ impl Investigation {
             Some(true) => {}
         }
         let tally = Tally::of(self.smallest(), trials);
-        // Enough to see a failure of this frequency twice.
+        // Run often enough to expect two failures at the observed rate.
         let tries = (2 * tally.runs).div_ceil(tally.failures(&self.invariant).len());
         let mut state = State::Smallest;
         for smaller in self.smallest().smaller().into_iter().filter(allows) {
             let tally = Tally::of(&smaller, trials);
             match tally.reproduces(&self.invariant, tries) {
                 None => return State::Needs(smaller),
-                // A rare failure without faults does not explain a frequent one with them.
+                // A rare failure without faults does not explain a frequent failure with them.
                 Some(true)
                     if smaller.0.is_empty()
                         && 2 * tally.failures(&self.invariant).len() <= tally.runs =>
@@ -244,7 +255,7 @@ impl Investigation {
         state
     }
 
-    /// `scenario` writes the file of a schedule with its result.
+    /// Builds the finding. `scenario` renders the scenario file for a schedule and its result.
     pub(super) fn finding(
         &self,
         trials: &[Trial],
@@ -254,18 +265,20 @@ impl Investigation {
         let tally = Tally::of(schedule, trials);
         let failures = tally.failures(&self.invariant);
         let state = match self.state {
-            State::Needs(_) => "The search ended while it was still repeating or shrinking it.",
-            State::Rare => "That is too rare to shrink it.",
-            State::Smallest if self.needs_no_fault() => {
-                "No fault is to blame, so the search has ended. Repair the cluster, or loosen the limit."
+            State::Needs(_) => {
+                "The search ended before this schedule was fully repeated and shrunk."
             }
-            State::Smallest => "It did not fail with fewer or shorter faults.",
+            State::Rare => "The failure is too rare to shrink.",
+            State::Smallest if self.needs_no_fault() => {
+                "The failure occurs without any fault, so the search stopped. Fix the cluster or relax the threshold."
+            }
+            State::Smallest => "Schedules with fewer or shorter faults passed.",
             State::Stuck => {
-                "Some smaller schedules failed rarely or in another way, or could not run."
+                "Some smaller schedules failed rarely, failed differently, or could not run."
             }
         };
         let result = format!(
-            "It failed in {} of {} runs: {}. {state}",
+            "Failed in {} of {} runs: {}. {state}",
             failures.len(),
             tally.runs,
             failures[0].reason
@@ -274,7 +287,7 @@ impl Investigation {
             name: schedule.name(),
             schedule: schedule.to_string(),
             faults: schedule.0.len(),
-            failed: failures.iter().map(|it| it.run.clone()).collect(),
+            failed: failures.iter().map(|trial| trial.run.clone()).collect(),
             runs: tally.runs,
             similar: self.similar.iter().map(ToString::to_string).collect(),
             scenario: scenario(schedule, &result),

@@ -1,4 +1,7 @@
-//! A schedule: a sequence of faults that a cluster should survive, and its steps in a scenario.
+//! Schedules: short sequences of faults that a cluster should survive.
+//!
+//! This module decides which schedules fit a cluster, shrinks them, and renders them as scenario
+//! steps.
 
 use std::fmt;
 
@@ -7,40 +10,41 @@ use quorate_model::{Role, Service, Supervisor};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// The seconds between a repair and the next fault. A balancer needs four to use a master again.
+/// The seconds between a revert and the next fault. A load balancer needs four to use a master
+/// again.
 const PAUSE: u32 = 5;
-/// In this many seconds, leases expire and TCP backs off.
+/// The seconds that a long fault lasts: enough for Leases to expire and TCP to back off.
 pub(super) const LONG: u32 = 30;
-/// Shrinking makes no fault shorter than this many seconds.
+/// The seconds that a short fault lasts, and the lower bound for shrinking.
 pub(super) const SHORT: u32 = 15;
-/// A schedule without faults lasts this many seconds, about as long as a pair.
+/// The seconds that a schedule without faults lasts, which is about as long as a pair.
 const IDLE: u32 = 60;
-/// The commands of [`FaultKind::FreezeEtcd`], as keys of a `fault`.
+/// The `fault` keys that implement [`FaultKind::FreezeEtcd`].
 const FREEZE_ETCD: &str = "inject: 'kill -STOP $(static_pod_pid etcd)', \
     verify: 'grep --quiet stopped /proc/$(static_pod_pid etcd)/status', \
     revert: 'kill -CONT $(static_pod_pid etcd)'";
-/// The names of the machines that the faults hit.
+/// The names that the steps bind to the targeted machines.
 const NAMES: [&str; 2] = ["first", "second"];
 
-/// What a fault does.
+/// The faults that an exploration can inject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum FaultKind {
     Kill,
     Pause,
     Isolate,
-    /// Cuts a member off from the other members only.
+    /// Partitions an etcd member from the other members only.
     Partition,
-    /// If etcd were stopped, kubelet could take minutes to start it again: see finding 7 in
-    /// `docs/explanation/findings.md`.
+    /// Suspends the etcd process. Stopping it instead is too slow, because kubelet can take minutes
+    /// to restart it (see `docs/project/case-studies.md`).
     FreezeEtcd,
-    /// Kills the process of etcd, which starts again by itself.
+    /// Kills the etcd process, which restarts automatically.
     RestartEtcd,
-    /// Stopping the API server would take half a minute, and starting it as long.
+    /// Blocks the API port. Stopping and starting the API server would take half a minute each.
     BlockApiServer,
 }
 
-/// The machine that a fault hits.
+/// The machine that a fault targets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum FaultTarget {
@@ -49,7 +53,7 @@ pub(super) enum FaultTarget {
     ControllerManagerLeader,
     VipHolder,
     Worker,
-    /// The same as the fault before.
+    /// The same machine as the previous fault.
     Same,
 }
 
@@ -58,17 +62,17 @@ pub(super) enum FaultTarget {
 pub(super) struct ScheduledFault {
     pub(super) kind: FaultKind,
     pub(super) target: FaultTarget,
-    /// The time until its repair, or until a fault that overlaps it.
+    /// The seconds until the fault is reverted, or until an overlapping fault is injected.
     pub(super) seconds: u32,
-    /// Whether the fault before is still active. Otherwise, that has just been repaired.
+    /// Whether the previous fault is still active. If false, it has just been reverted.
     pub(super) overlaps: bool,
 }
 
-/// A sequence of up to two faults. One without any shows whether a failure needs a fault at all.
+/// A sequence of up to two faults. The empty schedule tests whether a failure needs a fault at all.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Schedule(pub(super) Vec<ScheduledFault>);
 
-/// What decides which faults a cluster claims to survive, and how they are written.
+/// The cluster properties that determine which faults it should survive and how to write them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ClusterShape {
     members: usize,
@@ -76,7 +80,7 @@ pub(super) struct ClusterShape {
     workers: usize,
     has_external_etcd: bool,
     is_etcd_in_pods: bool,
-    /// The machines that can have the virtual address.
+    /// The number of machines that can hold the virtual IP.
     holders: usize,
     has_balancers_on_masters: bool,
     api_port: u16,
@@ -109,16 +113,16 @@ impl FaultKind {
         }
     }
 
-    /// What it does to a machine, in words.
+    /// Describes the fault on `machine` as an imperative phrase.
     fn phrase(self, machine: &str) -> String {
         match self {
-            Self::Kill => format!("cut the power to {machine}"),
-            Self::Pause => format!("freeze {machine}"),
-            Self::Isolate => format!("unplug {machine}"),
-            Self::Partition => format!("cut {machine} off from the other members"),
-            Self::FreezeEtcd => format!("freeze only the etcd process of {machine}"),
-            Self::RestartEtcd => format!("kill only the etcd process of {machine}"),
-            Self::BlockApiServer => format!("block the API port of {machine}"),
+            Self::Kill => format!("power off {machine}"),
+            Self::Pause => format!("pause {machine}"),
+            Self::Isolate => format!("isolate {machine}"),
+            Self::Partition => format!("partition {machine} from the other etcd members"),
+            Self::FreezeEtcd => format!("freeze the etcd process on {machine}"),
+            Self::RestartEtcd => format!("kill the etcd process on {machine}"),
+            Self::BlockApiServer => format!("block the API port on {machine}"),
         }
     }
 
@@ -159,7 +163,7 @@ impl FaultTarget {
         Self::Same,
     ];
 
-    /// Its target in a scenario, a word for names, and a phrase.
+    /// Returns the target's selector, its abbreviation in scenario names, and its description.
     fn words(self) -> (&'static str, &'static str, &'static str) {
         match self {
             Self::EtcdLeader => ("etcd-leader", "leader", "the etcd leader"),
@@ -167,9 +171,9 @@ impl FaultTarget {
             Self::ControllerManagerLeader => (
                 "controller-manager-leader",
                 "controller",
-                "the leading controller manager's master",
+                "the controller manager leader",
             ),
-            Self::VipHolder => ("vip-holder", "vip", "the holder of the virtual address"),
+            Self::VipHolder => ("vip-holder", "vip", "the virtual IP holder"),
             Self::Worker => ("one-worker", "worker", "a worker"),
             Self::Same => ("chosen", "it", "the same machine"),
         }
@@ -177,9 +181,9 @@ impl FaultTarget {
 }
 
 impl ScheduledFault {
-    /// Whether its machine may still be this leader when the next fault begins. That fault would
-    /// then hit the same machine.
-    fn spares(self, leader: FaultTarget) -> bool {
+    /// Whether the faulted machine may still be `leader` when the next fault begins, in which case
+    /// both faults would target the same machine.
+    fn may_remain_leader(self, leader: FaultTarget) -> bool {
         match leader {
             FaultTarget::EtcdLeader => self.kind == FaultKind::BlockApiServer,
             FaultTarget::ControllerManagerLeader => {
@@ -189,12 +193,12 @@ impl ScheduledFault {
                 self.kind,
                 FaultKind::Kill | FaultKind::Pause | FaultKind::Isolate
             ),
-            // These choices skip machines with a fault.
+            // These selectors skip machines that have a fault.
             FaultTarget::EtcdFollower | FaultTarget::Worker | FaultTarget::Same => false,
         }
     }
 
-    /// What it does, in words.
+    /// Describes the fault and its target.
     pub(super) fn phrase(self) -> String {
         let (_, _, machine) = self.target.words();
         self.kind.phrase(machine)
@@ -217,7 +221,7 @@ impl ClusterShape {
         }
     }
 
-    /// The role of the machine that a fault is aimed at.
+    /// Returns the role of the targeted machine.
     fn role(self, target: FaultTarget) -> Role {
         match target {
             FaultTarget::EtcdLeader | FaultTarget::EtcdFollower if self.has_external_etcd => {
@@ -229,7 +233,7 @@ impl ClusterShape {
         }
     }
 
-    /// Whether a fault is worth aiming there. Others would repeat what one of these does.
+    /// Whether this combination is worth trying. The omitted ones duplicate the effect of another.
     fn offers(self, kind: FaultKind, target: FaultTarget) -> bool {
         match target {
             _ if kind == FaultKind::FreezeEtcd && !self.is_etcd_in_pods => false,
@@ -250,16 +254,18 @@ impl ClusterShape {
         }
     }
 
-    /// Whether the cluster claims to survive these faults at once, each on another machine.
+    /// Whether the cluster should survive these faults simultaneously, each on a different machine.
     fn survives(self, faults: &[(FaultKind, FaultTarget)]) -> bool {
         let count = |is_lost: &dyn Fn(FaultKind, Role) -> bool| {
-            let lost = faults.iter().filter(|it| is_lost(it.0, self.role(it.1)));
+            let lost = faults
+                .iter()
+                .filter(|fault| is_lost(fault.0, self.role(fault.1)));
             lost.count()
         };
         let etcd = self.role(FaultTarget::EtcdLeader);
         let members = count(&|kind, role| role == etcd && kind != FaultKind::BlockApiServer);
         let has_spare = |role, all| {
-            let lost = count(&|_, its| its == role);
+            let lost = count(&|_, lost_role| lost_role == role);
             lost == 0 || lost < all
         };
         2 * members < self.members
@@ -270,98 +276,100 @@ impl ClusterShape {
 }
 
 impl Schedule {
-    /// The index of the fault that has chosen the machine of this one.
+    /// Returns the index of the fault whose selector chose the machine for the fault at `index`.
     fn chooser(&self, index: usize) -> usize {
-        let chooses = |hit: &ScheduledFault| hit.target != FaultTarget::Same;
+        let chooses = |fault: &ScheduledFault| fault.target != FaultTarget::Same;
         self.0[..=index].iter().rposition(chooses).unwrap_or(0)
     }
 
-    /// Whether its steps can work, and the cluster claims to survive them.
+    /// Whether the schedule can run on the cluster, and the cluster should survive it.
     pub(super) fn fits(&self, shape: ClusterShape) -> bool {
-        let hits = &self.0;
+        let faults = &self.0;
         let is_offered = |index: usize| {
-            let target = hits[self.chooser(index)].target;
-            shape.offers(hits[index].kind, target) && shape.survives(&[(hits[index].kind, target)])
+            let target = faults[self.chooser(index)].target;
+            shape.offers(faults[index].kind, target)
+                && shape.survives(&[(faults[index].kind, target)])
         };
         let can_overlap = |index: usize| {
-            let earlier = hits[index - 1];
-            let later = hits[index];
-            let target = hits[self.chooser(index - 1)].target;
+            let earlier = faults[index - 1];
+            let later = faults[index];
+            let target = faults[self.chooser(index - 1)].target;
             let is_possible = if later.target == FaultTarget::Same {
                 match later.kind {
                     FaultKind::FreezeEtcd | FaultKind::RestartEtcd => earlier.kind.cuts_network(),
-                    // That would end the frozen process.
+                    // A power cut would end the frozen process.
                     FaultKind::Kill => false,
                     _ => earlier.kind == FaultKind::FreezeEtcd,
                 }
             } else {
-                let may_meet =
-                    shape.role(target) == shape.role(later.target) && earlier.spares(later.target);
+                let may_meet = shape.role(target) == shape.role(later.target)
+                    && earlier.may_remain_leader(later.target);
                 !may_meet && shape.survives(&[(earlier.kind, target), (later.kind, later.target)])
             };
             is_possible && !earlier.overlaps && earlier.kind != FaultKind::RestartEtcd
         };
-        hits.first().is_none_or(|first| !first.overlaps)
-            && (0..hits.len()).all(is_offered)
-            && (1..hits.len()).all(|index| !hits[index].overlaps || can_overlap(index))
+        faults.first().is_none_or(|first| !first.overlaps)
+            && (0..faults.len()).all(is_offered)
+            && (1..faults.len()).all(|index| !faults[index].overlaps || can_overlap(index))
     }
 
-    /// Only its first faults.
+    /// Returns the first `faults` faults.
     pub(super) fn up_to(&self, faults: usize) -> Self {
         Self(self.0.iter().copied().take(faults).collect())
     }
 
-    /// The schedules with one fault less, and then those with one shorter fault.
+    /// Returns the shrinking candidates: first with one fault removed, then with one fault
+    /// shortened.
     pub(super) fn smaller(&self) -> Vec<Self> {
         let mut all = Vec::new();
         for index in 0..self.0.len() {
-            let mut hits = self.0.clone();
-            let removed = hits.remove(index);
-            if let Some(next) = hits.get_mut(index) {
+            let mut faults = self.0.clone();
+            let removed = faults.remove(index);
+            if let Some(next) = faults.get_mut(index) {
                 next.overlaps = false;
                 if next.target == FaultTarget::Same {
                     next.target = removed.target;
                 }
             }
-            all.push(Self(hits));
+            all.push(Self(faults));
         }
         for index in (0..self.0.len()).filter(|index| self.0[*index].seconds > SHORT) {
-            let mut hits = self.0.clone();
-            hits[index].seconds = SHORT.max(hits[index].seconds / 2);
-            all.push(Self(hits));
+            let mut faults = self.0.clone();
+            faults[index].seconds = SHORT.max(faults[index].seconds / 2);
+            all.push(Self(faults));
         }
         all
     }
 
-    /// Whether it has the pattern of another schedule: the same machines in the same order, after
-    /// the same kind of first fault. What fails without any fault fails in every schedule.
+    /// Whether this schedule contains the pattern of `other`: the same targets in the same order,
+    /// starting with a similar fault. The empty schedule matches everything.
     pub(super) fn resembles(&self, other: &Self) -> bool {
         if other.0.is_empty() {
             return true;
         }
-        self.0.windows(other.0.len()).any(|hits| {
-            let kinds = [hits[0].kind, other.0[0].kind];
-            let mut pairs = hits.iter().zip(&other.0).enumerate();
-            (kinds[0] == kinds[1] || kinds.iter().all(|it| it.cuts_network()))
+        self.0.windows(other.0.len()).any(|faults| {
+            let kinds = [faults[0].kind, other.0[0].kind];
+            let mut pairs = faults.iter().zip(&other.0).enumerate();
+            (kinds[0] == kinds[1] || kinds.iter().all(|kind| kind.cuts_network()))
                 && pairs.all(|(index, (one, other))| {
                     one.target == other.target && (index == 0 || one.overlaps == other.overlaps)
                 })
         })
     }
 
-    /// The kind of its first fault, in a word.
+    /// Returns the name of the first fault's kind.
     pub(crate) fn kind(&self) -> &'static str {
         self.0[0].kind.word()
     }
 
-    /// A name for its scenario.
+    /// Returns a name for the generated scenario, such as `kill-leader-pause-follower-1a2b`.
     pub(crate) fn name(&self) -> String {
         if self.0.is_empty() {
             return "no-fault".to_owned();
         }
-        let each = self.0.iter().map(|hit| {
-            let (_, target, _) = hit.target.words();
-            format!("{}-{target}", hit.kind.word())
+        let each = self.0.iter().map(|fault| {
+            let (_, target, _) = fault.target.words();
+            format!("{}-{target}", fault.kind.word())
         });
         let words = each.collect::<Vec<_>>().join("-");
         let hash = Sha256::digest(self.to_string());
@@ -371,44 +379,45 @@ impl Schedule {
         )
     }
 
-    /// Its steps, each as a line of YAML.
+    /// Renders the schedule as steps, each a single line of YAML.
     pub(super) fn steps(&self, shape: ClusterShape) -> Vec<String> {
         if self.0.is_empty() {
             return vec![format!("hold: {IDLE}s")];
         }
         let mut steps = Vec::new();
         let mut active = Vec::new();
-        for (index, hit) in self.0.iter().enumerate() {
-            if !hit.overlaps && !active.is_empty() {
-                steps.extend(self.repair(&std::mem::take(&mut active), shape));
+        for (index, fault) in self.0.iter().enumerate() {
+            if !fault.overlaps && !active.is_empty() {
+                steps.extend(self.revert_steps(&std::mem::take(&mut active), shape));
                 steps.push(format!("hold: {PAUSE}s"));
             }
             let name = NAMES[self.chooser(index)];
-            let on = match hit.target {
+            let on = match fault.target {
                 FaultTarget::Same => name.to_owned(),
                 target => format!("{} as {name}", target.words().0),
             };
-            steps.push(hit.kind.inject(&on, shape));
-            steps.push(format!("hold: {}s", hit.seconds));
+            steps.push(fault.kind.inject(&on, shape));
+            steps.push(format!("hold: {}s", fault.seconds));
             active.push(index);
         }
-        // The earlier faults stay short, so that they hit a cluster that is still recovering. While an
-        // API server runs without its etcd, the usual balancer keeps sending requests to it.
-        if active.iter().all(|it| {
+        // Check the cluster only after the last fault, so that it hits a cluster that is still
+        // recovering. Skip the check for partial faults, because the default load balancer keeps
+        // routing to an API server whose etcd member is down.
+        if active.iter().all(|index| {
             matches!(
-                self.0[*it].kind,
+                self.0[*index].kind,
                 FaultKind::Kill | FaultKind::Pause | FaultKind::Isolate
             )
         }) {
             steps.push("expect: { cluster: working, within: 3m }".to_owned());
         }
-        steps.extend(self.repair(&active, shape));
+        steps.extend(self.revert_steps(&active, shape));
         steps
     }
 
-    /// Reverts faults, the latest first, and waits until the programs that they have ended serve
-    /// again. No cluster claims to survive another fault before that.
-    fn repair(&self, active: &[usize], shape: ClusterShape) -> Vec<String> {
+    /// Returns steps that revert the faults, latest first, and wait for killed components to serve
+    /// again. A cluster is not expected to survive another fault before then.
+    fn revert_steps(&self, active: &[usize], shape: ClusterShape) -> Vec<String> {
         let mut reverts = Vec::new();
         let mut waits = Vec::new();
         for index in active.iter().rev() {
@@ -426,7 +435,7 @@ impl Schedule {
                 waits.push(format!("expect: {{ {check}, within: 5m }}"));
             }
         }
-        // One `restore` reverts all faults of its machine.
+        // One `restore` reverts all faults on its machine.
         reverts.dedup();
         waits.dedup();
         [reverts, waits].concat()
@@ -436,20 +445,20 @@ impl Schedule {
 impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0.is_empty() {
-            return write!(f, "do nothing for {IDLE} s");
+            return write!(f, "inject no fault for {IDLE} s");
         }
-        for (index, hit) in self.0.iter().enumerate() {
+        for (index, fault) in self.0.iter().enumerate() {
             let joint = match index {
                 0 => "",
-                _ if hit.overlaps => "; before that is repaired, ",
-                _ => "; just after the repair, ",
+                _ if fault.overlaps => "; while that fault is active, ",
+                _ => "; right after reverting it, ",
             };
-            let wait = if hit.kind == FaultKind::RestartEtcd {
+            let wait = if fault.kind == FaultKind::RestartEtcd {
                 " and wait"
             } else {
                 ""
             };
-            write!(f, "{joint}{}{wait} for {} s", hit.phrase(), hit.seconds)?;
+            write!(f, "{joint}{}{wait} for {} s", fault.phrase(), fault.seconds)?;
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! A scenario file without its faults, so that other steps can take their place.
+//! Strips the faults from a scenario file, so that a schedule's steps can replace them.
 
 use std::path::{Path, PathBuf};
 
@@ -7,23 +7,19 @@ use quorate_model::source::Source;
 use quorate_syntax::{Node, Problems, finish, flow, yaml};
 use serde::{Deserialize, Serialize};
 
-/// Everything in a scenario file but its name, its description, and its steps from the first fault
-/// on.
+/// A scenario file without its name, its description, and the steps from the first fault onward.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Template {
-    /// The file.
+    /// The path of the original file.
     pub(super) path: PathBuf,
-    /// Its other keys as lines of YAML.
+    /// The remaining top-level keys, as lines of YAML.
     keys: Vec<String>,
-    /// The steps before its first fault, each as a line of YAML.
+    /// The steps before the first fault, each a single line of YAML.
     preparation: Vec<String>,
 }
 
 impl Template {
-    /// The template of a scenario that was read from a file.
-    ///
-    /// # Errors
-    /// If its text is not valid YAML.
+    /// Builds the template of a scenario. Fails if its text is not valid YAML.
     pub(super) fn of(scenario: &Scenario) -> Result<Self, Problems> {
         let source = Source::new(&scenario.path, &scenario.text);
         let (node, _) = finish(|problems| yaml::parse(&source, problems))?;
@@ -33,7 +29,7 @@ impl Template {
                 ("name" | "description" | "steps", _) => {}
                 (key, Some(items @ [_, ..])) => {
                     keys.push(format!("{key}:"));
-                    keys.extend(items.iter().map(|it| format!("  - {}", flow::item(it))));
+                    keys.extend(items.iter().map(|item| format!("  - {}", flow::item(item))));
                 }
                 (key, _) => keys.push(format!("{key}: {}", flow::value(&entry.value))),
             }
@@ -49,18 +45,18 @@ impl Template {
         })
     }
 
-    /// Whether it ships with Quorate, so that it refers to no files.
+    /// Whether the scenario ships with Quorate, and therefore refers to no files.
     pub(super) fn is_shipped(&self) -> bool {
-        ShippedScenario::all().any(|it| Path::new(it.name) == self.path)
+        ShippedScenario::all().any(|shipped| Path::new(shipped.name) == self.path)
             || self.path.starts_with("<shipped>")
     }
 
-    /// The directory that its paths start from.
+    /// Returns the base directory for relative paths.
     pub(super) fn directory(&self) -> &Path {
         self.path.parent().unwrap_or(Path::new(""))
     }
 
-    /// How a file next to the template refers to a topology from the command line.
+    /// Converts a `--topology` argument into a reference that works from the template's directory.
     pub(super) fn reference_to(&self, topology: &Path) -> String {
         let path = match topology.strip_prefix(self.directory()) {
             _ if self.is_shipped() => topology.to_owned(),
@@ -70,20 +66,20 @@ impl Template {
         path.display().to_string()
     }
 
-    /// The same on another topology: a name or a path.
+    /// Returns a copy that uses another topology, given as a name or a path.
     pub(super) fn with_topology(&self, topology: &str) -> Self {
         let mut changed = self.clone();
         for line in changed
             .keys
             .iter_mut()
-            .filter(|it| it.starts_with("topology: "))
+            .filter(|line| line.starts_with("topology: "))
         {
             *line = format!("topology: {}", flow::scalar(topology));
         }
         changed
     }
 
-    /// The text of a scenario with these steps, which are lines of YAML.
+    /// Renders a scenario file with the given steps, each a single line of YAML.
     pub(super) fn fill(&self, name: &str, description: &str, steps: &[String]) -> String {
         let mut lines = vec![format!("name: {name}"), "description: |".to_owned()];
         let indented = description.lines().map(|line| format!("  {line}"));

@@ -11,7 +11,8 @@ fn load(text: &str) -> Scenario {
     let path = Path::new("shop.yaml");
     let loaded = load_text(text, path, Path::new(""), &LoadOptions::default());
     let loaded = loaded.and_then(plan::checked);
-    let loaded = loaded.unwrap_or_else(|it| panic!("{text}{}", it.render(Rendering::Plain)));
+    let loaded =
+        loaded.unwrap_or_else(|problems| panic!("{text}{}", problems.render(Rendering::Plain)));
     assert!(
         loaded.warnings.is_empty(),
         "{text}{}",
@@ -28,11 +29,11 @@ fn exploration(topology: &str) -> Exploration {
     Exploration::new(&scenario, None, Vec::new()).unwrap()
 }
 
-/// Runs a search in a world that decides each outcome, given the number of the run.
+/// Runs a search in which `outcome` decides each result from the schedule and the run number.
 fn search(
     exploration: &Exploration,
     runs: usize,
-    world: impl Fn(&Schedule, usize) -> Outcome,
+    outcome: impl Fn(&Schedule, usize) -> Outcome,
 ) -> Vec<Trial> {
     let mut trials = Vec::new();
     while trials.len() < runs
@@ -41,7 +42,7 @@ fn search(
         trials.push(Trial {
             reached: schedule.clone(),
             run: trials.len().to_string(),
-            outcome: world(&schedule, trials.len()),
+            outcome: outcome(&schedule, trials.len()),
             reason: "the API was down".to_owned(),
             schedule,
         });
@@ -57,7 +58,8 @@ fn fails_if(condition: bool) -> Outcome {
     }
 }
 
-/// Finding 6: a follower was cut off for long, and then the leader is lost.
+/// Simulates an etcd bug: the cluster fails if the leader is lost after a follower's long
+/// partition.
 fn reconnects_late(schedule: &Schedule) -> bool {
     schedule.0.windows(2).any(|pair| {
         matches!(pair[0].kind, FaultKind::Partition | FaultKind::Isolate)
@@ -86,16 +88,16 @@ fn schedules_are_valid_scenarios_on_every_kind_of_topology() {
 }
 
 #[test]
-fn two_members_are_lost_at_once_only_if_a_quorum_remains() {
-    let hit = |target, seconds, overlaps| ScheduledFault {
+fn pairs_overlap_member_faults_only_if_quorum_remains() {
+    let fault = |target, seconds, overlaps| ScheduledFault {
         kind: FaultKind::Kill,
         target,
         seconds,
         overlaps,
     };
     let both = Schedule(vec![
-        hit(FaultTarget::EtcdFollower, LONG, false),
-        hit(FaultTarget::EtcdLeader, SHORT, true),
+        fault(FaultTarget::EtcdFollower, LONG, false),
+        fault(FaultTarget::EtcdLeader, SHORT, true),
     ]);
     assert!(!exploration("stacked-3").pairs().contains(&both));
     assert!(exploration("stacked-5").pairs().contains(&both));
@@ -103,22 +105,24 @@ fn two_members_are_lost_at_once_only_if_a_quorum_remains() {
 }
 
 #[test]
-fn no_fault_is_aimed_at_a_leader_that_an_active_fault_may_have_hit() {
+fn pairs_avoid_a_leader_that_may_already_be_faulted() {
     let overlaps_block =
-        |it: &&Schedule| it.0[0].kind == FaultKind::BlockApiServer && it.0[1].overlaps;
+        |pair: &&Schedule| pair.0[0].kind == FaultKind::BlockApiServer && pair.0[1].overlaps;
     let pairs = exploration("stacked-3").pairs();
-    let aims: Vec<FaultTarget> = pairs
+    let targets: Vec<FaultTarget> = pairs
         .iter()
         .filter(overlaps_block)
-        .map(|it| it.0[1].target)
+        .map(|pair| pair.0[1].target)
         .collect();
-    assert_eq!(aims, [FaultTarget::EtcdFollower; 6]);
+    assert_eq!(targets, [FaultTarget::EtcdFollower; 6]);
 }
 
 #[test]
-fn a_failure_is_repeated_and_written_as_a_scenario() {
+fn failure_is_repeated_and_written_as_a_scenario() {
     let exploration = exploration("stacked-3");
-    let trials = search(&exploration, 80, |it, _| fails_if(reconnects_late(it)));
+    let trials = search(&exploration, 80, |schedule, _| {
+        fails_if(reconnects_late(schedule))
+    });
     let coverage = exploration.coverage(&trials);
     let [finding] = &coverage.findings[..] else {
         panic!("{:#?}", coverage.findings);
@@ -130,26 +134,26 @@ fn a_failure_is_repeated_and_written_as_a_scenario() {
 }
 
 #[test]
-fn no_fault_is_blamed_for_what_fails_without_one() {
+fn failure_without_faults_stops_the_search() {
     let exploration = exploration("stacked-3");
     let trials = search(&exploration, 30, |_, _| fails_if(true));
     let findings = exploration.coverage(&trials).findings;
     let [finding] = &findings[..] else {
         panic!("{findings:#?}");
     };
-    assert_eq!(finding.schedule, "do nothing for 60 s");
+    assert_eq!(finding.schedule, "inject no fault for 60 s");
     assert!(trials.len() < 30, "the search went on");
     load(&finding.scenario);
 
     let is_rare = |run: usize| run.is_multiple_of(4);
-    let trials = search(&exploration, 30, |it, run| {
-        fails_if(!it.0.is_empty() || is_rare(run))
+    let trials = search(&exploration, 30, |schedule, run| {
+        fails_if(!schedule.0.is_empty() || is_rare(run))
     });
     assert_eq!(exploration.coverage(&trials).findings[0].faults, 1);
 }
 
 #[test]
-fn an_accident_is_reported_as_rare_and_the_search_goes_on() {
+fn flake_is_reported_as_rare_and_search_continues() {
     let exploration = exploration("stacked-3");
     let trials = search(&exploration, 12, |_, run| fails_if(run == 0));
     let coverage = exploration.coverage(&trials);
@@ -159,13 +163,18 @@ fn an_accident_is_reported_as_rare_and_the_search_goes_on() {
 }
 
 #[test]
-fn an_accident_does_not_hide_a_real_failure() {
+fn flake_does_not_hide_a_real_failure() {
     let exploration = exploration("stacked-3");
-    let hits_leader = |it: &Schedule| it.0.iter().any(|hit| hit.target == FaultTarget::EtcdLeader);
-    let accident = exploration.singles(SHORT).find(hits_leader).unwrap();
+    let targets_leader = |schedule: &Schedule| {
+        schedule
+            .0
+            .iter()
+            .any(|fault| fault.target == FaultTarget::EtcdLeader)
+    };
+    let flake = exploration.singles(SHORT).find(targets_leader).unwrap();
     let mut trials = vec![Trial {
-        reached: accident.clone(),
-        schedule: accident,
+        reached: flake.clone(),
+        schedule: flake,
         run: String::new(),
         outcome: fails_if(true),
         reason: String::new(),
@@ -182,16 +191,16 @@ fn an_accident_does_not_hide_a_real_failure() {
     let findings = exploration.coverage(&trials).findings;
     let shapes: Vec<_> = findings
         .iter()
-        .map(|it| (it.faults, it.failed.len()))
+        .map(|finding| (finding.faults, finding.failed.len()))
         .collect();
     assert_eq!(shapes, [(1, 1), (2, 4)]);
 }
 
 #[test]
-fn nothing_is_claimed_about_smaller_schedules_that_could_not_run() {
+fn finding_mentions_smaller_schedules_that_could_not_run() {
     let exploration = exploration("stacked-3");
-    let trials = search(&exploration, 20, |it, run| match it.0.len() {
-        1 if it.0[0].seconds == LONG => Outcome::Error,
+    let trials = search(&exploration, 20, |schedule, run| match schedule.0.len() {
+        1 if schedule.0[0].seconds == LONG => Outcome::Error,
         _ => fails_if(run < 4),
     });
     let result = &exploration.coverage(&trials).findings[0].result;
@@ -199,7 +208,7 @@ fn nothing_is_claimed_about_smaller_schedules_that_could_not_run() {
 }
 
 #[test]
-fn a_scenario_that_was_found_names_the_topology_of_the_command_line() {
+fn generated_scenario_uses_the_topology_override() {
     let mut exploration = exploration("stacked-3");
     exploration.topology = Some("stacked-5".to_owned());
     let trials = search(&exploration, 1, |_, _| fails_if(true));
@@ -208,22 +217,22 @@ fn a_scenario_that_was_found_names_the_topology_of_the_command_line() {
 }
 
 #[test]
-fn broken_runs_cover_nothing_and_end_the_search() {
+fn consecutive_errors_stop_the_search_without_coverage() {
     let exploration = exploration("stacked-3");
     let trials = search(&exploration, 100, |_, _| Outcome::Error);
-    assert_eq!(trials.len(), MAX_BROKEN);
+    assert_eq!(trials.len(), MAX_ERRORS);
     let coverage = exploration.coverage(&trials);
     assert_eq!(coverage.untried.len(), coverage.pairs);
     assert!(coverage.findings.is_empty());
 }
 
 #[test]
-fn parts_share_the_pairs_whatever_their_seeds() {
+fn partitions_split_the_pairs_regardless_of_seed() {
     let exploration = exploration("stacked-3");
     let pairs = exploration.pairs();
     let part = |part: usize| exploration.candidates(part as u64, move |index| index % 2 == part);
     let both: Vec<Schedule> = part(0).chain(part(1)).collect();
-    assert!(both.len() == pairs.len() && pairs.iter().all(|it| both.contains(it)));
+    assert!(both.len() == pairs.len() && pairs.iter().all(|pair| both.contains(pair)));
 }
 
 #[test]
@@ -231,15 +240,15 @@ fn excluded_faults_never_occur() {
     let mut exploration = exploration("stacked-3");
     let kill = exploration.samples().remove(0);
     exploration.exclude(&kill);
-    let mut hits = exploration
+    let mut faults = exploration
         .candidates(1, |_| true)
         .take(200)
-        .flat_map(|it| it.0);
-    assert!(hits.all(|hit| hit.kind != FaultKind::Kill));
+        .flat_map(|schedule| schedule.0);
+    assert!(faults.all(|fault| fault.kind != FaultKind::Kill));
 }
 
 #[test]
-fn a_fault_that_came_after_the_failure_is_dropped_at_once() {
+fn trial_drops_faults_injected_after_the_failure() {
     let exploration = exploration("stacked-3");
     let pair = exploration.next(1, |_| true, &[]).unwrap();
     let mut summary = Summary::of(&recorded("violated"));
@@ -258,7 +267,7 @@ fn a_fault_that_came_after_the_failure_is_dropped_at_once() {
 }
 
 #[test]
-fn a_template_keeps_everything_but_the_faults_and_what_follows() {
+fn template_keeps_everything_before_the_first_fault() {
     let load = |text: &str| {
         let options = LoadOptions::default();
         let loaded = load_text(text, Path::new("a.yaml"), Path::new(""), &options);

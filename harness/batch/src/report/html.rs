@@ -1,4 +1,4 @@
-//! The page for browsers: one file, without scripts or external resources.
+//! Renders a batch report as a single HTML file without scripts or external resources.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::{Report, file_of};
 use quorate_reports::report::html::{STYLE, environment, value};
 
 impl Report {
-    /// The page as HTML.
+    /// Renders the report as HTML.
     pub fn html(&self) -> Result<String, minijinja::Error> {
         let mut environment = environment()?;
         environment.add_filter("file", |name: &str| file_of(name));

@@ -1,4 +1,4 @@
-//! The page of a batch. [`Report`] has all of its content, and the submodules write that as text,
+//! The report of a batch. [`Report`] holds the content, and the submodules render it as text,
 //! Markdown and HTML.
 
 mod html;
@@ -22,67 +22,67 @@ use super::weakness::Weakness;
 use quorate_reports::report::html::HTML_FILE;
 use quorate_reports::report::{Summary, clients};
 
-/// The version of the format. It changes if readers of the old version would misread the new one.
+/// The format version. Increase it if older readers would misinterpret the file.
 const SCHEMA: &str = "quorate-batch/1";
-/// The directory for the scenarios that an exploration has found, beside the page.
+/// The subdirectory for the scenarios that an exploration generates.
 const FOUND: &str = "found";
 
-/// What a batch of runs shows.
+/// The combined result of a batch of runs.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Report {
-    /// `quorate-batch/1`.
+    /// The format version: `quorate-batch/1`.
     pub schema: &'static str,
-    /// The question that it answers.
+    /// The report's title.
     pub title: String,
-    /// How many runs had which result.
+    /// The number of runs per result, such as `4 runs: 3 passed, 1 error`.
     pub totals: String,
-    /// The clusters that were tested, each with its version of Kubernetes if that is known.
+    /// The tested clusters, each with its Kubernetes version if known.
     pub clusters: Vec<String>,
-    /// What the runs do not cover.
+    /// Notes on missing, skipped or incomplete runs, and on substituted versions.
     pub notes: Vec<String>,
-    /// What to fix, the most urgent first. Absent for variants and explorations.
+    /// The weaknesses found, most urgent first. Absent for variants and explorations.
     pub weaknesses: Option<Vec<Weakness>>,
     /// The comparison of variants.
     pub comparison: Option<VariantComparison>,
-    /// What an exploration has tried and found.
+    /// The coverage and results of an exploration.
     pub coverage: Option<Coverage>,
-    /// The runs: failed ones first, then broken ones, then the rest.
+    /// The runs, ordered by verdict: failed, error, interrupted, passed.
     pub rows: Vec<Row>,
 }
 
-/// A run.
+/// One run of the batch.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Row {
-    /// Its id.
+    /// The run ID.
     pub run: String,
-    /// Its scenario or its variant.
+    /// The name of the scenario or variant.
     pub name: String,
-    /// The verdict that it counts as.
+    /// The verdict after applying `known-failure`.
     pub verdict: Verdict,
-    /// Its result in a word or two.
+    /// The verdict's name, or `known failure` or `unexpected pass`.
     pub result: &'static str,
-    /// Why it did not pass. Empty if it passed.
+    /// The failure message. Empty if the run passed.
     pub reason: String,
-    /// The path of its report, relative to the page.
+    /// The URL of the run's report, relative to this report.
     pub link: String,
-    /// The outages and errors of its clients, one sentence each.
+    /// The outages and errors, one line per client.
     pub clients: Vec<String>,
 }
 
 impl Report {
-    /// Computes the report. `base` is the absolute path of the directory that links start from.
+    /// Computes the report. Links are relative to `base`, which must be an absolute path.
     pub fn of(results: &Results, base: &Path) -> Self {
         let plan = &quorate_model::secret::masked(&results.plan);
         let done = &results.done[..];
-        let mut rows: Vec<Row> = done.iter().map(|it| Row::of(plan, it, base)).collect();
+        let mut rows: Vec<Row> = done.iter().map(|task| Row::of(plan, task, base)).collect();
         rows.sort_by_key(|row| {
             let rank = [Verdict::Failed, Verdict::Error, Verdict::Interrupted];
-            let rank = rank.iter().position(|it| *it == row.verdict);
+            let rank = rank.iter().position(|verdict| *verdict == row.verdict);
             rank.unwrap_or(usize::MAX)
         });
-        let runs: Vec<&Summary> = done.iter().map(|it| &it.run.summary).collect();
+        let runs: Vec<&Summary> = done.iter().map(|task| &task.run.summary).collect();
         let mut report = Self {
             schema: SCHEMA,
             title: String::new(),
@@ -96,39 +96,40 @@ impl Report {
         };
         match &plan.kind {
             BatchKind::List(_) => {
-                report.title = "What should I fix first?".to_owned();
+                report.title = "Weaknesses by priority".to_owned();
                 report.weaknesses = Some(weakness::ranked(&runs));
             }
             BatchKind::Variants(variants) => {
-                report.title = format!("Which variant is better in {}?", variants.scenario);
+                report.title = format!("Variant comparison for {}", variants.scenario);
                 report.comparison = Some(variants.comparison(&by_variant(variants, done)));
             }
             BatchKind::Explore(exploration) => {
-                report.title = "Which faults does the cluster not survive?".to_owned();
+                report.title = "Exploration results".to_owned();
                 report.coverage = Some(exploration.coverage(&trials(done)));
             }
         }
         report
     }
 
-    /// The page for programs.
+    /// Serializes the report as JSON.
     pub fn json(&self) -> serde_json::Result<String> {
         Ok(serde_json::to_string_pretty(self)? + "\n")
     }
 
-    /// Writes it into a directory in all formats, with the scenarios that were found.
+    /// Writes the report to `directory` in all formats, along with any generated scenarios.
     pub fn write(&self, directory: &Path) -> Result<(), Box<dyn Error>> {
         std::fs::write(directory.join(HTML_FILE), self.html()?)?;
         std::fs::write(directory.join("report.json"), self.json()?)?;
         std::fs::write(directory.join("report.md"), self.markdown())?;
-        for finding in self.coverage.iter().flat_map(|it| &it.findings) {
+        for finding in self.coverage.iter().flat_map(|coverage| &coverage.findings) {
             std::fs::create_dir_all(directory.join(FOUND))?;
             std::fs::write(directory.join(file_of(&finding.name)), &finding.scenario)?;
         }
         Ok(())
     }
 
-    /// Deletes the scenarios that an earlier page of the same batch had. They may have shrunk.
+    /// Deletes the scenarios written by an earlier report of this batch, which may have shrunk
+    /// since.
     pub(crate) fn forget_findings(directory: &Path) -> std::io::Result<()> {
         match std::fs::remove_dir_all(directory.join(FOUND)) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
@@ -136,20 +137,20 @@ impl Report {
         }
     }
 
-    /// What to say instead of weaknesses or findings.
+    /// Returns the message for a report without weaknesses or findings.
     fn nothing_found(&self) -> &'static str {
         let has_verdict = |row: &Row| matches!(row.verdict, Verdict::Passed | Verdict::Failed);
         if !self.rows.iter().any(has_verdict) {
-            "No run has a verdict, so nothing is known about the cluster."
+            "No run passed or failed, so the cluster was not evaluated."
         } else if self.coverage.is_some() {
-            "No schedule has failed."
+            "No schedule failed."
         } else {
-            "These runs show none of the weaknesses that Quorate can recognize."
+            "No weaknesses were detected in these runs."
         }
     }
 }
 
-/// The file of a finding, relative to the page.
+/// Returns the path of a finding's scenario, relative to the report.
 fn file_of(name: &str) -> String {
     format!("{FOUND}/{name}.yaml")
 }
@@ -173,7 +174,7 @@ impl Row {
     }
 }
 
-/// A relative URL from a directory to a file.
+/// Returns the URL of `file` relative to the directory `base`.
 fn link(base: &Path, file: &Path) -> String {
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
         .remove(b'-')
@@ -187,7 +188,7 @@ fn link(base: &Path, file: &Path) -> String {
 fn totals(runs: &[&Summary]) -> String {
     let results = runs
         .iter()
-        .map(|it| (it.effective_verdict().exit_code(), it.headline()));
+        .map(|run| (run.effective_verdict().exit_code(), run.headline()));
     let mut results: Vec<_> = results.collect();
     results.sort_unstable();
     let counts: Vec<String> = results
@@ -204,8 +205,11 @@ fn totals(runs: &[&Summary]) -> String {
 fn clusters(runs: &[&Summary]) -> Vec<String> {
     let cluster = |run: &&Summary| {
         let name = run.run.cluster.as_ref().or(run.settings.get("topology"))?;
-        let kubernetes = run.artifacts.iter().find(|it| it.name == "kubernetes");
-        let version = kubernetes.map(|it| format!(" with Kubernetes {}", it.version));
+        let kubernetes = run
+            .artifacts
+            .iter()
+            .find(|artifact| artifact.name == "kubernetes");
+        let version = kubernetes.map(|artifact| format!(" with Kubernetes {}", artifact.version));
         Some(name.clone() + &version.unwrap_or_default())
     };
     let all: BTreeSet<String> = runs.iter().filter_map(cluster).collect();
@@ -226,7 +230,7 @@ fn notes(results: &Results, skipped: &[String]) -> Vec<String> {
         .any(|run| run.summary.verdict == Verdict::Error)
     {
         notes.push(
-            "Broken runs say nothing about the cluster. Their reports say what went wrong."
+            "Runs that ended with an error did not evaluate the cluster. See their reports for details."
                 .to_owned(),
         );
     }
@@ -237,7 +241,7 @@ fn notes(results: &Results, skipped: &[String]) -> Vec<String> {
     notes.extend(
         substitutes
             .iter()
-            .map(|it| format!("Other versions than you asked for: {it}.")),
+            .map(|note| format!("The requested versions were not used: {note}.")),
     );
     notes.extend(skipped.iter().map(|reason| format!("Skipped {reason}.")));
     notes

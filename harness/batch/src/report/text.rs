@@ -1,4 +1,4 @@
-//! The page for terminals and as Markdown. Both have the same sections.
+//! Renders a batch report for terminals and as Markdown. Both formats have the same sections.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ use quorate_reports::report::text::wrapped;
 
 /// The width of paragraphs, in characters.
 const WIDTH: usize = 110;
-/// Only the HTML page has more rows.
+/// The maximum number of runs listed. The HTML report lists all of them.
 const MAX_ROWS: usize = 20;
 
 struct Section {
@@ -23,8 +23,8 @@ struct Section {
 }
 
 impl Report {
-    /// The page for a terminal, with colors. The most important section comes last, because that
-    /// stays on the screen. `directory` is where the page was written, if it was.
+    /// Renders the report for a terminal, with colors. The most important section comes last, so
+    /// that it stays on screen. `directory` is where the report was written, if anywhere.
     pub fn lines(&self, directory: Option<&Path>) -> Vec<String> {
         let mut lines = vec![style::bold(&self.totals)];
         let comparison = Section {
@@ -39,7 +39,8 @@ impl Report {
         lines
     }
 
-    /// The page for the summary of a CI job. What clusters and files have said is in code blocks.
+    /// Renders the report for a CI job summary. Text from clusters and files is untrusted, so it
+    /// goes in code blocks.
     pub fn markdown(&self) -> String {
         let mut text = format!("## {}\n\n{}\n\n", self.title, self.totals);
         let verdict = self.verdict();
@@ -57,27 +58,35 @@ impl Report {
         text + &format!("Reports: {}\n\n", links.join(", "))
     }
 
-    /// The short answer to the question, and what limits it.
+    /// Returns the overall conclusion and the notes that qualify it.
     fn verdict(&self) -> Vec<String> {
         let mut sentences = Vec::new();
         if self.weaknesses.as_ref().is_some_and(Vec::is_empty)
             || self
                 .coverage
                 .as_ref()
-                .is_some_and(|it| it.findings.is_empty())
+                .is_some_and(|coverage| coverage.findings.is_empty())
         {
             sentences.push(self.nothing_found().to_owned());
         }
-        sentences.extend(self.comparison.iter().flat_map(|it| it.conclusion.clone()));
+        sentences.extend(
+            self.comparison
+                .iter()
+                .flat_map(|comparison| comparison.conclusion.clone()),
+        );
         sentences.extend(self.notes.iter().cloned());
         paragraphs(&sentences)
     }
 
     fn advice(&self, directory: Option<&Path>) -> Vec<Section> {
         let weaknesses = self.weaknesses.iter().flatten().zip(1..).map(weakness);
-        let findings = self.coverage.iter().flat_map(|it| &it.findings).zip(1..);
+        let findings = self
+            .coverage
+            .iter()
+            .flat_map(|coverage| &coverage.findings)
+            .zip(1..);
         weaknesses
-            .chain(findings.map(|(it, number)| finding(it, number, directory)))
+            .chain(findings.map(|(found, number)| finding(found, number, directory)))
             .collect()
     }
 
@@ -89,17 +98,20 @@ impl Report {
         };
         add("Runs", self.runs());
         if let Some(comparison) = &self.comparison {
-            add("What differs", paragraphs(&comparison.differences));
+            add(
+                "Configuration differences",
+                paragraphs(&comparison.differences),
+            );
             add("Measurements", measurements(comparison));
         }
         if let Some(coverage) = &self.coverage {
-            add("What was covered", paragraphs(&coverage.sentences));
+            add("Coverage", paragraphs(&coverage.sentences));
         }
         sections
     }
 
     fn runs(&self) -> Vec<String> {
-        // Variants and explorations have many runs, and a better summary of those with a verdict.
+        // Variants and explorations summarize their many runs elsewhere, so list only the errors.
         let is_shown = |row: &&Row| self.weaknesses.is_some() || row.verdict == Verdict::Error;
         let rows: Vec<&Row> = self.rows.iter().filter(is_shown).collect();
         let mut lines = Vec::new();
@@ -117,21 +129,26 @@ impl Report {
 }
 
 fn paragraphs(sentences: &[String]) -> Vec<String> {
-    let lines = sentences.iter().map(|it| wrapped(it, "  ", Some(WIDTH)));
+    let lines = sentences
+        .iter()
+        .map(|sentence| wrapped(sentence, "  ", Some(WIDTH)));
     lines.flatten().collect()
 }
 
-fn labelled(label: &str, text: &str) -> Vec<String> {
+fn labeled(label: &str, text: &str) -> Vec<String> {
     wrapped(text, &format!("  {label:<10}"), Some(WIDTH))
 }
 
 fn weakness((weakness, number): (&Weakness, usize)) -> Section {
     let mut lines = Vec::new();
-    for (index, it) in weakness.evidence.iter().enumerate() {
+    for (index, evidence) in weakness.evidence.iter().enumerate() {
         let label = if index == 0 { "evidence" } else { "" };
-        lines.extend(labelled(label, &format!("{}: {}", it.scenario, it.text)));
+        lines.extend(labeled(
+            label,
+            &format!("{}: {}", evidence.scenario, evidence.text),
+        ));
     }
-    lines.extend(weakness.fix.iter().flat_map(|it| labelled("fix", it)));
+    lines.extend(weakness.fix.iter().flat_map(|fix| labeled("fix", fix)));
     Section {
         title: format!("{number}. {}", weakness.title),
         lines,
@@ -139,24 +156,24 @@ fn weakness((weakness, number): (&Weakness, usize)) -> Section {
 }
 
 fn finding(finding: &Finding, number: usize, directory: Option<&Path>) -> Section {
-    let mut lines = labelled("result", &finding.result);
+    let mut lines = labeled("result", &finding.result);
     lines.extend(
         finding
             .similar
             .iter()
-            .flat_map(|it| labelled("similar", it)),
+            .flat_map(|schedule| labeled("similar", schedule)),
     );
     let file = directory
         .unwrap_or(Path::new(""))
         .join(file_of(&finding.name));
     lines.push(format!("  scenario  {}", file.display()));
     Section {
-        title: format!("{number}. It fails if you {}", finding.schedule),
+        title: format!("{number}. The cluster fails if you {}", finding.schedule),
         lines,
     }
 }
 
-/// Each measurement, with one line per variant.
+/// Renders each metric with one line per variant.
 fn measurements(comparison: &VariantComparison) -> Vec<String> {
     let mut lines = Vec::new();
     for metric in &comparison.metrics {

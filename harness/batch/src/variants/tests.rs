@@ -14,10 +14,11 @@ fn variants(count: Option<usize>) -> Variants {
     }
 }
 
-/// A run with a grace period. In a third of them, the dead master led the controller manager.
+/// Simulates a run with the given grace period. In a third of the runs, the failed master was the
+/// controller manager leader.
 fn run(grace: f64, random: &mut StdRng) -> Summary {
     let takeover = if random.random_ratio(1, 3) { 17.0 } else { 0.0 };
-    let number = |name, seconds| Metric {
+    let metric = |name, seconds| Metric {
         name,
         machine: None,
         step: None,
@@ -27,27 +28,29 @@ fn run(grace: f64, random: &mut StdRng) -> Summary {
     Summary {
         verdict: Verdict::Passed,
         metrics: vec![
-            number(MetricName::FaultToNotReady, not_ready),
-            number(MetricName::HealToReady, random.random_range(5.0..25.0)),
-            number(MetricName::BringUp, grace),
+            metric(MetricName::FaultToNotReady, not_ready),
+            metric(MetricName::HealToReady, random.random_range(5.0..25.0)),
+            metric(MetricName::BringUp, grace),
         ],
         ..Summary::default()
     }
 }
 
 fn borrowed(runs: &[Vec<Summary>]) -> Vec<Vec<&Summary>> {
-    runs.iter().map(|it| it.iter().collect()).collect()
+    runs.iter()
+        .map(|variant| variant.iter().collect())
+        .collect()
 }
 
-/// The turns of a batch of at most `most` runs, and its answer.
+/// Simulates a batch of at most `max_runs` runs. Returns the order of the variants and the result.
 fn simulate(
     variants: &Variants,
-    most: usize,
+    max_runs: usize,
     mut run: impl FnMut(usize) -> Summary,
 ) -> (Vec<usize>, VariantComparison) {
     let mut runs = vec![Vec::new(); variants.names.len()];
     let mut turns = Vec::new();
-    while turns.len() < most
+    while turns.len() < max_runs
         && let Some(turn) = variants.next(&borrowed(&runs))
     {
         turns.push(turn);
@@ -58,12 +61,12 @@ fn simulate(
 
 fn different(comparison: &VariantComparison) -> Vec<&str> {
     let metrics = comparison.metrics.iter();
-    let different = metrics.filter(|it| it.significance() == Significance::Different);
-    different.map(|it| it.name.as_str()).collect()
+    let different = metrics.filter(|metric| metric.significance() == Significance::Different);
+    different.map(|metric| metric.name.as_str()).collect()
 }
 
 #[test]
-fn a_shorter_grace_period_is_found_early() {
+fn shorter_grace_period_is_detected_early() {
     let mut random = StdRng::seed_from_u64(1);
     for _ in 0..20 {
         let grace = |turn: usize| run([50.0, 20.0][turn], &mut random);
@@ -85,7 +88,7 @@ fn equal_variants_differ_in_less_than_one_of_twenty_batches() {
 }
 
 #[test]
-fn variants_take_turns_in_both_orders() {
+fn variants_alternate_in_both_orders() {
     let mut random = StdRng::seed_from_u64(3);
     let (turns, comparison) = simulate(&variants(Some(3)), 40, |_| run(50.0, &mut random));
     assert_eq!(turns, [0, 1, 1, 0, 0, 1]);
@@ -97,7 +100,7 @@ fn variants_take_turns_in_both_orders() {
 }
 
 #[test]
-fn a_variant_that_fails_is_an_answer_and_one_that_is_broken_is_none() {
+fn failures_are_a_difference_but_errors_are_not() {
     let mut random = StdRng::seed_from_u64(4);
     let mut with = |verdict| {
         simulate(&variants(None), 40, |turn| Summary {
@@ -112,7 +115,7 @@ fn a_variant_that_fails_is_an_answer_and_one_that_is_broken_is_none() {
 }
 
 #[test]
-fn a_few_failures_are_not_called_negligible_and_failures_alone_compare_nothing() {
+fn occasional_failures_are_unclear_and_constant_failures_stop_the_batch() {
     let mut random = StdRng::seed_from_u64(5);
     let mut with = |fails: &dyn Fn(usize, usize) -> bool| {
         let mut number = 0;
@@ -133,19 +136,19 @@ fn a_few_failures_are_not_called_negligible_and_failures_alone_compare_nothing()
 }
 
 #[test]
-fn a_node_that_is_not_ready_in_one_variant_only_is_a_difference() {
+fn not_ready_in_only_one_variant_is_a_difference() {
     let mut random = StdRng::seed_from_u64(6);
     let (_, comparison) = simulate(&variants(None), 40, |turn| {
         let mut run = run(20.0, &mut random);
         run.metrics
-            .retain(|it| turn == 1 || it.name != MetricName::FaultToNotReady);
+            .retain(|metric| turn == 1 || metric.name != MetricName::FaultToNotReady);
         run
     });
     assert_eq!(different(&comparison), ["not-ready-runs"]);
 }
 
 #[test]
-fn the_interval_has_the_ranks_of_the_tables() {
+fn interval_of_ranks_matches_published_tables() {
     let before = [0.0, 1.0, 2.0, 3.0, 4.0];
     let after = [10.0, 20.0, 30.0, 40.0, 50.0];
     // The third of 25 differences from each end.

@@ -1,5 +1,6 @@
-//! Baseline files: the metrics of several runs of a scenario. People review them and may edit the
-//! limits.
+//! Baseline files, which store the metrics of several runs of one scenario as YAML.
+//!
+//! Users check baselines into version control and may edit the tolerances by hand.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -16,30 +17,31 @@ use super::metric;
 pub use super::metric::{BaselineEntry, Tolerance, WorseDirection};
 use crate::report::Summary;
 
-/// Version of the format. Increase it if older readers would misread the file.
+/// The file format version. Increase it if older readers would misinterpret the file.
 pub const FORMAT: u32 = 1;
 
-const HEAD: &str = "# Numbers of earlier runs, for `quorate compare` and `quorate run --baseline`.\n\
-                    # You may edit `allow` and `worse`: `quorate compare --save` keeps them.\n";
+const FILE_HEADER: &str = "# Metrics of earlier runs, used by `quorate compare` and `quorate run --baseline`.\n\
+                    # You may edit `allow` and `worse`; `quorate compare --save` preserves them.\n";
 
-/// A baseline.
+/// The metrics of several runs of one scenario, used to detect regressions.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Baseline {
-    /// Version of the file format.
+    /// The file format version.
     pub quorate_baseline: u32,
-    /// Name of the scenario.
+    /// The scenario name.
     pub scenario: String,
     /// The settings and versions that all runs have in common.
     pub environment: BTreeMap<String, String>,
-    /// The ids of the runs, in the order of the samples.
+    /// The run IDs, in the same order as each metric's samples.
     pub runs: Vec<String>,
-    /// The metrics by id.
+    /// The metrics, keyed by ID.
     pub metrics: IndexMap<String, BaselineEntry>,
 }
 
 impl Baseline {
-    /// The file for a scenario: `path` itself, or `SCENARIO.yaml` in it if it is a directory.
+    /// Returns the baseline file for a scenario: `path/SCENARIO.yaml` if `path` is a directory, and
+    /// otherwise `path` itself.
     pub fn file(path: &Path, scenario: &str) -> PathBuf {
         if path.is_dir() {
             path.join(format!("{scenario}.yaml"))
@@ -48,8 +50,11 @@ impl Baseline {
         }
     }
 
-    /// The baseline of those runs that passed. Others ended early, so their numbers cannot be
-    /// compared. All must have the same scenario and settings.
+    /// Builds a baseline from the runs that passed. Interactive runs are excluded, as are runs that
+    /// did not pass, because they ended early.
+    ///
+    /// # Errors
+    /// Fails if no run passed, or if the runs differ in scenario, settings or versions.
     pub fn of<'a>(runs: impl IntoIterator<Item = &'a Summary>) -> Result<Self, String> {
         Self::combined(
             runs.into_iter()
@@ -58,7 +63,7 @@ impl Baseline {
         )
     }
 
-    /// The baseline of a single run, whatever its verdict.
+    /// Builds a baseline from a single run, regardless of its verdict.
     pub fn of_run(summary: &Summary) -> Self {
         let mut environment = summary.settings.clone();
         environment.insert("quorate".to_owned(), summary.run.version.clone());
@@ -66,13 +71,13 @@ impl Baseline {
             summary
                 .provider
                 .iter()
-                .map(|it| ("provider".to_owned(), it.name.clone())),
+                .map(|provider| ("provider".to_owned(), provider.name.clone())),
         );
         environment.extend(
             summary
                 .artifacts
                 .iter()
-                .map(|it| (it.name.clone(), it.version.clone())),
+                .map(|artifact| (artifact.name.clone(), artifact.version.clone())),
         );
         let scenario = summary.run.scenario.clone();
         let runs = vec![summary.run.id.clone()];
@@ -88,8 +93,8 @@ impl Baseline {
     fn combined(mut runs: impl Iterator<Item = Self>) -> Result<Self, String> {
         let mut all = runs.next().ok_or_else(|| {
             Problem::new(
-                "none of these runs passed, and only runs that passed can be compared",
-                "`quorate runs` shows which passed",
+                "none of these runs passed, so there is nothing to compare",
+                "choose runs that passed; `quorate runs` lists the verdicts",
             )
         })?;
         for run in runs {
@@ -108,7 +113,8 @@ impl Baseline {
         Ok(all)
     }
 
-    /// Adds the runs of another baseline. The limits of this one take precedence.
+    /// Appends the runs of `other`. For metrics that both have, this baseline's tolerances are
+    /// kept.
     pub fn add(&mut self, other: &Self) {
         let runs = self.runs.len();
         self.runs.extend_from_slice(&other.runs);
@@ -125,7 +131,7 @@ impl Baseline {
             .for_each(|entry| entry.samples.0.resize(self.runs.len(), None));
     }
 
-    /// What differs between the runs of both: the scenario, and settings sorted by name.
+    /// Returns the differences between two baselines: the scenario first, then settings by name.
     pub fn differences(&self, other: &Self) -> Vec<Difference> {
         let scenarios = ("scenario", Some(&self.scenario), Some(&other.scenario));
         let names: BTreeSet<&String> = self
@@ -152,7 +158,7 @@ impl Baseline {
             .collect()
     }
 
-    /// Copies the limits of another baseline.
+    /// Replaces the tolerances with those of `other`, preserving a user's edits.
     #[must_use]
     pub fn with_tolerances_of(mut self, other: &Self) -> Self {
         for (id, entry) in &mut self.metrics {
@@ -164,14 +170,15 @@ impl Baseline {
         self
     }
 
-    /// Reads a file.
+    /// Reads a baseline file. Fails if the file is unreadable, malformed or of another format
+    /// version.
     pub fn read(path: &Path) -> Result<Self, String> {
         let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
         text.and_then(|text| Self::parse(&text))
             .map_err(|problem| unusable(path, &problem))
     }
 
-    /// Writes a file, and replaces it if it exists.
+    /// Writes the baseline to `path`, creating parent directories and replacing an existing file.
     pub fn write(&self, path: &Path) -> Result<(), String> {
         let text = self.text().map_err(|problem| unusable(path, &problem))?;
         let directory = path.parent().map_or(Ok(()), std::fs::create_dir_all);
@@ -182,7 +189,7 @@ impl Baseline {
 
     fn text(&self) -> Result<String, String> {
         let yaml = serde_saphyr::to_string(self).map_err(|error| error.to_string())?;
-        Ok(format!("{HEAD}{yaml}"))
+        Ok(format!("{FILE_HEADER}{yaml}"))
     }
 
     fn parse(text: &str) -> Result<Self, String> {
@@ -190,7 +197,7 @@ impl Baseline {
             serde_saphyr::from_str(text).map_err(|error| error.without_snippet().to_string())?;
         if baseline.quorate_baseline != FORMAT {
             return Err(format!(
-                "format {} is not supported, only {FORMAT}",
+                "format {} is not supported (expected {FORMAT})",
                 baseline.quorate_baseline
             ));
         }
@@ -228,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_baseline_survives_a_round_trip() {
+    fn baseline_round_trips() {
         let mut baseline = baseline();
         baseline.metrics[0].samples.0[1] = None;
         let text = baseline.text().unwrap();
@@ -237,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn edited_limits_are_kept() {
+    fn with_tolerances_of_preserves_edits() {
         let mut old = baseline();
         old.metrics[0].allow = Tolerance {
             percent: 99.0,
@@ -253,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_with_different_settings_cannot_be_combined() {
+    fn combined_rejects_runs_with_different_settings() {
         let one = testing::baseline(&[1.0], 1);
         let mut other = testing::baseline(&[2.0], 2);
         let combined =
@@ -281,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn the_larger_limit_applies() {
+    fn tolerance_uses_the_larger_bound() {
         let allow = Tolerance {
             percent: 25.0,
             at_least: 1.0,
@@ -292,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_malformed_baseline_is_an_error() {
+    fn parse_rejects_malformed_baselines() {
         let text = baseline().text().unwrap();
         for (from, to, problem) in [
             (

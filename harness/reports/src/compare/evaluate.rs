@@ -6,14 +6,15 @@ use quorate_model::problem::Problem;
 use super::baseline::{Baseline, BaselineEntry, WorseDirection};
 use super::permutation::{lowest_p_value, p_values};
 
-/// Highest accepted probability that a comparison reports a change where there is none.
+/// The significance level: the accepted probability of reporting a change where there is none.
 pub(crate) const ALPHA: f64 = 0.02;
-/// The number of new runs at which [`needed`] gives up.
+/// The upper bound of the search in [`needed`].
 const MAX_RUNS: usize = 1000;
-/// The most runs that Quorate starts for a comparison without being asked to.
+/// The maximum number of runs that Quorate starts for a comparison without an explicit `-n`.
 const MAX_DEFAULT_RUNS: usize = 5;
 
-/// Compares the new runs `after` with the earlier runs `before`, which come from `file`.
+/// Compares the new runs `after` with the baseline `before`, which was read from `file`. Fails if
+/// they are of different scenarios.
 pub fn compare(
     before: &Baseline,
     file: Option<String>,
@@ -47,48 +48,49 @@ pub fn compare(
     })
 }
 
-/// Only runs of one scenario can be compared.
+/// Fails unless the two scenario names are equal.
 pub fn check_scenarios(before: &str, after: &str) -> Result<(), String> {
     if before == after {
         return Ok(());
     }
     let problem = format!("cannot compare scenario {after} with scenario {before}");
-    let fix = "choose runs of one scenario; `quorate runs` lists them";
+    let fix = "choose runs of the same scenario; `quorate runs` lists them";
     Err(Problem::new(problem, fix).into())
 }
 
-/// How often to run a scenario, so that a comparison with this baseline can find a regression.
+/// Returns the smallest number of new runs that can show a regression against `baseline`. Fails if
+/// the baseline is so small that more than five would be needed.
 pub fn default_run_count(baseline: &Baseline) -> Result<usize, Problem> {
     let earlier = baseline.runs.len();
     needed(earlier).filter(|needed| *needed <= MAX_DEFAULT_RUNS).ok_or_else(|| {
         Problem::new(
-            format!("the baseline has too few runs to detect a regression: {earlier}"),
-            "create it from at least five runs (`quorate run -n 5 SCENARIO`), or choose the number of new runs with `-n`",
+            format!("the baseline has too few runs to detect a regression (found {earlier})"),
+            "create the baseline from at least five runs (`quorate run -n 5 SCENARIO`), or set the number of new runs with `-n`",
         )
     })
 }
 
-/// Returns `count`, unless so few runs could never show a regression.
+/// Returns `count`, or an error if that many runs could never show a regression.
 pub fn require_enough(baseline: &Baseline, count: usize) -> Result<usize, Problem> {
     match needed(baseline.runs.len()) {
         Some(needed) if count < needed => Err(Problem::new(
             format!(
-                "`-n {count}` is too small to detect a regression of {}",
+                "`-n {count}` is too small to detect a regression in {}",
                 baseline.scenario
             ),
-            format!("write `-n {needed}`, or create the baseline from more runs"),
+            format!("use `-n {needed}`, or create the baseline from more runs"),
         )),
         Some(_) => Ok(count),
         None => default_run_count(baseline),
     }
 }
 
-/// How many new runs are needed to distinguish a change from chance.
+/// Returns the number of new runs needed to reach the significance level.
 fn needed(earlier: usize) -> Option<usize> {
     (1..MAX_RUNS).find(|new| lowest_p_value(earlier, *new) <= ALPHA)
 }
 
-/// Judges a metric. Its first samples are of the `earlier` runs.
+/// Evaluates one metric. The first `earlier` samples belong to the baseline.
 fn finding(id: &str, entry: &BaselineEntry, earlier: usize, p: f64) -> MetricResult {
     let (before, after) = entry.samples.0.split_at(earlier);
     let [before, after] =
@@ -111,15 +113,15 @@ fn finding(id: &str, entry: &BaselineEntry, earlier: usize, p: f64) -> MetricRes
     }
 }
 
-/// How much higher `after` is than `before`: the Hodges-Lehmann estimate, which is the median of
-/// all differences between a new and an old value. None if either is empty.
+/// Estimates how much higher `after` is than `before`, using the median of all pairwise differences
+/// (the Hodges-Lehmann estimator). Returns `None` if either side is empty.
 pub fn change(before: &[f64], after: &[f64]) -> Option<f64> {
     Spread::of(differences(before, after)).map(|differences| differences.median)
 }
 
-/// All differences between a new and an old value.
+/// Returns `new - old` for every pair of values.
 pub fn differences(before: &[f64], after: &[f64]) -> Vec<f64> {
-    let each = |after: &f64| before.iter().map(|it| after - it).collect::<Vec<_>>();
+    let each = |after: &f64| before.iter().map(|old| after - old).collect::<Vec<_>>();
     after.iter().flat_map(each).collect()
 }
 

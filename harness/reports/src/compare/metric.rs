@@ -1,5 +1,5 @@
-//! The numbers of a run that are compared, each with its unit and the direction in which it gets
-//! worse.
+//! Extracts the comparable metrics from a run's summary, and defines each metric's unit, default
+//! tolerance and direction of regression.
 
 use indexmap::IndexMap;
 use quorate_model::comparison::Unit;
@@ -18,13 +18,13 @@ use crate::report::requests::ClientRequests;
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[schemars(rename = "Entry")]
 pub struct BaselineEntry {
-    /// Unit of the samples.
+    /// The unit of the samples.
     pub unit: Unit,
-    /// The direction in which it gets worse.
+    /// The direction of change that counts as a regression.
     pub worse: WorseDirection,
-    /// How much worse it may get.
+    /// How much worse the metric may get before it counts as a regression.
     pub allow: Tolerance,
-    /// The value in each run; `null` if a run has none.
+    /// The value in each run, or `null` for a run without this metric.
     #[schemars(with = "Vec<Option<f64>>")]
     pub samples: FlowSeq<Vec<Option<f64>>>,
 }
@@ -41,24 +41,25 @@ pub enum WorseDirection {
     Either,
 }
 
-/// How much worse a metric may get: the larger of both values.
+/// How much worse a metric may get. The larger of the two bounds applies.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Tolerance {
-    /// Percentage of the median of the baseline.
+    /// The relative bound, as a percentage of the baseline's median.
     pub percent: f64,
-    /// Absolute value, in the unit of the metric.
+    /// The absolute bound, in the metric's unit.
     pub at_least: f64,
 }
 
 impl Tolerance {
-    /// How much worse a metric with this median may get.
+    /// Returns the allowed change for a baseline median. For example, `percent: 25` with
+    /// `at-least: 1` allows 10 at a median of 40, and 1 at a median of 2.
     pub fn of(self, median: f64) -> f64 {
         (median.abs() * self.percent / 100.0).max(self.at_least)
     }
 }
 
-/// How a metric is judged. It may get worse by the larger of a percentage and an absolute amount.
+/// The default unit, direction and tolerance of a metric.
 #[derive(Clone, Copy)]
 struct Rule {
     unit: Unit,
@@ -90,8 +91,8 @@ impl Rule {
             MetricName::CommandToFirstFault | MetricName::BringUp | MetricName::LastCheckToExit => {
                 seconds(25.0, 5.0)
             }
-            // A node that becomes NotReady sooner is not better: shorter network problems would
-            // then make it NotReady, too.
+            // Faster detection is also a regression, because brief network problems would then make
+            // nodes NotReady.
             MetricName::FaultToNotReady => Self {
                 worse: WorseDirection::Either,
                 ..seconds(20.0, 3.0)
@@ -109,12 +110,13 @@ const FAILED_REQUESTS: Rule = Rule::higher_is_worse(Unit::Percent, 25.0, 1.0);
 const MEDIAN_LATENCY: Rule = Rule::higher_is_worse(Unit::Milliseconds, 25.0, 10.0);
 const P99_LATENCY: Rule = Rule::higher_is_worse(Unit::Milliseconds, 50.0, 100.0);
 const COUNT: Rule = Rule::higher_is_worse(Unit::Times, 50.0, 2.0);
-/// A write or a watch that hangs is only given up after some seconds.
+/// The tolerance is wide because a hanging write or watch takes several seconds to time out.
 const GAP: Rule = Rule::higher_is_worse(Unit::Seconds, 50.0, 5.0);
 
-/// The metrics of a run, to compare it with runs of another length. Instead of their share, they
-/// have the number of failed requests: a run that ends sooner has fewer that succeed. They also
-/// have the requests that failed at each application, and the writes that it lost.
+/// Returns metrics for comparing runs of different lengths, such as variants.
+///
+/// Failed requests are a count instead of a rate, because a shorter run has fewer successful
+/// requests. Each application's failed requests and lost writes are added.
 pub fn length_independent(summary: &Summary) -> IndexMap<String, BaselineEntry> {
     let mut metrics = of(summary);
     let failed = Rule::higher_is_worse(Unit::Times, 25.0, 4.0);
@@ -135,22 +137,25 @@ pub fn length_independent(summary: &Summary) -> IndexMap<String, BaselineEntry> 
     metrics
 }
 
-/// What the clients other than that of the API have seen.
+/// Returns the requests of all clients except the main API client.
 fn apps(summary: &Summary) -> impl Iterator<Item = &ClientRequests> {
-    let clients = summary.applications.iter().flat_map(|it| &it.clients);
+    let clients = summary
+        .applications
+        .iter()
+        .flat_map(|application| &application.clients);
     summary.apps.iter().chain(clients)
 }
 
-/// Whether something has happened in each of some runs, as 0 or 100 %.
+/// Builds a metric that is 100% for each run in which an event occurred, and 0% otherwise.
 pub fn rate(happened: impl Iterator<Item = Option<bool>>) -> BaselineEntry {
     let percent = |happened: bool| 100.0 * f64::from(happened);
     BaselineEntry {
-        samples: FlowSeq(happened.map(|it| it.map(percent)).collect()),
+        samples: FlowSeq(happened.map(|event| event.map(percent)).collect()),
         ..Rule::higher_is_worse(Unit::Percent, 0.0, 10.0).entry(0.0)
     }
 }
 
-/// All metrics of a run, in display order. Their names are for example `bring-up` or
+/// Returns a run's metrics in display order, keyed by IDs such as `bring-up` or
 /// `step-3.fault-to-not-ready`.
 pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
     let mut metrics = IndexMap::new();
@@ -158,17 +163,17 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
         let entry = metrics
             .entry(id.to_owned())
             .or_insert_with(|| rule.entry(value));
-        // If a step acts on several machines, the slowest counts: a random target may differ in
-        // every run.
+        // If a step acts on several machines, use the slowest, because random targets differ
+        // between runs.
         let sample = &mut entry.samples.0[0];
         *sample = sample.map(|other| other.max(value));
     };
-    for number in &summary.metrics {
-        let id = match number.step {
-            Some(step) => format!("step-{}.{}", step + 1, number.name),
-            None => number.name.to_string(),
+    for measured in &summary.metrics {
+        let id = match measured.step {
+            Some(step) => format!("step-{}.{}", step + 1, measured.name),
+            None => measured.name.to_string(),
         };
-        add(&id, seconds::of(number.duration), Rule::of(number.name));
+        add(&id, seconds::of(measured.duration), Rule::of(measured.name));
     }
     if let Some(api) = &summary.api {
         add(
@@ -200,7 +205,7 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
     let measurements = summary
         .always
         .iter()
-        .filter_map(|it| it.result.measurement.as_ref());
+        .filter_map(|always| always.result.measurement.as_ref());
     for staleness in measurements.filter(|measured| measured.unit == event::Unit::Staleness) {
         add("reads.staleness", staleness.value, OUTAGE);
     }
@@ -218,13 +223,13 @@ mod tests {
     use crate::report::testing;
 
     #[test]
-    fn metrics_of_a_run() {
-        let line = |(id, it): (String, BaselineEntry)| {
+    fn of_lists_all_metrics() {
+        let line = |(id, entry): (String, BaselineEntry)| {
             format!(
                 "{id} {} {} {:?}",
-                it.samples.0[0].unwrap(),
-                it.unit,
-                it.worse
+                entry.samples.0[0].unwrap(),
+                entry.unit,
+                entry.worse
             )
         };
         let lines: Vec<String> = of(&Summary::of(&testing::passed()))
@@ -235,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn variants_are_compared_by_what_applications_fail_and_lose() {
+    fn length_independent_counts_application_failures_and_lost_writes() {
         let mut summary = Summary::of(&testing::recorded("worker-lost"));
         let read = json!({ "acknowledged": 9, "lost": 2, "losses": [], "rejected-present": 0 });
         let db = json!({ "name": "db", "clients": [], "read-back": read, "split-brains": [] });
@@ -249,12 +254,12 @@ mod tests {
     }
 
     #[test]
-    fn the_slowest_machine_of_a_step_counts() {
+    fn of_uses_the_slowest_machine_of_a_step() {
         let mut summary = Summary::of(&testing::passed());
         let fault = summary
             .metrics
             .iter()
-            .find(|number| number.name == MetricName::FaultToNotReady)
+            .find(|metric| metric.name == MetricName::FaultToNotReady)
             .unwrap();
         let slower = Metric {
             machine: Some("master3".to_owned()),

@@ -1,9 +1,8 @@
-//! Compares runs with earlier runs of the same scenario, and tells a regression from noise.
+//! Regression detection: compares runs with earlier runs of the same scenario.
 //!
-//! A run has `metric`s: its numbers, each with a unit and the direction in which it gets worse. A
-//! [`baseline`] stores the metrics of several runs. [`evaluate`] compares two baselines;
-//! `docs/explanation/statistics.md` explains the method. The result is a `Comparison`, which the
-//! event log of the new runs stores.
+//! [`metric`] extracts the measurements of a run, and a [`baseline`] stores them for several runs.
+//! [`evaluate`] compares two baselines, using a [`permutation`] test to distinguish regressions
+//! from noise. The resulting `Comparison` is appended to the event logs of the new runs.
 
 pub mod baseline;
 pub mod evaluate;

@@ -1,13 +1,13 @@
-//! The probability that metrics differ this much by chance: a permutation test.
+//! A permutation test that computes the probability of metrics differing this much by chance.
 //!
-//! If nothing changed, it does not matter which runs are the new ones. So we try every way to pick
-//! them, and count the picks that differ at least as much as the real one. For each pick, only its
-//! largest difference in any metric counts, so the result holds for all metrics together (step-down
-//! maxT, Westfall and Young, Resampling-Based Multiple Testing, 1993).
+//! If nothing changed, any subset of the runs is equally likely to be the new ones. The test
+//! enumerates the subsets ("picks") and counts those that differ at least as much as the real one.
+//! Each pick is scored by its largest difference across metrics, which corrects for multiple
+//! comparisons (step-down maxT; Westfall and Young, Resampling-Based Multiple Testing, 1993).
 //!
-//! Differences are measured in standard errors plus the allowed change (after Tusher, Tibshirani
-//! and Chu, PNAS 98, 2001). Without the allowed change, a tiny change of a very stable metric would
-//! hide a large change of another one.
+//! Each difference is divided by its standard error plus the metric's tolerance (after Tusher,
+//! Tibshirani and Chu, PNAS 98, 2001). Without the tolerance, a tiny change in a very stable metric
+//! would mask a large change in another.
 
 use indexmap::IndexMap;
 use quorate_model::comparison::Spread;
@@ -18,15 +18,15 @@ use serde_saphyr::FlowSeq;
 
 use super::baseline::BaselineEntry;
 
-/// If there are more picks than this, we try this many random ones. That is exact to about 0.001 at
-/// a p-value of 0.02.
+/// Above this many picks, the test samples this many at random. The error is then about 0.001 at a
+/// p-value of 0.02.
 const MAX_PICKS: usize = 20_000;
 /// A fixed seed makes results reproducible.
 const SEED: u64 = 0x0051_756f_7261_7465;
 /// Relative differences below this are rounding errors.
 const EPSILON: f64 = 1e-9;
 
-/// The adjusted p-value of each metric. The last `after` of `runs` samples are the new ones.
+/// Returns the adjusted p-value of each metric. Of the `runs` samples, the last `after` are new.
 pub fn p_values(metrics: &IndexMap<String, BaselineEntry>, runs: usize, after: usize) -> Vec<f64> {
     let columns: Vec<Centered> = metrics.values().map(Centered::of).collect();
     let new: Vec<usize> = (runs - after..runs).collect();
@@ -57,21 +57,21 @@ pub fn p_values(metrics: &IndexMap<String, BaselineEntry>, runs: usize, after: u
     values
 }
 
-/// The lowest p-value that is possible with this many runs.
+/// Returns the lowest p-value that is attainable with these numbers of runs.
 pub(super) fn lowest_p_value(before: usize, after: usize) -> f64 {
     // If both sides have the same size, a pick and its complement differ equally.
     let equal = if before == after { 2.0 } else { 1.0 };
     equal / (binomial(before + after, after) as f64).min(MAX_PICKS as f64)
 }
 
-/// The samples of a metric minus their mean. Then the sum of the picked values is enough to compute
-/// a difference.
+/// A metric's samples minus their mean. Centering makes the sum of the picked values sufficient to
+/// compute a difference.
 struct Centered {
     values: Vec<Option<f64>>,
     count: f64,
-    /// Sum of the squared values.
+    /// The sum of the squared values.
     squares: f64,
-    /// The allowed change, based on the median of all runs: it must be the same for all picks.
+    /// The allowed change. Based on the median of all runs, so that it is equal for all picks.
     allowed: f64,
 }
 
@@ -107,7 +107,7 @@ impl Centered {
         }
     }
 
-    /// The difference of the means, divided by its standard error plus the allowed change.
+    /// Returns the difference of the means, divided by its standard error plus the allowed change.
     fn difference(&self, picked: &[usize]) -> f64 {
         let mut count = 0.0;
         let mut sum = 0.0;
@@ -120,12 +120,12 @@ impl Centered {
         if count < 1.0 || rest < 1.0 || freedom < 1.0 || self.squares <= 0.0 {
             return 0.0;
         }
-        // The values sum up to zero, so the other values sum up to `-sum`.
-        let share = 1.0 / count + 1.0 / rest;
-        let within = (self.squares - sum * sum * share).max(0.0);
-        let error = (within / freedom * share).sqrt();
+        // The values sum to zero, so the unpicked values sum to `-sum`.
+        let weight = 1.0 / count + 1.0 / rest;
+        let within = (self.squares - sum * sum * weight).max(0.0);
+        let error = (within / freedom * weight).sqrt();
         let scale = error + self.allowed;
-        let difference = sum.abs() * share;
+        let difference = sum.abs() * weight;
         if scale <= difference * EPSILON {
             f64::INFINITY
         } else {
@@ -134,7 +134,8 @@ impl Centered {
     }
 }
 
-/// Calls `visit` for every way to pick `after` of `runs`, or for the real one and many random ones.
+/// Calls `visit` for every subset of `after` runs. If there are too many, visits the real subset
+/// and a random sample.
 fn each_pick(runs: usize, after: usize, mut visit: impl FnMut(&[usize])) {
     if binomial(runs, after) <= MAX_PICKS {
         return all_picks(&mut Vec::with_capacity(after), 0, runs, after, &mut visit);
@@ -164,7 +165,7 @@ fn all_picks(
     }
 }
 
-/// The number of ways to pick `some` of `all`.
+/// Returns the binomial coefficient "`all` choose `some`".
 fn binomial(all: usize, some: usize) -> usize {
     (0..some.min(all - some)).fold(1_usize, |ways, index| {
         ways.saturating_mul(all - index) / (index + 1)
@@ -208,13 +209,13 @@ mod tests {
     }
 
     #[test]
-    fn a_clear_change_gets_the_lowest_possible_p_value() {
+    fn clear_change_gets_the_lowest_p_value() {
         let steady = column(&[1.0, 1.2, 0.9, 1.1, 1.0, 1.1, 0.9, 1.0, 1.2, 1.0]);
         let moved = column(&[10.0, 10.2, 9.9, 10.1, 10.0, 15.1, 14.9, 15.0, 15.2, 15.0]);
         let found = p_values([steady, moved], 10, 5);
         assert!((found[1] - 2.0 / 252.0).abs() < 1e-9, "{found:?}");
         assert!(found[0] > 0.5, "{found:?}");
-        // The last three are the new ones: 1 of 120 picks.
+        // The last three runs are new, which is 1 of 120 picks.
         let found = p_values(
             [column(&[
                 10.0, 10.2, 9.9, 10.1, 10.0, 9.8, 10.3, 15.0, 15.2, 15.1,
@@ -226,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stable_figure_does_not_hide_a_change_of_another() {
+    fn stable_metric_does_not_mask_change_in_another() {
         // The first column is almost constant, but some pick of three runs splits it perfectly.
         let still = column(&[
             10.000_01, 10.0, 10.000_01, 10.0, 10.000_01, 10.0, 10.000_01, 10.0,
@@ -246,13 +247,13 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_a_constant_count_is_detected() {
+    fn change_in_constant_count_is_detected() {
         let found = p_values([column(&[2.0, 2.0, 2.0, 2.0, 2.0, 3.0, 3.0])], 7, 2);
         assert!((found[0] - 1.0 / 21.0).abs() < 1e-9, "{found:?}");
     }
 
     #[test]
-    fn the_lowest_possible_p_value_is_a_lower_bound() {
+    fn lowest_p_value_is_a_lower_bound() {
         for (before, after) in [(5, 1), (5, 2), (3, 3), (4, 4), (19, 1), (30, 30)] {
             let values = (0..before)
                 .map(f64::from)

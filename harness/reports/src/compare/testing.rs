@@ -1,4 +1,4 @@
-//! Invented runs for tests.
+//! Synthetic baselines for tests.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,13 @@ use serde_saphyr::FlowSeq;
 
 use super::baseline::{Baseline, BaselineEntry, FORMAT, Tolerance, WorseDirection};
 
-/// Runs with these times for `bring-up`. `batch` is a prefix for their ids.
+/// Builds a baseline with the given `bring-up` times. `batch` is the prefix of the run IDs.
 pub(super) fn baseline(bring_ups: &[f64], batch: usize) -> Baseline {
     let rows: Vec<Vec<f64>> = bring_ups.iter().map(|value| vec![*value]).collect();
     of_rows(&["bring-up"], &rows, batch)
 }
 
-/// Runs with these metrics, one row for each run.
+/// Builds a baseline with the given metrics and one row of values per run.
 pub(super) fn of_rows(ids: &[&str], rows: &[Vec<f64>], batch: usize) -> Baseline {
     let metric = |(column, id): (usize, &&str)| {
         let samples = FlowSeq(rows.iter().map(|row| Some(row[column])).collect());
@@ -44,7 +44,7 @@ pub(super) fn of_rows(ids: &[&str], rows: &[Vec<f64>], batch: usize) -> Baseline
     }
 }
 
-/// Realistic noise: skewed, and on a busy host everything in a run takes longer.
+/// Generates realistic noise: skewed, and correlated within a run as on a busy host.
 pub(super) struct Noise(StdRng);
 
 impl Noise {
@@ -52,7 +52,7 @@ impl Noise {
         Self(StdRng::seed_from_u64(seed))
     }
 
-    /// Runs with metrics of about 10. The first metric is multiplied by `factor`.
+    /// Generates runs whose metrics are about 10. The first metric is multiplied by `factor`.
     pub(super) fn rows(&mut self, runs: usize, metrics: usize, factor: f64) -> Vec<Vec<f64>> {
         (0..runs).map(|_| self.row(metrics, factor)).collect()
     }
@@ -61,8 +61,8 @@ impl Noise {
         let busy = if self.0.random_bool(0.1) { 1.3 } else { 1.0 };
         let mut row: Vec<f64> = (0..metrics)
             .map(|_| {
-                // A sum of three is almost bell-shaped, and its square is skewed like measured
-                // times.
+                // A sum of three uniform values is nearly normal, and its square is skewed like
+                // measured durations.
                 let bell: f64 = (0..3).map(|_| self.0.random_range(-1.0..1.0)).sum();
                 10.0 * busy * (1.0 + 0.03 * bell).powi(2)
             })

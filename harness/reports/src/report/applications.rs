@@ -1,4 +1,5 @@
-//! What the clients of the user's applications have written, and what became of it.
+//! Summarizes the writes of clients to the user's applications: pauses, lost writes and split
+//! brain.
 
 use quorate_model::Moment;
 use quorate_model::event::Loss;
@@ -13,32 +14,32 @@ use super::requests::{ClientRequests, Requests};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Application {
-    /// Its name in the scenario.
+    /// The application's name in the scenario.
     pub name: String,
-    /// The writes of each client during the steps. Of those that were acknowledged, these are about
-    /// four a second.
+    /// Each client's writes during the steps. A client makes about four acknowledged writes per
+    /// second.
     pub clients: Vec<ClientRequests>,
-    /// What was found when all writes were read back. Absent if they were not.
+    /// The result of reading all writes back. Absent if they were not read back.
     pub read_back: Option<ReadBack>,
-    /// The times in which two primaries acknowledged writes, in order.
+    /// The periods in which two primaries acknowledged writes, in chronological order.
     pub split_brains: Vec<SplitBrain>,
 }
 
-/// The comparison of what an application has stored with what its clients have written.
+/// A comparison of the data that an application stored with the writes that its clients made.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct ReadBack {
-    /// Number of acknowledged writes.
+    /// The number of acknowledged writes.
     pub acknowledged: usize,
-    /// How many of them were missing.
+    /// The number of acknowledged writes that were missing.
     pub lost: usize,
-    /// When those were acknowledged.
+    /// The periods in which the lost writes were acknowledged.
     pub losses: Vec<Loss>,
-    /// Number of writes that were stored although they were refused.
+    /// The number of writes that were rejected but stored anyway.
     pub rejected_present: usize,
 }
 
-/// All applications that have clients, with their writes between `from` and `to`.
+/// Summarizes each application that has clients, using the writes between `from` and `to`.
 pub(super) fn applications(
     history: &History,
     from: Moment,
@@ -74,8 +75,8 @@ mod tests {
     use super::*;
     use crate::report::testing::LogBuilder;
 
-    /// The split brains of clients that write once a second. A letter names the primary that has
-    /// acknowledged a write, and `-` is a write that has failed.
+    /// Returns the split-brain periods for clients that write once per second. Each letter names
+    /// the primary that acknowledged a write, and `-` is a failed write.
     fn split_brains(clients: &[&str]) -> Vec<(f64, f64)> {
         let mut log = LogBuilder::new("primaries");
         for (index, writes) in clients.iter().enumerate() {
@@ -100,12 +101,12 @@ mod tests {
         all[0]
             .split_brains
             .iter()
-            .map(|it| (it.start.since_start(), it.end.since_start().round()))
+            .map(|split| (split.start.since_start(), split.end.since_start().round()))
             .collect()
     }
 
     #[test]
-    fn only_different_primaries_at_the_same_time_are_a_split_brain() {
+    fn split_brain_requires_concurrent_primaries() {
         assert_eq!(split_brains(&["aaaaaaab", "aa--bbbb"]), [(5.0, 7.0)]);
         assert_eq!(
             split_brains(&["aaaaaaab", "aa--bbbb", "aa-bbbbb"]),

@@ -1,5 +1,5 @@
-//! Finds the context of a failure in the events: the faults or restarts that preceded it, and the
-//! containers that kept crashing. All other causes come from `quorate_diagnosis`.
+//! Finds the context of a failure: the faults or restarts that preceded it, and any containers in a
+//! crash loop. All other causes come from `quorate_diagnosis`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,40 +12,39 @@ use quorate_model::event::{Crash, Event, EventKind, Verdict};
 use super::span::FaultSummary;
 use super::summary::Summary;
 
-/// How many crashes are shown besides the cause.
-const CRASHES: usize = 2;
-/// How far apart two clocks may date the same moment. Some count only whole seconds.
-const SLACK: Duration = Duration::from_secs(2);
-/// How long a fault explains that a service does not run, if nobody knows when the
-/// service was started.
-const AFTERMATH: Duration = Duration::from_secs(30);
+/// The maximum number of crashes shown in addition to the cause.
+const MAX_CRASHES: usize = 2;
+/// The allowed difference between two clocks. Some timestamps have only one-second resolution.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(2);
+/// The assumed run time of a crashed container whose start time is unknown.
+const ASSUMED_UPTIME: Duration = Duration::from_secs(30);
 
 /// The circumstances of a failure.
 pub(super) struct Context<'a> {
     pub(super) events: &'a [Event],
     pub(super) summary: &'a Summary,
-    /// When it was noticed.
+    /// The time at which the failure was detected.
     pub(super) at: Moment,
-    /// When it began, if it is the violation of an invariant that lasted for some time.
+    /// The start of the violation, if an invariant was violated over a period of time.
     pub(super) begun: Option<Moment>,
     /// Whether an invariant was violated.
     pub(super) violated: bool,
-    /// Whether the cluster did not come up.
+    /// Whether the failure occurred during bring-up.
     pub(super) in_bring_up: bool,
-    /// The machines that the failure is about.
+    /// The machines involved in the failure.
     pub(super) machines: BTreeSet<&'a str>,
-    /// The names of all that the failure is about.
+    /// The names of all objects involved in the failure.
     pub(super) names: BTreeSet<String>,
 }
 
-/// What a failure followed.
+/// The event that preceded a failure.
 pub(super) enum Cause<'a> {
     Crash(CrashedContainer<'a>),
-    /// Faults or restarts, in words.
+    /// A description of the faults or restarts.
     Steps(String),
 }
 
-/// A crash, with the life of its container.
+/// A crash, with the start and end time of its container.
 #[derive(Clone, Copy)]
 pub(super) struct CrashedContainer<'a> {
     pub(super) crash: &'a Crash,
@@ -56,29 +55,29 @@ pub(super) struct CrashedContainer<'a> {
 impl CrashedContainer<'_> {
     /// Whether the fault was active while the container ran.
     fn ran_during(&self, fault: &FaultSummary) -> bool {
-        fault.begun <= self.ended + SLACK && fault.over.is_none_or(|over| over > self.started)
+        fault.begun <= self.ended + CLOCK_TOLERANCE
+            && fault.over.is_none_or(|over| over > self.started)
     }
 
-    /// Whether the container ran when the fault hit its machine.
+    /// Whether the container was running when the fault was injected on its machine.
     fn was_hit_by(&self, fault: &FaultSummary) -> bool {
         fault.machine == self.crash.machine
-            && (self.started..=self.ended + SLACK).contains(&fault.begun)
+            && (self.started..=self.ended + CLOCK_TOLERANCE).contains(&fault.begun)
     }
 
-    /// Whether the fault may be why the container crashed. Only etcd and kubelet keep running
-    /// whatever happens to other machines.
+    /// Whether the fault could have caused the crash. Only etcd and kubelet are expected to keep
+    /// running when another machine fails.
     fn is_explained_by(&self, fault: &FaultSummary) -> bool {
-        self.ran_during(fault)
-            && (fault.machine == self.crash.machine || !self.needs_no_other_machine())
+        self.ran_during(fault) && (fault.machine == self.crash.machine || !self.is_self_contained())
     }
 
-    fn needs_no_other_machine(&self) -> bool {
+    fn is_self_contained(&self) -> bool {
         self.crash.pod.is_none() && ["etcd", "kubelet"].contains(&self.crash.name.as_str())
     }
 }
 
 impl<'a> Context<'a> {
-    /// What the failure followed, if the events show that.
+    /// Returns the crash, faults or restarts that preceded the failure, if any.
     pub(super) fn cause(&self) -> Option<Cause<'a>> {
         let crash = || {
             self.crashes()
@@ -88,7 +87,7 @@ impl<'a> Context<'a> {
         };
         match self.summary.verdict {
             Verdict::Error => crash(),
-            // A service crashes while one that it needs is restarted, so restarts come first.
+            // A service may crash while its dependency restarts, so restarts take precedence.
             Verdict::Failed => match self.restarts() {
                 Some(restarts) => Some(Cause::Steps(self.active_faults().unwrap_or(restarts))),
                 None => crash().or_else(|| {
@@ -101,8 +100,8 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// The containers that kept crashing while the cluster failed, except for the cause and for
-    /// other copies of it.
+    /// Describes the containers that were in a crash loop during the failure, excluding `cause` and
+    /// its replicas.
     pub(super) fn other_crashes(&self, cause: Option<&Crash>) -> Vec<String> {
         if self.summary.verdict != Verdict::Failed {
             return Vec::new();
@@ -113,13 +112,13 @@ impl<'a> Context<'a> {
             .into_iter()
             .filter(|crashed| shown.insert(&crashed.crash.name));
         crashes
-            .take(CRASHES)
+            .take(MAX_CRASHES)
             .map(|crashed| condense(&crashed.crash.to_string()))
             .collect()
     }
 
-    /// Whether the failure names an object. The names of pods begin with the name of their
-    /// workload.
+    /// Whether the failure involves `object`. A workload's name also matches its pods, such as
+    /// `web` and `web-5d8f-x2x`.
     pub(super) fn names(&self, object: &str) -> bool {
         self.names.iter().any(|name| {
             object
@@ -128,11 +127,12 @@ impl<'a> Context<'a> {
         })
     }
 
-    /// What kept crashing at the time of the failure, the most suspicious first.
+    /// Returns the containers in a crash loop at the time of the failure, most relevant first.
     fn crashes(&self) -> Vec<CrashedContainer<'a>> {
-        // Earlier crashes belong to a cluster that was replaced. Lost writes are found only after the steps.
-        let ended = self.summary.window.map(|it| it.steps_ended);
-        let since = ended.map_or(self.at, |it| it.min(self.at));
+        // Earlier crashes belong to a cluster that was replaced. Lost writes are detected only
+        // after the steps, so start at the end of the steps if that is earlier.
+        let ended = self.summary.window.map(|window| window.steps_ended);
+        let since = ended.map_or(self.at, |ended| ended.min(self.at));
         let found = self
             .events
             .iter()
@@ -145,7 +145,7 @@ impl<'a> Context<'a> {
                 let ended = in_run(crash.since);
                 Some(CrashedContainer {
                     crash,
-                    started: crash.started.map_or(ended - AFTERMATH, in_run),
+                    started: crash.started.map_or(ended - ASSUMED_UPTIME, in_run),
                     ended,
                 })
             });
@@ -156,14 +156,14 @@ impl<'a> Context<'a> {
             .and_then(|step| step.start)
             .unwrap_or_default();
         let keeps_crashing = |crashed: &CrashedContainer<'_>| {
-            // Before the first step, the health check has seen the control plane run.
+            // The health check confirmed that the control plane was running before the first step.
             let has_recovered = crashed.crash.pod.is_none() && crashed.ended < first_step;
             !has_recovered
                 && crashed.crash.restarts != Some(0)
                 && !self.injected().any(|fault| crashed.was_hit_by(fault))
         };
         let mut crashes: Vec<CrashedContainer<'a>> = found
-            .filter(|it| self.in_bring_up || keeps_crashing(it))
+            .filter(|crashed| self.in_bring_up || keeps_crashing(crashed))
             .collect();
         crashes.sort_by_key(|crashed| {
             let Crash { machine, pod, .. } = crashed.crash;
@@ -171,14 +171,14 @@ impl<'a> Context<'a> {
             (
                 pod.is_some(),
                 !is_named,
-                !crashed.needs_no_other_machine(),
+                !crashed.is_self_contained(),
                 !self.machines.contains(machine.as_str()),
             )
         });
         crashes
     }
 
-    /// Whether the failure is about what has crashed, and no fault explains the crash.
+    /// Whether the crashed container is involved in the failure and no fault explains its crash.
     fn is_caused_by(&self, crashed: &CrashedContainer<'_>) -> bool {
         let is_related = match &crashed.crash.pod {
             Some(pod) => self.names(pod),
@@ -190,7 +190,7 @@ impl<'a> Context<'a> {
         is_related && !self.injected().any(|fault| crashed.is_explained_by(fault))
     }
 
-    /// The faults that were injected before the failure was noticed.
+    /// Returns the faults injected before the failure was detected.
     fn injected(&self) -> impl DoubleEndedIterator<Item = &'a FaultSummary> {
         self.summary
             .faults
@@ -198,13 +198,15 @@ impl<'a> Context<'a> {
             .filter(|fault| !fault.reverts && fault.begun <= self.at)
     }
 
-    /// The faults that were injected before the failure began.
+    /// Returns the faults injected before the failure began.
     fn suspects(&self) -> impl DoubleEndedIterator<Item = &'a FaultSummary> {
-        self.injected()
-            .filter(|fault| self.begun.is_none_or(|begun| fault.begun <= begun + SLACK))
+        self.injected().filter(|fault| {
+            self.begun
+                .is_none_or(|begun| fault.begun <= begun + CLOCK_TOLERANCE)
+        })
     }
 
-    /// The faults that were active when the failure was noticed.
+    /// Returns the faults that were active when the failure was detected.
     fn active(&self) -> Vec<&'a FaultSummary> {
         self.suspects()
             .filter(|fault| fault.over.is_none_or(|over| over > self.at))
@@ -218,14 +220,14 @@ impl<'a> Context<'a> {
         (!steps.is_empty()).then(|| steps.join("; "))
     }
 
-    /// The faults of the last step that injected any before the failure began.
+    /// Describes the faults of the last step that injected any before the failure began.
     fn latest_fault(&self) -> Option<String> {
         let step = self.suspects().next_back()?.step;
         let faults: Vec<_> = self.suspects().filter(|fault| fault.step == step).collect();
         Some(self.describe(&faults))
     }
 
-    /// The restarts that were under way when an invariant was violated.
+    /// Describes the restarts that were in progress when an invariant was violated.
     fn restarts(&self) -> Option<String> {
         self.summary
             .steps
@@ -244,10 +246,10 @@ impl<'a> Context<'a> {
             })
     }
 
-    /// The faults of one step, as they were at the time of the failure.
+    /// Describes the faults of one step, including whether they were still active at the failure.
     fn describe(&self, faults: &[&FaultSummary]) -> String {
         let fault = faults[0];
-        // The title of a step names all its machines.
+        // For several faults, use the step's title, which names all of its machines.
         let step = self
             .summary
             .steps

@@ -1,4 +1,4 @@
-//! What each client experienced, in one line: the measurements under the verdict.
+//! The `measured` lines of a verdict: one line of outages and errors per client.
 
 use std::time::Duration;
 
@@ -10,22 +10,23 @@ use super::applications::Application;
 use super::formatting::outage;
 use super::requests::Requests;
 
-/// Writes and reused connections fail together with the API. They get their own line if their outage
-/// is this much longer.
-const LONGER: Duration = Duration::from_secs(2);
+/// Writes and reused connections normally fail together with the API. They get their own line only
+/// if their outage is longer than the API's by more than this margin.
+const EXTRA_OUTAGE: Duration = Duration::from_secs(2);
 
-/// One line for each client of the API or of an application.
+/// Returns one line per API or application client, such as
+/// `API: longest outage 2.5 s, 36 of 542 requests failed`.
 pub fn client_results(summary: &Summary) -> Vec<String> {
     let Some(api) = &summary.api else {
         return Vec::new();
     };
-    let mut lines = vec![line("the API", api)];
-    let is_worse = |outage: Duration| outage > api.longest_outage + LONGER;
+    let mut lines = vec![line("API", api)];
+    let is_worse = |outage: Duration| outage > api.longest_outage + EXTRA_OUTAGE;
     if let Some(writes) = &summary.observed.writes
         && is_worse(writes.longest_gap)
     {
         let longest = outage(writes.longest_gap, writes.is_truncated);
-        lines.push(format!("writes to the API: longest outage {longest}"));
+        lines.push(format!("API writes: longest outage {longest}"));
     }
     let reused = App::Probe(Probe {
         is_reused: true,
@@ -52,7 +53,7 @@ fn line(name: &str, requests: &Requests) -> String {
     format!("{name}: longest outage {longest}, {failed} of {samples} requests failed")
 }
 
-/// The clients of an application, and what became of their writes.
+/// Describes an application's clients, its longest split brain and its lost writes.
 fn written(application: &Application) -> Vec<String> {
     let name = &application.name;
     let clients = application.clients.iter();
@@ -74,7 +75,7 @@ fn written(application: &Application) -> Vec<String> {
             "{name}: {} of {} acknowledged writes lost",
             read.lost, read.acknowledged
         ),
-        None => format!("{name}: the writes were not read back"),
+        None => format!("{name}: writes were not read back"),
     });
     lines
 }

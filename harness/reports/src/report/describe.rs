@@ -1,5 +1,6 @@
-//! What happened in a run, in one line for each event, such as `node master2 is NotReady
-//! (NodeStatusUnknown)`.
+//! Renders events as single lines, such as `node master2 is NotReady (NodeStatusUnknown)`.
+//!
+//! The terminal, the reports and `quorate logs` all use these descriptions.
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::{Discriminant, discriminant};
@@ -19,36 +20,36 @@ use super::formatting::label;
 use super::span::{Outcome, title};
 use super::summary::Summary;
 
-/// How many events before a failure are highlights.
-const LAST: usize = 8;
+/// The number of events preceding a failure that [`highlights`] includes.
+const EVENTS_BEFORE_FAILURE: usize = 8;
 
-/// Describes events.
+/// Describes events, suppressing repeated reports of the same state.
 #[derive(Debug, Default)]
 pub(super) struct Describer {
-    /// The machine of each etcd member, by its id.
+    /// Maps etcd member IDs to machine names.
     members: BTreeMap<String, String>,
-    /// What was last reported, by the kind of event and its subject.
+    /// The last reported state, keyed by event kind and subject.
     reported: HashMap<(Discriminant<EventKind>, String), Option<String>>,
 }
 
 /// An event as a line of text.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct EventLine {
-    /// When it happened.
+    /// The time of the event.
     pub(super) at: Moment,
-    /// Its kind, as a CSS class. Empty for changes that Quorate only observed.
+    /// The CSS class. Empty for observed changes in the cluster.
     pub(super) class: &'static str,
     /// The description.
     pub(super) text: String,
 }
 
-/// All events that are worth a line, in order of time.
+/// Returns a line for each notable event, step and API outage, in chronological order.
 pub(super) fn event_lines(events: &[Event], summary: &Summary) -> Vec<EventLine> {
     let mut describer = Describer {
         members: History::of(events).members,
         ..Describer::default()
     };
-    // The kubeconfig is only useful while the machines exist.
+    // The kubeconfig is useful only while the machines exist.
     let lasting = events
         .iter()
         .filter(|event| !matches!(event.what, EventKind::Kubeconfig { .. }));
@@ -88,7 +89,7 @@ pub(super) fn event_lines(events: &[Event], summary: &Summary) -> Vec<EventLine>
     );
     let outages = summary.api.iter().flat_map(|api| &api.outages);
     lines.extend(outages.map(|outage| {
-        let text = format!("the API did not answer for {}", time(outage.duration()));
+        let text = format!("the API was unavailable for {}", time(outage.duration()));
         EventLine {
             at: outage.start,
             class: "outage",
@@ -99,14 +100,14 @@ pub(super) fn event_lines(events: &[Event], summary: &Summary) -> Vec<EventLine>
     lines
 }
 
-/// All faults, problems and notes of a run, and the last events before it failed.
+/// Returns the faults, problems and notes of a run, plus the last events before a failure.
 pub(super) fn highlights(events: &[Event], summary: &Summary) -> Vec<EventLine> {
     let mut lines = event_lines(events, summary);
     lines.retain(|line| !line.class.starts_with("step"));
     let failure = summary.failure.as_ref().map_or(0, |failure| {
         lines.partition_point(|line| line.at <= failure.at)
     });
-    let last = failure.saturating_sub(LAST)..failure;
+    let last = failure.saturating_sub(EVENTS_BEFORE_FAILURE)..failure;
     let is_important = |line: &EventLine| !["", "outage"].contains(&line.class);
     let listed = lines
         .into_iter()
@@ -131,7 +132,7 @@ fn class(what: &EventKind) -> &'static str {
 }
 
 impl Describer {
-    /// Describes an event, unless it repeats what was last reported about its subject.
+    /// Describes an event, or returns `None` if it is routine or repeats its subject's last state.
     pub(super) fn describe_change(&mut self, event: &Event) -> Option<String> {
         let what = &event.what;
         if let EventKind::Etcd(Etcd {
@@ -149,8 +150,7 @@ impl Describer {
             | EventKind::VirtualIp { machine, .. } => (machine.clone(), text.clone()),
             EventKind::Test(test) => (test.id.clone(), text.clone()),
             EventKind::Unsent { client, .. } => (client.to_string(), text.clone()),
-            // An error that cuts one watch usually cuts all of them, and repeats with every attempt
-            // to reconnect.
+            // One error usually interrupts all watches and recurs on every reconnection attempt.
             EventKind::Watch {
                 connected, error, ..
             } => (
@@ -165,20 +165,23 @@ impl Describer {
         text.filter(|_| before != Some(state))
     }
 
-    /// Describes an event. Routine events have no description.
+    /// Describes an event, or returns `None` if it is routine.
     pub(super) fn describe(&self, what: &EventKind) -> Option<String> {
         Some(match what {
             EventKind::Provider(Provider { name, reason }) => format!("using {name}: {reason}"),
-            EventKind::Artifact(it) => {
-                format!("using {} {} from {}", it.name, it.version, it.source)
+            EventKind::Artifact(artifact) => {
+                format!(
+                    "using {} {} from {}",
+                    artifact.name, artifact.version, artifact.source
+                )
             }
             EventKind::Kubeconfig { path } => {
                 format!("to use the cluster, run: kubectl --kubeconfig {path} get nodes")
             }
             EventKind::Machine { machine, state, .. } => format!("machine {machine} is {state}"),
             EventKind::VirtualIp { machine, held } => {
-                let has = if *held { "has" } else { "does not have" };
-                format!("{machine} {has} the virtual address")
+                let has = if *held { "holds" } else { "does not hold" };
+                format!("{machine} {has} the virtual IP")
             }
             EventKind::Fault {
                 verb,
@@ -188,7 +191,7 @@ impl Describer {
             } => {
                 let kind = if verb.reverts() { "revert" } else { "fault" };
                 let title = title(verb, machine, reverted);
-                // The title of a custom fault begins with the same word.
+                // A custom fault's title already starts with "fault".
                 format!("{kind}: {}", title.strip_prefix("fault ").unwrap_or(&title))
             }
             EventKind::Selection {
@@ -199,7 +202,7 @@ impl Describer {
                 ..
             } => {
                 let name = name.as_deref().unwrap_or(rule.as_str());
-                format!("chose {} as {name}: {why}", machines.join(", "))
+                format!("selected {} as {name}: {why}", machines.join(", "))
             }
             EventKind::Node {
                 node,
@@ -232,12 +235,10 @@ impl Describer {
                 format!("{component} on {machine} is the leader")
             }
             EventKind::ComponentLease { component, .. } => format!("{component} has no leader"),
-            EventKind::Lease { lease, holder } => {
-                format!(
-                    "{} holds the Lease {lease}",
-                    holder.as_deref().unwrap_or("nobody")
-                )
-            }
+            EventKind::Lease { lease, holder } => match holder {
+                Some(holder) => format!("{holder} holds the Lease {lease}"),
+                None => format!("the Lease {lease} has no holder"),
+            },
             EventKind::Exit(exit) => exit.to_string(),
             EventKind::Etcd(etcd) => self.describe_etcd(etcd),
             EventKind::EtcdHash(hash) => describe_hash(hash)?,
@@ -246,24 +247,27 @@ impl Describer {
                 of,
                 connected: false,
                 error,
-            } => format!("the watch on {of} was interrupted{}", because(error)),
+            } => format!("the watch on {of} was interrupted{}", error_suffix(error)),
             EventKind::Stream {
                 state, gap, error, ..
             } => describe_stream(*state, *gap, error)?,
             EventKind::WritesAudit(audit) => describe_audit(audit),
             EventKind::Test(test) => describe_test(test),
             EventKind::Unsent { client, unknown } => {
-                format!("no request for {client}: {}", shorten(&unknown.reason))
+                format!(
+                    "could not send a request for {client}: {}",
+                    shorten(&unknown.reason)
+                )
             }
             EventKind::Stall { from, to } => format!(
-                "note: the host did not let Quorate run for {}",
+                "note: Quorate was stalled by the host for {}",
                 time(*to - *from)
             ),
             EventKind::Violation { invariant, .. } => format!("violated: {invariant}"),
             EventKind::Notice { message } | EventKind::Caveat { message } => {
                 format!("note: {message}")
             }
-            EventKind::Unexplained { message, .. } => format!("unexplained: {message}"),
+            EventKind::Unexplained { message, .. } => format!("unexpected: {message}"),
             EventKind::Crash(crash) => crash.to_string(),
             EventKind::Warning {
                 object,
@@ -281,15 +285,15 @@ impl Describer {
         if !etcd.healthy {
             if etcd.silence == Some(Silence::Unreachable) {
                 return format!(
-                    "etcd on {machine} cannot be reached{}",
-                    because(&etcd.error)
+                    "etcd on {machine} is unreachable{}",
+                    error_suffix(&etcd.error)
                 );
             }
             let error = etcd
                 .error
                 .as_ref()
                 .map(|error| member::named(error, machine_of));
-            return format!("etcd on {machine} is not healthy{}", because(&error));
+            return format!("etcd on {machine} is not healthy{}", error_suffix(&error));
         }
         let Some(leader) = &etcd.leader else {
             return format!("etcd on {machine} is healthy");
@@ -302,7 +306,7 @@ impl Describer {
     }
 }
 
-/// Equal hashes are routine.
+/// Describes a hash mismatch between etcd members. Returns `None` if all hashes are equal.
 fn describe_hash(
     EtcdHash {
         revision, hashes, ..
@@ -318,7 +322,7 @@ fn describe_api_server(server: &Readyz) -> String {
     if server.ready {
         format!("{subject} is ready")
     } else {
-        format!("{subject} is not ready{}", because(&server.error))
+        format!("{subject} is not ready{}", error_suffix(&server.error))
     }
 }
 
@@ -326,25 +330,25 @@ fn describe_stream(state: StreamState, gap: Duration, error: &Option<String>) ->
     let change = match state {
         StreamState::Delivering if !gap.is_zero() => format!("resumed after {}", time(gap)),
         StreamState::Stalled => "stalled".to_owned(),
-        StreamState::Cut => format!("was interrupted{}", because(error)),
+        StreamState::Cut => format!("was interrupted{}", error_suffix(error)),
         _ => return None,
     };
-    Some(format!("the watch on writes to the API {change}"))
+    Some(format!("the watch on API writes {change}"))
 }
 
 fn describe_audit(audit: &WritesAudit) -> String {
     if let Some(of) = &audit.of {
         return format!(
-            "{} acknowledged writes to {of} read back: {} lost",
+            "read back {} acknowledged writes to {of}: {} lost",
             audit.acknowledged, audit.lost
         );
     }
     let leftover = match audit.leftover {
         0 => String::new(),
-        leftover => format!(", {leftover} left over from after the snapshot"),
+        leftover => format!(", {leftover} newer than the restored snapshot"),
     };
     format!(
-        "{} acknowledged writes to the API read back from {}: {} lost, {} out of order{leftover}",
+        "read back {} acknowledged API writes from {}: {} lost, {} out of order{leftover}",
         audit.acknowledged, audit.server, audit.lost, audit.out_of_order
     )
 }
@@ -354,19 +358,19 @@ fn describe_test(test: &Test) -> String {
     match &test.evaluation {
         Evaluation::True => check.clone(),
         Evaluation::False(mismatch) => format!("not {check}: {}", mismatch.reason),
-        Evaluation::Unknown(unknown) => format!("cannot test `{check}`: {}", unknown.reason),
+        Evaluation::Unknown(unknown) => format!("cannot evaluate `{check}`: {}", unknown.reason),
     }
 }
 
-/// The end of a sentence that gives the error, if there is one.
-fn because(error: &Option<String>) -> String {
+/// Formats an optional error as a `: message` suffix.
+fn error_suffix(error: &Option<String>) -> String {
     match error {
         Some(error) => format!(": {}", shorten(error)),
         None => String::new(),
     }
 }
 
-/// An error message without the layers that client libraries add.
+/// Strips the wrappers that client libraries add to an error message.
 pub(super) fn shorten(error: &str) -> String {
     const PREFIXES: [&str; 5] = [
         "failed to start watching object: ",
@@ -375,7 +379,7 @@ pub(super) fn shorten(error: &str) -> String {
         "client error (Connect): ",
         "client error (SendRequest): ",
     ];
-    // The last one is how Docker describes a container.
+    // The last suffix comes from Docker's description of a container.
     const SUFFIXES: [&str; 3] = [" (Status {", ": https://docs.rs/", ", started 2"];
     let end = SUFFIXES
         .iter()
@@ -410,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn highlights_are_all_faults_and_the_last_events_before_a_failure() {
+    fn highlights_include_faults_and_events_before_failure() {
         let of = |events: &[Event]| texts(highlights(events, &Summary::of(events)));
         assert_eq!(
             of(&testing::passed()),
@@ -422,14 +426,14 @@ mod tests {
             "103.3 etcd on master2 is not healthy: cannot connect",
         ] {
             assert!(
-                failed.iter().any(|it| it.starts_with(event)),
+                failed.iter().any(|line| line.starts_with(event)),
                 "{event} is not in {failed:?}"
             );
         }
     }
 
     #[test]
-    fn steps_and_failed_tasks_are_described() {
+    fn event_lines_include_steps_and_failed_tasks() {
         let mut log = LogBuilder::new("steps");
         log.step(0, "hold for 5s", (1.0, 6.0), Verdict::Passed, "");
         log.step(
@@ -443,12 +447,12 @@ mod tests {
             "1.0 step 1  hold for 5s starts",
             "6.0 step 2  kill master2 starts",
         ];
-        let broken = "7.0 step 2  kill master2: error: no such container";
-        assert_eq!(described(log), [&expected[..], &[broken]].concat());
+        let error = "7.0 step 2  kill master2: error: no such container";
+        assert_eq!(described(log), [&expected[..], &[error]].concat());
     }
 
     #[test]
-    fn an_error_that_cuts_several_watches_is_reported_once() {
+    fn watch_error_is_reported_once() {
         let mut log = LogBuilder::new("cuts");
         for at in [54.0, 55.0] {
             log.watch(
@@ -477,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn the_virtual_ip_is_news_only_when_it_moves() {
+    fn virtual_ip_is_reported_only_when_it_moves() {
         let mut log = LogBuilder::new("moves");
         for (at, machine, held) in [
             (1.0, "lb1", true),
@@ -494,12 +498,12 @@ mod tests {
             );
         }
         let has = [
-            "1.0 lb1 has the virtual address",
-            "3.0 lb2 has the virtual address",
+            "1.0 lb1 holds the virtual IP",
+            "3.0 lb2 holds the virtual IP",
         ];
         assert_eq!(
             described(log),
-            [&has[..], &["3.1 lb1 does not have the virtual address"]].concat()
+            [&has[..], &["3.1 lb1 does not hold the virtual IP"]].concat()
         );
     }
 
@@ -537,7 +541,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_lose_the_layers_of_client_libraries() {
+    fn shorten_strips_client_library_wrappers() {
         for (error, short) in [
             (
                 "ServiceError: client error (SendRequest): peer closed: https://docs.rs/rustls/latest/x.html#eof",

@@ -1,7 +1,8 @@
-//! The labelled lines under the verdict. All report formats show the same ones.
+//! The labeled lines under the verdict, shared by all report formats.
 //!
-//! A reader should get the result in ten seconds, so this has only the failed expectation, its
-//! cause and fix, and the main measurements. [`details`] has the rest for the full report.
+//! A verdict should be readable in ten seconds, so [`explanation`] includes only the failed
+//! expectation, its cause and fix, and the main measurements. [`details`] adds the rest for the
+//! full report.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -16,25 +17,26 @@ use super::summary::{Failure, Run, Summary};
 use super::table::aligned;
 use super::{clients, regression};
 
-/// The maximum number of clues under a failure without a known cause.
+/// The maximum number of clues shown for a failure without a known cause.
 const MAX_CLUES: usize = 3;
-/// The maximum number of weaknesses, and of unavailable nodes and applications, under a pass.
+/// The maximum number of weaknesses shown for a passing run. Applies separately to outages of nodes
+/// and applications.
 const MAX_WARNINGS: usize = 2;
 
 /// A label and its text.
 pub(super) type Line = (&'static str, String);
 
-fn labelled(label: &'static str, texts: impl IntoIterator<Item = String>) -> Vec<Line> {
+fn labeled(label: &'static str, texts: impl IntoIterator<Item = String>) -> Vec<Line> {
     texts.into_iter().map(|text| (label, text)).collect()
 }
 
-/// The lines that explain the verdict, the most important first.
+/// Returns the lines that explain the verdict, most important first.
 pub(super) fn explanation(summary: &Summary) -> Vec<Line> {
     let known = summary
         .known_failure
         .iter()
         .map(|known| known.explanation());
-    let mut lines = labelled("known bug", known);
+    let mut lines = labeled("known bug", known);
     lines.extend(match &summary.failure {
         Some(failure) => of_failure(failure, summary.verdict),
         None => warnings(summary),
@@ -43,10 +45,10 @@ pub(super) fn explanation(summary: &Summary) -> Vec<Line> {
         lines.extend(measurements(summary));
     }
     let comparisons = summary.comparisons.iter().flat_map(regression::verdict);
-    lines.extend(labelled("baseline", comparisons));
-    lines.extend(labelled("note", summary.caveats.clone()));
+    lines.extend(labeled("baseline", comparisons));
+    lines.extend(labeled("note", summary.caveats.clone()));
     if summary.verdict == Verdict::Error {
-        let meaning = "the run could not be completed, so it says nothing about failover";
+        let meaning = "the run did not complete, so failover was not evaluated";
         lines.push(("note", meaning.to_owned()));
     }
     let mut seen = HashSet::new();
@@ -63,7 +65,7 @@ fn of_failure(failure: &Failure, verdict: Verdict) -> Vec<Line> {
         (expected, failure.expected.clone()),
         (observed, failure.actual.clone()),
     ];
-    lines.extend(labelled("after", failure.after.clone()));
+    lines.extend(labeled("after", failure.after.clone()));
     match &failure.diagnosis.findings[..] {
         [first, others @ ..] => {
             lines.extend(of_finding("cause", first));
@@ -73,7 +75,7 @@ fn of_failure(failure: &Failure, verdict: Verdict) -> Vec<Line> {
             clues if clues.is_empty() && verdict == Verdict::Failed => {
                 lines.push(("cause", "no cause found".to_owned()));
             }
-            clues => lines.extend(labelled("evidence", clues.into_iter().take(MAX_CLUES))),
+            clues => lines.extend(labeled("evidence", clues.into_iter().take(MAX_CLUES))),
         },
     }
     lines
@@ -84,11 +86,11 @@ fn of_finding(label: &'static str, finding: &Finding) -> Vec<Line> {
     if !finding.evidence.is_empty() {
         lines.push(("evidence", finding.evidence.join("; ")));
     }
-    lines.extend(labelled("fix", finding.fix.clone()));
+    lines.extend(labeled("fix", finding.fix.clone()));
     lines
 }
 
-/// Unusual observations that no finding explains, the most telling first.
+/// Returns unusual observations that may point to a cause, most relevant first.
 fn clues(failure: &Failure) -> Vec<String> {
     let diagnosis = &failure.diagnosis;
     let all = [&failure.crashes, &failure.warnings, &diagnosis.clues];
@@ -99,7 +101,8 @@ fn clues(failure: &Failure) -> Vec<String> {
     all.into_iter().flatten().cloned().chain(unread).collect()
 }
 
-/// The harm that the faults did although the run passed. Next to a failure, it would look like the cause.
+/// Returns the disruption that faults caused in a passing run. A failing run's verdict omits these
+/// lines, because they could be mistaken for the cause.
 fn warnings(summary: &Summary) -> Vec<Line> {
     let weaknesses = summary.weaknesses.iter().take(MAX_WARNINGS);
     let stops = summary.stops.iter().take(MAX_WARNINGS);
@@ -109,7 +112,7 @@ fn warnings(summary: &Summary) -> Vec<Line> {
         .collect()
 }
 
-/// The results of the invariants, and what the clients experienced.
+/// Returns the invariant results and the client measurements.
 fn measurements(summary: &Summary) -> Vec<Line> {
     let decisive = summary
         .failure
@@ -117,33 +120,34 @@ fn measurements(summary: &Summary) -> Vec<Line> {
         .and_then(|failure| failure.invariant);
     let mut lines = Vec::new();
     for (index, always) in summary.always.iter().enumerate() {
-        // Next to a failure, only further violations are news.
-        let is_news = summary.verdict == Verdict::Passed
+        // For a failed run, list only additional violations.
+        let is_shown = summary.verdict == Verdict::Passed
             || always.result.outcome == InvariantOutcome::Violated && decisive != Some(index);
-        if is_news {
+        if is_shown {
             lines.push((always.label(), always.describe()));
         }
     }
-    lines.extend(labelled("measured", clients::client_results(summary)));
+    lines.extend(labeled("measured", clients::client_results(summary)));
     lines
 }
 
-/// The sections of the full report that are plain text, each with its title. None of them is empty.
+/// Returns the full report's plain-text sections as `(title, lines)`, omitting empty ones.
 pub(super) fn details(summary: &Summary) -> Vec<(&'static str, Vec<String>)> {
     let mut diagnosis = Vec::new();
     if let Some(failure) = &summary.failure {
         let findings = failure.diagnosis.findings.iter();
         diagnosis.extend(findings.flat_map(|finding| of_finding("cause", finding)));
-        diagnosis.extend(labelled("evidence", clues(failure)));
+        diagnosis.extend(labeled("evidence", clues(failure)));
     }
-    let weaknesses = summary.weaknesses.iter();
+    // Skip the warnings that the verdict already shows.
+    let shown = match summary.failure {
+        Some(_) => 0,
+        None => MAX_WARNINGS,
+    };
+    let weaknesses = summary.weaknesses.iter().skip(shown);
     diagnosis.extend(weaknesses.flat_map(|weakness| of_finding("warning", weakness)));
-    diagnosis.extend(
-        summary
-            .stops
-            .iter()
-            .map(|stop| ("warning", stop.to_string())),
-    );
+    let stops = summary.stops.iter().skip(shown);
+    diagnosis.extend(stops.map(|stop| ("warning", stop.to_string())));
     let diagnosis = diagnosis
         .into_iter()
         .map(|(label, text)| [label.to_owned(), text]);
@@ -156,18 +160,19 @@ pub(super) fn details(summary: &Summary) -> Vec<(&'static str, Vec<String>)> {
         ("Restarts", aligned(restarts(summary))),
     ];
     let comparisons = summary.comparisons.iter().map(regression::lines);
-    sections.extend(comparisons.map(|lines| ("Compared with the baseline", lines)));
+    sections.extend(comparisons.map(|lines| ("Baseline comparison", lines)));
     sections.retain(|(_, lines)| !lines.is_empty());
     sections
 }
 
-/// The commands and files for the reader's next step. `directory` is the run's directory.
+/// Returns suggested follow-up commands and the path of the report. `directory` is the run's
+/// directory, if known.
 pub(super) fn next_steps(summary: &Summary, directory: Option<&Path>) -> Vec<Line> {
     let run = &summary.run;
     let mut lines = Vec::new();
     if let Some(failure) = &summary.failure {
         if summary.verdict == Verdict::Failed || failure.has_cause() {
-            // Only runs in the state directory can be named by their ID.
+            // An ID identifies a run only if the run is in the state directory.
             let runs = paths::state().join("runs");
             let elsewhere = directory.filter(|directory| directory.parent() != Some(&runs));
             let id = elsewhere.map_or(run.id.clone(), |directory| directory.display().to_string());
@@ -183,14 +188,14 @@ pub(super) fn next_steps(summary: &Summary, directory: Option<&Path>) -> Vec<Lin
     }
     lines.extend(
         directory.map(|directory| match directory.join("report.html") {
-            page if page.is_file() => ("report", page.display().to_string()),
+            report if report.is_file() => ("report", report.display().to_string()),
             _ => ("artifacts", directory.display().to_string()),
         }),
     );
     lines
 }
 
-/// The command that repeats a run with the same random choices.
+/// Returns the command that repeats a run with the same seed.
 fn rerun(run: &Run) -> String {
     let seed = run.seed.to_string();
     if let Some(test) = &run.test {
@@ -204,7 +209,7 @@ fn rerun(run: &Run) -> String {
         Path::new(directory).join(name).display().to_string()
     });
     let mut words = vec!["quorate"];
-    // The options of other commands begin with their name.
+    // For commands other than `run`, the first recorded option is the command's name.
     if run
         .options
         .first()
@@ -233,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn explanation_is_short_and_details_keep_the_rest() {
+    fn explanation_is_short_and_details_has_the_rest() {
         let mut summary = Summary::of(&testing::violated());
         summary.caveats = vec!["twice".to_owned(); 2];
         let failure = summary.failure.as_mut().unwrap();
@@ -254,7 +259,16 @@ mod tests {
     }
 
     #[test]
-    fn a_schedule_runs_again_beside_the_files_that_it_names() {
+    fn details_omit_warnings_shown_under_the_verdict() {
+        let mut summary = Summary::of(&testing::recorded("worker-lost"));
+        summary.stops.clear();
+        summary.weaknesses = vec![summary.weaknesses[0].clone(); MAX_WARNINGS + 1];
+        let details = format!("{:?}", details(&summary));
+        assert_eq!(details.matches("warning").count(), 1, "{details}");
+    }
+
+    #[test]
+    fn rerun_copies_a_generated_scenario_to_its_base_directory() {
         let run = Run {
             path: "/batches/kill.yaml".to_owned(),
             directory: Some("shop".to_owned()),
@@ -267,15 +281,15 @@ mod tests {
     }
 
     #[test]
-    fn a_run_outside_of_the_state_directory_is_named_by_its_path() {
+    fn next_steps_use_the_path_of_a_run_outside_the_state_directory() {
         let summary = Summary::of(&testing::failed());
         let at_home = paths::state().join("runs").join(&summary.run.id);
-        for (evidence, expected) in [
+        for (directory, expected) in [
             (None, summary.run.id.as_str()),
             (Some(at_home.as_path()), summary.run.id.as_str()),
             (Some(Path::new("of ci/run")), "'of ci/run'"),
         ] {
-            let logs = &next_steps(&summary, evidence)[0].1;
+            let logs = &next_steps(&summary, directory)[0].1;
             assert!(
                 logs.starts_with(&format!("quorate logs --errors --run {expected}")),
                 "{logs}"

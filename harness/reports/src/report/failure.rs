@@ -1,4 +1,4 @@
-//! Works out which expectation a run missed, when, and why. `explanation` puts that into words.
+//! Determines which expectation a run failed, when, and why. `explanation` renders the result.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -15,13 +15,13 @@ use super::formatting::{first_line, label};
 use super::span::{Outcome, Span, Step};
 use super::summary::{Always, Failure, Summary, Violation};
 
-/// How many problems that Kubernetes reported are shown.
-const WARNINGS: usize = 5;
-/// kubelet reports these whenever its machine starts, so they explain nothing.
+/// The maximum number of Kubernetes warning events shown.
+const MAX_WARNINGS: usize = 5;
+/// kubelet reports these at every boot, so they never explain a failure.
 const ROUTINE_WARNINGS: [&str; 2] = ["CgroupV1", "InvalidDiskCapacity"];
 
 impl Failure {
-    /// Why the run did not pass, if it did not.
+    /// Analyzes why a run did not pass. Returns `None` if it passed.
     pub(super) fn of(events: &[Event], summary: &Summary) -> Option<Self> {
         if summary.verdict == Verdict::Passed {
             return None;
@@ -76,16 +76,16 @@ impl Failure {
         } else {
             Diagnosis::default()
         };
-        // Keep only findings with a remedy. Otherwise, pods that are still starting would be reported as causes.
+        // Keep only findings with a fix. Otherwise, pods that are still starting would be blamed.
         if summary.verdict == Verdict::Error {
-            diagnosis.findings.retain(|it| it.fix.is_some());
+            diagnosis.findings.retain(|finding| finding.fix.is_some());
         }
-        // Beside a cause with a fix, a crash is probably a consequence.
+        // If a finding has a fix, the crash is probably a consequence of that finding.
         if let Some(crashed) = crashed.filter(|_| !diagnosis.has_remedy()) {
             let crash = Finding::new(FindingKind::CrashLoop, condense(&crashed.crash.to_string()));
             diagnosis.findings.insert(0, crash);
         }
-        // An outage begins before it exceeds its limit.
+        // An outage begins before it exceeds its threshold.
         let since = begun.or_else(|| last_change(summary, at));
         let from = since.or(span.map(|span| span.start)).unwrap_or(at);
         let violated_step = violation.and_then(|_| step_at(summary, at));
@@ -97,10 +97,10 @@ impl Failure {
             symptoms: symptom.kinds.clone(),
             after,
             diagnosis,
-            crashes: context.other_crashes(crashed.map(|it| it.crash)),
+            crashes: context.other_crashes(crashed.map(|crashed| crashed.crash)),
             warnings: warnings(&context, from),
             logs_from: crashed
-                .map(|it| it.ended.max(Moment::START).rounded())
+                .map(|crashed| crashed.ended.max(Moment::START).rounded())
                 .or(since)
                 .unwrap_or(at),
             actual: shorten(actual),
@@ -114,19 +114,20 @@ impl Failure {
     }
 }
 
-/// The history up to a failure, with the state and the warnings that were read after it.
+/// Returns the history up to the failure, plus the snapshot and warnings collected afterward.
 fn history_before_revert(events: &[Event], failed: Moment) -> History {
     let snapshot = events
         .iter()
-        .find(|it| it.at > failed && matches!(it.what, EventKind::Snapshot(_)));
+        .find(|event| event.at > failed && matches!(event.what, EventKind::Snapshot(_)));
     let warnings = events
         .iter()
-        .filter(|it| it.at > failed && matches!(it.what, EventKind::Warning { .. }));
-    let before = events.iter().take_while(|it| it.at <= failed);
+        .filter(|event| event.at > failed && matches!(event.what, EventKind::Warning { .. }));
+    let before = events.iter().take_while(|event| event.at <= failed);
     History::of(before.chain(warnings).chain(snapshot))
 }
 
-/// The invariant with this index, and how it failed. The cluster may only have hidden its evidence.
+/// Returns the invariant at `index` and its violation. If no violation was recorded, for example
+/// because the cluster could not be observed, one is built from the invariant's result.
 fn violation_of(index: usize, summary: &Summary) -> Option<(&Always, Violation)> {
     let always = summary.always.get(index)?;
     let violation = always.violation.clone().or_else(|| {
@@ -140,8 +141,8 @@ fn violation_of(index: usize, summary: &Summary) -> Option<(&Always, Violation)>
     Some((always, violation?))
 }
 
-/// When the last fault or revert before a failure began. A check has probably been false since
-/// then.
+/// Returns the start of the last fault or revert before the failure, which is probably when the
+/// check became false.
 fn last_change(summary: &Summary, at: Moment) -> Option<Moment> {
     if summary.verdict != Verdict::Failed {
         return None;
@@ -150,7 +151,7 @@ fn last_change(summary: &Summary, at: Moment) -> Option<Moment> {
     Some(fault.begun)
 }
 
-/// The step that was running at a time.
+/// Returns the step that was running at the given time.
 fn step_at(summary: &Summary, at: Moment) -> Option<usize> {
     summary
         .spans
@@ -159,11 +160,14 @@ fn step_at(summary: &Summary, at: Moment) -> Option<usize> {
         .find_map(|span| span.step)
 }
 
-/// The work that decided the verdict: the last that ended like the run. Other work is interrupted
-/// if the run breaks, for example because somebody else stopped a machine. The cleanup only counts
-/// if nothing went wrong before. If the run was killed, the work was under way.
+/// Returns the span that determined the verdict. In order of preference, that is the last span:
+///
+/// - outside cleanup whose outcome equals the verdict,
+/// - that was interrupted, for example because a machine was stopped externally,
+/// - in cleanup whose outcome equals the verdict, or
+/// - that is unfinished because the run was killed.
 fn decisive<'a>(summary: &'a Summary, symptom: &Symptom) -> Option<&'a Span> {
-    // In the console, other steps may fail or break too.
+    // In the console, interactive steps can fail without determining the verdict.
     let counts = |step: usize| match symptom.origin {
         _ if !summary.run.is_interactive => true,
         Some(origin) => origin == ScenarioPart::Step(step),
@@ -186,7 +190,7 @@ fn decisive<'a>(summary: &'a Summary, symptom: &Symptom) -> Option<&'a Span> {
         .max_by_key(|span| (rank(span), span.step.is_some()))
 }
 
-/// What was expected of the work that ended without success, and what happened instead.
+/// Returns the expected and actual result of the span that did not pass.
 fn unmet<'a>(summary: &'a Summary, span: Option<&'a Span>) -> (String, &'a str) {
     let message = span
         .filter(|span| span.outcome == summary.verdict.into())
@@ -216,13 +220,13 @@ fn unmet<'a>(summary: &'a Summary, span: Option<&'a Span>) -> (String, &'a str) 
             }
         }
         (None, Some(span)) => label(None, span.machine.as_deref(), &span.title),
-        (None, None) => "a run from start to end".to_owned(),
+        (None, None) => "a complete run".to_owned(),
     };
     (expected, message.unwrap_or(&summary.reason))
 }
 
-/// The latest problems that Kubernetes reported: about the objects that the failure names, from
-/// this time on, and about pods that had not started.
+/// Returns the most recent Kubernetes warning events about pending pods, and about the objects
+/// involved in the failure since `from`.
 fn warnings(context: &Context<'_>, from: Moment) -> Vec<String> {
     let verdict = context.summary.verdict;
     let mut found = Vec::new();
@@ -262,7 +266,7 @@ fn warnings(context: &Context<'_>, from: Moment) -> Vec<String> {
     found.retain(|(_, message, _)| messages.insert(*message));
     found
         .into_iter()
-        .take(WARNINGS)
+        .take(MAX_WARNINGS)
         .map(|(.., warning)| warning)
         .collect()
 }
@@ -281,7 +285,7 @@ mod tests {
         Summary::of(events).failure.unwrap()
     }
 
-    /// The explanation and the next steps as text.
+    /// Renders the explanation and next steps as text.
     fn text(events: &[Event]) -> String {
         let summary = Summary::of(events);
         let lines = explanation(&summary)
@@ -293,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn problems_that_kubernetes_reported_about_the_objects_of_a_check_are_shown() {
+    fn warnings_include_events_about_checked_objects() {
         let mut log = LogBuilder::new("moved");
         let scenario = work(
             Phase::Scenario,
@@ -337,16 +341,16 @@ mod tests {
             "",
             Some(Symptom::from_iter(subjects)),
         );
-        let told = failure(&log.finish()).warnings;
+        let warnings = failure(&log.finish()).warnings;
         let expected = [
             "Node worker1: Rebooted: Node worker1 has been rebooted",
             "Pod web-5d8f-y3y: FailedScheduling: 0/5 nodes are available",
         ];
-        assert_eq!(told, expected);
+        assert_eq!(warnings, expected);
     }
 
     #[test]
-    fn every_verdict_except_passed_is_explained() {
+    fn explanation_covers_every_verdict_except_passed() {
         let killed: Vec<_> = testing::failed()
             .into_iter()
             .filter(|event| event.at.since_start() < 110.0)
@@ -354,7 +358,7 @@ mod tests {
         // Two of three masters are off.
         let mut no_quorum: Vec<_> = testing::recorded("quorum-lost")
             .into_iter()
-            .filter(|it| it.at.since_start() < 50.0)
+            .filter(|event| event.at.since_start() < 50.0)
             .collect();
         let last = no_quorum.last().unwrap().clone();
         let verdict = Verdict::Failed;
@@ -381,11 +385,11 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_cleanup_is_the_reason_only_if_nothing_went_wrong_before() {
+    fn cleanup_error_is_decisive_only_without_an_earlier_problem() {
         let run = |step: Verdict| {
             let mut log = LogBuilder::new("cleanup");
             log.step(0, "hold for 30s", (10.0, 15.0), step, "");
-            log.clean_up_broken(16.0, "master2 is gone");
+            log.failed_cleanup(16.0, "master2 is gone");
             log.end(20.0, Verdict::Error, "");
             failure(&log.finish()).at.since_start()
         };
@@ -396,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn the_crash_that_kept_the_cluster_from_coming_up_is_the_cause() {
+    fn crash_during_bring_up_is_the_cause() {
         let mut log = LogBuilder::new("crash");
         let mut crash = |at, machine: &str, message: &str| {
             let crash = Crash {

@@ -1,4 +1,4 @@
-//! How reports write times, outcomes and names.
+//! Formatting helpers for times, names and commands in reports.
 
 use std::time::Duration;
 
@@ -6,21 +6,21 @@ use jiff::{SignedDuration, Timestamp};
 use quorate_model::event::Phase;
 use quorate_model::text::time;
 
-/// How long an outage lasted. One that was cut short would have lasted longer.
+/// Formats an outage's duration, prefixed with "at least" if it was still in progress at the end.
 pub(super) fn outage(duration: Duration, is_truncated: bool) -> String {
     let at_least = if is_truncated { "at least " } else { "" };
     format!("{at_least}{}", time(duration))
 }
 
-/// A time of the run, such as `101.3 s`.
+/// Formats a time within the run, such as `101.3 s`.
 pub(super) fn moment(at: f64) -> String {
     format!("{at:.1} s")
 }
 
-/// The same by the clock of the host, in UTC.
+/// Formats the time `at` seconds after `started` in UTC, using a `strftime` format.
 pub(super) fn wall(started: Timestamp, at: f64, format: &str) -> String {
     let since = SignedDuration::from_micros((at * 1e6).round() as i64);
-    // The log may claim to start at the last possible time.
+    // A corrupt log may start at the maximum timestamp.
     started
         .saturating_add(since)
         .unwrap_or(started)
@@ -28,7 +28,7 @@ pub(super) fn wall(started: Timestamp, at: f64, format: &str) -> String {
         .to_string()
 }
 
-/// The first line of an error message. Output of a program may follow it.
+/// Returns the first line of an error message, dropping any command output that follows.
 pub(super) fn first_line(message: &str) -> &str {
     message
         .trim_start()
@@ -38,8 +38,8 @@ pub(super) fn first_line(message: &str) -> &str {
         .trim_end_matches(':')
 }
 
-/// A command to paste into a shell. Its words may come from somebody else's files, so they are
-/// quoted and stay on one line.
+/// Formats a command that is safe to paste into a shell. Arguments may come from an untrusted log,
+/// so they are quoted and control characters are replaced.
 pub(super) fn command<S: AsRef<str>>(words: &[S]) -> String {
     let words: Vec<String> = words
         .iter()
@@ -48,7 +48,7 @@ pub(super) fn command<S: AsRef<str>>(words: &[S]) -> String {
     shlex::try_join(words.iter().map(String::as_str)).unwrap_or_default()
 }
 
-/// A phase as a heading.
+/// Returns the heading for a phase.
 pub(super) fn phase(phase: Phase) -> &'static str {
     match phase {
         Phase::Prepare => "Prepare",
@@ -58,7 +58,7 @@ pub(super) fn phase(phase: Phase) -> &'static str {
     }
 }
 
-/// The name of a piece of work: its title with the step or the machine.
+/// Returns a span's title, prefixed with its step number or machine.
 pub(super) fn label(step: Option<usize>, machine: Option<&str>, title: &str) -> String {
     match (step, machine) {
         (Some(step), _) => format!("step {}  {title}", step + 1),
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_are_safe_to_paste() {
+    fn command_quotes_unsafe_arguments() {
         for (name, expected) in [
             ("master2", "quorate logs master2"),
             ("m;reboot", "quorate logs 'm;reboot'"),
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn measured_durations_have_a_suitable_unit() {
+    fn time_uses_a_suitable_unit() {
         for (seconds, expected) in [
             (0.0, "0.0 s"),
             (12.34, "12.3 s"),

@@ -1,4 +1,5 @@
-//! `report.json`: the [`Summary`] of a run for programs. `docs/reference/report.md` describes it.
+//! Writes `report.json`, the machine-readable [`Summary`] of a run. See
+//! `docs/reference/reports.md`.
 
 use std::io::Write;
 
@@ -7,20 +8,20 @@ use serde::{Deserialize, Serialize};
 
 use super::Summary;
 
-/// The version of the format. It changes if readers of the old version would misread the new one.
+/// The format version. Increase it if older readers would misinterpret the file.
 pub(crate) const SCHEMA: &str = "quorate-report/1";
 
-/// The content of the file.
+/// The contents of `report.json`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Report<S> {
-    /// [`SCHEMA`].
+    /// The format version: `quorate-report/1`.
     pub schema: String,
-    /// The run.
+    /// The summary of the run.
     pub summary: S,
 }
 
-/// Writes a report.
+/// Writes a summary as pretty-printed JSON.
 pub fn write(summary: &Summary, mut to: impl Write) -> std::io::Result<()> {
     serde_json::to_writer_pretty(
         &mut to,
@@ -41,7 +42,7 @@ mod tests {
     use crate::report::testing;
 
     #[test]
-    fn a_report_can_be_read_back() {
+    fn report_round_trips() {
         for events in [
             testing::passed(),
             testing::failed(),
@@ -63,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn the_report_of_a_failed_run_stays_as_it_is() {
+    fn failed_run_matches_snapshot() {
         let mut text = Vec::new();
         write(&Summary::of(&testing::failed()), &mut text).unwrap();
         insta::assert_snapshot!(String::from_utf8(text).unwrap());
@@ -110,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_malformed_report_does_not_match() {
+    fn schema_rejects_malformed_reports() {
         let good = reports().remove(0);
         for (path, value) in [
             ("/schema", json!(1)),

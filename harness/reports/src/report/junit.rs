@@ -1,4 +1,4 @@
-//! Runs as JUnit XML: a test suite for each run, a test case for each step.
+//! Writes JUnit XML, with one test suite per run and one test case per step.
 
 use std::io::Write;
 use std::path::Path;
@@ -12,12 +12,13 @@ use super::span::{Outcome, Step};
 use super::text::verdict;
 use super::{Summary, regression};
 
-/// Writes runs. Each comes with its directory.
+/// Writes a report for the given runs, each paired with its artifact directory.
 pub fn write(runs: &[(&Summary, &Path)], to: impl Write) -> Result<(), SerializeError> {
     write_batch(runs, &[], 0, to)
 }
 
-/// The same, with the scenarios that were `skipped`, and the number of runs that never began.
+/// Like [`write()`], but also lists the `skipped` scenarios and reports an error if `missing` runs
+/// never started.
 pub fn write_batch(
     runs: &[(&Summary, &Path)],
     skipped: &[String],
@@ -33,12 +34,12 @@ pub fn write_batch(
     rest.add_test_cases(
         skipped
             .iter()
-            .map(|it| TestCase::new(it.as_str(), TestCaseStatus::skipped())),
+            .map(|name| TestCase::new(name.as_str(), TestCaseStatus::skipped())),
     );
     if missing > 0 {
         let status = TestCaseStatus::non_success(NonSuccessKind::Error);
         rest.add_test_case(TestCase::new(
-            format!("{missing} of the runs never began"),
+            format!("{missing} of the runs never started"),
             status,
         ));
     }
@@ -79,10 +80,10 @@ fn suite(summary: &Summary, artifacts: &Path) -> TestSuite {
             step.duration,
         );
     }
-    // A run can fail outside of its steps, for example during the bring-up.
-    let is_fine = |step: &Step| matches!(step.outcome, Outcome::Passed | Outcome::NotReached);
+    // A run can also fail outside its steps, for example during bring-up.
+    let is_ok = |step: &Step| matches!(step.outcome, Outcome::Passed | Outcome::NotReached);
     if (summary.verdict != Verdict::Passed || summary.known_failure.is_some())
-        && summary.steps.iter().all(is_fine)
+        && summary.steps.iter().all(is_ok)
     {
         add("the run", failure(summary, artifacts), None);
     }
@@ -99,11 +100,12 @@ fn suite(summary: &Summary, artifacts: &Path) -> TestSuite {
     suite
 }
 
-/// The status of the test case in which a run stopped.
+/// Returns the status of the test case in which the run stopped.
 fn failure(summary: &Summary, artifacts: &Path) -> TestCaseStatus {
-    // Some CI systems only show this text, so it contains everything. Colors are removed.
+    // Some CI systems show only the description, so it holds the whole verdict. Colors are
+    // stripped.
     let text = verdict(summary, Some(artifacts), None).join("\n");
-    // JUnit has no status for an expected failure. pytest reports it as skipped, too.
+    // JUnit has no status for an expected failure. Report it as skipped, as pytest does.
     let mut status = match summary.effective_verdict() {
         Verdict::Passed => TestCaseStatus::skipped(),
         Verdict::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),
@@ -129,7 +131,7 @@ mod tests {
     use crate::report::testing;
 
     #[test]
-    fn what_has_not_run_is_listed() {
+    fn write_batch_lists_skipped_and_missing_runs() {
         let mut text = Vec::new();
         write_batch(
             &[],
@@ -150,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn the_junit_of_every_verdict_stays_as_it_is() {
+    fn every_verdict_matches_snapshot() {
         let logs = [
             testing::passed(),
             testing::failed(),

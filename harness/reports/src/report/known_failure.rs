@@ -1,7 +1,7 @@
-//! Whether a run has failed where its scenario said it would.
+//! Determines whether a run reproduced the scenario's `known-failure`.
 //!
-//! The verdict is about the cluster, and stays what it is. A known failure changes only what the
-//! run counts as: for the exit code, for a test, and in JUnit.
+//! A known failure does not change the verdict, which always describes the cluster. It changes only
+//! the effective verdict, which is used for the exit code, test results and JUnit.
 
 use quorate_model::ScenarioPart;
 use quorate_model::event::{Event, EventKind, InvariantOutcome, Phase, Verdict};
@@ -9,7 +9,7 @@ use quorate_model::event::{Event, EventKind, InvariantOutcome, Phase, Verdict};
 use super::span::{Outcome, Span};
 use super::summary::{KnownFailure, Reproduction, Summary};
 
-/// The known failure that matters most to the result, if the scenario has any.
+/// Returns the known failure that determines the result, or `None` if the scenario has none.
 pub(super) fn of(events: &[Event], summary: &Summary) -> Option<KnownFailure> {
     let marks = Vec::from_iter(events.iter().filter_map(|event| match &event.what {
         EventKind::KnownFailure { of, link } => Some((of, link)),
@@ -17,7 +17,7 @@ pub(super) fn of(events: &[Event], summary: &Summary) -> Option<KnownFailure> {
     }));
     let failures = failures(summary);
     let is_marked =
-        |failure: &Option<ScenarioPart>| marks.iter().any(|it| Some(it.0) == failure.as_ref());
+        |failure: &Option<ScenarioPart>| marks.iter().any(|mark| Some(mark.0) == failure.as_ref());
     let is_all_known = failures.iter().all(is_marked);
     let evaluate = |of: &ScenarioPart| match summary.verdict {
         Verdict::Passed => Reproduction::Gone,
@@ -35,16 +35,17 @@ pub(super) fn of(events: &[Event], summary: &Summary) -> Option<KnownFailure> {
     evaluated.min_by_key(|known| known.outcome)
 }
 
-/// Everything that went wrong. `None` can never be a known failure, such as a failed cleanup.
+/// Lists all failures in the run. `None` marks one that cannot be a known failure, such as a failed
+/// cleanup.
 fn failures(summary: &Summary) -> Vec<Option<ScenarioPart>> {
     let violated = summary.decisive_invariant().is_some();
-    // A violation also ends the work that was under way.
+    // A violation also fails the span in progress, which is not a separate failure.
     let counts = |span: &&Span| match span.outcome {
         Outcome::Failed => !violated || span.phase == Phase::CleanUp,
         Outcome::Error => true,
         _ => false,
     };
-    // An old cluster that could not be reused has been replaced by then.
+    // Skip earlier spans, which may belong to a reused cluster that was then replaced.
     let since_first_step = summary.spans.iter().skip_while(|span| span.step.is_none());
     let spans = since_first_step.filter(counts).map(|span| {
         let step = span.step.filter(|_| span.phase == Phase::Scenario);
@@ -56,7 +57,7 @@ fn failures(summary: &Summary) -> Vec<Option<ScenarioPart>> {
         .enumerate()
         .filter_map(|(index, always)| match always.result.outcome {
             InvariantOutcome::Violated => Some(Some(ScenarioPart::Invariant(index))),
-            // Earlier versions judged nothing after a failure.
+            // Logs from earlier versions have no window and evaluate nothing after a failure.
             InvariantOutcome::Inconclusive if summary.window.is_some() => Some(None),
             _ => None,
         });
@@ -67,13 +68,13 @@ fn has_passed(of: &ScenarioPart, summary: &Summary) -> bool {
     let mut passed = summary
         .steps
         .iter()
-        .filter(|it| it.outcome == Outcome::Passed);
+        .filter(|step| step.outcome == Outcome::Passed);
     passed.any(|step| *of == ScenarioPart::Step(step.step))
 }
 
 fn describe(of: &ScenarioPart, summary: &Summary) -> String {
     match of {
-        ScenarioPart::Step(index) => match summary.steps.iter().find(|it| it.step == *index) {
+        ScenarioPart::Step(index) => match summary.steps.iter().find(|step| step.step == *index) {
             Some(step) => format!("step {} (line {})", index + 1, step.line),
             None => format!("step {}", index + 1),
         },
@@ -85,23 +86,23 @@ fn describe(of: &ScenarioPart, summary: &Summary) -> String {
 }
 
 impl KnownFailure {
-    /// What became of it, with its link.
+    /// Describes the outcome, with the link to the bug report.
     pub fn explanation(&self) -> String {
         let Self { of, link, outcome } = self;
         match outcome {
             Reproduction::Reproduced => format!("{of} still fails: {link}"),
             Reproduction::Gone => {
-                format!("{of} has passed; remove its `known-failure` if this is fixed: {link}")
+                format!("{of} passed; remove its `known-failure` if the bug is fixed: {link}")
             }
             Reproduction::Inconclusive => {
-                format!("does not explain this result, because it covers only {of}: {link}")
+                format!("covers only {of} and does not explain this result: {link}")
             }
         }
     }
 }
 
 impl Summary {
-    /// The verdict that the exit code and the result of a test follow.
+    /// Returns the verdict after applying `known-failure`. Exit codes and test results use this.
     pub fn effective_verdict(&self) -> Verdict {
         match self.reproduction() {
             Some(Reproduction::Reproduced) => Verdict::Passed,
@@ -110,7 +111,8 @@ impl Summary {
         }
     }
 
-    /// The result in a word or two: the verdict, unless the run counts as something else.
+    /// Returns the verdict's name, or `known failure` or `unexpected pass` if the effective verdict
+    /// differs.
     pub fn headline(&self) -> &'static str {
         match (self.verdict, self.effective_verdict()) {
             (Verdict::Failed, Verdict::Passed) => "known failure",
@@ -119,7 +121,7 @@ impl Summary {
         }
     }
 
-    /// Why the run counts as it does.
+    /// Returns the reason for the effective verdict.
     pub fn effective_reason(&self) -> String {
         match &self.known_failure {
             Some(known) if self.effective_verdict() != self.verdict => known.explanation(),
@@ -166,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn every_report_has_the_result_and_the_link() {
+    fn all_formats_show_headline_and_link() {
         for (events, headline) in [
             (reproduced(), "known failure"),
             (marked(testing::passed(), 0), "unexpected pass"),
@@ -188,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_verdict_of_the_cluster_stays() {
+    fn json_keeps_the_actual_verdict() {
         let mut text = Vec::new();
         json::write(&Summary::of(&reproduced()), &mut text).unwrap();
         let report: serde_json::Value = serde_json::from_slice(&text).unwrap();
@@ -199,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn junit_is_red_unless_the_failure_is_reproduced() {
+    fn junit_fails_unless_the_failure_is_reproduced() {
         for (events, counts) in [
             (reproduced(), r#"errors="0" failures="0""#),
             (marked(testing::passed(), 0), r#"errors="0" failures="1""#),
@@ -215,12 +217,15 @@ mod tests {
     }
 
     #[test]
-    fn a_known_failure_does_not_hide_a_cleanup_that_went_wrong() {
+    fn known_failure_does_not_hide_a_cleanup_error() {
         let mut events = reproduced();
-        let last = events.iter_mut().rev().find_map(|it| match &mut it.what {
-            EventKind::SpanEnded { verdict, .. } => Some(verdict),
-            _ => None,
-        });
+        let last = events
+            .iter_mut()
+            .rev()
+            .find_map(|event| match &mut event.what {
+                EventKind::SpanEnded { verdict, .. } => Some(verdict),
+                _ => None,
+            });
         *last.unwrap() = Verdict::Error;
         assert_eq!(Summary::of(&events).effective_verdict(), Verdict::Failed);
     }

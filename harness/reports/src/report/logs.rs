@@ -1,8 +1,8 @@
-//! The logs of a machine and its pods around one moment of a run, merged with the events of the
-//! run.
+//! Reads the logs for `quorate logs`: a machine's journal and pod logs within a time window, merged
+//! with the run's events.
 //!
-//! Times come from the clocks of the machines. If a clock is wrong, its lines are shifted against
-//! the events.
+//! Timestamps come from each machine's own clock, so clock skew shifts its lines relative to the
+//! events.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
@@ -19,30 +19,30 @@ use quorate_model::problem::Problem;
 use super::describe::event_lines;
 use crate::report::Summary;
 
-/// A line of a log.
+/// A log line.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Line {
-    /// When it was written.
+    /// The time at which the line was logged.
     pub at: Moment,
-    /// The unit or pod that wrote it, or `quorate`.
+    /// The unit or pod that logged the line, or `quorate` for an event.
     pub source: String,
     /// The text of the line.
     pub text: String,
 }
 
 impl Line {
-    /// Whether it reports an error or a warning.
+    /// Whether the line reports an error or a warning.
     pub fn is_error(&self) -> bool {
         quorate_diagnosis::logs::is_error(&self.text)
     }
 }
 
-/// The moment to show.
+/// The part of a run to show logs for. Parsed from a step number (`4`) or a time (`81.2s`).
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum LogFocus {
-    /// A step of the scenario, from 1: from its start to its end.
+    /// The duration of a step, numbered from 1.
     Step(usize),
-    /// Seconds since the first step began.
+    /// A time in seconds since the first step started.
     At(f64),
 }
 
@@ -63,7 +63,8 @@ impl std::str::FromStr for LogFocus {
     }
 }
 
-/// The time to show.
+/// Returns the time range of `around`, extended by `margin` on both sides. Fails if the step did
+/// not run.
 pub fn window(
     log: &Log,
     around: LogFocus,
@@ -89,7 +90,8 @@ pub fn window(
     Ok(from - margin..=to + margin)
 }
 
-/// Reads the logs of a machine from the directory of a run.
+/// Reads a machine's logs within `window` from the run's `directory`, and merges them with the
+/// run's events. Fails if the machine has no logs or a file is unreadable.
 pub fn read(
     log: &Log,
     directory: &Path,
@@ -105,10 +107,10 @@ pub fn read(
         .into_iter()
         .filter(|line| window.contains(&line.at));
     let mut lines: Vec<Line> = events
-        .map(|it| Line {
-            at: it.at,
+        .map(|line| Line {
+            at: line.at,
             source: "quorate".to_owned(),
-            text: it.text,
+            text: line.text,
         })
         .collect();
     let start = log
@@ -140,7 +142,8 @@ pub fn read(
     Ok(lines)
 }
 
-/// The same for all machines, without the events of the run. Each source begins with its machine.
+/// Like [`read`], but for all machines and without the run's events. Each source is prefixed with
+/// its machine.
 pub fn read_all(
     log: &Log,
     directory: &Path,
@@ -155,37 +158,37 @@ pub fn read_all(
         let machine = entry.file_name().to_string_lossy().into_owned();
         let own = read(log, directory, &machine, window)?
             .into_iter()
-            .filter(|it| it.source != "quorate");
-        lines.extend(own.map(|it| Line {
-            source: format!("{machine} {}", it.source),
-            ..it
+            .filter(|line| line.source != "quorate");
+        lines.extend(own.map(|line| Line {
+            source: format!("{machine} {}", line.source),
+            ..line
         }));
     }
     lines.sort_by(|one, other| one.at.total_cmp(&other.at));
     Ok(lines)
 }
 
-/// The error for a machine that has no directory in `machines`.
+/// Builds the error for a machine that has no directory in `machines`.
 fn no_logs(machines: &Path, machine: &str) -> Problem {
     let entries = std::fs::read_dir(machines).into_iter().flatten().flatten();
     let mut known: Vec<String> = entries
         .map(|entry| entry.file_name().to_string_lossy().into_owned())
         .collect();
     if known.is_empty() {
-        let what = "this run has no logs: it ended before its machines ran, or they were deleted";
+        let what =
+            "this run has no logs: it ended before its machines started, or the logs were deleted";
         return Problem::new(what, "choose another run with `--run`");
     }
     known.sort();
     let fix = format!("choose a machine with logs: {}", known.join(", "));
-    Problem::new(format!("there are no logs of `{machine}`"), fix)
+    Problem::new(format!("no logs found for `{machine}`"), fix)
 }
 
 /// Reads the logs of all pods in an archive.
 fn pods(archive: File, add: &mut impl FnMut(Timestamp, &str, &str)) -> std::io::Result<()> {
-    // Somebody else's evidence must not fill the memory. Logs are at most 30 times smaller in an
-    // archive.
-    let most = archive.metadata()?.len().saturating_mul(100).max(1 << 20);
-    for entry in tar::Archive::new(GzDecoder::new(archive).take(most)).entries()? {
+    // Limit the decompressed size to guard against zip bombs. Real logs compress at most 30:1.
+    let max_size = archive.metadata()?.len().saturating_mul(100).max(1 << 20);
+    for entry in tar::Archive::new(GzDecoder::new(archive).take(max_size)).entries()? {
         let entry = entry?;
         let pod = pod(&entry.path()?.to_string_lossy());
         if let Some(pod) = pod {
@@ -195,13 +198,13 @@ fn pods(archive: File, add: &mut impl FnMut(Timestamp, &str, &str)) -> std::io::
     Ok(())
 }
 
-/// Reads the log of a pod, or a journal.
+/// Reads a pod's log, or a journal if `pod` is `None`.
 fn stream(
     file: impl Read,
     pod: Option<&str>,
     add: &mut impl FnMut(Timestamp, &str, &str),
 ) -> std::io::Result<()> {
-    // Only the first line of a message has a time.
+    // Only the first line of a multi-line message has a timestamp.
     let mut last: Option<(Timestamp, String)> = None;
     for line in BufReader::new(file).split(b'\n') {
         let line = line?;
@@ -223,7 +226,8 @@ fn stream(
     Ok(())
 }
 
-/// The pod whose log has this path: `…/pods/NAMESPACE_POD_UID/CONTAINER/RESTARTS.log`.
+/// Extracts the pod name from a path of the form `…/pods/NAMESPACE_POD_UID/CONTAINER/RESTARTS.log`.
+/// Appends `#RESTARTS` for a restarted container.
 fn pod(path: &str) -> Option<String> {
     let (_, rest) = path.split_once("pods/")?;
     let [pod, _container, file] = rest.split('/').collect::<Vec<_>>().try_into().ok()?;
@@ -234,7 +238,7 @@ fn pod(path: &str) -> Option<String> {
     }
 }
 
-/// Parses a line of the container runtime: `TIME stdout F text`.
+/// Parses a container runtime log line: `TIME stdout F text`.
 fn pod_line<'a>(line: &'a str, pod: &'a str) -> Option<(Timestamp, &'a str, &'a str)> {
     let mut parts = line.splitn(4, ' ');
     Some((

@@ -1,4 +1,4 @@
-//! A run as Markdown, for the summary page of a CI job.
+//! Renders a run as Markdown, for example for a CI job summary.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use super::table::block;
 use super::text::details;
 use crate::report::Summary;
 
-/// The report of a run. `artifacts` is its directory.
+/// Renders the report of a run. `artifacts` is the run's directory.
 pub fn markdown(log: &Log, artifacts: Option<&Path>) -> String {
     let summary = Summary::of(&log.events);
     let sign = match summary.effective_verdict() {
@@ -36,11 +36,11 @@ pub fn markdown(log: &Log, artifacts: Option<&Path>) -> String {
     );
     let details = block(&details(&log.events, &summary));
     format!(
-        "{text}\n<details><summary>Events, steps and numbers</summary>\n\n{details}\n</details>\n\n"
+        "{text}\n<details><summary>Events, steps and metrics</summary>\n\n{details}\n</details>\n\n"
     )
 }
 
-/// Escapes text, so that it stays on one line and contains no markup.
+/// Escapes Markdown and HTML markup, and replaces line breaks with spaces.
 fn escape(text: &str) -> String {
     let mut escaped = String::new();
     for character in text.chars() {
@@ -61,7 +61,7 @@ mod tests {
     use crate::report::testing;
 
     #[test]
-    fn markdown_of_every_verdict() {
+    fn every_verdict_matches_snapshot() {
         for (name, events) in [
             ("markdown-passed", testing::passed()),
             ("markdown-failed", testing::failed()),
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn text_from_events_does_not_become_markup() {
+    fn event_text_is_escaped() {
         assert_eq!(escape("a|b\n<b>*x*"), "a\\|b &lt;b>\\*x\\*");
         assert_eq!(
             block(&["a".to_owned(), "```".to_owned()]),

@@ -1,4 +1,4 @@
-//! Durations that are worth comparing between runs.
+//! Computes a run's timing metrics, such as the time from a fault until its node became NotReady.
 
 use std::time::Duration;
 
@@ -12,39 +12,39 @@ use serde::{Deserialize, Serialize};
 
 use super::span::{FaultSummary, Outcome, Span, leaders};
 
-/// A duration.
+/// A measured duration.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Metric {
-    /// What it measures.
+    /// The name of the metric.
     pub name: MetricName,
-    /// The machine, if it is about one.
+    /// The machine that the metric refers to, if any.
     pub machine: Option<String>,
-    /// The step that injected or reverted the fault, from 0.
+    /// The zero-based index of the step that injected or reverted the fault.
     pub step: Option<usize>,
-    /// Its length in seconds.
+    /// The duration in seconds.
     #[serde(rename = "seconds", with = "quorate_model::seconds")]
     #[schemars(with = "f64")]
     pub duration: Duration,
 }
 
 named! {
-    /// What a duration measures.
+    /// The name of a timing metric.
     #[derive(Hash, JsonSchema)]
     pub enum MetricName {
         /// From the start of the run until the first fault was injected.
         CommandToFirstFault = "command-to-first-fault",
-        /// From the start of the bring-up until the cluster passed the health check.
+        /// From the start of bring-up until the cluster passed the health check.
         BringUp = "bring-up",
         /// From a fault until the API server reported the node as not Ready.
         FaultToNotReady = "fault-to-not-ready",
         /// From the revert of a fault until the API server reported the node as Ready.
         HealToReady = "heal-to-ready",
-        /// From a fault on the machine of the etcd leader until another member was the leader.
+        /// From a fault on the etcd leader's machine until another member became the leader.
         FaultToNewLeader = "fault-to-new-leader",
-        /// From a fault on the machine with the virtual address until another machine had it.
+        /// From a fault on the virtual IP's holder until another machine took over the address.
         FaultToNewHolder = "fault-to-new-holder",
-        /// The median time between two renewals of a node's lease.
+        /// The median time between two renewals of a node's Lease.
         LeaseRenewal = "lease-renewal",
         /// From the end of the last step until the cluster passed the health check again.
         TimeToHealthy = "time-to-healthy",
@@ -54,7 +54,7 @@ named! {
 }
 
 impl MetricName {
-    /// Its name in reports.
+    /// Returns the metric's display name.
     pub fn title(self) -> &'static str {
         match self {
             Self::CommandToFirstFault => "start to first fault",
@@ -62,7 +62,7 @@ impl MetricName {
             Self::FaultToNotReady => "fault to NotReady",
             Self::HealToReady => "revert to Ready",
             Self::FaultToNewLeader => "fault to new etcd leader",
-            Self::FaultToNewHolder => "fault to moved virtual address",
+            Self::FaultToNewHolder => "fault to virtual IP failover",
             Self::LeaseRenewal => "lease renewal interval",
             Self::TimeToHealthy => "last step to healthy cluster",
             Self::LastCheckToExit => "last step to end of run",
@@ -70,7 +70,8 @@ impl MetricName {
     }
 }
 
-/// All durations that can be computed. `end` is when the run ended, if it did.
+/// Returns all metrics that can be computed. `end` is the end of the run, or `None` if the log is
+/// incomplete.
 pub(super) fn metrics(
     end: Option<Moment>,
     spans: &[Span],
@@ -112,15 +113,15 @@ pub(super) fn metrics(
     metrics
 }
 
-/// The time from the end of the scenario to the end of the run, if that has ended.
+/// Returns the time from the end of the scenario to the end of the run.
 fn time_to_exit(spans: &[Span], end: Option<Moment>) -> Option<Duration> {
     let scenario = spans.iter().filter(|span| span.phase == Phase::Scenario);
     let last = latest(scenario.map(|span| span.end))?;
     Some(end? - last)
 }
 
-/// The start and the end of the bring-up, if it succeeded. If a reused cluster did not work, this
-/// is the bring-up of the new cluster that replaced it.
+/// Returns the start and end of a successful bring-up. If a reused cluster turned out to be
+/// unhealthy, only the bring-up of its replacement counts.
 fn brought_up(spans: &[Span]) -> Option<(Moment, Moment)> {
     let bring_up = || spans.iter().filter(|span| span.phase == Phase::BringUp);
     let failed = bring_up().filter(|span| span.outcome != Outcome::Passed);
@@ -130,7 +131,7 @@ fn brought_up(spans: &[Span]) -> Option<(Moment, Moment)> {
     let (before, after): (Vec<&Span>, Vec<&Span>) =
         bring_up().partition(|span| span.start < failed);
     let start = after.iter().map(|span| span.start).reduce(Moment::min)?;
-    // Work that continues beside the failed work belongs to the same bring-up.
+    // Spans that overlap the failed span belong to the failed bring-up.
     let is_new = before
         .iter()
         .all(|span| span.end.is_some_and(|end| end <= start));
@@ -138,16 +139,17 @@ fn brought_up(spans: &[Span]) -> Option<(Moment, Moment)> {
     is_new.then_some((start, end))
 }
 
-/// The time from the end of the last step until the cluster passed the health check, if it did.
+/// Returns the time from the end of the last step until the cluster passed the health check.
 fn recovery(spans: &[Span]) -> Option<Duration> {
     let (steps, rest): (Vec<&Span>, Vec<&Span>) = spans
         .iter()
         .filter(|span| span.phase == Phase::Scenario)
         .partition(|span| span.step.is_some());
-    let gate = rest
+    let health_checks = rest
         .into_iter()
         .filter(|span| span.stage != Some(Stage::EvaluateInvariants));
-    let passed = latest(gate.map(|span| span.end.filter(|_| span.outcome == Outcome::Passed)))?;
+    let passed =
+        latest(health_checks.map(|span| span.end.filter(|_| span.outcome == Outcome::Passed)))?;
     let last = steps
         .into_iter()
         .filter_map(|span| span.end)
@@ -155,7 +157,7 @@ fn recovery(spans: &[Span]) -> Option<Duration> {
     Some(passed - last)
 }
 
-/// The latest of some times, unless one of them is missing.
+/// Returns the latest time, or `None` if any is missing.
 fn latest(times: impl Iterator<Item = Option<Moment>>) -> Option<Moment> {
     times
         .collect::<Option<Vec<Moment>>>()?
@@ -163,7 +165,8 @@ fn latest(times: impl Iterator<Item = Option<Moment>>) -> Option<Moment> {
         .reduce(Moment::max)
 }
 
-/// Seconds from `from` until a node became Ready, or not Ready, if that happened before `until`.
+/// Returns the time from `from` until the node's readiness changed to `ready`, if it did so by
+/// `until`.
 fn time_to_status(
     history: &History,
     node: &str,
@@ -181,8 +184,8 @@ fn time_to_status(
     Some(turned[1].0 - from)
 }
 
-/// Seconds from `from` until another machine had a role, if this machine had it and that happened
-/// before `until`. `holders` says since when which machine had it.
+/// Returns the time from `from` until another machine took over a role from `machine`, if that
+/// happened by `until`. `holders` lists each holder with the time at which it took the role.
 fn time_to_another(
     holders: &[(Moment, String)],
     machine: &str,
@@ -195,7 +198,7 @@ fn time_to_another(
     (*at <= until).then_some(*at - from)
 }
 
-/// The median time between two renewals of a node's lease.
+/// Returns the median time between two renewals of a node's Lease.
 fn lease_renewal(history: &History) -> Option<Duration> {
     let pairs = history
         .nodes
@@ -207,7 +210,7 @@ fn lease_renewal(history: &History) -> Option<Duration> {
             .collect(),
         0.5,
     )
-    // Kubernetes is more precise than events and reports.
+    // Round to the precision of events and reports.
     .map(|median| Duration::from_secs_f64(seconds::of(median)))
 }
 
@@ -221,7 +224,7 @@ mod tests {
     use crate::report::testing::{LogBuilder, Work, work};
 
     #[test]
-    fn a_failed_bring_up_does_not_count_if_a_new_cluster_replaced_it() {
+    fn bring_up_excludes_a_replaced_cluster() {
         let brought_up = |spans: &[(f64, f64, Verdict)]| {
             let mut log = LogBuilder::new("bring-up");
             for (from, to, verdict) in spans {
@@ -251,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cluster_is_healthy_again_when_every_part_of_the_gate_has_passed() {
+    fn recovery_ends_when_all_health_checks_pass() {
         let after = |gate: &[(f64, Verdict)]| {
             let mut log = LogBuilder::new("gate");
             log.step(0, "start master2", (10.0, 20.0), Verdict::Passed, "");
@@ -279,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn machines_that_fail_together_each_get_their_number() {
+    fn simultaneous_faults_get_one_metric_per_machine() {
         let mut log = LogBuilder::new("together");
         for (machine, killed) in [("master1", 10.0), ("master2", 11.0)] {
             log.node(1.0, machine, Ready::True);
@@ -289,17 +292,17 @@ mod tests {
         let metrics = Summary::of(&log.finish()).metrics;
         let noticed = metrics
             .iter()
-            .filter(|number| number.name == MetricName::FaultToNotReady);
+            .filter(|metric| metric.name == MetricName::FaultToNotReady);
         assert_eq!(
             noticed
-                .map(|number| number.duration.as_secs_f64())
+                .map(|metric| metric.duration.as_secs_f64())
                 .collect::<Vec<_>>(),
             [40.0, 39.0]
         );
     }
 
     #[test]
-    fn only_a_change_of_the_status_counts() {
+    fn time_to_status_requires_a_transition() {
         type Case<'a> = (&'a str, &'a [(f64, Ready)], bool, Option<f64>);
         let cases: [Case<'_>; 8] = [
             (
@@ -375,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn an_election_counts_only_after_a_fault_on_the_machine_of_the_leader() {
+    fn time_to_new_leader_requires_a_fault_on_the_leader() {
         type Case<'a> = (&'a str, &'a [(f64, &'a str, &'a str)], Option<f64>);
         let before = [(1.0, "master1", "a"), (1.1, "master2", "a")];
         let cases: [Case<'_>; 4] = [
@@ -423,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn the_virtual_ip_moves_from_the_machine_with_the_fault() {
+    fn time_to_new_holder_requires_a_fault_on_the_holder() {
         let mut log = LogBuilder::new("moves");
         for (at, machine, held) in [
             (1.0, "lb1", true),
@@ -471,13 +474,13 @@ mod tests {
     }
 
     #[test]
-    fn the_renewal_interval_is_a_median_over_all_nodes() {
+    fn lease_renewal_is_the_median_over_all_nodes() {
         let of = |renewals: &[(&str, f64)]| {
             let mut log = LogBuilder::new("leases");
             for (node, renewed) in renewals {
                 log.lease(renewed + 3.0, node, *renewed);
             }
-            lease_renewal(&History::of(&log.finish())).map(|it| it.as_secs_f64())
+            lease_renewal(&History::of(&log.finish())).map(|interval| interval.as_secs_f64())
         };
         assert_eq!(of(&[]), None);
         assert_eq!(of(&[("a", 1.0), ("b", 5.0)]), None);

@@ -1,7 +1,7 @@
-//! Reports: everything that people and CI systems read about a run, computed from its event log.
+//! The report of a single run.
 //!
-//! `summarize` turns the events into a [`Summary`]. The other modules write it as text, Markdown,
-//! HTML, JSON or JUnit XML.
+//! [`Summary::of`] reduces the event log to a [`Summary`]. The modules [`text`], [`markdown`],
+//! [`html`], [`json`] and [`junit`] render the summary, and [`terminal`] shows live progress.
 
 mod applications;
 mod cause;

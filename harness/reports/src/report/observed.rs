@@ -1,4 +1,4 @@
-//! Writes to the API, the long watch of these writes, and elections of etcd leaders.
+//! Summarizes Quorate's background API writes, the watch on those writes, and etcd elections.
 
 use std::time::Duration;
 
@@ -10,15 +10,15 @@ use serde::{Deserialize, Serialize};
 
 use super::requests::{Latency, Requests};
 
-/// What Quorate observed during the steps of the scenario, besides requests to the API.
+/// Observations made during the scenario's steps, other than API reads.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Observations {
     /// Writes to the API.
     pub writes: Option<Writes>,
-    /// The long watch of these writes.
+    /// The long-running watch on those writes.
     pub watch: Option<Watch>,
-    /// How often etcd elected a leader.
+    /// The number of etcd leader elections.
     pub leader_elections: usize,
 }
 
@@ -26,53 +26,53 @@ pub struct Observations {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Writes {
-    /// Number of acknowledged writes.
+    /// The number of acknowledged writes.
     pub acknowledged: usize,
-    /// Number of writes without an acknowledgement. They may have happened all the same.
+    /// The number of unacknowledged writes. These may still have been applied.
     pub unacknowledged: usize,
-    /// The longest outage of writes, in seconds: a time in which none was acknowledged.
+    /// The longest period without an acknowledged write, in seconds.
     #[serde(default, with = "quorate_model::seconds")]
     #[schemars(with = "f64")]
     pub longest_gap: Duration,
-    /// Whether that was still under way at the end.
+    /// Whether the longest gap was still in progress at the end.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_truncated: bool,
-    /// Latency of acknowledged writes. Absent if there were none.
+    /// The latency of acknowledged writes. Absent if there were none.
     #[serde(default)]
     pub latency_ms: Option<Latency>,
-    /// How many acknowledged writes were missing when all were read back. Absent if they were not
-    /// read back.
+    /// The number of acknowledged writes that were missing when read back. Absent if the writes
+    /// were not read back.
     pub lost: Option<usize>,
-    /// How many of them were out of order.
+    /// The number of writes that were read back out of order.
     pub out_of_order: Option<usize>,
-    /// How many writes still existed, although they were newer than the snapshot of etcd that was
-    /// restored.
+    /// The number of writes that survived an etcd restore even though they were newer than the
+    /// snapshot.
     #[serde(default)]
     pub leftover: usize,
 }
 
-/// The long watch of these writes.
+/// The long-running watch on Quorate's API writes.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Watch {
-    /// How often it was cut.
+    /// The number of times that the watch was interrupted.
     pub cuts: usize,
-    /// Longest time in which it was cut or late, in seconds.
+    /// The longest period in which the watch was disconnected or delayed, in seconds.
     #[serde(with = "quorate_model::seconds")]
     #[schemars(with = "f64")]
     pub longest_gap: Duration,
-    /// Whether that was still under way at the end.
+    /// Whether the longest gap was still in progress at the end.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_truncated: bool,
-    /// Number of acknowledged writes that it did not deliver.
+    /// The number of acknowledged writes that the watch did not deliver.
     pub missed: u64,
-    /// Number of changes that it delivered twice.
+    /// The number of changes that the watch delivered twice.
     pub repeated: u64,
-    /// How often it could not continue, and listed everything again.
+    /// The number of times that the watch could not resume and had to relist.
     pub relisted: u64,
 }
 
-/// What was observed between `from` and `to`.
+/// Summarizes the observations between `from` and `to`.
 pub(super) fn observed(
     history: &History,
     from: Moment,
@@ -80,7 +80,7 @@ pub(super) fn observed(
     steps_ended: Moment,
 ) -> Observations {
     let during = from..=to;
-    // The first election took place before the run began to observe etcd.
+    // The first election happened before the run started observing etcd.
     let elections = history
         .elections
         .iter()
@@ -99,8 +99,9 @@ pub(super) fn observed(
     }
 }
 
-/// What became of the writes to an application, or to the API. That all were there during a step
-/// says nothing about the end.
+/// Returns the final read-back of the writes to an application, or to the API if `of` is `None`. A
+/// read-back during a step counts only if it found losses, because later writes could still be
+/// lost.
 pub(super) fn last_audit<'a>(
     history: &'a History,
     of: Option<&str>,
@@ -151,7 +152,7 @@ mod tests {
     use crate::report::testing::LogBuilder;
 
     #[test]
-    fn only_the_steps_of_the_scenario_count() {
+    fn observed_counts_only_the_given_period() {
         let mut log = LogBuilder::new("observed");
         for (at, acknowledged) in [(1.0, true), (11.0, true), (12.0, false), (13.0, true)] {
             log.write(at, acknowledged);
@@ -222,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn the_election_after_a_restore_counts_once() {
+    fn election_after_restore_counts_once() {
         let mut log = LogBuilder::new("restored");
         // The term of `c` is higher than that of `b`.
         for (at, leader) in [(1.0, Some("c")), (11.0, None), (12.0, Some("b"))] {

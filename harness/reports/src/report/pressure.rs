@@ -1,4 +1,5 @@
-//! A starved host makes a sound cluster miss its time limits, so the report must say so.
+//! Adds a note if the host was overloaded before a failure. CPU or I/O starvation can make a
+//! healthy cluster miss its timeouts.
 
 use std::time::Duration;
 
@@ -7,31 +8,34 @@ use quorate_model::event::{Event, EventKind, PRESSURE_INTERVAL, Verdict};
 
 use super::Summary;
 
-/// From this pressure on, in percent, the host is starved.
-const STARVED: usize = 80;
-/// At least so many samples are averaged.
-const SAMPLES: usize = 3;
-/// Only the pressure in this time before the failure counts.
+/// The CPU or I/O pressure, in percent, at which the host counts as overloaded.
+const OVERLOAD_THRESHOLD: usize = 80;
+/// The minimum number of samples to average.
+const MIN_SAMPLES: usize = 3;
+/// Only samples from this period before the failure count.
 const RECENT: Duration = Duration::from_secs(60);
 
-/// The note for a run whose host was starved in the time that led to its failure.
+/// Returns a note if the host was overloaded before the failure and could have caused it.
 pub(super) fn note(events: &[Event], summary: &Summary) -> Option<String> {
-    let failure = summary.failure.as_ref().filter(|it| {
+    let failure = summary.failure.as_ref().filter(|failure| {
         summary.verdict != Verdict::Interrupted
-            && !it.diagnosis.has_remedy()
-            && !it.symptoms.iter().any(|kind| kind.is_about_data())
+            && !failure.diagnosis.has_remedy()
+            && !failure.symptoms.iter().any(|kind| kind.is_about_data())
     })?;
     let step = summary
         .steps
         .iter()
-        .find(|it| Some(it.step) == failure.step);
-    let invariants = summary.always.iter().filter_map(|it| it.result.since);
+        .find(|step| Some(step.step) == failure.step);
+    let invariants = summary
+        .always
+        .iter()
+        .filter_map(|always| always.result.since);
     let began = invariants
-        .chain(step.and_then(|it| it.start))
+        .chain(step.and_then(|step| step.start))
         .fold(failure.logs_from, Moment::min);
     let interval = PRESSURE_INTERVAL;
     let began = began.max(failure.at - RECENT);
-    let time = began.min(failure.at - SAMPLES as u32 * interval)..=failure.at + interval;
+    let time = began.min(failure.at - MIN_SAMPLES as u32 * interval)..=failure.at + interval;
     let (cpu, io): (Vec<usize>, Vec<usize>) = events
         .iter()
         .filter_map(|event| match event.what {
@@ -43,13 +47,13 @@ pub(super) fn note(events: &[Event], summary: &Summary) -> Option<String> {
         .unzip();
     let cpu = mean(&cpu)?;
     let io = mean(&io)?;
-    (cpu.max(io) >= STARVED).then(|| {
-        format!("the host was starved, with {cpu} % CPU pressure and {io} % I/O pressure. If a time limit was missed, repeat the run on an idle host")
+    (cpu.max(io) >= OVERLOAD_THRESHOLD).then(|| {
+        format!("the host was overloaded (CPU pressure {cpu}%, I/O pressure {io}%); if this failure is a timeout or outage, rerun on an idle host")
     })
 }
 
 fn mean(samples: &[usize]) -> Option<usize> {
-    (samples.len() >= SAMPLES).then(|| samples.iter().sum::<usize>() / samples.len())
+    (samples.len() >= MIN_SAMPLES).then(|| samples.iter().sum::<usize>() / samples.len())
 }
 
 #[cfg(test)]
@@ -58,7 +62,7 @@ mod tests {
     use crate::report::testing;
 
     #[test]
-    fn a_starved_host_is_no_excuse_for_lost_data() {
+    fn note_is_omitted_for_data_loss() {
         let mut events = testing::failed();
         let mut summary = Summary::of(&events);
         let failure = summary.failure.as_mut().unwrap();
@@ -67,14 +71,14 @@ mod tests {
             wall: events[0].wall,
             what: EventKind::Pressure { cpu: 98, io: 0 },
         };
-        events.extend(std::iter::repeat_n(sample, SAMPLES));
+        events.extend(std::iter::repeat_n(sample, MIN_SAMPLES));
         assert!(note(&events, &summary).is_some());
         summary.failure.as_mut().unwrap().symptoms = [quorate_model::SymptomKind::DataLost].into();
         assert_eq!(note(&events, &summary), None);
     }
 
     #[test]
-    fn only_a_failure_on_a_starved_host_gets_the_note() {
+    fn note_requires_a_failure_on_an_overloaded_host() {
         let failed = Summary::of(&testing::failed())
             .failure
             .unwrap()
@@ -95,7 +99,7 @@ mod tests {
             events.splice(1..1, samples);
             let notes = Summary::of(&events).caveats;
             assert_eq!(
-                notes.iter().any(|it| it.contains("starved")),
+                notes.iter().any(|note| note.contains("overloaded")),
                 expected,
                 "{until} {cpu} {io}"
             );

@@ -1,14 +1,14 @@
-//! A comparison with a baseline, as text and as Markdown.
+//! Renders a baseline comparison as text or Markdown.
 
 use quorate_model::comparison::{Comparison, Conclusion, MetricResult, Spread, Unit};
 
 use super::table::{aligned, block};
 
-const HEAD: [&str; 7] = [
+const COLUMNS: [&str; 7] = [
     "METRIC", "BEFORE", "NOW", "CHANGE", "ALLOWED", "P", "RESULT",
 ];
 
-/// The comparison for a terminal.
+/// Renders the comparison for a terminal, with one table row per metric.
 pub fn lines(comparison: &Comparison) -> Vec<String> {
     let mut lines = vec![title(comparison)];
     lines.extend(
@@ -22,13 +22,15 @@ pub fn lines(comparison: &Comparison) -> Vec<String> {
         .findings
         .iter()
         .map(|finding| row(comparison, finding));
-    lines.extend(aligned([HEAD.map(str::to_owned)].into_iter().chain(rows)));
+    lines.extend(aligned(
+        [COLUMNS.map(str::to_owned)].into_iter().chain(rows),
+    ));
     lines.push(String::new());
     lines.extend(verdict(comparison));
     lines
 }
 
-/// The comparison for the summary page of a CI job.
+/// Renders the comparison for a CI job summary.
 pub fn markdown(comparison: &Comparison) -> String {
     let sign = if comparison.regressed() { "📉 " } else { "" };
     format!(
@@ -38,23 +40,27 @@ pub fn markdown(comparison: &Comparison) -> String {
     )
 }
 
-/// The result: every regression, or why there is none.
+/// Returns one line per regression or error, or a single line if there is none.
 pub fn verdict(comparison: &Comparison) -> Vec<String> {
     let mut problems = Vec::from_iter(comparison.findings.iter().filter_map(regression));
-    problems.extend(comparison.mismatch().map(|it| format!("ERROR  {it}")));
+    problems.extend(
+        comparison
+            .mismatch()
+            .map(|mismatch| format!("ERROR  {mismatch}")),
+    );
     let unclear = comparison
         .findings
         .iter()
-        .filter(|it| it.conclusion == Conclusion::Unclear);
-    let unclear = Vec::from_iter(unclear.map(|it| it.metric.as_str())).join(", ");
+        .filter(|finding| finding.conclusion == Conclusion::Unclear);
+    let unclear = Vec::from_iter(unclear.map(|finding| finding.metric.as_str())).join(", ");
     match comparison.needed {
         _ if !problems.is_empty() => problems,
         Some(needed) => vec![format!(
-            "not enough runs to tell: at least {needed} new runs are needed"
+            "inconclusive: at least {needed} new runs are needed"
         )],
         None if unclear.is_empty() => vec!["no regression".to_owned()],
         None => vec![format!(
-            "no clear regression, but these look worse: {unclear}"
+            "no significant regression, but possibly worse: {unclear}"
         )],
     }
 }
@@ -68,7 +74,7 @@ fn regression(finding: &MetricResult) -> Option<String> {
     let after = value(after.median, finding.unit);
     let allowed = value(finding.allowed, finding.unit);
     Some(format!(
-        "REGRESSED  {}: {after} instead of {before} (a change of {allowed} is allowed)",
+        "REGRESSED  {}: {after}, baseline {before} (allowed change {allowed})",
         finding.metric
     ))
 }
@@ -81,7 +87,7 @@ fn title(comparison: &Comparison) -> String {
         .as_ref()
         .map_or(String::new(), |file| format!(" ({file})"));
     format!(
-        "{}: {after} new compared with {} earlier runs{file}",
+        "{}: {after} new vs. {} baseline runs{file}",
         comparison.scenario,
         before.runs.len()
     )
@@ -89,7 +95,7 @@ fn title(comparison: &Comparison) -> String {
 
 fn row(comparison: &Comparison, finding: &MetricResult) -> [String; 7] {
     let unit = finding.unit;
-    // With too few runs, no p-value can be small, and showing one would mislead.
+    // With too few runs, no p-value can be significant, so showing one would be misleading.
     let p = finding.p.filter(|_| comparison.needed.is_none());
     let signed = |change: f64| {
         format!(
@@ -110,7 +116,7 @@ fn row(comparison: &Comparison, finding: &MetricResult) -> [String; 7] {
     ]
 }
 
-/// The median, and the range if there are several values.
+/// Formats the median, followed by the range if there are several values.
 fn spread(
     Spread {
         count,
@@ -131,7 +137,7 @@ fn spread(
     }
 }
 
-/// A value with its unit.
+/// Formats a value with its unit, such as `2.5 s`.
 pub fn value(value: f64, unit: Unit) -> String {
     format!("{} {}", number(value, unit), unit.as_str())
 }
@@ -151,20 +157,19 @@ mod tests {
     use crate::report::{Summary, testing};
 
     #[test]
-    fn the_verdict_names_regressions_and_says_if_there_are_too_few_runs() {
+    fn verdict_reports_regressions_and_too_few_runs() {
         let mut comparison = Summary::of(&testing::regressed()).comparisons.remove(0);
-        let regressed =
-            "REGRESSED  bring-up: 60.0 s instead of 40.0 s (a change of 10.0 s is allowed)";
+        let regressed = "REGRESSED  bring-up: 60.0 s, baseline 40.0 s (allowed change 10.0 s)";
         assert_eq!(verdict(&comparison), [regressed]);
         comparison.findings[0].conclusion = Conclusion::Unclear;
         assert_eq!(
             verdict(&comparison),
-            ["no clear regression, but these look worse: bring-up"]
+            ["no significant regression, but possibly worse: bring-up"]
         );
         comparison.needed = Some(3);
         assert_eq!(
             verdict(&comparison),
-            ["not enough runs to tell: at least 3 new runs are needed"]
+            ["inconclusive: at least 3 new runs are needed"]
         );
     }
 }

@@ -1,4 +1,4 @@
-//! How the API and the applications answered requests.
+//! Computes a client's error rate, outages and latency from its request samples.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,32 +11,32 @@ use serde::{Deserialize, Serialize};
 
 use super::formatting::outage;
 
-/// Requests during the steps of the scenario.
+/// Statistics for a client's requests during the scenario's steps.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Requests {
-    /// Number of requests.
+    /// The number of requests.
     pub samples: usize,
-    /// How many failed.
+    /// The number of failed requests.
     pub failed: usize,
-    /// How many failed at each API server, by machine. Requests that reached none are not
-    /// included.
+    /// The number of failed requests per API server, keyed by machine. Excludes requests that
+    /// reached no server.
     #[serde(default)]
     pub failed_by_server: BTreeMap<String, usize>,
-    /// Share of failed requests, in percent.
+    /// The error rate in percent.
     #[serde(default)]
     pub failed_percent: f64,
-    /// Duration of the longest outage, in seconds.
+    /// The duration of the longest outage, in seconds.
     #[serde(with = "quorate_model::seconds")]
     #[schemars(with = "f64")]
     pub longest_outage: Duration,
-    /// All outages, in order.
+    /// All outages, in chronological order.
     pub outages: Vec<Outage>,
-    /// Latency of successful requests. Absent if there were none.
+    /// The latency of successful requests. Absent if there were none.
     pub latency_ms: Option<Latency>,
 }
 
-/// Attempts to use an application during the steps of the scenario.
+/// A named client and its requests during the scenario's steps.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct ClientRequests {
@@ -44,7 +44,7 @@ pub struct ClientRequests {
     pub id: String,
     /// The client's name in reports.
     pub name: String,
-    /// The attempts.
+    /// The client's request statistics.
     #[serde(flatten)]
     pub requests: Requests,
 }
@@ -63,7 +63,7 @@ impl ClientRequests {
     }
 }
 
-/// A distribution of latencies in milliseconds, with nearest-rank percentiles.
+/// A latency distribution in milliseconds, using nearest-rank percentiles.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Latency {
@@ -73,12 +73,12 @@ pub struct Latency {
     pub p95: f64,
     /// The 99th percentile.
     pub p99: f64,
-    /// The highest.
+    /// The maximum.
     pub max: f64,
 }
 
 impl Requests {
-    /// How long the longest outage lasted, as text.
+    /// Formats the duration of the longest outage.
     pub(super) fn longest(&self) -> String {
         outage(self.longest_outage, self.is_truncated())
     }
@@ -89,8 +89,8 @@ impl Requests {
         outages.any(|outage| outage.open && outage.duration() == self.longest_outage)
     }
 
-    /// Takes over the outages, the errors and the latency of another client, each if it is worse.
-    /// Thresholds choose their worst client separately too, so the report agrees with all of them.
+    /// Merges another client, keeping the worse outage, error rate and latency independently. Each
+    /// threshold also picks its own worst client, so the report agrees with all of them.
     pub(super) fn keep_worst(&mut self, other: Self) {
         if other.longest_outage > self.longest_outage {
             self.longest_outage = other.longest_outage;
@@ -108,13 +108,13 @@ impl Requests {
         }
     }
 
-    /// The numbers for requests that were sent after `from` and ended before `to`, if there were
-    /// any.
+    /// Computes statistics for the requests sent after `from` and completed before `to`. Returns
+    /// `None` if there are none.
     pub(super) fn among(requests: &[Request], from: Moment, to: Moment) -> Option<Self> {
         Self::across(&Periods::default(), requests, from, to)
     }
 
-    /// The same for a client that was off at these times.
+    /// Like [`Self::among`], for a client whose machine was off during the periods `off`.
     pub(super) fn across(
         off: &Periods,
         requests: &[Request],
@@ -149,10 +149,10 @@ impl Requests {
 }
 
 fn latency(good: &[&Request]) -> Option<Latency> {
-    let at = |share| {
+    let at = |quantile| {
         percentile(
             good.iter().map(|request| request.latency()).collect(),
-            share,
+            quantile,
         )
         .map(milliseconds)
     };
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn only_successful_requests_have_a_latency() {
+    fn latency_excludes_failed_requests() {
         let mut log = LogBuilder::new("shares");
         for n in 1..=100 {
             log.sample(1.0 + f64::from(n) / 100.0, true, f64::from(n));
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn without_answers_there_is_no_latency() {
+    fn latency_is_absent_without_successful_requests() {
         let mut log = LogBuilder::new("none");
         log.sample(1.0, false, 1.0);
         assert_eq!(api(log, 0.0, 2.0).unwrap().latency_ms, None);

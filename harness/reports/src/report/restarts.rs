@@ -1,5 +1,4 @@
-//! The phases of upgrades and other procedures: which service was restarted where, and what clients
-//! saw meanwhile.
+//! Splits a `run` or `upgrade` step into service restarts, and attributes API requests to each.
 
 use quorate_model::Moment;
 use quorate_model::event::{Event, EventKind};
@@ -9,21 +8,21 @@ use serde::{Deserialize, Serialize};
 
 use super::requests::Requests;
 
-/// The restart of a service by a `run` or `upgrade` step. Times are seconds since the start of the
-/// run.
+/// A service restart caused by a `run` or `upgrade` step. Times are in seconds since the start of
+/// the run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Restart {
-    /// The machine.
+    /// The machine on which the service restarted.
     pub machine: String,
-    /// The service.
+    /// The name of the service.
     pub service: String,
-    /// When its manifest changed, or its unit was stopped.
+    /// The time at which the service's manifest changed or its unit stopped.
     pub start: Moment,
-    /// When the next restart began on this machine. The last one there lasts until the step ends,
-    /// or until the next machine's first restart if the machines take turns.
+    /// The start of the next restart on this machine. A machine's last restart ends with the step,
+    /// or with the next machine's first restart if the step is sequential.
     pub end: Moment,
-    /// The requests that were sent to the API through the balancer meanwhile.
+    /// The API requests sent through the load balancer during the restart.
     pub api: Option<Requests>,
 }
 
@@ -33,7 +32,7 @@ impl std::fmt::Display for Restart {
     }
 }
 
-/// The restarts in the step between `from` and `to`, if that ran a procedure.
+/// Returns the restarts between `from` and `to`. Empty unless the step ran a procedure.
 pub(super) fn restarts(
     events: &[Event],
     history: &History,
@@ -59,7 +58,7 @@ pub(super) fn restarts(
         else {
             continue;
         };
-        // To stop a service and to start it again is one restart.
+        // A stop followed by a start of the same service counts as one restart.
         if begun
             .iter()
             .rfind(|(_, other, _)| *other == machine)
@@ -79,7 +78,8 @@ pub(super) fn restarts(
                 .find(|(_, other, _)| *other == machine)
                 .or(later.first().filter(|_| !parallel));
             let end = next.map_or(to, |(at, ..)| *at);
-            // A request that hangs may only fail during the next restart.
+            // Attribute requests by send time, because a hanging request may fail during the next
+            // restart.
             let requests = history.requests.iter();
             let sent = Vec::from_iter(
                 requests
@@ -105,7 +105,7 @@ mod tests {
     use crate::report::testing::LogBuilder;
 
     #[test]
-    fn a_request_belongs_to_the_restart_during_which_it_was_sent() {
+    fn requests_are_attributed_by_send_time() {
         let mut log = LogBuilder::new("restarts");
         let seen = [
             (2.0, "m1", Etcd),
@@ -136,12 +136,12 @@ mod tests {
         );
         let events = log.finish();
         let until = |to| {
-            let line = |it: &Restart| {
+            let line = |restart: &Restart| {
                 format!(
-                    "{it}, {} to {}: {:?}",
-                    it.start.since_start(),
-                    it.end.since_start(),
-                    it.api.as_ref().map(|api| api.failed)
+                    "{restart}, {} to {}: {:?}",
+                    restart.start.since_start(),
+                    restart.end.since_start(),
+                    restart.api.as_ref().map(|api| api.failed)
                 )
             };
             restarts(
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn restarts_on_different_machines_overlap_only_if_the_step_runs_at_once() {
+    fn restarts_overlap_only_in_parallel_steps() {
         for (parallel, expected) in [(true, [20.0, 20.0]), (false, [3.0, 20.0])] {
             let mut log = LogBuilder::new("restarts");
             for (at, machine) in [(2.0, "m1"), (3.0, "m2")] {
@@ -193,7 +193,7 @@ mod tests {
                 Moment::from_secs(20.0),
             );
             assert_eq!(
-                Vec::from_iter(restarts.iter().map(|it| it.end.since_start())),
+                Vec::from_iter(restarts.iter().map(|restart| restart.end.since_start())),
                 expected
             );
         }

@@ -1,4 +1,4 @@
-//! Facts and numbers of a run as rows of tables.
+//! Builds the rows of the Run, Metrics and Restarts tables, shared by the text and HTML reports.
 
 use quorate_model::text::time;
 
@@ -9,7 +9,7 @@ use super::observed::{Watch, Writes};
 use super::requests::Requests;
 use super::summary::Summary;
 
-/// The run itself: a name and a value in each row.
+/// Returns the run's metadata as `[name, value]` rows.
 pub(super) fn run_info(summary: &Summary) -> Vec<[String; 2]> {
     let run = &summary.run;
     let mut rows = vec![
@@ -27,23 +27,22 @@ pub(super) fn run_info(summary: &Summary) -> Vec<[String; 2]> {
     if !run.options.is_empty() {
         rows.push(["options".to_owned(), run.options.join(" ")]);
     }
-    rows.extend(
-        summary
-            .provider
-            .iter()
-            .map(|it| ["provider".to_owned(), format!("{}, {}", it.name, it.reason)]),
-    );
-    rows.extend(summary.artifacts.iter().map(|it| {
+    rows.extend(summary.provider.iter().map(|provider| {
         [
-            it.name.clone(),
-            format!("{} from {}", it.version, it.source),
+            "provider".to_owned(),
+            format!("{}, {}", provider.name, provider.reason),
+        ]
+    }));
+    rows.extend(summary.artifacts.iter().map(|artifact| {
+        [
+            artifact.name.clone(),
+            format!("{} from {}", artifact.version, artifact.source),
         ]
     }));
     rows
 }
 
-/// All numbers of a run. Each row has a name, the number with its unit, and details, which are
-/// often empty.
+/// Returns the run's metrics as `[name, value with unit, details]` rows. The details may be empty.
 pub(super) fn metrics(summary: &Summary) -> Vec<[String; 3]> {
     let mut rows: Vec<[String; 3]> = summary.metrics.iter().map(duration).collect();
     rows.extend(summary.api.iter().flat_map(api));
@@ -51,7 +50,7 @@ pub(super) fn metrics(summary: &Summary) -> Vec<[String; 3]> {
         let Requests {
             samples, failed, ..
         } = app.requests;
-        let more = format!("{failed} of {samples} attempts failed");
+        let more = format!("{failed} of {samples} requests failed");
         row(
             &format!("{}: longest outage", app.name),
             app.requests.longest(),
@@ -70,7 +69,7 @@ pub(super) fn metrics(summary: &Summary) -> Vec<[String; 3]> {
     rows
 }
 
-/// Each restart with its step, its duration and the API requests that failed meanwhile.
+/// Returns a row per restart with its step, duration and failed API requests.
 pub(super) fn restarts(summary: &Summary) -> Vec<[String; 4]> {
     let mut rows = Vec::new();
     for step in &summary.steps {
@@ -91,17 +90,17 @@ fn row(name: &str, value: String, more: impl Into<String>) -> [String; 3] {
     [name.to_owned(), value, more.into()]
 }
 
-/// A duration, with the machine and the step that it belongs to.
-fn duration(number: &Metric) -> [String; 3] {
-    let details = number.step.map(|step| format!("step {}", step + 1));
+/// Returns the row for a timing metric, with its machine and step.
+fn duration(metric: &Metric) -> [String; 3] {
+    let details = metric.step.map(|step| format!("step {}", step + 1));
     [
-        label(None, number.machine.as_deref(), number.name.title()),
-        time(number.duration),
+        label(None, metric.machine.as_deref(), metric.name.title()),
+        time(metric.duration),
         details.unwrap_or_default(),
     ]
 }
 
-/// How many requests failed, and where.
+/// Formats the number of failed requests, with a breakdown by API server.
 fn failed(api: &Requests) -> String {
     let servers = api
         .failed_by_server
@@ -114,7 +113,7 @@ fn failed(api: &Requests) -> String {
 
 fn api(api: &Requests) -> Vec<[String; 3]> {
     let open = if api.is_truncated() {
-        "not over when the scenario ended"
+        "still ongoing when the scenario ended"
     } else {
         ""
     };
@@ -126,24 +125,28 @@ fn api(api: &Requests) -> Vec<[String; 3]> {
             failed(api),
         ),
     ];
-    rows.extend(api.latency_ms.map(|it| {
+    rows.extend(api.latency_ms.map(|latency| {
         let more = format!(
             "p95 {:.0} ms, p99 {:.0} ms, max {:.0} ms",
-            it.p95, it.p99, it.max
+            latency.p95, latency.p99, latency.max
         );
-        row("API: median latency", format!("{:.0} ms", it.median), more)
+        row(
+            "API: median latency",
+            format!("{:.0} ms", latency.median),
+            more,
+        )
     }));
     rows
 }
 
 fn application(application: &Application) -> Vec<[String; 3]> {
-    let read_back = application.read_back.iter().map(|it| {
+    let read_back = application.read_back.iter().map(|read| {
         let name = format!("writes to {}: acknowledged", application.name);
         let more = format!(
-            "{} lost, {} refused but stored",
-            it.lost, it.rejected_present
+            "{} lost, {} rejected but stored",
+            read.lost, read.rejected_present
         );
-        row(&name, it.acknowledged.to_string(), more)
+        row(&name, read.acknowledged.to_string(), more)
     });
     let pauses = application.clients.iter().map(|client| {
         let name = format!("{}: longest pause", client.name);
@@ -160,7 +163,7 @@ fn writes(writes: &Writes) -> [[String; 3]; 2] {
     }
     if writes.leftover > 0 {
         more.push_str(&format!(
-            ", {} left over from after the snapshot",
+            ", {} newer than the restored snapshot",
             writes.leftover
         ));
     }
@@ -171,12 +174,12 @@ fn writes(writes: &Writes) -> [[String; 3]; 2] {
     );
     [
         row(
-            "writes to the API: acknowledged",
+            "API writes: acknowledged",
             writes.acknowledged.to_string(),
             more,
         ),
         row(
-            "writes to the API: longest gap",
+            "API writes: longest gap",
             outage(writes.longest_gap, writes.is_truncated),
             "",
         ),
@@ -190,12 +193,12 @@ fn watch(watch: &Watch) -> [[String; 3]; 2] {
     );
     [
         row(
-            "watch on writes to the API: interruptions",
+            "watch on API writes: interruptions",
             watch.cuts.to_string(),
             more,
         ),
         row(
-            "watch on writes to the API: longest gap",
+            "watch on API writes: longest gap",
             outage(watch.longest_gap, watch.is_truncated),
             "",
         ),
@@ -210,7 +213,7 @@ mod tests {
     use crate::report::testing;
 
     #[test]
-    fn writes_and_their_watch_have_rows() {
+    fn metrics_include_writes_and_their_watch() {
         let mut summary = Summary::of(&testing::failed());
         let acknowledged = 480;
         let unacknowledged = 3;
@@ -242,10 +245,10 @@ mod tests {
             .map(|[name, value, more]| format!("{name} = {value} ({more})"))
             .collect();
         for expected in [
-            "writes to the API: acknowledged = 480 (3 not acknowledged, 1 lost, 2 out of order, 3 left over from after the snapshot)",
-            "writes to the API: longest gap = 12.2 s ()",
-            "watch on writes to the API: interruptions = 4 (5 changes missed, 6 repeated)",
-            "watch on writes to the API: longest gap = 13.0 s ()",
+            "API writes: acknowledged = 480 (3 not acknowledged, 1 lost, 2 out of order, 3 newer than the restored snapshot)",
+            "API writes: longest gap = 12.2 s ()",
+            "watch on API writes: interruptions = 4 (5 changes missed, 6 repeated)",
+            "watch on API writes: longest gap = 13.0 s ()",
         ] {
             assert!(
                 rows.iter().any(|row| row == expected),

@@ -1,5 +1,5 @@
-//! What a run did: pieces of work, the steps of the scenario, and faults, each with its title. The
-//! HTML page shows these titles beside each step.
+//! The parts of a summary that record what a run did: spans (timed tasks), scenario steps and
+//! faults.
 
 use std::time::Duration;
 
@@ -14,20 +14,20 @@ use super::requests::Requests;
 use super::restarts::Restart;
 
 named! {
-    /// The outcome of a piece of work or a step.
+    /// The outcome of a task or step.
     #[derive(Default, JsonSchema)]
     pub enum Outcome {
-        /// It succeeded.
+        /// The task succeeded.
         Passed = "passed",
-        /// The cluster misbehaved.
+        /// The cluster did not meet an expectation.
         Failed = "failed",
-        /// Quorate or the host could not do its job.
+        /// Quorate or the host could not complete the task.
         Error = "error",
-        /// It was stopped.
+        /// The task was interrupted.
         Interrupted = "interrupted",
-        /// It started, but the log ends before it finished.
+        /// The task started, but the log ends before it finished.
         Unfinished = "unfinished",
-        /// It never started.
+        /// The task never started.
         #[default]
         NotReached =  "not-reached",
     }
@@ -44,65 +44,64 @@ impl From<Verdict> for Outcome {
     }
 }
 
-/// A piece of work. Times are seconds since the start of the run.
+/// A timed task, such as joining a node. Times are in seconds since the start of the run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Span {
-    /// Its id.
+    /// The task's ID.
     pub id: SpanId,
     /// The phase of the run.
     pub phase: Phase,
-    /// What it does.
+    /// A description of the task.
     pub title: String,
-    /// The machine, if it is about one.
+    /// The machine that the task acts on, if any.
     pub machine: Option<String>,
-    /// The step of the scenario that it belongs to, from 0.
+    /// The zero-based index of the scenario step that the task belongs to.
     pub step: Option<usize>,
-    /// The stage, if it is one.
+    /// The stage of the run that the task represents, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stage: Option<Stage>,
-    /// When it started.
+    /// The start time.
     pub start: Moment,
-    /// When it ended.
+    /// The end time. Absent if the task is unfinished.
     pub end: Option<Moment>,
-    /// Seconds that it took, or took until the log ended.
+    /// The duration in seconds, measured until the end of the log if the task is unfinished.
     #[serde(rename = "seconds", with = "quorate_model::seconds")]
     #[schemars(with = "f64")]
     pub duration: Duration,
-    /// Its outcome.
+    /// The task's outcome.
     pub outcome: Outcome,
-    /// Why it did not pass, or its result.
+    /// The reason why the task did not pass, or its result.
     pub message: Option<String>,
 }
 
-/// A step of the scenario. Times are seconds since the start of the run.
+/// A scenario step. Times are in seconds since the start of the run.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Step {
-    /// Its number, from 0.
+    /// The step's zero-based index.
     pub step: usize,
-    /// A description.
+    /// A description of the step.
     pub title: String,
-    /// Its line in the scenario file, from 1.
+    /// The step's line in the scenario file, starting at 1.
     pub line: u32,
-    /// What it expects, if it has a check.
+    /// The expected condition, if the step has a check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expects: Option<String>,
-    /// Its outcome.
+    /// The step's outcome.
     pub outcome: Outcome,
-    /// When it started.
+    /// The start time. Absent if the step was not reached.
     pub start: Option<Moment>,
-    /// Seconds that it took, or took until the log ended.
+    /// The duration in seconds, measured until the end of the log if the step is unfinished.
     #[serde(default, rename = "seconds", with = "quorate_model::seconds::optional")]
     #[schemars(with = "Option<f64>")]
     pub duration: Option<Duration>,
-    /// Why it did not pass, or its result.
+    /// The reason why the step did not pass, or its result.
     pub message: Option<String>,
-    /// Requests to the API through the balancer meanwhile.
+    /// The API requests sent through the load balancer during the step.
     #[serde(default)]
     pub api: Option<Requests>,
-    /// The services that it restarted on masters and etcd machines, if it is a `run` or `upgrade`
-    /// step.
+    /// The services that a `run` or `upgrade` step restarted on masters and etcd machines.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restarts: Vec<Restart>,
 }
@@ -111,23 +110,24 @@ pub struct Step {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct FaultSummary {
-    /// When it began.
+    /// The time at which the injection or revert began.
     pub begun: Moment,
-    /// When the fault was over. Absent if it was still active at the end, and for reverts.
+    /// The time at which the fault ended. Absent for reverts, and for faults still active at the
+    /// end.
     pub over: Option<Moment>,
-    /// The step of the scenario, from 0. Absent if the cleanup did it.
+    /// The zero-based index of the scenario step. Absent for reverts during cleanup.
     pub step: Option<usize>,
-    /// The name of the step in scenario files.
+    /// The step's name in scenario files, such as `kill`.
     pub verb: String,
-    /// The machine.
+    /// The affected machine.
     pub machine: String,
-    /// A description.
+    /// A description, such as `stop-service etcd on master2`.
     pub title: String,
-    /// Whether it reverted a fault.
+    /// Whether this entry is a revert.
     pub reverts: bool,
 }
 
-/// Since when which machine had the leader of etcd.
+/// Returns the time of each etcd election and the machine of the new leader.
 pub(super) fn leaders(history: &History) -> Vec<(Moment, String)> {
     let machine = |id: &String| history.members.get(id).cloned().unwrap_or_default();
     history
@@ -137,7 +137,7 @@ pub(super) fn leaders(history: &History) -> Vec<(Moment, String)> {
         .collect()
 }
 
-/// All faults and reverts, in the order in which they began.
+/// Returns all faults and reverts, ordered by start time.
 pub(super) fn faults(events: &[Event], history: &History) -> Vec<FaultSummary> {
     let fault = |event: &Event| {
         let EventKind::Fault {
@@ -154,7 +154,7 @@ pub(super) fn faults(events: &[Event], history: &History) -> Vec<FaultSummary> {
         let same = history
             .faults
             .iter()
-            .find(|it| it.machine == *machine && it.begun == begun);
+            .find(|fault| fault.machine == *machine && fault.begun == begun);
         Some(FaultSummary {
             begun,
             over: same.filter(|_| !verb.reverts()).and_then(|same| same.over),
@@ -170,8 +170,8 @@ pub(super) fn faults(events: &[Event], history: &History) -> Vec<FaultSummary> {
     faults
 }
 
-/// A description of a step that acts on a machine. `restore` can revert several kinds of faults, so
-/// it names the fault.
+/// Describes a fault or revert on a machine. `restore` can revert several kinds of faults, so its
+/// title names the reverted one, as in `restore master2 from pause`.
 pub(super) fn title(verb: &FaultAction, machine: &str, reverted: &[FaultAction]) -> String {
     let title = verb.describe(&machine);
     match reverted {

@@ -1,10 +1,10 @@
-//! Colors for terminals. [`quorate_model::output`] removes them if the output is no terminal.
+//! Terminal colors. [`quorate_model::output`] strips them if the output is not a terminal.
 
 use anstyle::{AnsiColor, Style};
 
 use super::span::Outcome;
 
-/// The text in bold.
+/// Makes text bold.
 pub fn bold(text: &str) -> String {
     with(Style::new().bold(), text)
 }
@@ -13,7 +13,7 @@ pub(super) fn dim(text: &str) -> String {
     with(Style::new().dimmed(), text)
 }
 
-/// A symbol for an outcome, one column wide on every terminal.
+/// Returns a colored symbol for an outcome. Every symbol is one column wide.
 pub(super) fn symbol(outcome: Outcome) -> String {
     let symbol = match outcome {
         Outcome::Passed => "✓",
@@ -25,7 +25,7 @@ pub(super) fn symbol(outcome: Outcome) -> String {
     with(color(outcome), symbol)
 }
 
-/// The headline in capitals, in the color of the outcome.
+/// Formats a headline in bold uppercase, colored by outcome.
 pub fn verdict(outcome: Outcome, headline: &str) -> String {
     with(color(outcome).bold(), &headline.to_uppercase())
 }

@@ -1,4 +1,4 @@
-//! Computes the summary of a run from its events.
+//! Computes a [`Summary`] from the events of a run.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ fn is_sample(event: &Event) -> bool {
 }
 
 impl Summary {
-    /// Summarizes the events of a run, which may be incomplete.
+    /// Summarizes a run's events. The log may be incomplete, for example if the run was killed.
     pub fn of(events: &[Event]) -> Self {
         let mut summary = Self::default();
         for event in events {
@@ -38,10 +38,10 @@ impl Summary {
         summary.measure_steps(events, &history);
         let (from, mut to) = summary.measured_time();
         if summary.verdict == Verdict::Interrupted {
-            // Nobody has waited for the requests that were hanging, so they ended a moment later.
+            // After an interrupt, requests in flight are recorded as failed slightly later.
             to = events
                 .iter()
-                .rfind(|it| is_sample(it))
+                .rfind(|event| is_sample(event))
                 .map_or(to, |last| to.max(last.at));
         }
         summary.api = Requests::among(&history.requests, from, to);
@@ -65,7 +65,7 @@ impl Summary {
         summary
     }
 
-    /// Lets whatever has not ended last until the end of the log.
+    /// Extends unfinished spans to the end of the log.
     fn close_unfinished(&mut self) {
         let end = self.run.last_event();
         if !self.run.ended {
@@ -79,10 +79,10 @@ impl Summary {
         }
     }
 
-    /// Gives each step that has begun its outcome, and what happened during it.
+    /// Sets the outcome, timing, requests and restarts of each step that started.
     fn measure_steps(&mut self, events: &[Event], history: &History) {
         for step in &mut self.steps {
-            // Its later spans are parts of the first.
+            // The step's first span encloses its later ones.
             let Some(span) = self.spans.iter().find(|span| span.step == Some(step.step)) else {
                 continue;
             };
@@ -96,8 +96,8 @@ impl Summary {
         }
     }
 
-    /// Gives each invariant its result. Runs that were cut off, and those of earlier versions, have
-    /// recorded only violations.
+    /// Sets each invariant's result. Truncated logs and logs from earlier versions record only
+    /// violations, so their results are inferred.
     fn add_results(&mut self, events: &[Event]) {
         let mut results = events.iter().filter_map(|event| match &event.what {
             EventKind::Evaluated { result, .. } => Some(result.clone()),
@@ -125,19 +125,19 @@ impl Summary {
         }
     }
 
-    /// When the last step that had begun was over.
+    /// Returns the end time of the last step that started.
     fn steps_ended(&self) -> Moment {
         let ends = self
             .steps
             .iter()
-            .filter_map(|it| Some(it.start? + it.duration?));
+            .filter_map(|step| Some(step.start? + step.duration?));
         self.window.map_or_else(
             || ends.fold(Moment::START, Moment::max),
-            |it| it.steps_ended,
+            |window| window.steps_ended,
         )
     }
 
-    /// The start and the end of the time in which requests count.
+    /// Returns the start and end of the period in which requests are measured.
     pub(super) fn measured_time(&self) -> (Moment, Moment) {
         if let Some(window) = self.window {
             return (window.from, window.to);
@@ -148,12 +148,12 @@ impl Summary {
             spans.map(|span| span.start)
         };
         let from = starts(Phase::Scenario).fold(end, Moment::min);
-        // Requests that the end of the scenario cuts off are recorded after its last step, and
+        // Requests in flight when the scenario ends are recorded after the last step, and still
         // count.
         let stopped = starts(Phase::CleanUp)
             .filter(|start| *start >= from)
             .fold(end, Moment::min);
-        // If the invariants were judged, the numbers are those of the verdict.
+        // If the invariants were evaluated, stop there so that the metrics match the verdict.
         let evaluated = self
             .spans
             .iter()
@@ -162,10 +162,10 @@ impl Summary {
         (from, evaluated.unwrap_or(stopped))
     }
 
-    /// Adds what single events say.
+    /// Updates the summary with a single event.
     fn add(&mut self, event: &Event) {
         let at = event.at;
-        // Comparisons are appended later.
+        // Comparisons are appended after the run has ended.
         if !matches!(event.what, EventKind::Compared { .. }) {
             self.run.duration = at - Moment::START;
         }
@@ -203,7 +203,7 @@ impl Summary {
             EventKind::Measured(window) => self.window = Some(window),
             EventKind::Unobserved { step, duration } => {
                 self.caveats.push(format!(
-                    "step {} had no evidence for up to {}",
+                    "step {} had no observations for up to {}",
                     step + 1,
                     time(duration)
                 ));
@@ -297,9 +297,10 @@ impl Summary {
     }
 }
 
-/// The requests to each application. It counts from its first answer, because the scenario may
-/// bring it up. The reused API connections on one route are listed as one client with their worst
-/// metrics, so that runs with faults on different masters can be compared.
+/// Summarizes the requests of each application client. Measurement starts at the first response,
+/// because the scenario may deploy the application. Reused API connections on one route are merged
+/// into one client with the worst metrics, so that runs with faults on different masters are
+/// comparable.
 fn apps(history: &History, from: Moment, to: Moment) -> Vec<ClientRequests> {
     let mut apps: Vec<ClientRequests> = Vec::new();
     for (client, all) in &history.apps {
@@ -319,18 +320,18 @@ fn apps(history: &History, from: Moment, to: Moment) -> Vec<ClientRequests> {
     apps
 }
 
-/// The note for a run that has passed without the health check after its last step.
+/// Returns a note if a run passed without the health check after its last step.
 fn unchecked_health(summary: &Summary, history: &History) -> Option<String> {
     let ended = summary.window?.steps_ended;
     let has_fault = history
         .injected()
-        .any(|it| it.period().end > ended + Duration::from_millis(1));
+        .any(|fault| fault.period().end > ended + Duration::from_millis(1));
     (summary.verdict == Verdict::Passed && has_fault).then(|| {
-        "a fault was still active after the last step, so nobody checked that the cluster recovers".to_owned()
+        "a fault was still active after the last step, so recovery was not checked".to_owned()
     })
 }
 
-/// What a reader should know besides the verdict and its reason.
+/// Returns notes for cleanup failures, except the one that is already the verdict's reason.
 fn caveats(summary: &Summary) -> Vec<String> {
     let cleanup = summary
         .spans
@@ -344,7 +345,7 @@ fn caveats(summary: &Summary) -> Vec<String> {
         .collect()
 }
 
-/// The caveats that the run has recorded, each once.
+/// Returns the distinct caveats that the run recorded.
 fn recorded_caveats(events: &[Event]) -> std::collections::BTreeSet<String> {
     let messages = events.iter().filter_map(|event| match &event.what {
         EventKind::Caveat { message } => Some(message.clone()),
@@ -361,7 +362,7 @@ mod tests {
     use crate::report::testing::LogBuilder;
 
     #[test]
-    fn a_passed_run_has_all_its_numbers() {
+    fn summary_of_passed_run_has_all_metrics() {
         let summary = Summary::of(&testing::passed());
         assert_eq!(summary.verdict, Verdict::Passed);
         assert!(
@@ -380,7 +381,7 @@ mod tests {
                 summary
                     .metrics
                     .iter()
-                    .filter(|number| number.name == name)
+                    .filter(|metric| metric.name == name)
                     .count(),
                 1,
                 "{name:?}"
@@ -391,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn every_run_has_a_verdict_and_a_reason() {
+    fn summary_always_has_verdict_and_reason() {
         let unended: Vec<_> = testing::failed()
             .into_iter()
             .filter(|event| event.at.since_start() < 40.0)
@@ -418,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_that_were_not_reached_or_not_finished_say_so() {
+    fn steps_are_marked_unfinished_or_not_reached() {
         let outcomes = |events: &[Event]| -> Vec<Outcome> {
             Summary::of(events)
                 .steps
@@ -439,10 +440,10 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_cleanup_is_reported_besides_the_reason() {
+    fn cleanup_failure_is_a_caveat_unless_it_is_the_reason() {
         let caveats = |reason: &str| {
             let mut log = LogBuilder::new("cleanup");
-            log.clean_up_broken(21.0, "m1 is gone");
+            log.failed_cleanup(21.0, "m1 is gone");
             log.end(25.0, Verdict::Error, reason);
             Summary::of(&log.finish()).caveats
         };
@@ -454,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invariant_has_its_own_first_violation() {
+    fn invariant_keeps_its_first_violation() {
         let mut log = LogBuilder::new("always");
         for (invariant, line) in [("writes: none-lost", 3), ("api: outage-below 15s", 4)] {
             log.add(
@@ -481,7 +482,15 @@ mod tests {
         let all = Summary::of(&log.finish()).always;
         let violated: Vec<_> = all
             .iter()
-            .map(|it| (it.line, it.violation.as_ref().map(|it| it.at.since_start())))
+            .map(|always| {
+                (
+                    always.line,
+                    always
+                        .violation
+                        .as_ref()
+                        .map(|first| first.at.since_start()),
+                )
+            })
             .collect();
         assert_eq!(violated, [(3, None), (4, Some(9.0))]);
     }

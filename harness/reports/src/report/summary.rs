@@ -1,4 +1,5 @@
-//! The summary of a run: the data that all reports show. `summarize` computes it from the events.
+//! The data model behind all report formats. `summarize` computes it from the event log, and
+//! `report.json` is its serialized form.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,167 +20,168 @@ use super::observed::Observations;
 use super::requests::{ClientRequests, Requests};
 use super::span::{FaultSummary, Span, Step};
 
-/// A run in numbers and messages. All times are seconds since the start of the run.
+/// The result of a run. All times are in seconds since the start of the run.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Summary {
-    /// The run.
+    /// The run's metadata.
     pub run: Run,
-    /// The verdict. A run whose log has no end was interrupted.
+    /// The verdict. A run with an incomplete log counts as interrupted.
     pub verdict: Verdict,
     /// The reason for the verdict.
     pub reason: String,
-    /// Why it did not pass, if it did not.
+    /// The details of the failure. Absent if the run passed.
     pub failure: Option<Failure>,
-    /// What became of the scenario's known failure, if it has one.
+    /// The outcome of the scenario's `known-failure`, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known_failure: Option<KnownFailure>,
-    /// What else a reader should know.
+    /// Notes that qualify the verdict, such as a failed cleanup or an overloaded host.
     pub caveats: Vec<String>,
-    /// The nodes without a fault that became NotReady, and the applications that lost all their pods.
+    /// Periods in which a node without a fault was NotReady, or an application had no ready pod.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stops: Vec<Stop>,
-    /// The causes of what its faults have cost, whatever the verdict.
+    /// The causes of disruption during faults. Reported regardless of the verdict.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub weaknesses: Vec<Finding>,
     /// The provider of the machines.
     pub provider: Option<Provider>,
-    /// The software that the cluster was made of.
+    /// The software versions that the cluster was built from.
     pub artifacts: Vec<Artifact>,
-    /// Settings that could influence the numbers, by name.
+    /// The settings that can affect the metrics, keyed by name.
     pub settings: BTreeMap<String, String>,
-    /// The time that invariants and numbers cover. Absent if the run did not get that far.
+    /// The period that invariants and metrics cover. Absent if the run ended before it was
+    /// recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<Window>,
-    /// The invariants of the scenario, in order.
+    /// The scenario's invariants, in order.
     pub always: Vec<Always>,
-    /// The steps of the scenario, in order.
+    /// The scenario's steps, in order.
     pub steps: Vec<Step>,
-    /// All tasks, in the order in which they started.
+    /// All tasks, ordered by start time.
     pub spans: Vec<Span>,
-    /// The faults that were injected and reverted, in the order in which they began.
+    /// All injected and reverted faults, ordered by start time.
     pub faults: Vec<FaultSummary>,
-    /// Requests to the API through the balancer during the steps.
+    /// The API requests sent through the load balancer during the steps.
     pub api: Option<Requests>,
-    /// The applications that the scenario watches, and the API as other clients use it.
+    /// The requests of the scenario's application clients and additional API clients.
     #[serde(default)]
     pub apps: Vec<ClientRequests>,
     /// The applications that the scenario's clients write to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub applications: Vec<Application>,
-    /// Writes to the API, their watch, and elections during the steps.
+    /// API writes, the watch on those writes, and etcd elections during the steps.
     pub observed: Observations,
-    /// How often watches through the balancer were cut, in the whole run.
+    /// The number of times that watches through the load balancer were interrupted during the run.
     pub watch_cuts: usize,
-    /// Durations that are worth comparing between runs.
+    /// The timing metrics.
     pub metrics: Vec<Metric>,
     /// Comparisons with baselines.
     pub comparisons: Vec<Comparison>,
 }
 
-/// Why a run did not pass. Times are seconds since the start of the run.
+/// The details of a run that did not pass. Times are in seconds since the start of the run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Failure {
-    /// When it was noticed.
+    /// The time at which the failure was detected.
     pub at: Moment,
-    /// The step that was under way, from 0.
+    /// The zero-based index of the step in progress.
     pub step: Option<usize>,
-    /// The index in `always` of the invariant that failed the run, if one did.
+    /// The index in `always` of the invariant that failed the run, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub invariant: Option<usize>,
-    /// The kinds of problem that the cluster showed. Empty if Quorate or its host had the problem.
+    /// The cluster's symptoms. Empty if the problem was in Quorate or on the host.
     pub symptoms: BTreeSet<SymptomKind>,
-    /// What was expected.
+    /// The failed expectation, or the task in progress if the verdict is not `failed`.
     pub expected: String,
-    /// What happened instead.
+    /// The observed result.
     pub actual: String,
-    /// The faults or restarts that it followed.
+    /// The faults or restarts that preceded the failure.
     pub after: Option<String>,
-    /// Why it happened.
+    /// The likely causes.
     #[serde(default)]
     pub diagnosis: Diagnosis,
-    /// Other containers that kept crashing, with their last errors.
+    /// Other containers in a crash loop, with their last errors.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub crashes: Vec<String>,
-    /// The latest problems that Kubernetes reported about the objects that the check names, and
-    /// about pods that had not started.
+    /// The most recent Kubernetes warning events about the checked objects and about pending pods.
     #[serde(default)]
     pub warnings: Vec<String>,
-    /// The time from which the logs are worth reading.
+    /// The time from which logs are relevant to the failure.
     pub logs_from: Moment,
 }
 
-/// A step or an invariant that fails because of an open bug, according to the scenario.
+/// A step or invariant that the scenario marks as failing because of an open bug.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct KnownFailure {
-    /// The step or the invariant, in words.
+    /// A description of the step or invariant.
     pub of: String,
-    /// The address of the bug report.
+    /// The URL of the bug report.
     pub link: String,
-    /// What the run has shown.
+    /// Whether the run reproduced the failure.
     pub outcome: Reproduction,
 }
 
-/// What a run has shown about a known failure. Of several outcomes, the first one here counts.
+/// Whether a run reproduced a known failure. If a scenario has several known failures, earlier
+/// values in this list take precedence.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum Reproduction {
-    /// The step or the invariant has passed. The run counts as failed.
+    /// The step or invariant passed, so the run counts as failed.
     Gone,
-    /// The run has failed there and nowhere else. It counts as passed.
+    /// Only known failures occurred, so the run counts as passed.
     Reproduced,
-    /// Something else went wrong. The verdict counts.
+    /// Something else went wrong, so the verdict applies unchanged.
     Inconclusive,
 }
 
-/// A run.
+/// The metadata of a run.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Run {
-    /// Its id.
+    /// The run ID.
     pub id: String,
-    /// The name of the scenario.
+    /// The scenario name.
     pub scenario: String,
-    /// What the scenario tests, in the words of its author.
+    /// The scenario's `description`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
-    /// Whether a person has taken steps in the console. Such a run never enters a baseline.
+    /// Whether steps were entered in the console. Interactive runs are excluded from baselines.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_interactive: bool,
     /// The path of the scenario file.
     pub path: String,
-    /// The seed of its random choices.
+    /// The seed for random selections.
     pub seed: u64,
-    /// The file of the user's own cluster, if the run used one.
+    /// The cluster file, if the run used an existing cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// The options of the command line that influenced how the cluster was built.
+    /// The command-line options that affected how the cluster was built.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub options: Vec<String>,
-    /// The name of the test, if `cargo test` has started the run.
+    /// The test name, if a Rust test started the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub test: Option<String>,
-    /// The directory that the paths in the scenario file start from, if the file is not in it.
+    /// The base directory for relative paths in the scenario, if the file is stored elsewhere.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub directory: Option<String>,
-    /// The version of Quorate.
+    /// The Quorate version.
     pub version: String,
-    /// When it started, by the clock of the host.
+    /// The start time according to the host's clock.
     pub started: Timestamp,
-    /// Seconds until its last event.
+    /// The time until the last event, in seconds.
     #[serde(rename = "seconds", with = "quorate_model::seconds")]
     #[schemars(with = "f64")]
     pub duration: Duration,
-    /// Whether the log is complete. If not, the run was killed or is still running.
+    /// Whether the log is complete. If false, the run was killed or is still in progress.
     pub ended: bool,
 }
 
 impl Run {
-    /// When its last event was recorded.
+    /// Returns the time of the last event.
     pub fn last_event(&self) -> Moment {
         Moment::START + self.duration
     }
@@ -189,14 +191,14 @@ impl Run {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Always {
-    /// What must hold.
+    /// A description of the invariant.
     pub invariant: String,
-    /// Its line in the scenario file, from 1.
+    /// The invariant's line in the scenario file, starting at 1.
     pub line: u32,
-    /// Its result.
+    /// The invariant's result.
     #[serde(flatten)]
     pub result: InvariantResult,
-    /// Its violation.
+    /// The first violation, if any.
     pub violation: Option<Violation>,
 }
 
@@ -204,21 +206,21 @@ pub struct Always {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Violation {
-    /// When it began.
+    /// The time at which the violation began.
     pub begun: Moment,
-    /// When it was noticed.
+    /// The time at which the violation was detected.
     pub at: Moment,
-    /// What happened.
+    /// A description of the violation.
     pub message: String,
 }
 
 impl Summary {
-    /// How reports show its times.
+    /// Returns the clock that reports use to show times relative to the first step.
     pub fn clock(&self) -> StepClock {
-        StepClock::starting_at(self.steps.iter().find_map(|it| it.start))
+        StepClock::starting_at(self.steps.iter().find_map(|step| step.start))
     }
 
-    /// Why the run did not pass, in one line. Empty if it passed.
+    /// Returns the first line of the failure message, or an empty string if the run passed.
     pub fn failure_reason(&self) -> &str {
         self.failure
             .as_ref()

@@ -1,9 +1,9 @@
-//! Tables for terminals, and text in Markdown.
+//! Layout helpers: aligned text tables and Markdown code blocks.
 
 use console::{Alignment, measure_text_width, pad_str, strip_ansi_codes};
 
-/// Rows as indented lines. The first and the last column are aligned to the left, all others to the
-/// right.
+/// Formats rows as indented lines. The first and last columns are left-aligned, and all others are
+/// right-aligned.
 pub fn aligned<const N: usize>(rows: impl IntoIterator<Item = [String; N]>) -> Vec<String> {
     let rows: Vec<[String; N]> = rows.into_iter().collect();
     let width = |column: usize| {
@@ -31,7 +31,7 @@ pub fn aligned<const N: usize>(rows: impl IntoIterator<Item = [String; N]>) -> V
     rows.iter().map(line).collect()
 }
 
-/// Lines of text with a fixed width, without colors.
+/// Wraps lines in a Markdown code block, stripping colors.
 pub fn block(lines: &[String]) -> String {
     let text = lines.join("\n").replace("```", "'''");
     format!(
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_are_aligned() {
+    fn aligned_pads_columns() {
         let rows = [
             ["METRIC", "NOW", "RESULT"],
             ["bring-up", "9.0 s", "same"],

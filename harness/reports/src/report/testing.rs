@@ -1,4 +1,4 @@
-//! Event logs for tests: recorded runs, and a builder for small logs about one detail.
+//! Event logs for tests: recordings of real runs, and a builder for small synthetic logs.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -22,7 +22,7 @@ pub(crate) struct LogBuilder {
     spans: u32,
 }
 
-/// A piece of work from its start to its end.
+/// A task with its start and end times.
 pub(crate) struct Work<'a> {
     pub(crate) phase: Phase,
     pub(crate) title: &'a str,
@@ -35,7 +35,7 @@ pub(crate) struct Work<'a> {
     pub(crate) message: Option<&'a str>,
 }
 
-/// Work that succeeds.
+/// Returns a task that passes.
 pub(crate) fn work(phase: Phase, title: &str, from: f64, to: f64) -> Work<'_> {
     Work {
         phase,
@@ -50,7 +50,7 @@ pub(crate) fn work(phase: Phase, title: &str, from: f64, to: f64) -> Work<'_> {
     }
 }
 
-/// The host's clock at a time of the run.
+/// Returns the wall-clock time `at` seconds into the run.
 pub(crate) fn wall(at: f64) -> Timestamp {
     let start: Timestamp = "2026-11-23T06:01:34Z".parse().expect("a time");
     start + SignedDuration::from_millis((at * 1e3).round() as i64)
@@ -222,7 +222,7 @@ impl LogBuilder {
         );
     }
 
-    /// A watch is cut by an error, or reconnects.
+    /// Adds a watch interruption, or a reconnection if `error` is `None`.
     pub(crate) fn watch(&mut self, at: f64, of: &str, error: Option<&str>) {
         let of = of.to_owned();
         let connected = error.is_none();
@@ -247,7 +247,8 @@ impl LogBuilder {
         );
     }
 
-    /// An etcd member follows a leader. `b` is elected after `a`, and so on.
+    /// Adds an etcd member that follows `leader`. Terms increase alphabetically with the leader's
+    /// ID.
     pub(crate) fn etcd(&mut self, at: f64, machine: &str, member: &str, leader: &str) {
         let term = leader.bytes().next().map(u64::from);
         let machine = machine.to_owned();
@@ -266,12 +267,12 @@ impl LogBuilder {
         );
     }
 
-    /// A step injects or reverts a fault.
+    /// Adds the injection or revert of a fault.
     pub(crate) fn fault(&mut self, at: f64, verb: FaultAction, machine: &str) {
         self.fault_since(at, at, verb, machine);
     }
 
-    /// The same, but the fault began before it was confirmed.
+    /// Like [`Self::fault`], for a fault that began before it was confirmed.
     pub(crate) fn fault_since(&mut self, begun: f64, at: f64, verb: FaultAction, machine: &str) {
         let machine = machine.to_owned();
         let proof = "seen".to_owned();
@@ -337,7 +338,8 @@ impl LogBuilder {
         );
     }
 
-    /// The events in order of time. Reverts list the faults that they ended.
+    /// Returns the events in chronological order, with each revert listing the faults that it
+    /// ended.
     pub(crate) fn finish(mut self) -> Vec<Event> {
         self.events
             .sort_by(|one, other| one.at.total_cmp(&other.at));
@@ -390,8 +392,8 @@ impl LogBuilder {
         });
     }
 
-    /// A cleanup of three seconds, whose first part fails.
-    pub(crate) fn clean_up_broken(&mut self, from: f64, message: &str) {
+    /// Adds a three-second cleanup whose first task fails.
+    pub(crate) fn failed_cleanup(&mut self, from: f64, message: &str) {
         let revert = work(Phase::CleanUp, "revert active faults", from, from + 1.0);
         self.work(&Work {
             verdict: Verdict::Error,
@@ -407,13 +409,13 @@ impl LogBuilder {
     }
 }
 
-/// The events of a recorded run.
+/// Loads a recording from `recorded/`.
 pub(crate) fn recorded(name: &str) -> Vec<Event> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/report/recorded");
     read(&directory.join(format!("{name}.jsonl.gz")))
 }
 
-/// The events of a compressed log.
+/// Reads a gzipped event log.
 pub(crate) fn read(path: &Path) -> Vec<Event> {
     let file = File::open(path).expect("a recorded run");
     log::parse(BufReader::new(GzDecoder::new(file)), path)
@@ -436,17 +438,17 @@ pub(crate) fn violated() -> Vec<Event> {
     recorded("violated")
 }
 
-/// Somebody else kills a master.
+/// A master is killed externally.
 pub(crate) fn run_error() -> Vec<Event> {
     recorded("error")
 }
 
-/// Ctrl-C while master3 was isolated.
+/// The run is interrupted with Ctrl-C while master3 is isolated.
 pub(crate) fn interrupted() -> Vec<Event> {
     recorded("interrupted")
 }
 
-/// Events as a file.
+/// Serializes events in the format of `events.jsonl`.
 pub(crate) fn jsonl(events: &[Event]) -> Vec<u8> {
     events
         .iter()

@@ -1,4 +1,4 @@
-//! A run as text: the end of `quorate run`, and `quorate report`.
+//! Renders a run as text, for the verdict of `quorate run` and for `quorate report`.
 
 use std::path::Path;
 
@@ -13,8 +13,8 @@ use super::rows::{metrics, run_info};
 use super::table::aligned;
 use super::{Summary, style};
 
-/// The whole report of a run, with colors. `artifacts` is its directory. Lines longer than `width` are
-/// wrapped or cut.
+/// Renders the full report with colors. `artifacts` is the run's directory. Lines longer than
+/// `width` are wrapped in the verdict and truncated in the other sections.
 pub fn report(log: &Log, artifacts: Option<&Path>, width: Option<usize>) -> Vec<String> {
     let summary = Summary::of(&log.events);
     let mut lines = verdict(&summary, artifacts, width);
@@ -23,7 +23,7 @@ pub fn report(log: &Log, artifacts: Option<&Path>, width: Option<usize>) -> Vec<
     lines
 }
 
-/// The verdict, its explanation, and what to do next.
+/// Renders the verdict, its explanation and the suggested next steps.
 pub(super) fn verdict(
     summary: &Summary,
     artifacts: Option<&Path>,
@@ -51,11 +51,11 @@ fn label(name: &str) -> String {
     format!("  {name:<9}  ")
 }
 
-/// Everything else about a run.
+/// Renders the sections that follow the verdict.
 pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
     let events = highlights(events, summary)
         .into_iter()
-        .map(|it| [format!("{:>9}", summary.clock().show(it.at)), it.text]);
+        .map(|line| [format!("{:>9}", summary.clock().show(line.at)), line.text]);
     let steps = summary.steps.iter().map(|step| {
         let took = step.duration.map_or_else(String::new, time);
         let start = step
@@ -84,11 +84,11 @@ pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
         .collect()
 }
 
-/// `text` after a label, in lines of at most `width` columns.
+/// Wraps `text` to `width` columns (at least 40), with `label` as a hanging indent.
 pub fn wrapped(text: &str, label: &str, width: Option<usize>) -> Vec<String> {
     let width = width.map_or(usize::MAX, |width| width.max(40));
     let indent = " ".repeat(label.len());
-    // Links and paths stay whole, so that they can be copied.
+    // Never split URLs or paths, so that they can be copied.
     let options = textwrap::Options::new(width)
         .initial_indent(label)
         .subsequent_indent(&indent)
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn text_of_every_verdict() {
+    fn every_verdict_matches_snapshot() {
         insta::assert_snapshot!("text-passed", text(testing::passed(), None));
         insta::assert_snapshot!("text-failed", text(testing::failed(), Some(80)));
         insta::assert_snapshot!("text-error", text(testing::run_error(), Some(60)));

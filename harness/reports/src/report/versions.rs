@@ -1,17 +1,22 @@
-//! A verdict holds for the versions that ran. If the user asked for others, the report says so.
+//! Adds a note if the cluster ran other versions than requested, because the verdict applies only
+//! to the versions that ran.
 
 use super::Summary;
 
-/// The note for a run whose Kubernetes or etcd is not the one that was asked for.
+/// Returns a note if the Kubernetes or etcd version differs from the requested one.
 pub fn note(summary: &Summary) -> Option<String> {
-    let [kubernetes, etcd] =
-        ["kubernetes", "etcd"].map(|name| summary.artifacts.iter().find(|it| it.name == name));
-    let both = [kubernetes?, etcd?];
-    let [kubernetes, etcd] = both.map(|it| match &it.wanted {
-        Some(wanted) => format!("{} (instead of {wanted})", it.version),
-        None => it.version.clone(),
+    let [kubernetes, etcd] = ["kubernetes", "etcd"].map(|name| {
+        summary
+            .artifacts
+            .iter()
+            .find(|artifact| artifact.name == name)
     });
-    let differs = both.iter().any(|it| it.wanted.is_some());
+    let both = [kubernetes?, etcd?];
+    let [kubernetes, etcd] = both.map(|artifact| match &artifact.wanted {
+        Some(wanted) => format!("{} (instead of {wanted})", artifact.version),
+        None => artifact.version.clone(),
+    });
+    let differs = both.iter().any(|artifact| artifact.wanted.is_some());
     differs.then(|| format!("the cluster was built with Kubernetes {kubernetes} and etcd {etcd}"))
 }
 
@@ -23,7 +28,7 @@ mod tests {
     use crate::report::testing::LogBuilder;
 
     #[test]
-    fn both_versions_are_named_if_one_is_not_what_was_asked_for() {
+    fn note_lists_both_versions_if_one_differs() {
         for (kubernetes, etcd, expected) in [
             (None, None, None),
             (
@@ -55,8 +60,8 @@ mod tests {
             let notes = Summary::of(&log.finish()).caveats;
             let versions = notes
                 .iter()
-                .find_map(|it| it.split_once("with Kubernetes "));
-            assert_eq!(versions.map(|it| it.1), expected);
+                .find_map(|note| note.split_once("with Kubernetes "));
+            assert_eq!(versions.map(|parts| parts.1), expected);
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Results must not depend on how Quorate words its messages, or on how users name their objects.
+//! Tests that results depend neither on the wording of Quorate's messages nor on users' object
+//! names.
 
 use std::fs;
 use std::path::Path;
@@ -12,7 +13,7 @@ use crate::compare::metric;
 
 const RECORDINGS: [&str; 2] = ["src/report/recorded", "../../bugs/misconfigured/evidence"];
 
-/// The event fields that hold text for people.
+/// The event fields that hold human-readable text.
 const TEXT_FIELDS: [&str; 10] = [
     "check",
     "description",
@@ -26,7 +27,7 @@ const TEXT_FIELDS: [&str; 10] = [
     "why",
 ];
 
-/// Includes words that once changed the diagnosis.
+/// Replacement text, including keywords that a text-matching diagnosis would react to.
 const NONSENSE: &str = "not crash stale lost stopped master3 web";
 
 fn scramble(value: &mut Value) {
@@ -49,7 +50,7 @@ fn scramble(value: &mut Value) {
 
 fn scrambled(event: &Event) -> Event {
     match event.what {
-        // Their text comes from Kubernetes and from the logs of other programs.
+        // The text in these events comes from Kubernetes and from component logs.
         EventKind::Warning { .. } | EventKind::Snapshot(_) | EventKind::FirstSnapshot(_) => {
             event.clone()
         }
@@ -65,7 +66,7 @@ fn kinds(findings: &[Finding]) -> Vec<FindingKind> {
     findings.iter().map(|finding| finding.kind).collect()
 }
 
-/// The verdict, the findings and the metrics of a run, without any text.
+/// Returns a run's verdict, findings and metrics, without any text.
 fn results(events: &[Event]) -> Value {
     let summary = Summary::of(events);
     let failure = summary.failure.as_ref().map(|failure| {
@@ -96,7 +97,7 @@ fn results(events: &[Event]) -> Value {
 }
 
 #[test]
-fn nonsense_messages_keep_verdicts_findings_and_metrics() {
+fn scrambled_messages_keep_verdicts_findings_and_metrics() {
     for directory in RECORDINGS {
         let mut replayed = 0;
         for entry in fs::read_dir(directory).unwrap() {

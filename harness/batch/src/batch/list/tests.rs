@@ -5,7 +5,7 @@ use quorate_engine::scenario::load_text;
 
 use super::*;
 
-/// A scenario that holds for some minutes. Its name is its topology, followed by that number.
+/// Builds a scenario named `TOPOLOGY-MINUTES` that holds for the given number of minutes.
 fn scenario(topology: &str, minutes: u32, options: &LoadOptions) -> Scenario {
     let text =
         format!("name: {topology}-{minutes}\ntopology: {topology}\nsteps: [hold: {minutes}m]");
@@ -38,7 +38,7 @@ fn next(queue: &mut Queue, previous: Option<&RunSpec>) -> Option<RunSpec> {
     queue.next(&context).unwrap().map(|(_, spec)| spec)
 }
 
-/// The runs of one worker that empties the queue. `+` marks a run that leaves its cluster.
+/// Returns the order in which one worker drains the queue. `+` marks a run that keeps its cluster.
 fn order(mut queue: Queue) -> Vec<String> {
     let first = next(&mut queue, None);
     let specs = std::iter::successors(first, |previous| next(&mut queue, Some(previous)));
@@ -57,7 +57,7 @@ const MIXED: [(&str, u32); 4] = [
 ];
 
 #[test]
-fn one_job_keeps_the_order_except_to_reuse_a_cluster() {
+fn single_job_keeps_order_except_to_reuse_a_cluster() {
     let mut reusing = queue(&MIXED);
     assert_eq!(reusing.parallelize(NonZeroUsize::new(1)), Ok(1));
     assert_eq!(
@@ -75,7 +75,7 @@ fn one_job_keeps_the_order_except_to_reuse_a_cluster() {
 }
 
 #[test]
-fn parallel_jobs_start_the_longest_runs_and_reuse_their_own_clusters() {
+fn parallel_jobs_start_longest_runs_first_and_reuse_clusters() {
     let mut queue = queue(&MIXED);
     assert_eq!(queue.parallelize(NonZeroUsize::new(2)), Ok(2));
     let first = [(); 2].map(|()| next(&mut queue, None).unwrap());
@@ -95,7 +95,7 @@ fn parallelize_starts_no_more_jobs_than_runs() {
 }
 
 #[test]
-fn parallelize_refuses_baselines_and_fixed_networks() {
+fn parallelize_rejects_baselines_and_fixed_networks() {
     let compared = &mut queue(&MIXED);
     compared.has_baseline = true;
     assert!(compared.parallelize(NonZeroUsize::new(2)).is_err());
@@ -110,7 +110,7 @@ fn parallelize_refuses_baselines_and_fixed_networks() {
 }
 
 #[test]
-fn repetitions_overlap_only_on_request() {
+fn repetitions_run_in_parallel_only_on_request() {
     let repeated = &mut queue(&MIXED);
     repeated.is_repeated = true;
     assert_eq!(repeated.parallelize(None), Ok(1));
@@ -118,7 +118,7 @@ fn repetitions_overlap_only_on_request() {
 }
 
 #[test]
-fn parts_get_each_run_exactly_once_and_share_the_long_ones() {
+fn keep_part_assigns_each_run_once_and_spreads_long_runs() {
     let part = |partition: &str| {
         let mut queue = queue(&MIXED);
         queue.reuses_clusters = false;

@@ -1,4 +1,4 @@
-//! Comparisons raise few false alarms, detect real changes, and decide nothing from too few runs.
+//! Tests the false-positive rate and statistical power of comparisons.
 
 use quorate_model::comparison::Unit;
 
@@ -18,8 +18,8 @@ fn evaluated(before: &[f64], after: &[f64]) -> MetricResult {
         .remove(0)
 }
 
-/// The share of random comparisons for which `condition` holds.
-fn share(
+/// Returns the fraction of random comparisons for which `condition` holds.
+fn rate(
     trials: u64,
     sizes: (usize, usize),
     factor: f64,
@@ -42,50 +42,50 @@ fn finds_change(comparison: &Comparison) -> bool {
 }
 
 #[test]
-fn at_most_two_percent_of_comparisons_find_a_change_in_noise() {
-    // With 500 trials, the measured share is within 1.3 points of 2 % in 19 of 20 cases.
+fn compare_finds_changes_in_at_most_two_percent_of_noise() {
+    // With 500 trials, the measured rate is within 1.3 points of 2% at 95% confidence.
     for sizes in [(5, 5), (10, 3), (10, 5), (49, 1)] {
-        let share = share(500, sizes, 1.0, finds_change);
-        assert!(share <= 0.033, "{sizes:?}: {share}");
+        let rate = rate(500, sizes, 1.0, finds_change);
+        assert!(rate <= 0.033, "{sizes:?}: {rate}");
     }
 }
 
 #[test]
-fn false_alarms_are_even_rarer_because_of_the_limit() {
+fn tolerance_lowers_the_false_positive_rate() {
     for sizes in [(5, 5), (10, 3), (10, 5)] {
-        let share = share(500, sizes, 1.0, Comparison::regressed);
-        assert!(share <= 0.012, "{sizes:?}: {share}");
+        let rate = rate(500, sizes, 1.0, Comparison::regressed);
+        assert!(rate <= 0.012, "{sizes:?}: {rate}");
     }
 }
 
 #[test]
-fn a_figure_that_is_fifty_percent_worse_is_a_regression() {
+fn compare_reports_fifty_percent_increase_as_regression() {
     for (sizes, power) in [
         ((5, 3), 0.8),
         ((5, 5), 0.9),
         ((10, 2), 0.7),
         ((10, 3), 0.95),
     ] {
-        let share = share(100, sizes, 1.5, Comparison::regressed);
-        assert!(share >= power, "{sizes:?}: {share}");
+        let rate = rate(100, sizes, 1.5, Comparison::regressed);
+        assert!(rate >= power, "{sizes:?}: {rate}");
     }
 }
 
 #[test]
-fn a_change_of_thirty_percent_is_detected() {
+fn compare_detects_thirty_percent_change() {
     for (sizes, power) in [
         ((5, 5), 0.5),
         ((10, 3), 0.6),
         ((10, 5), 0.8),
         ((10, 10), 0.9),
     ] {
-        let share = share(20, sizes, 1.3, finds_change);
-        assert!(share >= power, "{sizes:?}: {share}");
+        let rate = rate(20, sizes, 1.3, finds_change);
+        assert!(rate >= power, "{sizes:?}: {rate}");
     }
 }
 
 #[test]
-fn too_few_runs_prove_nothing() {
+fn compare_is_unclear_with_too_few_runs() {
     for (before, after, expected) in [
         (5, 1, Some(3)),
         (5, 3, None),
@@ -124,7 +124,7 @@ fn too_few_runs_prove_nothing() {
 }
 
 #[test]
-fn the_default_number_of_runs_is_the_smallest_that_detects_a_regression() {
+fn default_run_count_is_the_minimum_that_detects_a_regression() {
     for earlier in [3, 4, 5, 7, 10, 49] {
         let mut noise = Noise::new(1);
         let before = of(&noise.rows(earlier, IDS.len(), 1.0), 1);
@@ -140,7 +140,7 @@ fn the_default_number_of_runs_is_the_smallest_that_detects_a_regression() {
 }
 
 #[test]
-fn direction_and_limit_decide_what_a_change_means() {
+fn conclusion_depends_on_direction_and_tolerance() {
     let before = [10.0, 10.1, 9.9, 10.2, 9.8];
     let times = |factor: f64| before.map(|value| value * factor);
     for (after, expected) in [
@@ -169,7 +169,7 @@ fn direction_and_limit_decide_what_a_change_means() {
 }
 
 #[test]
-fn an_outlier_does_not_move_the_estimate() {
+fn change_is_robust_to_outliers() {
     let before = [10.0, 11.0, 12.0, 13.0, 14.0];
     let after = before.map(|value| value + 3.0);
     assert!((change(&before, &after).unwrap() - 3.0).abs() < 1e-9);
@@ -180,7 +180,7 @@ fn an_outlier_does_not_move_the_estimate() {
 }
 
 #[test]
-fn a_finding_has_the_size_of_the_change() {
+fn finding_includes_change_and_tolerance() {
     let found = evaluated(
         &[10.0, 10.1, 9.9, 10.2, 9.8],
         &[15.0, 15.1, 14.9, 15.2, 14.8],
@@ -193,7 +193,7 @@ fn a_finding_has_the_size_of_the_change() {
 }
 
 #[test]
-fn a_figure_that_one_side_lacks_is_absent() {
+fn metric_missing_on_one_side_is_absent() {
     let mut before = baseline(&[1.0, 2.0], 1);
     let gone = before.metrics[0].clone();
     before.metrics.insert("gone".to_owned(), gone);
@@ -207,7 +207,7 @@ fn a_figure_that_one_side_lacks_is_absent() {
 }
 
 #[test]
-fn another_scenario_is_an_error_and_different_settings_are_listed() {
+fn compare_lists_differing_settings_and_rejects_other_scenarios() {
     let before = baseline(&[1.0, 2.0], 1);
     let mut after = before.clone();
     after
@@ -227,7 +227,7 @@ fn another_scenario_is_an_error_and_different_settings_are_listed() {
 }
 
 #[test]
-fn a_baseline_does_not_fit_if_the_steps_have_moved_or_no_figure_is_shared() {
+fn mismatch_detects_moved_steps_and_disjoint_metrics() {
     let rows = vec![vec![1.0, 2.0]; 5];
     let before = of_rows(&["bring-up", "step-2.fault-to-not-ready"], &rows, 1);
     for (ids, fits) in [

@@ -1,4 +1,4 @@
-//! Timelines of runs that fail after 100 s, and the cause that the report names.
+//! Tests which cause the report names. Every run in this file fails after 100 s.
 
 use quorate_model::event::{Crash, EventKind, Phase, Verdict};
 use quorate_model::{
@@ -69,7 +69,7 @@ fn failed_with(faults: &[(f64, FaultAction, &str)], crash: Crash, symptom: Sympt
     failed(log, symptom)
 }
 
-/// The workload does not start.
+/// Ends the run with an error because the workload does not start.
 fn run_error(mut log: LogBuilder) -> Failure {
     let message = Some("shop-5d8f-x2x on master2 is Pending and not ready");
     log.work(&Work {
@@ -81,18 +81,22 @@ fn run_error(mut log: LogBuilder) -> Failure {
     Summary::of(&log.finish()).failure.unwrap()
 }
 
-/// The cause without the details in parentheses.
+/// Returns the cause without the details in parentheses.
 fn cause(failure: &Failure) -> Option<&str> {
     failure
         .after
         .as_ref()
-        .or(failure.diagnosis.findings.first().map(|it| &it.cause))?
+        .or(failure
+            .diagnosis
+            .findings
+            .first()
+            .map(|finding| &finding.cause))?
         .split(" (")
         .next()
 }
 
 #[test]
-fn a_container_that_keeps_crashing_after_a_fault_is_the_cause() {
+fn crash_loop_after_fault_is_the_cause() {
     let failure = failed_with(
         &[(50.0, kill_etcd(), "master2")],
         crash("etcd"),
@@ -104,7 +108,7 @@ fn a_container_that_keeps_crashing_after_a_fault_is_the_cause() {
 }
 
 #[test]
-fn a_fault_on_another_machine_does_not_explain_a_crash_of_etcd() {
+fn etcd_crash_is_not_explained_by_fault_on_another_machine() {
     let failure = failed_with(
         &[(50.0, action("isolate"), "master3")],
         crash("etcd"),
@@ -114,7 +118,7 @@ fn a_fault_on_another_machine_does_not_explain_a_crash_of_etcd() {
 }
 
 #[test]
-fn a_container_that_crashes_because_of_a_fault_is_shown_but_is_not_the_cause() {
+fn crash_explained_by_fault_is_listed_but_not_the_cause() {
     let active = [(50.0, stop_etcd(), "master2")];
     let reverted = [
         (50.0, stop_etcd(), "master2"),
@@ -136,7 +140,7 @@ fn a_container_that_crashes_because_of_a_fault_is_shown_but_is_not_the_cause() {
 }
 
 #[test]
-fn a_container_that_ended_once_or_was_killed_does_not_keep_crashing() {
+fn single_exit_or_injected_kill_is_not_a_crash_loop() {
     let once = failed_with(
         &[],
         Crash {
@@ -158,7 +162,7 @@ fn a_container_that_ended_once_or_was_killed_does_not_keep_crashing() {
 }
 
 #[test]
-fn a_control_plane_that_last_crashed_before_the_first_step_has_recovered() {
+fn control_plane_crash_before_first_step_is_ignored() {
     let early = Crash {
         started: Some(wall(30.0)),
         since: wall(40.0),
@@ -169,7 +173,7 @@ fn a_control_plane_that_last_crashed_before_the_first_step_has_recovered() {
 }
 
 #[test]
-fn a_crash_is_the_cause_only_if_the_failure_is_about_it() {
+fn crash_is_the_cause_only_if_related_to_the_symptom() {
     for (crash, symptom, is_cause) in [
         (crash("etcd"), SymptomKind::ApiUnavailable.into(), true),
         (crash("kube-scheduler"), member_down("master1"), false),
@@ -237,7 +241,7 @@ fn after_omits_faults_that_were_injected_during_the_outage() {
 }
 
 #[test]
-fn a_workload_that_crashes_before_the_first_step_is_the_cause() {
+fn workload_crash_before_first_step_is_the_cause() {
     for (name, expected) in [("shop", Some("master2: shop panics")), ("other", None)] {
         let mut log = log(&[]);
         log.add(101.0, EventKind::Crash(pod_crash(name)));
@@ -246,7 +250,7 @@ fn a_workload_that_crashes_before_the_first_step_is_the_cause() {
 }
 
 #[test]
-fn the_events_of_a_pending_pod_are_shown_however_old_they_are() {
+fn warnings_include_old_events_of_pending_pods() {
     let log = || {
         let mut log = log(&[]);
         for (pod, reason, pending) in [
@@ -276,7 +280,7 @@ fn the_events_of_a_pending_pod_are_shown_however_old_they_are() {
 }
 
 #[test]
-fn a_crash_in_an_old_log_can_be_read() {
+fn crash_event_parses_without_optional_fields() {
     let old = r#"{"kind":"crash","machine":"master1","since":"2026-11-23T06:01:51Z","message":"etcd exited"}"#;
     assert!(matches!(
         serde_json::from_str(old).unwrap(),

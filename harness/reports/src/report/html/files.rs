@@ -1,9 +1,9 @@
-//! The files that a run left next to its report.
+//! Lists the artifacts that the HTML report links to.
 
 use quorate_model::event::{Event, EventKind, FileRole};
 use serde::Serialize;
 
-/// A log or a configuration.
+/// A log or configuration file in the run's directory.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct File {
     path: String,
@@ -11,7 +11,7 @@ pub(super) struct File {
     machine: Option<String>,
 }
 
-/// All files in the event log. Configurations come last.
+/// Returns the files recorded in the event log, with configuration files last.
 pub(super) fn files(events: &[Event]) -> Vec<File> {
     let mut files: Vec<File> = Vec::new();
     for event in events {

@@ -1,8 +1,8 @@
-//! `report.html`: a run as a single page without external resources.
+//! Renders `report.html`, a self-contained report with a timeline of the run.
 //!
-//! The page works without its script, which adds zooming, the latency chart and details of single
-//! requests. The event log contains output of other programs, so all text is escaped, and a content
-//! security policy blocks all other scripts.
+//! The report is readable without JavaScript. The script adds zooming, the latency chart and
+//! per-request details. The event log contains untrusted output, so all text is escaped and a
+//! content security policy blocks other scripts.
 
 mod files;
 #[cfg(test)]
@@ -33,17 +33,17 @@ use super::formatting::{moment, wall};
 use super::rows::{metrics, run_info};
 use crate::report::Summary;
 
-/// The page, in the directory of a run or a batch.
+/// The HTML report's file name in the directory of a run or batch.
 pub const HTML_FILE: &str = "report.html";
 
-/// Longer lists of events omit changes that Quorate only observed.
+/// If there are more event lines than this, observed cluster changes are omitted.
 const MAX_LINES: usize = 1500;
 const TEMPLATE: &str = include_str!("report.html");
 /// The style sheet of all HTML reports.
 pub const STYLE: &str = include_str!("report.css");
 const SCRIPT: &str = include_str!("report.js");
 
-/// The page of a run.
+/// Renders the HTML report of a run.
 pub fn html(log: &Log) -> Result<String, minijinja::Error> {
     let summary = Summary::of(&log.events);
     let history = History::of(&log.events);
@@ -62,7 +62,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
     let outages: Vec<_> = outages
         .flat_map(|api| timeline::outages(api, "outage", ""))
         .collect();
-    // The axis, until the script draws it.
+    // Static axis ticks, which the script replaces.
     let ticks: Vec<Moment> = (0..10)
         .map(|tick| zero + (end - zero) * tick / 10)
         .collect();
@@ -71,7 +71,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         headline => summary.headline(),
         effective_verdict => summary.effective_verdict().as_str(),
         explanation => value(&explanation(&summary)),
-        // The page may be read somewhere else, so it names no directories.
+        // The report may be copied elsewhere, so it contains no local directories.
         next_steps => value(&next_steps(&summary, None)),
         run_info => value(&run_info(&summary)),
         metrics => value(&metrics(&summary)),
@@ -99,12 +99,12 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         .render(variables)
 }
 
-/// The time of the run that the timeline shows: that of its steps, or all if it has taken none.
+/// Returns the time range of the timeline: the steps, or the whole run if no step started.
 fn axis(summary: &Summary) -> Range<Moment> {
     let steps = summary
         .steps
         .iter()
-        .filter_map(|it| Some(it.start?..it.start? + it.duration?));
+        .filter_map(|step| Some(step.start?..step.start? + step.duration?));
     let Range { start, end } = match steps.reduce(|all, step| all.start..all.end.max(step.end)) {
         Some(steps) => steps.start..steps.end.max(summary.measured_time().1),
         None => Moment::START..summary.run.last_event(),
@@ -112,7 +112,7 @@ fn axis(summary: &Summary) -> Range<Moment> {
     start..end.max(start + Duration::from_millis(1))
 }
 
-/// The requests to the API, as JSON for the script.
+/// Serializes the API requests as JSON for the script.
 fn script_data(history: &History, started: Timestamp, axis: &Range<Moment>) -> Value {
     let mut requests = Vec::new();
     for request in between(&history.requests, axis.start, axis.end) {
@@ -126,11 +126,11 @@ fn script_data(history: &History, started: Timestamp, axis: &Range<Moment>) -> V
     let start = started.as_millisecond() as f64 + 1e3 * axis.start.since_start();
     let data =
         json!({ "start": start, "end": axis.end.offset_from(axis.start), "requests": requests });
-    // Without `<`, it cannot end the script element.
+    // Escape `<` so that the data cannot close the script element.
     Value::from_safe_string(data.to_string().replace('<', "\\u003c"))
 }
 
-/// What the templates of all pages share.
+/// Returns the template environment shared by the run and batch reports.
 pub fn environment() -> Result<Environment<'static>, minijinja::Error> {
     let mut environment = Environment::new();
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
@@ -146,13 +146,13 @@ pub fn environment() -> Result<Environment<'static>, minijinja::Error> {
     Ok(environment)
 }
 
-/// The template of a run, with filters for its times.
+/// Returns the environment with the run report's template and its time filters.
 fn template(
     started: Timestamp,
     axis: Range<Moment>,
 ) -> Result<Environment<'static>, minijinja::Error> {
     let mut environment = environment()?;
-    // In a template, a moment is a plain number.
+    // Templates see a `Moment` as a number of seconds.
     let [zero, end] = [axis.start, axis.end].map(Moment::since_start);
     environment.add_filter("on_axis", move |at: f64| {
         Moment::from_secs(at).offset_from(axis.start)
@@ -168,7 +168,7 @@ fn template(
         )
     });
     environment.add_filter("wall", move |at: f64| wall(started, at, "%H:%M:%S"));
-    // Makes a browser scroll to this second of a log, or at least to this minute.
+    // A URL text fragment that scrolls a log to this second, or failing that, to this minute.
     environment.add_filter("fragment", move |at: f64| {
         let text = |format| wall(started, at, format).replace('-', "%2D");
         format!(":~:text={}&text={}", text("%FT%T"), text("%FT%R"))
@@ -183,7 +183,7 @@ pub fn value(of: &impl Serialize) -> Value {
     Value::from(Serde(of))
 }
 
-/// The content security policy.
+/// Returns the content security policy, which allows only the embedded script and styles.
 fn policy() -> String {
     let script = STANDARD.encode(Sha256::digest(SCRIPT));
     format!(

@@ -5,11 +5,11 @@
   const [scroller, plot, axis] = [".scroller", ".plot", ".axis .track"].map(find);
   const [chart, cursor, panel, details] = [".chart", ".cursor", ".panel", ".details"].map(find);
 
-  // Zoom. `visible` is what the timeline shows, in seconds of its axis.
+  // Zooming. `visible` is the displayed time range, in seconds.
   const MAX_ZOOM = Math.max(1, data.end * 2);
   let zoom = 1;
   let visible = [0, data.end];
-  // The width of the whole axis in pixels at zoom 1, without the names at the left.
+  // The width of the axis in pixels at zoom 1, excluding the row names.
   const width = () => scroller.clientWidth - (axis.getBoundingClientRect().left - plot.getBoundingClientRect().left);
 
   function show(from, to) {
@@ -34,7 +34,7 @@
     for (let n = Math.ceil(from / step - 1e-3); n * step <= Math.min(to + step, data.end); n++) {
       const tick = document.createElement("span");
       tick.style.left = `${(100 * n * step) / data.end}%`;
-      // At the right edge, the text is to the left of its line.
+      // At the right edge, draw the label to the left of its tick.
       if ((data.end - n * step) * pixels < 40) tick.className = "last";
       tick.textContent = step < 1 ? (n * step).toFixed(1) : String(n * step);
       ticks.push(tick);
@@ -43,7 +43,7 @@
   }
 
   scroller.addEventListener("scroll", () => requestAnimationFrame(update), { passive: true });
-  // A rotated phone shows the same seconds as before.
+  // Keep the visible range when the window is resized or the device is rotated.
   addEventListener("resize", () => show(...visible));
   scroller.addEventListener(
     "wheel",
@@ -61,7 +61,8 @@
     else if (target.dataset.zoom) show(Number(target.dataset.from), Number(target.dataset.to));
   });
 
-  // The latency of all requests on a logarithmic scale. A failed request is a line up, and to the right while it lasted.
+  // The latency chart, on a logarithmic scale. A failed request is a vertical line with a
+  // horizontal arm for its duration.
   const requests = data.requests.map(([sent, latency, error]) => ({ sent, latency, error }));
   requests.sort((one, other) => one.sent - other.sent);
   const top = Math.ceil(Math.log10(requests.reduce((slowest, { latency }) => Math.max(slowest, latency), 1000)));
@@ -84,7 +85,7 @@
     chart.prepend(level);
   }
 
-  // The panel below the timeline describes what is under the pointer or has the focus.
+  // The panel below the timeline describes the hovered or focused element.
   function describe(text, at, machine) {
     details.replaceChildren(text);
     const journal = machine && document.querySelector(`[data-journal="${CSS.escape(machine)}"]`);
@@ -99,7 +100,7 @@
     cursor.style.left = `${(100 * at) / data.end}%`;
   }
   function titleOf(bar) {
-    // Replaces the tooltip of the browser, which would say the same as the panel.
+    // Remove the browser's tooltip, which would duplicate the panel.
     if (bar.title) bar.setAttribute("aria-label", bar.title);
     bar.removeAttribute("title");
     return bar.getAttribute("aria-label");
@@ -167,7 +168,7 @@
     focus(next, "nearest");
   });
 
-  // A click on a time shows it on the timeline, with the bar that starts or ends closest to it.
+  // Clicking a timestamp scrolls the timeline to it and focuses the nearest bar.
   const bars = rows.flatMap((row) => [...row.children]);
   const distance = (at, { dataset }) => Math.min(Math.abs(dataset.from - at), Math.abs(dataset.to - at) + 1e-3);
   document.addEventListener("click", (event) => {

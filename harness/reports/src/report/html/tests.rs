@@ -1,4 +1,4 @@
-//! The page as a whole.
+//! Tests for the rendered HTML report.
 
 use std::path::Path;
 
@@ -16,7 +16,7 @@ fn page(events: Vec<Event>) -> String {
 }
 
 #[test]
-fn every_verdict_is_at_the_top_with_its_reason() {
+fn header_shows_verdict_and_reason() {
     for (events, verdict, reason) in [
         (testing::passed(), "PASSED", "36 of 542 requests failed"),
         (
@@ -50,7 +50,7 @@ fn every_verdict_is_at_the_top_with_its_reason() {
 }
 
 #[test]
-fn each_result_is_next_to_its_line() {
+fn scenario_table_shows_each_result_on_its_line() {
     let page = page(testing::violated());
     let (_, table) = page.split_once("<table class=\"scenario\"").unwrap();
     let row = |line: &str| {
@@ -73,9 +73,9 @@ fn each_result_is_next_to_its_line() {
 }
 
 #[test]
-fn the_page_of_a_truncated_log_says_where_it_ends() {
+fn truncated_log_is_marked() {
     let whole = testing::jsonl(&testing::failed());
-    // In the middle of the last line, of a line in the middle, and of the second line.
+    // Truncate within the last line, a middle line, and the second line.
     for end in [
         whole.len() - 20,
         whole.len() / 2,
@@ -88,7 +88,7 @@ fn the_page_of_a_truncated_log_says_where_it_ends() {
 }
 
 #[test]
-fn text_from_events_cannot_become_markup() {
+fn event_text_is_escaped() {
     const EVIL: &str = "</script><script>alert(1)</script><img src=x onerror=alert(2)>\"'><b>&amp;";
     let mut log = LogBuilder::new(EVIL);
     let evil = || EVIL.to_owned();
@@ -188,7 +188,7 @@ fn text_from_events_cannot_become_markup() {
 }
 
 #[test]
-fn the_page_loads_nothing() {
+fn report_loads_no_external_resources() {
     let page = page(testing::failed());
     for loading in [
         "http://", "https://", "src=", "@import", "url(", "<link", "fetch(", "import(",

@@ -1,4 +1,7 @@
-//! The timeline: rows of bars that show states over time.
+//! Builds the data for the HTML timeline.
+//!
+//! A [`Bar`] is one state over a period of time, a [`Row`] holds non-overlapping bars, and a
+//! [`Lane`] groups the rows of one machine.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -16,7 +19,7 @@ use crate::report::describe::shorten;
 use crate::report::requests::Requests;
 use crate::report::summary::Violation;
 
-/// The CSS classes of the rows of a machine, in display order.
+/// The CSS classes of a machine's rows, in display order.
 const ORDER: [&str; 6] = ["machine", "node", "etcd", "api-server", "lease", "pod"];
 /// In a row with more bars than this, short neighbors are merged.
 const MAX_BARS: usize = 250;
@@ -30,11 +33,11 @@ pub(super) struct Bar {
     pub(super) class: String,
     /// The text on the bar.
     pub(super) label: String,
-    /// The description, without times.
+    /// The tooltip text, without times.
     pub(super) title: String,
 }
 
-/// Bars that do not overlap.
+/// A sequence of non-overlapping bars.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct Row {
     pub(super) name: String,
@@ -50,7 +53,7 @@ pub(super) struct Lane {
     pub(super) rows: Vec<Row>,
 }
 
-/// The rows of steps, restarts, faults and violations.
+/// Returns the rows for steps, restarts, faults and violations.
 pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
     let steps = summary.steps.iter().filter_map(|step| {
         let from = step.start?;
@@ -92,43 +95,46 @@ pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
     rows
 }
 
-/// The rows at the top: what each client has seen.
+/// Returns the rows at the top of the timeline, which show each client's availability.
 pub(super) fn clients(summary: &Summary, history: &History, axis: &Range<Moment>) -> Vec<Row> {
-    let mut rows = vec![client("reads of the API", &App::API, history, axis)];
+    let mut rows = vec![client("API reads", &App::API, history, axis)];
     for app in [&App::ApiWriter].into_iter().chain(history.apps.keys()) {
         rows.push(client(&app.to_string(), app, history, axis));
     }
     let others = summary.applications.iter().flat_map(application);
-    rows.extend(others.map(|it| Row {
-        bars: clipped(it.bars, axis),
-        ..it
+    rows.extend(others.map(|row| Row {
+        bars: clipped(row.bars, axis),
+        ..row
     }));
     rows
 }
 
-/// The row of a client has no gaps, so that "fine" never looks like "not measured".
+/// Builds a client's row. The row has no gaps, so "ok" is distinguishable from "not measured".
 fn client(name: &str, app: &App, history: &History, axis: &Range<Moment>) -> Row {
     let requests = history.app(app);
     let off = history.client_off(app);
     let unmeasured = idle(requests, axis.start, axis.end)
         .into_iter()
-        .filter(|it| it.end - it.start > longest_break() || it == axis);
+        .filter(|gap| gap.end - gap.start > longest_break() || gap == axis);
     let outages = Outage::across(&off, requests, axis.start, axis.end);
-    let down: Periods = outages.iter().map(|it| it.start..it.end).collect();
+    let down: Periods = outages
+        .iter()
+        .map(|outage| outage.start..outage.end)
+        .collect();
     let failed = between(requests, axis.start, axis.end)
-        .filter(|it| !it.ok && !down.overlaps(it.sent, it.sent));
+        .filter(|request| !request.ok && !down.overlaps(request.sent, request.sent));
     let states: [(&str, &str, Periods); 5] = [
-        ("unmeasured", "its machine is off", off.clone()),
+        ("unmeasured", "machine off", off.clone()),
         ("failed", "down", down.clone()),
         ("unmeasured", "not measured", unmeasured.collect()),
         (
             "isolated",
-            "some fail",
+            "degraded",
             failed
-                .map(|it| it.sent..it.sent + Duration::from_secs(1))
+                .map(|request| request.sent..request.sent + Duration::from_secs(1))
                 .collect(),
         ),
-        ("up", "fine", Periods::always()),
+        ("up", "ok", Periods::always()),
     ];
     let mut rest = Periods::from(axis.clone());
     let mut bars = Vec::new();
@@ -154,46 +160,50 @@ fn client(name: &str, app: &App, history: &History, axis: &Range<Moment>) -> Row
     }
 }
 
-/// The parts of these bars that are on the axis.
+/// Clips bars to the axis, dropping those outside it.
 pub(super) fn clipped(bars: Vec<Bar>, axis: &Range<Moment>) -> Vec<Bar> {
     let visible = bars
         .into_iter()
-        .filter(|it| it.to >= axis.start && it.from <= axis.end);
+        .filter(|bar| bar.to >= axis.start && bar.from <= axis.end);
     visible
-        .map(|it| Bar {
-            from: it.from.max(axis.start),
-            to: it.to.min(axis.end),
-            ..it
+        .map(|bar| Bar {
+            from: bar.from.max(axis.start),
+            to: bar.to.min(axis.end),
+            ..bar
         })
         .collect()
 }
 
-/// A row for the lost writes of each client, and one for two primaries at once.
+/// Returns rows for each client's lost writes and for split-brain periods.
 fn application(application: &Application) -> Vec<Row> {
     let mut rows = Vec::new();
     for client in &application.clients {
-        let losses = application.read_back.iter().flat_map(|it| &it.losses);
+        let losses = application
+            .read_back
+            .iter()
+            .flat_map(|read_back| &read_back.losses);
         let losses = losses
             .filter(|loss| loss.client == client.name)
             .map(|loss| {
-                let title = format!(
-                    "acknowledged writes of {} that are lost: {}",
-                    loss.client, loss.writes
-                );
+                let title = format!("{}: {} acknowledged writes lost", loss.client, loss.writes);
                 Bar {
                     from: loss.start,
                     to: loss.end,
                     ..bar("failed", &format!("{} lost", loss.writes), title)
                 }
             });
-        rows.extend(stack(&format!("lost by {}", client.name), "app", losses));
+        rows.extend(stack(
+            &format!("lost writes: {}", client.name),
+            "app",
+            losses,
+        ));
     }
     let splits = application.split_brains.iter().map(|split| {
         let title = format!("{} both acknowledged writes", split.primaries.join(" and "));
         Bar {
             from: split.start,
             to: split.end,
-            ..bar("failed", "two primaries", title)
+            ..bar("failed", "split brain", title)
         }
     });
     rows.extend(stack(
@@ -204,7 +214,7 @@ fn application(application: &Application) -> Vec<Row> {
     rows
 }
 
-/// All faults, each from its injection to its end.
+/// Returns a bar for each fault, from injection until it ended, or until `end` if still active.
 pub(super) fn faults(history: &History, end: Moment) -> Vec<Bar> {
     let faults = history.faults.iter().map(|fault| {
         let name = fault.verb.describe(&fault.machine);
@@ -223,7 +233,7 @@ pub(super) fn faults(history: &History, end: Moment) -> Vec<Bar> {
     faults.collect()
 }
 
-/// All outages of the API or an application.
+/// Returns a bar for each outage of a client.
 pub(super) fn outages(requests: &Requests, class: &str, label: &str) -> Vec<Bar> {
     let outages = requests.outages.iter().map(|outage| {
         let title = format!(
@@ -240,10 +250,10 @@ pub(super) fn outages(requests: &Requests, class: &str, label: &str) -> Vec<Bar>
     outages.collect()
 }
 
-/// A lane for each machine, with its state over time.
+/// Returns a lane for each machine, showing its state over time.
 pub(super) fn lanes(events: &[Event], history: &History, axis: &Range<Moment>) -> Vec<Lane> {
     let end = axis.end;
-    // Nothing is known about the cluster after the observers have stopped.
+    // The cluster's state is unknown after the observers stop.
     let observed = history.requests.last().map_or(end, |request| request.done);
     let mut lanes: Vec<Lane> = history
         .machines
@@ -253,8 +263,7 @@ pub(super) fn lanes(events: &[Event], history: &History, axis: &Range<Moment>) -
             rows: Vec::new(),
         })
         .collect();
-    // Quorate learns late that a machine went off, so events are not in the order in which things
-    // happened.
+    // Some changes, such as a power-off, are recorded late, so sort by the time they occurred.
     let mut events: Vec<&Event> = events
         .iter()
         .filter(|event| event.at <= observed && changes_state(&event.what))
@@ -298,7 +307,7 @@ fn changes_state(what: &EventKind) -> bool {
 }
 
 impl Lane {
-    /// Adds the state of the machine in this time.
+    /// Extends the rows with the machine's state between `from` and `to`.
     fn add(&mut self, from: Moment, to: Moment, history: &History) {
         for (class, name, bar) in states(history, &self.name) {
             let row = self
@@ -328,7 +337,7 @@ impl Lane {
 }
 
 impl Row {
-    /// If there are very many bars, merges those that are too short to see.
+    /// In a row with too many bars, merges those that are too short to see.
     fn merge(&mut self, length: Duration) {
         if self.bars.len() <= MAX_BARS {
             return;
@@ -336,7 +345,7 @@ impl Row {
         for bar in std::mem::take(&mut self.bars) {
             match self.bars.last_mut() {
                 Some(last) if bar.to - last.from < length / 400 => {
-                    let title = format!("several changes, the last one: {}", bar.title);
+                    let title = format!("multiple changes, ending with: {}", bar.title);
                     *last = Bar {
                         from: last.from,
                         label: String::new(),
@@ -350,8 +359,8 @@ impl Row {
     }
 }
 
-/// The state of a machine and of everything on it: CSS class and name of the row, and a bar without
-/// times.
+/// Returns the current state of a machine and its components as `(row class, row name, bar)`. The
+/// caller sets the bars' times.
 fn states(history: &History, machine: &str) -> Vec<(&'static str, String, Bar)> {
     let mut states = Vec::new();
     let mut add = |class, name: &str, bar: Option<Bar>| {
@@ -366,7 +375,7 @@ fn states(history: &History, machine: &str) -> Vec<(&'static str, String, Bar)> 
     );
     add("etcd", "etcd", etcd_bar(history, machine));
     add("api-server", "API server", api_server_bar(history, machine));
-    add("lease", "virtual address", address_bar(history, machine));
+    add("lease", "virtual IP", address_bar(history, machine));
     for (component, leader) in &history.leaders {
         if leader == machine {
             let title = format!("{component} on {machine} is the leader");
@@ -384,7 +393,8 @@ fn states(history: &History, machine: &str) -> Vec<(&'static str, String, Bar)> 
     states
 }
 
-/// Marks good news about a machine that does not run: the API server repeats its last report.
+/// Marks a healthy status as outdated if the machine is not running. The API server keeps serving
+/// the last status that it received.
 fn as_reported(reported: Bar, history: &History, machine: &str) -> Bar {
     match history.machines.get(machine) {
         Some(state) if *state != State::Running && reported.class.starts_with("up") => {
@@ -397,7 +407,7 @@ fn as_reported(reported: Bar, history: &History, machine: &str) -> Bar {
 }
 
 fn machine_bar(history: &History, machine: &str) -> Option<Bar> {
-    let cut_off = history
+    let network_state = history
         .active_faults(machine)
         .flat_map(|fault| &fault.verb.effects)
         .find_map(|effect| match effect {
@@ -405,7 +415,7 @@ fn machine_bar(history: &History, machine: &str) -> Option<Bar> {
             Effect::Partitioned(_) => Some("partitioned"),
             _ => None,
         });
-    let (class, label) = match (history.machines.get(machine)?, cut_off) {
+    let (class, label) = match (history.machines.get(machine)?, network_state) {
         (State::Running, Some(label)) => ("isolated", label),
         (State::Running, None) => ("up", "running"),
         (State::Paused, _) => ("paused", "paused"),
@@ -434,7 +444,7 @@ fn etcd_bar(history: &History, machine: &str) -> Option<Bar> {
     } else if etcd.healthy {
         ("up", "follower")
     } else if etcd.silence == Some(Silence::Unreachable) {
-        ("down", "not reached")
+        ("down", "unreachable")
     } else {
         ("down", "not healthy")
     };
@@ -466,20 +476,20 @@ fn with_error(title: String, error: Option<&str>) -> String {
 
 fn address_bar(history: &History, machine: &str) -> Option<Bar> {
     let is_held = **history.addressed.get(machine)? && history.halted(machine).is_none();
-    let title = format!("the virtual address is on {machine}");
-    is_held.then(|| bar("up leads", "here", title))
+    let title = format!("{machine} holds the virtual IP");
+    is_held.then(|| bar("up leads", "holder", title))
 }
 
-/// One pod for each owner, a ready one if possible. A replaced pod exists next to its successor for
-/// a while.
+/// Returns one pod per owner, preferring a ready one. A terminating pod and its replacement briefly
+/// coexist.
 fn pods_by_owner<'a>(history: &'a History, machine: &str) -> BTreeMap<&'a str, &'a Pod> {
     let mut pods = BTreeMap::new();
     for pod in history.pods.values() {
-        // A row for each of these would hide the applications.
-        let is_plumbing = ["/quorate-observer", "/kube-proxy"]
+        // Omit infrastructure pods, whose rows would crowd out the applications.
+        let is_infrastructure = ["/quorate-observer", "/kube-proxy"]
             .iter()
-            .any(|it| pod.owner.ends_with(it));
-        if pod.node.as_deref() != Some(machine) || is_plumbing {
+            .any(|suffix| pod.owner.ends_with(suffix));
+        if pod.node.as_deref() != Some(machine) || is_infrastructure {
             continue;
         }
         let best = pods.entry(pod.owner.as_str()).or_insert(pod);
@@ -511,11 +521,11 @@ fn bar(class: &str, label: &str, title: String) -> Bar {
     }
 }
 
-/// Distributes bars over as few rows as possible. Only the first row has the name.
+/// Packs bars into as few rows as possible. Only the first row is named.
 fn stack(name: &str, class: &'static str, bars: impl IntoIterator<Item = Bar>) -> Vec<Row> {
     let mut rows: Vec<Row> = Vec::new();
     for bar in bars {
-        // Times are rounded, so a step may seem to start before the previous one ended.
+        // Times are rounded, so a step may appear to start before the previous one ended.
         let is_free = |row: &&mut Row| {
             row.bars
                 .last()
@@ -549,19 +559,19 @@ mod tests {
     use crate::report::testing;
     use crate::report::testing::LogBuilder;
 
-    /// The bars of all rows of a machine: row, start, end, label.
+    /// Returns a machine's bars as `(row, start, end, label)`.
     fn bars(events: &[Event], machine: &str) -> Vec<(String, f64, f64, String)> {
         let summary = Summary::of(events);
         let history = History::of(events);
         let lanes = lanes(events, &history, &(Moment::START..summary.run.last_event()));
         let lane = lanes.into_iter().find(|lane| lane.name == machine).unwrap();
         let bars = |row: Row| {
-            row.bars.into_iter().map(move |it| {
+            row.bars.into_iter().map(move |bar| {
                 (
                     row.name.clone(),
-                    it.from.since_start(),
-                    it.to.since_start(),
-                    it.label,
+                    bar.from.since_start(),
+                    bar.to.since_start(),
+                    bar.label,
                 )
             })
         };
@@ -577,12 +587,12 @@ mod tests {
     }
 
     #[test]
-    fn a_killed_master_is_stopped_while_the_api_still_reports_it_as_ready() {
+    fn lanes_mark_ready_status_of_a_killed_master_as_outdated() {
         let bars = bars(&testing::passed(), "master2");
         let row = |name: &str| -> Vec<(u32, &str)> {
             bars.iter()
-                .filter(|it| it.0 == name)
-                .map(|it| (it.1.round() as u32, it.3.as_str()))
+                .filter(|bar| bar.0 == name)
+                .map(|bar| (bar.1.round() as u32, bar.3.as_str()))
                 .collect()
         };
         assert_eq!(
@@ -593,7 +603,7 @@ mod tests {
     }
 
     #[test]
-    fn only_one_machine_leads_at_a_time() {
+    fn lanes_show_one_leader_at_a_time() {
         let log = || {
             let mut log = LogBuilder::new("leader");
             for machine in ["m1", "m2"] {
@@ -636,7 +646,7 @@ mod tests {
     }
 
     #[test]
-    fn a_running_machine_is_isolated_until_the_fault_is_reverted() {
+    fn lanes_show_isolation_until_the_revert() {
         let mut log = LogBuilder::new("isolated");
         log.machine(1.0, "m1", State::Running);
         log.fault(2.0, action("isolate"), "m1");
@@ -662,7 +672,7 @@ mod tests {
     }
 
     #[test]
-    fn states_end_when_the_observers_stop() {
+    fn lanes_end_when_the_observers_stop() {
         let mut log = LogBuilder::new("observed");
         log.machine(1.0, "m1", State::Running);
         log.node(2.0, "m1", Ready::True);
@@ -685,7 +695,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_an_old_pod_does_not_hide_the_new_one() {
+    fn lanes_keep_the_new_pod_when_the_old_one_ends() {
         let mut log = LogBuilder::new("pods");
         log.machine(0.5, "m1", State::Running);
         for (at, pod, phase, ready) in [
@@ -727,7 +737,7 @@ mod tests {
     }
 
     #[test]
-    fn short_bars_of_a_crowded_row_are_merged_without_gaps() {
+    fn merge_combines_short_bars_without_gaps() {
         let bars = (0..10_000).map(|n| Bar {
             from: Moment::from_secs(f64::from(n) / 100.0),
             to: Moment::from_secs(f64::from(n + 1) / 100.0),
@@ -748,7 +758,7 @@ mod tests {
     }
 
     #[test]
-    fn bars_that_overlap_get_their_own_rows() {
+    fn stack_puts_overlapping_bars_in_separate_rows() {
         let bars = [(0.0, 5.0), (1.0, 2.0), (2.0, 3.0), (5.0, 6.0)];
         let rows = stack(
             "work",
@@ -768,7 +778,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_was_not_looking_does_not_look_fine() {
+    fn idle_client_is_shown_as_not_measured() {
         let mut log = LogBuilder::new("gap");
         for tick in (0..=40).chain(80..=120) {
             log.sample(f64::from(tick) / 4.0, !(20..28).contains(&tick), 0.0);
@@ -779,8 +789,9 @@ mod tests {
             &history,
             &(Moment::from_secs(2.0)..Moment::from_secs(30.0)),
         );
-        let labels = |row: usize| Vec::from_iter(rows[row].bars.iter().map(|it| it.label.as_str()));
-        assert_eq!(labels(0), ["fine", "down", "fine", "not measured", "fine"]);
+        let labels =
+            |row: usize| Vec::from_iter(rows[row].bars.iter().map(|bar| bar.label.as_str()));
+        assert_eq!(labels(0), ["ok", "down", "ok", "not measured", "ok"]);
         assert_eq!(labels(1), ["not measured"]);
     }
 }

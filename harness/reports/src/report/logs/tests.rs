@@ -1,4 +1,4 @@
-//! Tests with logs as machines leave them.
+//! Tests with log files in the formats collected from machines.
 
 use std::io::Write;
 use std::time::Duration;
@@ -46,8 +46,9 @@ fn tar(files: &[(&str, &str)]) -> Vec<u8> {
     archive.into_inner().unwrap()
 }
 
-/// A run that starts at 06:01:34 and kills master2 at 70.1 s, with files of that machine.
-fn evidence(files: &[(&str, Vec<u8>)]) -> (tempfile::TempDir, Log) {
+/// Builds a run that starts at 06:01:34 and kills master2 at 70.1 s, with the given files for
+/// master2.
+fn run_with_files(files: &[(&str, Vec<u8>)]) -> (tempfile::TempDir, Log) {
     let temp = tempfile::tempdir().unwrap();
     let directory = temp.path().join("machines/master2");
     std::fs::create_dir_all(&directory).unwrap();
@@ -80,7 +81,7 @@ fn text(found: &[Line]) -> String {
 }
 
 #[test]
-fn journal_pods_and_events_are_merged_by_time() {
+fn read_merges_journal_pods_and_events_by_time() {
     let pods = tar(&[
         (
             "var/log/pods/kube-system_kube-apiserver-master2_87b5/kube-apiserver/1.log",
@@ -88,7 +89,7 @@ fn journal_pods_and_events_are_merged_by_time() {
         ),
         ("etc/haproxy/haproxy.cfg", "2026-11-23T06:02:44Z no log"),
     ]);
-    let (temp, log) = evidence(&[
+    let (temp, log) = run_with_files(&[
         ("journal.txt", JOURNAL.into()),
         ("pod-logs.tar.gz", gz(&pods)),
     ]);
@@ -103,7 +104,7 @@ fn journal_pods_and_events_are_merged_by_time() {
 }
 
 #[test]
-fn a_step_lasts_from_its_start_to_its_end() {
+fn window_covers_the_whole_step() {
     let log = Log {
         events: testing::interrupted(),
     };
@@ -124,7 +125,7 @@ fn a_step_lasts_from_its_start_to_its_end() {
 }
 
 #[test]
-fn a_moment_is_a_step_or_a_time() {
+fn log_focus_parses_steps_and_times() {
     for (text, expected) in [
         ("4", Some(LogFocus::Step(4))),
         ("81.2s", Some(LogFocus::At(81.2))),
@@ -139,7 +140,7 @@ fn a_moment_is_a_step_or_a_time() {
 
 #[test]
 fn errors_name_the_machine_or_the_file() {
-    let (temp, log) = evidence(&[("pod-logs.tar.gz", b"no gzip".to_vec())]);
+    let (temp, log) = run_with_files(&[("pod-logs.tar.gz", b"no gzip".to_vec())]);
     let error = |machine| {
         read(
             &log,
@@ -151,7 +152,7 @@ fn errors_name_the_machine_or_the_file() {
     };
     assert_eq!(
         error("master9"),
-        "there are no logs of `master9`\n  fix: choose a machine with logs: master2"
+        "no logs found for `master9`\n  fix: choose a machine with logs: master2"
     );
     assert!(
         read(

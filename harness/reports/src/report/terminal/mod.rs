@@ -1,6 +1,6 @@
-//! Shows the progress of a run.
+//! Shows a run's live progress and its verdict on standard error.
 //!
-//! A [`Terminal`] never returns errors and survives its own panics, because a broken terminal must
+//! A [`Terminal`] never returns errors and catches its own panics, because an output problem must
 //! not change a verdict.
 
 mod progress;
@@ -22,30 +22,30 @@ use tokio::task::JoinHandle;
 use super::Summary;
 use super::text::verdict;
 
-/// How much to show.
+/// The output verbosity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
     /// Only the verdict.
     Quiet,
     /// Steps, faults and problems.
     Normal,
-    /// All work, and every change in the cluster.
+    /// All tasks and every change in the cluster.
     Verbose,
 }
 
-/// Shows the events of a run.
+/// Prints a run's events as they are recorded.
 pub struct Terminal {
-    /// The columns of standard error, if it is a terminal.
+    /// The width of standard error in columns, if it is a terminal.
     width: Option<usize>,
     out: Box<dyn Write + Send>,
     progress: Option<Progress>,
     events: Vec<Event>,
-    /// Whether an earlier event could not be shown.
-    dead: bool,
+    /// Set after a write error or panic. Suppresses all further output.
+    has_failed: bool,
 }
 
 impl Terminal {
-    /// Writes to standard error.
+    /// Creates a terminal that writes to standard error.
     pub fn new(mode: Mode) -> Self {
         let dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
         let size = console::Term::stderr().size_checked().filter(|_| !dumb);
@@ -53,19 +53,19 @@ impl Terminal {
         Self::on(mode, size.map(|(_, columns)| columns.into()), out)
     }
 
-    /// Writes to standard error, which other runs use at the same time. Every line of progress begins
-    /// with `label`. Unless the mode is verbose, only phases, steps and problems are shown.
-    pub fn labelled(mode: Mode, label: String) -> Self {
+    /// Creates a terminal for one of several parallel runs. Every progress line starts with
+    /// `label`. Only phases, steps and problems are shown unless `mode` is verbose.
+    pub fn labeled(mode: Mode, label: String) -> Self {
         Self::new(Mode::Quiet).with_label(mode, label)
     }
 
     fn with_label(mut self, mode: Mode, label: String) -> Self {
         self.progress =
-            (mode != Mode::Quiet).then(|| Progress::labelled(mode == Mode::Verbose, label));
+            (mode != Mode::Quiet).then(|| Progress::labeled(mode == Mode::Verbose, label));
         self
     }
 
-    /// Writes to `out`. The line with the running work still goes to standard error.
+    /// Creates a terminal that writes to `out`. The status line still goes to standard error.
     fn on(mode: Mode, width: Option<usize>, out: Box<dyn Write + Send>) -> Self {
         let progress = matches!(mode, Mode::Normal | Mode::Verbose)
             .then(|| Progress::new(mode == Mode::Verbose, width.is_some()));
@@ -74,12 +74,12 @@ impl Terminal {
             out,
             progress,
             events: Vec::new(),
-            dead: false,
+            has_failed: false,
         }
     }
 
-    /// Shows all events in the background: until the run has ended, or the last clone of the
-    /// recorder is dropped.
+    /// Prints events in a background task until the run ends or the last clone of the recorder is
+    /// dropped. The task returns the terminal, so that the caller can [`conclude`](Self::conclude).
     pub fn follow(mut self, recorder: &Recorder) -> JoinHandle<Self> {
         let mut events = recorder.follow();
         let clock = recorder.clock();
@@ -89,7 +89,7 @@ impl Terminal {
                 tokio::select! {
                     event = events.recv() => {
                         let Some(event) = event else { return self };
-                        // Before a line break can split a secret.
+                        // Mask secrets first, because a line break could split one.
                         self.event(&quorate_model::secret::masked(&event));
                         if matches!(event.what, EventKind::RunEnded { .. }) {
                             return self;
@@ -112,7 +112,7 @@ impl Terminal {
         });
     }
 
-    /// Shows what is running.
+    /// Refreshes the display of running tasks.
     fn tick(&mut self, now: Moment) {
         self.guarded(|terminal| {
             terminal
@@ -122,8 +122,8 @@ impl Terminal {
         });
     }
 
-    /// Shows the verdict. Call this when the report in the run's directory has been written, so that
-    /// it can be mentioned.
+    /// Prints the verdict. Call this after writing the report to `directory`, so that the verdict
+    /// can include its path.
     pub fn conclude(&mut self, directory: &Path) {
         self.guarded(|terminal| {
             if !matches!(
@@ -144,9 +144,9 @@ impl Terminal {
     }
 
     fn guarded(&mut self, show: impl FnOnce(&mut Self) -> std::io::Result<()>) {
-        if !self.dead {
+        if !self.has_failed {
             let shown = catch_unwind(AssertUnwindSafe(|| show(self)));
-            self.dead = !matches!(shown, Ok(Ok(())));
+            self.has_failed = !matches!(shown, Ok(Ok(())));
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Progress as lines of text. On a terminal, one more line shows what is running.
+//! Prints progress as timestamped lines. On a TTY, an additional status line shows the running
+//! task.
 
 use std::collections::BTreeMap;
 use std::io::{Result, Write};
@@ -14,36 +15,36 @@ use crate::report::describe::Describer;
 use crate::report::formatting::{first_line, label, phase};
 use crate::report::style::{bold, dim, symbol};
 
-/// Without a terminal, work that takes longer than this is announced, and then again when its
+/// Without a TTY, a task is announced after running this long, and again at most this often if its
 /// progress changes.
 const ANNOUNCE_AFTER: Duration = Duration::from_secs(10);
-/// Passed work that took less than this is only shown if it is a step.
+/// Tasks that pass faster than this are shown only if they are steps.
 const SHORT: Duration = Duration::from_millis(500);
 
 pub(super) struct Progress {
     verbose: bool,
-    /// The start of every line, if other runs print at the same time.
+    /// The prefix of every line, if runs print in parallel.
     label: Option<String>,
-    /// The line with the work that is running, if there is a terminal.
+    /// The status line, if the output is a TTY.
     status: Option<ProgressBar>,
-    /// Whether a person takes the steps, and wants to see how the cluster reacts.
-    is_by_hand: bool,
+    /// Whether the console is open, in which case cluster changes are shown too.
+    is_interactive: bool,
     describer: Describer,
     clock: StepClock,
     phase: Option<Phase>,
     running: BTreeMap<SpanId, Running>,
 }
 
-/// A piece of work that is running.
+/// A running task.
 struct Running {
     name: String,
     step: Option<usize>,
-    /// Whether it is a part of a step that is already shown.
+    /// Whether the task is part of a step that is already shown.
     nested: bool,
     start: Moment,
-    /// What it does or waits for.
+    /// The latest progress message.
     message: String,
-    /// When it was last announced, and with which message.
+    /// The time and message of the last announcement.
     announced: (Moment, Option<String>),
 }
 
@@ -60,7 +61,7 @@ impl Progress {
             verbose,
             label: None,
             status,
-            is_by_hand: false,
+            is_interactive: false,
             describer: Describer::default(),
             clock: StepClock::default(),
             phase: None,
@@ -68,13 +69,13 @@ impl Progress {
         }
     }
 
-    pub(super) fn labelled(verbose: bool, label: String) -> Self {
+    pub(super) fn labeled(verbose: bool, label: String) -> Self {
         let mut progress = Self::new(verbose, false);
         progress.label = Some(label);
         progress
     }
 
-    /// Whether to omit routine work, which would bury the lines of the other runs.
+    /// Whether to omit routine tasks, which would drown out the output of parallel runs.
     fn is_brief(&self) -> bool {
         self.label.is_some() && !self.verbose
     }
@@ -90,7 +91,7 @@ impl Progress {
                 ..
             } => Some(format!("{scenario}: run {run} of {path}")),
             EventKind::ConsoleOpened => {
-                self.is_by_hand = true;
+                self.is_interactive = true;
                 self.running.clear();
                 self.status
                     .take()
@@ -102,7 +103,7 @@ impl Progress {
             | EventKind::ComponentLease { .. }
             | EventKind::Selection { .. }
             | EventKind::VirtualIp { .. }
-                if self.is_by_hand =>
+                if self.is_interactive =>
             {
                 text.map(|text| format!("  {text}"))
             }
@@ -144,7 +145,7 @@ impl Progress {
         self.tick(event.at, out)
     }
 
-    /// Shows what is running.
+    /// Updates the status line, or announces long-running tasks if there is no TTY.
     pub(super) fn tick(&mut self, now: Moment, out: &mut dyn Write) -> Result<()> {
         if let Some(status) = &self.status {
             let others = self.running.len().saturating_sub(1);
@@ -154,12 +155,12 @@ impl Progress {
                 format!(" (and {others} more)")
             };
             let latest = self.running.values().next_back();
-            let latest = latest.map(|it| {
+            let latest = latest.map(|task| {
                 format!(
                     "{}{others}  {}  {}",
-                    it.name,
-                    time(now - it.start),
-                    it.message
+                    task.name,
+                    time(now - task.start),
+                    task.message
                 )
             });
             status.set_message(latest.unwrap_or_default());
@@ -180,7 +181,7 @@ impl Progress {
         due.iter().try_for_each(|line| self.line(now, line, out))
     }
 
-    /// Adds work that starts. Returns a heading if a new phase begins.
+    /// Records the start of a task. Returns a heading if it starts a new phase.
     fn start(&mut self, event: &Event) -> Option<String> {
         let EventKind::SpanStarted {
             span,
@@ -205,7 +206,7 @@ impl Progress {
         (self.phase.replace(*new) != Some(*new)).then(|| bold(&format!("== {}", phase(*new))))
     }
 
-    /// Removes work that ended. Returns its result if it is worth a line.
+    /// Records the end of a task. Returns its result line, unless the task is too minor to show.
     fn end(
         &mut self,
         id: SpanId,
@@ -222,9 +223,11 @@ impl Progress {
         } else {
             format!("{verdict}: ")
         };
-        // Only the first line: the reason at the end includes the output of programs.
+        // Show only the first line. The verdict includes the full command output.
         let message = message.filter(|_| verdict != Verdict::Interrupted);
-        let message = message.map_or(String::new(), |it| format!(": {}", first_line(it)));
+        let message = message.map_or(String::new(), |message| {
+            format!(": {}", first_line(message))
+        });
         (matters || self.verbose).then(|| {
             format!(
                 "{} {word}{} ({}){message}",

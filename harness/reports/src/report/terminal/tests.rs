@@ -1,4 +1,4 @@
-//! Tests of everything that `quorate run` prints.
+//! Tests for the output of `quorate run`.
 
 use std::io::Write;
 use std::sync::{Arc, Mutex};
@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use super::*;
 use crate::report::testing;
 
-/// A buffer that can be read while somebody writes to it.
+/// A buffer that can be read while the terminal writes to it.
 #[derive(Clone, Default)]
 struct Buffer(Arc<Mutex<Vec<u8>>>);
 
@@ -20,7 +20,7 @@ impl Write for Buffer {
     }
 }
 
-/// What `quorate run` prints, without colors.
+/// Returns the output of `quorate run`, without colors.
 fn output(mode: Mode, events: &[Event]) -> String {
     let buffer = Buffer::default();
     let mut terminal = Terminal::on(mode, None, Box::new(buffer.clone()));
@@ -31,7 +31,7 @@ fn output(mode: Mode, events: &[Event]) -> String {
 }
 
 #[test]
-fn plain_progress_of_every_verdict() {
+fn progress_of_every_verdict_matches_snapshot() {
     for (name, events) in [
         ("plain-passed", testing::passed()),
         ("plain-failed", testing::failed()),
@@ -43,12 +43,12 @@ fn plain_progress_of_every_verdict() {
 }
 
 #[test]
-fn verbose_shows_all_work_and_changes() {
+fn verbose_shows_all_tasks_and_changes() {
     insta::assert_snapshot!("plain-verbose", output(Mode::Verbose, &testing::failed()));
 }
 
 #[test]
-fn labelled_progress_shows_every_step_but_no_routine_work() {
+fn labeled_progress_shows_steps_but_not_routine_tasks() {
     let events = testing::failed();
     let buffer = Buffer::default();
     let mut terminal = Terminal::on(Mode::Quiet, None, Box::new(buffer.clone()))
@@ -80,7 +80,7 @@ fn quiet_shows_only_the_verdict() {
 }
 
 #[test]
-fn the_verdict_names_the_report() {
+fn conclude_prints_the_report_path() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("report.html"), "").unwrap();
     let buffer = Buffer::default();
@@ -94,15 +94,15 @@ fn the_verdict_names_the_report() {
         "the verdict must wait for the report"
     );
     terminal.conclude(directory.path());
-    let page = directory.path().join("report.html");
+    let report = directory.path().join("report.html");
     assert!(
-        text().contains("FAILED") && text().contains(&page.display().to_string()),
+        text().contains("FAILED") && text().contains(&report.display().to_string()),
         "{}",
         text()
     );
 }
 
-/// A closed pipe, or one that panics.
+/// A writer that fails like a closed pipe, or panics.
 struct Closed {
     panics: bool,
 }
@@ -119,12 +119,12 @@ impl Write for Closed {
 }
 
 #[test]
-fn a_terminal_that_fails_or_panics_stays_silent() {
+fn terminal_goes_silent_after_error_or_panic() {
     for panics in [false, true] {
         let mut terminal = Terminal::on(Mode::Normal, None, Box::new(Closed { panics }));
         testing::passed()
             .iter()
             .for_each(|event| terminal.event(event));
-        assert!(terminal.dead);
+        assert!(terminal.has_failed);
     }
 }
