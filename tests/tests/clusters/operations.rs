@@ -84,7 +84,7 @@ fn two_upgrades_at_once_cost_etcd_its_quorum(bench: Bench) {
     for cause in [
         "etcd on master2",
         "etcd on master3",
-        "it needs 2 of its 3 members",
+        "of 3 members available, 2 required",
     ] {
         run.assert_cause(cause);
     }

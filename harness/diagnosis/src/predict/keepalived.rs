@@ -63,7 +63,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
             forecast.add(
                 no_failover(summary)
                     .when(Trigger::ServiceStops { service }, [*name])
-                    .evidence([format!("{CONFIG}: {setting}")])
+                    .evidence([format!("{CONFIG} has {setting}")])
                     .fix(fix),
             );
         }
