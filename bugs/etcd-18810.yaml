@@ -15,7 +15,7 @@ steps:
   # There is room for more writes, but not for a copy of the database.
   - fill-disk: { pods: app=etcd, on: master1, leave: 4MiB }
   - run: { on: master1, command: kubectl exec etcd-0 -- etcdctl defrag || true }
-  # Even the fixed release leaves the disk full, and could die of that: see finding 13.
+  # Even the fixed release leaves the disk full, and could die of that: see docs/project/case-studies.md.
   - restore: master1
   - run: { on: master1, command: kubectl exec etcd-0 -- etcdctl put after defragmentation || true }
   - hold:

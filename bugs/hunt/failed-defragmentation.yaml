@@ -1,4 +1,4 @@
-# Finding 13: bugs/image bugs/etcd:3.7.4 && quorate run bugs/hunt/failed-defragmentation.yaml
+# Usage: bugs/image bugs/etcd:3.7.4 && quorate run bugs/hunt/failed-defragmentation.yaml
 name: failed-defragmentation
 description: Fails. A defragmentation runs out of space, and etcd must give back the space of its unfinished copy.
 topology: ../topologies/one-node.yaml

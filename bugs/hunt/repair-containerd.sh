@@ -1,5 +1,5 @@
 #!/bin/sh
-# Works around finding 10. Otherwise, a search would keep finding it when a machine loses power twice.
+# Works around containerd#8197. Otherwise, a search would keep finding it when a machine loses power twice.
 set -eu
 mkdir -p /etc/systemd/system/containerd.service.d
 cat > /etc/systemd/system/containerd.service.d/empty-results.conf << 'UNIT'

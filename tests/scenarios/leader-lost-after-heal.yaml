@@ -4,7 +4,7 @@ description: |
   An etcd member is cut off and comes back. Shortly after that, the leader stops.
 
   The API is down until the other two members elect a new leader. That should take a second, but with etcd
-  3.5 and newer it takes about 15 s, because members reconnect late: see finding 6 in docs/explanation/findings.md. A
+  3.5 and newer it takes about 15 s, because members reconnect late: see docs/project/case-studies.md. A
   failure means that it took even longer.
 topology: stacked-3
 always:
