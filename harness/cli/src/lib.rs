@@ -12,7 +12,7 @@ use std::error::Error;
 use std::io::{ErrorKind, IsTerminal, Write};
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use ipnet::Ipv4Net;
 use quorate_model::event::Verdict;
 use quorate_model::output;
@@ -102,6 +102,11 @@ fn provider(name: &str) -> Result<String, MachineError> {
 fn network(text: &str) -> Result<Ipv4Net, &'static str> {
     text.parse()
         .map_err(|_| "expected a network in CIDR notation, such as `172.27.12.0/24`")
+}
+
+/// Returns the definition of the command line, which can parse arguments without running anything.
+pub fn definition() -> clap::Command {
+    Cli::command()
 }
 
 /// Parses the process's arguments, runs the subcommand, and returns its exit code.
@@ -213,11 +218,11 @@ fn print_text(text: &str) -> Exit {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
+    mod reference;
 
     #[test]
     fn help_lists_every_command_with_its_summary() {
-        let cli = crate::Cli::command();
+        let cli = crate::definition();
         cli.clone().debug_assert();
         for command in cli
             .get_subcommands()

@@ -1,29 +1,41 @@
-//! Checks the links and lists in the documentation.
+//! Checks the links, lists and examples in the documentation.
+
+mod examples;
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
 #[test]
-fn relative_links_work() {
-    let mut broken = Vec::new();
+fn relative_links_resolve() {
+    let mut problems = Vec::new();
     for file in markdown(&root()) {
         for Link { line, target } in links(&file) {
             if let Some(problem) = problem(&file, &target) {
-                broken.push(format!("{}:{line}: {target}: {problem}", shown(&file)));
+                problems.push(format!("{}:{line}: {target}: {problem}", shown(&file)));
             }
         }
     }
-    assert!(
-        broken.is_empty(),
-        "{} broken links:\n{}",
-        broken.len(),
-        broken.join("\n")
-    );
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
 
 #[test]
-fn the_table_of_contents_lists_every_page() {
+fn examples_are_valid() {
+    let root = root();
+    let mut pages = markdown(&root.join("docs"));
+    pages.extend(files(&root, "md", false));
+    let mut problems = Vec::new();
+    for page in &pages {
+        let text = fs::read_to_string(page).unwrap();
+        for (line, problem) in examples::problems(&text, &root) {
+            problems.push(format!("{}:{line}: {problem}", shown(page)));
+        }
+    }
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
+}
+
+#[test]
+fn table_of_contents_lists_every_page() {
     let docs = root().join("docs");
     let contents = docs.join("SUMMARY.md");
     let mut pages = markdown(&docs);
@@ -32,29 +44,28 @@ fn the_table_of_contents_lists_every_page() {
 }
 
 #[test]
-fn the_guide_to_scenarios_lists_every_shipped_scenario() {
+fn suites_guide_lists_every_shipped_scenario() {
     let root = root();
     assert_lists(
-        &root.join("docs/how-to/choose-a-scenario.md"),
+        &root.join("docs/guides/suites.md"),
         &files(&root.join("scenarios"), "yaml", false),
     );
 }
 
-/// This replays the evidence of real runs, so it also notices if a diagnosis changes.
+/// Replays the recordings of real runs, so this test also fails if a diagnosis changes.
 #[test]
-fn the_table_of_misconfigured_clusters_follows_from_their_evidence() {
+fn misconfigured_clusters_table_matches_the_recordings() {
     let table = duct::cmd!(root().join("bugs/misconfigured/run"), "--table")
         .env("QUORATE_BIN", env!("CARGO_BIN_EXE_quorate"))
         .read()
         .unwrap();
-    let page =
-        fs::read_to_string(root().join("docs/explanation/misconfigured-clusters.md")).unwrap();
-    let rows = page.lines().filter(|it| it.starts_with('|'));
+    let page = fs::read_to_string(root().join("docs/project/misconfigured-clusters.md")).unwrap();
+    let rows = page.lines().filter(|line| line.starts_with('|'));
     assert_eq!(Vec::from_iter(rows), Vec::from_iter(table.lines()));
 }
 
 #[test]
-fn anchors_match_those_of_github_and_gitlab() {
+fn anchor_of_matches_github_and_gitlab() {
     for (heading, anchor) in [
         ("Which versions", "which-versions"),
         ("`hold`: wait, and watch", "hold-wait-and-watch"),
@@ -99,7 +110,7 @@ fn markdown(directory: &Path) -> BTreeSet<PathBuf> {
     files(directory, "md", true)
 }
 
-/// The files with this extension, except in hidden directories and `target`.
+/// Lists the files with this extension. A `deep` search skips hidden directories and `target`.
 fn files(directory: &Path, extension: &str, deep: bool) -> BTreeSet<PathBuf> {
     let mut found = BTreeSet::new();
     for entry in fs::read_dir(directory).unwrap() {
@@ -109,7 +120,7 @@ fn files(directory: &Path, extension: &str, deep: bool) -> BTreeSet<PathBuf> {
             if deep && !name.starts_with('.') && name != "target" {
                 found.extend(files(&path, extension, deep));
             }
-        } else if path.extension().is_some_and(|it| it == extension) {
+        } else if path.extension().is_some_and(|actual| actual == extension) {
             found.insert(path);
         }
     }
@@ -121,7 +132,7 @@ struct Link {
     target: String,
 }
 
-/// The links and images of a page that refer to files in this repository.
+/// Returns the links and images of a page that refer to files in this repository.
 fn links(page: &Path) -> Vec<Link> {
     let mut links = Vec::new();
     for (line, text) in prose(page) {
@@ -137,7 +148,7 @@ fn links(page: &Path) -> Vec<Link> {
     links
 }
 
-/// The numbered lines of a page, without code blocks.
+/// Returns the numbered lines of a page, without code blocks.
 fn prose(page: &Path) -> Vec<(usize, String)> {
     let text = fs::read_to_string(page).unwrap();
     let mut code = false;
@@ -151,6 +162,7 @@ fn prose(page: &Path) -> Vec<(usize, String)> {
         .collect()
 }
 
+/// Returns the reason why a link is broken, if it is.
 fn problem(page: &Path, target: &str) -> Option<String> {
     let path = resolve(page, target);
     if !path.exists() {
@@ -160,13 +172,13 @@ fn problem(page: &Path, target: &str) -> Option<String> {
     let known = anchors(&path);
     (!known.contains(anchor)).then(|| {
         format!(
-            "the heading does not exist, only: {}",
+            "no such heading; the page has: {}",
             Vec::from_iter(known).join(", ")
         )
     })
 }
 
-/// The path that a link refers to.
+/// Returns the path that a link refers to.
 fn resolve(page: &Path, target: &str) -> PathBuf {
     let file = target.split('#').next().unwrap();
     if file.is_empty() {
@@ -183,7 +195,7 @@ fn resolve(page: &Path, target: &str) -> PathBuf {
     path
 }
 
-/// The anchors of a page: `<a id="…">`, and its headings. A heading that repeats gets a number.
+/// Returns the anchors of a page: its headings and `<a id="…">` tags. Repeated headings are numbered.
 fn anchors(page: &Path) -> BTreeSet<String> {
     let mut anchors = BTreeSet::new();
     for (_, line) in prose(page) {
@@ -203,7 +215,7 @@ fn anchors(page: &Path) -> BTreeSet<String> {
         let repeated = (1..).map(|number| format!("{anchor}-{number}"));
         let free = std::iter::once(anchor.clone())
             .chain(repeated)
-            .find(|it| !anchors.contains(it));
+            .find(|candidate| !anchors.contains(candidate));
         anchors.extend(free);
     }
     anchors
@@ -225,8 +237,8 @@ fn anchor_of(heading: &str) -> String {
     let kept = text
         .trim()
         .chars()
-        .filter(|it| it.is_alphanumeric() || matches!(it, ' ' | '-' | '_'));
-    kept.map(|it| if it == ' ' { '-' } else { it })
+        .filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));
+    kept.map(|c| if c == ' ' { '-' } else { c })
         .collect::<String>()
         .to_lowercase()
 }

@@ -1,5 +1,8 @@
-//! Generates parts of the documentation: the keys of scenario files from the JSON Schemas, the
-//! sections of faults and checks from their declarations, and the scenarios that ship.
+//! Generates the tables and sections of the documentation that describe scenario files, using the
+//! JSON Schemas, the declarations of faults and checks, and the list of built-in scenarios.
+//!
+//! A generated block starts with a marker such as `<!-- keys: topology -->` and ends with
+//! `<!-- end -->`. Run the tests with `UPDATE_DOCS=1` to rewrite the blocks.
 
 use std::path::Path;
 
@@ -10,27 +13,37 @@ use quorate_steps::fault;
 use quorate_steps::fault::Changes;
 use quorate_syntax::workload;
 use quorate_syntax::{Table, duration, name, percentage, size, target};
-use serde_json::Value as Json;
+use serde_json::{Map, Value as Json, json};
 
 use super::{SCENARIOS, ShippedScenario};
 
-/// The pages with tables of keys, each with the headings that tables on other pages link to.
-const PAGES: [(&str, &[&str]); 8] = [
-    ("scenario", &[]),
-    ("steps", &["steps", "run"]),
-    ("targets", &["targets"]),
-    ("checks", &["checks"]),
-    (
-        "invariants",
-        &["invariants", "clients", "connections-that-stay-open"],
-    ),
-    ("topology", &["topology", "machines", "workload", "images"]),
-    ("cluster-file", &[]),
-    ("evaluation", &[]),
+/// The pages in `docs/` that contain generated blocks.
+const PAGES: [&str; 10] = [
+    "guides/suites.md",
+    "reference/changes.md",
+    "reference/cheat-sheet.md",
+    "reference/checks.md",
+    "reference/clients.md",
+    "reference/cluster-file.md",
+    "reference/faults.md",
+    "reference/scenario.md",
+    "reference/topology.md",
+    "reference/verdicts.md",
+];
+
+/// Returns the content of a block, given the name in its marker.
+type Generator = fn(&str) -> String;
+
+const GENERATORS: [(&str, Generator); 5] = [
+    ("<!-- keys: ", keys),
+    ("<!-- sections: ", sections),
+    ("<!-- examples: ", examples),
+    ("<!-- scenarios: ", scenarios),
+    ("<!-- changes: ", changes),
 ];
 const END: &str = "<!-- end -->";
 
-/// The mappings whose keys make up one table.
+/// Returns the schemas of the mappings whose keys make up one table.
 fn mappings(table: &str) -> Vec<Json> {
     let scenario = super::SCENARIO.schema();
     let mut topology = quorate_builder::topology::schema();
@@ -43,14 +56,37 @@ fn mappings(table: &str) -> Vec<Json> {
     let always = scenario["properties"]["always"]["items"]["anyOf"]
         .as_array()
         .unwrap();
-    let attached = &cluster["properties"]["machines"]["additionalProperties"];
+    let machine = &cluster["properties"]["machines"]["additionalProperties"];
     match table {
         "cluster" => vec![cluster.clone()],
-        "cluster machines" => vec![attached.clone()],
-        "power" => vec![attached["properties"]["power"].clone()],
+        "cluster machines" => vec![machine.clone()],
+        "power" => vec![machine["properties"]["power"].clone()],
         "scenario" => vec![scenario.clone()],
         "topology" => vec![topology],
-        "steps" => steps.clone(),
+        "steps" => {
+            // Faults have their own page.
+            let is_fault = |step: &Json| {
+                fault::KEYS
+                    .iter()
+                    .any(|key| !step["properties"][key.name()].is_null())
+            };
+            steps
+                .iter()
+                .filter(|step| !is_fault(step))
+                .cloned()
+                .collect()
+        }
+        "clients" => {
+            // The kinds of client share most of their keys, so list each key only once.
+            let kinds = &scenario["properties"]["clients"]["additionalProperties"]["oneOf"];
+            let properties: Map<String, Json> = kinds
+                .as_array()
+                .unwrap()
+                .iter()
+                .flat_map(|kind| kind["properties"].as_object().unwrap().clone())
+                .collect();
+            vec![json!({ "properties": properties })]
+        }
         "upgrade" => vec![quorate_steps::upgrade::UPGRADE.schema()],
         "workload" => [&workload::APPLY, &workload::CHART, &workload::COMMAND]
             .map(|table| table.schema())
@@ -70,7 +106,7 @@ fn mappings(table: &str) -> Vec<Json> {
             let mut forms = [found].into_iter().chain(forms);
             vec![
                 forms
-                    .find(|it| it["properties"].is_object())
+                    .find(|form| form["properties"].is_object())
                     .unwrap()
                     .clone(),
             ]
@@ -78,8 +114,8 @@ fn mappings(table: &str) -> Vec<Json> {
     }
 }
 
-/// The rows of a mapping's keys, required keys first. If the table has several mappings, arrows
-/// mark all keys but the first of each.
+/// Formats one row per key, required keys first. In a table of `several` mappings, an arrow marks
+/// every key except the one that names its mapping.
 fn rows(mapping: &Json, several: bool) -> String {
     let properties = mapping["properties"].as_object().unwrap();
     let required: Vec<_> = mapping["required"]
@@ -91,7 +127,7 @@ fn rows(mapping: &Json, several: bool) -> String {
     let optional = properties
         .keys()
         .map(String::as_str)
-        // Every step and invariant can have this one, which has a section of its own.
+        // These keys apply to many mappings, and are documented separately.
         .filter(|key| !required.contains(key) && !["known-failure", "except"].contains(key));
     let keys = required.iter().copied().chain(optional);
     let row = |(at, key): (usize, &str)| {
@@ -111,7 +147,7 @@ fn rows(mapping: &Json, several: bool) -> String {
     keys.enumerate().map(row).collect()
 }
 
-/// The values that a key can have.
+/// Describes the values that a key accepts.
 fn value(key: &str, schema: &Json) -> String {
     let words = |words: &[Json]| {
         words
@@ -120,11 +156,11 @@ fn value(key: &str, schema: &Json) -> String {
             .collect::<Vec<_>>()
     };
     let kinds = [
-        ("oneOf", target::schema(), "[target](#targets)"),
+        ("oneOf", target::schema(), "[target](scenario.md#targets)"),
         (
             "oneOf",
             check::EXPECTED.schema(),
-            "[check](#checks) with `within`",
+            "[check](checks.md) with `within`",
         ),
         ("pattern", duration::schema(), "duration"),
         ("pattern", size::schema(), "size"),
@@ -139,10 +175,12 @@ fn value(key: &str, schema: &Json) -> String {
         "mapping".to_owned()
     } else if key == "clients" {
         "[mapping](clients.md)".to_owned()
+    } else if key == "password" {
+        "such as `{ secret: db-app, key: password }`".to_owned()
     } else if schema["type"] == "object" {
         format!("[mapping](#{key})")
     } else if schema["anyOf"][0] == target::schema() && schema["anyOf"][1]["type"] == "object" {
-        format!("[target](#targets) or [mapping](#{key})")
+        format!("[target](scenario.md#targets) or [mapping](#{key})")
     } else if let Some(all) = schema["enum"].as_array() {
         words(all).join(", ")
     } else if let Some(examples) = schema["examples"].as_array() {
@@ -157,34 +195,34 @@ fn value(key: &str, schema: &Json) -> String {
     } else {
         let is_name = [name::label_schema(), name::object_schema()]
             .iter()
-            .any(|it| it["pattern"] == schema["pattern"]);
+            .any(|known| known["pattern"] == schema["pattern"]);
         let other = match key {
-            "hold" => "duration, or [check](#checks) with `for`",
+            "hold" => "duration, or [check](checks.md) with `for`",
             "run" => "command or [mapping](#run)",
             "pods" if schema["anyOf"].is_array() => "1 to 1000, or `at-least NUMBER`",
             "kubeadm" => "path, mapping or list",
-            "taints" | "containers" => "list",
-            "not" => "[check](#checks)",
+            "taints" | "containers" | "allow-egress" => "list",
+            "not" => "[check](checks.md)",
             "steps" => "list of [steps](#steps)",
-            "always" => "list of [invariants](#invariants)",
+            "always" => "list of [invariants](checks.md#invariants)",
             "finally" => "list of [`run`](#run) steps",
-            "on" if !schema["type"].is_string() => "`host` or [target](#targets)",
-            "topology" => "name, path or [mapping](#topology)",
+            "on" if !schema["type"].is_string() => "`host` or [target](scenario.md#targets)",
+            "topology" => "name, path or [mapping](topology.md)",
             "extends" => "name or path",
-            "workload" => "one [part](#workload), or a list",
-            "images" => "[list](#images)",
+            "workload" => "[entry](topology.md#workload), or a list",
+            "images" => "[list](topology.md#images)",
             "values" => "path, or a list",
-            "apply" | "chart" => "path or address",
+            "apply" | "chart" => "path or URL",
             "haproxy" | "nginx" | "kube-vip" => "path",
             "keepalived" => "path, or a list",
-            "from" if !is_name => "`others`, `other-masters` or [target](#targets)",
+            "from" if !is_name => "`others`, `other-masters` or [target](scenario.md#targets)",
             "ports" => "such as `[2379, 2380]`",
             "network" => "such as `172.27.11.0/24`",
             "pod-subnet" => "such as `10.244.0.0/16`",
-            "ip" => "such as `172.27.11.10`",
-            "api" | "writes" => "word or [mapping](#clients)",
-            "http" | "tcp" | "lookup" => "text or [mapping](#clients)",
-            "delete-pod" | "kill-pod" => return format!("labels or [mapping](#{key})"),
+            "ip" | "virtual-ip" => "such as `172.27.11.10`",
+            "api" if schema["type"] == "string" => "URL or `masters`",
+            "api" | "writes" => "keyword or [mapping](#request-checks)",
+            "http" | "tcp" | "lookup" => "text or [mapping](#request-checks)",
             "version" | "to" => "such as `1.36`",
             "description" => "text",
             _ if is_name => "name",
@@ -194,20 +232,17 @@ fn value(key: &str, schema: &Json) -> String {
     }
 }
 
+/// Generates a table of the keys of one or more mappings.
 fn keys(table: &str) -> String {
     let mappings = mappings(table);
-    let mut rows: String = mappings
+    let rows: String = mappings
         .iter()
         .map(|mapping| rows(mapping, mappings.len() > 1))
         .collect();
-    for (page, headings) in PAGES {
-        for heading in headings {
-            rows = rows.replace(&format!("(#{heading})"), &format!("({page}.md#{heading})"));
-        }
-    }
-    format!("| key | value | meaning |\n|---|---|---|\n{rows}")
+    format!("| Key | Value | Description |\n|---|---|---|\n{rows}")
 }
 
+/// Generates the table of one group of built-in scenarios.
 fn scenarios(group: &str) -> String {
     let (_, scenarios) = SCENARIOS
         .iter()
@@ -227,7 +262,7 @@ fn scenarios(group: &str) -> String {
     format!("| Question | Scenario | Minutes | In the suite |\n|---|---|---|---|\n{rows}")
 }
 
-/// The action of the example of a fault.
+/// Decodes a fault's example, and returns its action.
 fn example(key: &fault::Key) -> FaultAction {
     let text = format!(
         "name: a\ntopology: stacked-3\nsteps:\n  - {}",
@@ -238,7 +273,7 @@ fn example(key: &fault::Key) -> FaultAction {
     loaded.scenario.steps[0].fault().unwrap().verb.clone()
 }
 
-/// One section for each fault or check, from its declaration.
+/// Generates one section for each fault, or for each check that has documentation.
 fn sections(kind: &str) -> String {
     let sections: Vec<String> = match kind {
         "faults" => fault::KEYS.iter().copied().map(fault_section).collect(),
@@ -257,13 +292,14 @@ fn fault_section(key: &'static fault::Key) -> String {
     let step = key.table().schema();
     let schema = &step["properties"][name];
     let summary = schema["description"].as_str().unwrap();
-    let ending = match example(key).mode {
-        FaultMode::Transient => " The fault ends by itself.",
-        FaultMode::Lasting => " The fault stays active until you revert it.",
-        FaultMode::Revert => "",
+    // Examples are validated, and a step that reverts a fault is invalid without one.
+    let (duration, earlier_step) = match example(key).mode {
+        FaultMode::Transient => (" This fault is transient.", ""),
+        FaultMode::Lasting => (" This fault stays active until you revert it.", ""),
+        FaultMode::Revert => ("", "- kill: master2\n"),
     };
     let mut text = format!(
-        "### `{name}`\n\n{summary}.{ending}\n\n```yaml\n- {}\n```\n",
+        "### `{name}`\n\n{summary}.{duration}\n\n```yaml\n{earlier_step}- {}\n```\n",
         key.field.example
     );
     if !key.doc.is_empty() {
@@ -275,7 +311,7 @@ fn fault_section(key: &'static fault::Key) -> String {
     text
 }
 
-/// The table of faults or checks in the cheat sheet, with an example and the summary of each.
+/// Generates the cheat sheet's table of faults or checks, with an example and a summary of each.
 fn examples(kind: &str) -> String {
     let tables: Vec<Table> = match kind {
         "faults" => fault::KEYS.iter().map(|key| key.table()).collect(),
@@ -289,15 +325,14 @@ fn examples(kind: &str) -> String {
         let summary = schema["properties"][table.fields[0].name]["description"]
             .as_str()
             .unwrap();
-        // Only the summaries of checks have links.
-        let summary = summary.replace("](#", "](checks.md#");
         format!("| `{example}` | {summary} |\n")
     };
     let rows: String = tables.iter().map(row).collect();
-    format!("| YAML | meaning |\n|---|---|\n{rows}")
+    format!("| Example | Description |\n|---|---|\n{rows}")
 }
 
-/// What faults change. Those that change the same share a row.
+/// Generates the table of the changes that faults make to an existing cluster. Consecutive faults
+/// with identical changes share a row.
 fn changes(_: &str) -> String {
     let mut rows: Vec<(Vec<String>, Changes)> = Vec::new();
     for key in fault::KEYS {
@@ -312,67 +347,50 @@ fn changes(_: &str) -> String {
     }
     let row = |(names, changes): &(Vec<String>, Changes)| {
         let end = if changes.ends_itself {
-            "ends after 5 minutes"
+            "reverts after 5 minutes"
         } else {
-            "**stays** until `quorate clean`"
+            "**stays active** until `quorate clean`"
         };
         format!("| {} | {} | {end} |\n", names.join(", "), changes.how)
     };
     let rows: String = rows.iter().map(row).collect();
-    format!("| fault | what it does | if this host fails |\n|---|---|---|\n{rows}")
+    format!("| Fault | Change | If the host fails |\n|---|---|---|\n{rows}")
 }
 
-/// The page with new tables. Each begins with a comment that starts with `start` and has the name
-/// of the table.
-fn filled(page: &str, start: &str, table: fn(&str) -> String) -> String {
+/// Returns `page` with new content in every block whose marker begins with `start`.
+fn filled(page: &str, start: &str, generate: Generator) -> String {
     let mut parts = page.split(start);
     let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        let (name, rest) = part.split_once(" -->").expect("a table has a name");
-        let (_, rest) = rest.split_once(END).expect("a table has an end");
-        text += &format!("{start}{name} -->\n{}{END}{rest}", table(name));
+        let (name, rest) = part.split_once(" -->").expect("a marker is closed");
+        let (_, rest) = rest.split_once(END).expect("a block has an end marker");
+        text += &format!("{start}{name} -->\n{}{END}{rest}", generate(name));
     }
     text
 }
 
 #[test]
-fn the_reference_of_scenario_files_is_current() {
-    for (page, _) in PAGES {
-        assert_current(&format!("reference/{page}.md"), "<!-- keys: ", keys);
-        assert_current(&format!("reference/{page}.md"), "<!-- sections: ", sections);
+fn generated_blocks_are_current() {
+    for page in PAGES {
+        let path = Path::new("../../docs").join(page);
+        let text = std::fs::read_to_string(&path).expect(page);
+        let mut current = text.clone();
+        for (start, generate) in GENERATORS {
+            current = filled(&current, start, generate);
+        }
+        if std::env::var_os("UPDATE_DOCS").is_some() {
+            std::fs::write(path, current).unwrap();
+        } else {
+            assert!(
+                text == current,
+                "docs/{page} is out of date: run this test with UPDATE_DOCS=1"
+            );
+        }
     }
-    assert_current("reference/syntax.md", "<!-- examples: ", examples);
 }
 
 #[test]
-fn the_guide_to_scenarios_is_current() {
-    assert_current("how-to/choose-a-scenario.md", "<!-- scenarios: ", scenarios);
-}
-
-#[test]
-fn the_list_of_changes_is_current() {
-    assert_current(
-        "reference/what-quorate-changes.md",
-        "<!-- changes: ",
-        changes,
-    );
-}
-
-fn assert_current(page: &str, start: &str, table: fn(&str) -> String) {
-    let path = Path::new("../../docs").join(page);
-    let text = std::fs::read_to_string(&path).unwrap();
-    let current = filled(&text, start, table);
-    if std::env::var_os("UPDATE_DOCS").is_some() {
-        return std::fs::write(path, current).unwrap();
-    }
-    assert!(
-        text == current,
-        "docs/{page} is out of date: run this test with UPDATE_DOCS=1"
-    );
-}
-
-#[test]
-fn masking_leaves_the_shipped_scenarios_as_they_are() {
+fn mask_leaves_shipped_scenarios_unchanged() {
     for shipped in super::SCENARIOS.iter().flat_map(|(_, group)| *group) {
         assert_eq!(quorate_model::secret::mask(shipped.text()), shipped.text());
     }
