@@ -154,13 +154,16 @@ fn check_command_line(line: &str) -> Result<(), String> {
     };
     for simple_command in words.split(is_operator) {
         // Skip variable assignments and wrappers.
-        let start = simple_command
+        let arguments: Vec<&String> = simple_command
             .iter()
-            .position(|word| !word.contains('=') && !matches!(word.as_str(), "sudo" | "time"));
-        if let Some(start) = start
-            && Path::new(&simple_command[start]).ends_with("quorate")
-            && let Err(error) = quorate_cli::definition().try_get_matches_from(&simple_command[start..])
-            // clap also reports `--help` and `--version` as errors, but prints them to stdout.
+            .skip_while(|word| word.contains('=') || matches!(word.as_str(), "sudo" | "time"))
+            .collect();
+        let is_quorate = arguments
+            .first()
+            .is_some_and(|program| Path::new(program.as_str()).ends_with("quorate"));
+        // clap also reports `--help` and `--version` as errors, but prints them to stdout.
+        if is_quorate
+            && let Err(error) = quorate_cli::definition().try_get_matches_from(arguments)
             && error.use_stderr()
         {
             return Err(format!("`{line}`: {error}"));
