@@ -148,7 +148,7 @@ fn static_pod_pid_works_in_subshell_with_different_node_name() {
 #[test]
 fn with_functions_preserves_line_numbers() {
     assert_eq!(
-        FakeMachine::with_strangers(GROUPS[0]).run("echo $LINENO"),
+        FakeMachine::with_decoys(GROUPS[0]).run("echo $LINENO"),
         "2\n"
     );
 }
