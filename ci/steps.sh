@@ -13,6 +13,12 @@ step() {
   printf '=== %s: %s after %d s\n' "$name" "$result" $((SECONDS - started))
 }
 
+# skip NAME REASON: records that a step could not run, without failing.
+skip() {
+  results+=("$(printf '%-14s SKIPPED: %s' "$1" "$2")")
+  printf '\n=== %s: SKIPPED: %s\n' "$1" "$2"
+}
+
 # Prints the result of each step, and fails if any step failed.
 summarize() {
   printf '\n=== all steps of %s: %d s\n' "$0" "$SECONDS"
