@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
-# Measures what the observers cost while a cluster is idle. Runs a scenario with a `hold` step, and prints how much CPU time and
-# memory quorate uses during that step, and how far the interval between API samples deviates from 250 ms.
+# Measures the overhead of the observers on an idle cluster. Runs a scenario that has a `hold` step,
+# and prints Quorate's CPU and memory usage during that step, as well as the jitter of the 250 ms
+# API sampling interval.
 #
-# observers-cost.sh QUORATE SCENARIO [OPTION...]: options are those of `quorate run`.
+# Usage: observers-cost.sh QUORATE SCENARIO [OPTION...]
+# Options are passed to `quorate run`.
 set -euo pipefail
 
 quorate=$1 scenario=$2

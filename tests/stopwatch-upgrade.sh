@@ -1,26 +1,29 @@
 #!/usr/bin/env bash
-# Runs the scenario `upgrade`, and compares its report with two independent sources: the times at which the kernel saw manifests and
-# units change, and curl, which asks each API server ten times a second. Prints the differences in milliseconds.
+# Runs the `upgrade` scenario and checks its report against two independent sources: the change
+# times of static pod manifests and systemd units, and a curl loop that polls each API server ten
+# times per second. Prints the differences in milliseconds.
 #
-# stopwatch-upgrade.sh QUORATE [OPTION...]: options are those of `quorate run`. The measurements stay in the directory of the run.
+# Usage: stopwatch-upgrade.sh QUORATE [OPTION...]
+# Options are passed to `quorate run`. Raw measurements are saved in the run directory.
 set -euo pipefail
 
-said=$(mktemp)
-"$1" run upgrade --provider docker "${@:2}" > "$said" 2>&1 &
+output=$(mktemp)
+"$1" run upgrade --provider docker "${@:2}" > "$output" 2>&1 &
 run=$!
 # quorate removes its machines before it exits.
-trap 'kill "$run" 2> /dev/null || true; wait; rm "$said"' EXIT
+trap 'kill "$run" 2> /dev/null || true; wait; rm "$output"' EXIT
 is_running() { kill -0 "$run" 2> /dev/null; }
 
 directory=''
 until [[ -n $directory ]] && grep -q '"phase":"scenario"' "$directory/events.jsonl"; do
-  directory=$(sed -n 's#.*--kubeconfig \(.*\)/credentials/kubeconfig.*#\1#p' "$said")
-  is_running || { cat "$said" >&2; exit 1; }
+  directory=$(sed -n 's#.*--kubeconfig \(.*\)/credentials/kubeconfig.*#\1#p' "$output")
+  is_running || { cat "$output" >&2; exit 1; }
   sleep 0.2
 done
 
-# Runs on the master, so it ends with it. Its input is Quorate's certificate and key.
-# shellcheck disable=SC2317,SC2329 # `declare` sends it there
+# Runs on a master until that machine is removed. Reads Quorate's client certificate and key from
+# standard input.
+# shellcheck disable=SC2317,SC2329 # sent to the master with `declare -f`
 measure() {
   cat > /run/stopwatch.pem
   while sleep 2; do
@@ -37,7 +40,7 @@ for master in master{1,2,3}; do
 done
 status=0
 wait "$run" || status=$?
-cat "$said"
+cat "$output"
 jq --raw-output --slurp --rawfile measured "$directory/stopwatch.txt" --slurpfile report "$directory/report.json" \
   --from-file "$(dirname "$0")/stopwatch-upgrade.jq" "$directory/events.jsonl"
 exit "$status"

@@ -1,4 +1,4 @@
-//! Writes the log of an hour with 100,000 events, for looking at the page that is made of it:
+//! Prints a synthetic one-hour log with 100,000 events, for trying the HTML report at scale:
 //! `cargo run --package quorate-scenarios --example hour > events.jsonl`.
 
 use std::io::Write;

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: kubelet-and-etcd
 description: |
-  kubelet and etcd are killed together on one master, as when memory runs out.
+  Kills kubelet and etcd together on one master, as an out-of-memory condition might.
 
-  A failure means that the master does not recover by itself. Its kubelet has to start etcd, but may first ask the
-  local API server, which needs etcd. From Kubernetes 1.33 on, this takes minutes.
+  A failure means that the master does not recover automatically. kubelet must restart etcd, but may
+  first query the local API server, which depends on etcd. Since Kubernetes 1.33, this takes minutes.
 topology: stacked-3
 always:
   - api: { outage-below: 6m }                    # open connections hang while their master has no etcd

@@ -1,14 +1,14 @@
 # yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: leader-lost-after-heal
 description: |
-  An etcd member is cut off and comes back. Shortly after that, the leader stops.
+  Partitions an etcd follower, heals the partition, and stops the leader shortly afterward.
 
-  The API is down until the other two members elect a new leader. That should take a second, but with etcd
-  3.5 and newer it takes about 15 s, because members reconnect late: see docs/project/case-studies.md. A
-  failure means that it took even longer.
+  The API is down until the remaining members elect a leader. This should take a second, but takes
+  about 15 s since etcd 3.5, because members are slow to reconnect after a partition. A failure
+  means that the election took even longer.
 topology: stacked-3
 always:
-  - api: { connection: new, outage-below: 30s }  # measures the election, not the connections to the cut-off master
+  - api: { connection: new, outage-below: 30s }  # measures the election, not the connections to the partitioned master
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }
@@ -17,7 +17,7 @@ steps:
   - expect: { not: { etcd: healthy }, within: 30s }
   - hold: 27s
   - restore: chosen
-  # Do not wait for a healthy etcd here: that would hide the problem.
+  # Waiting for etcd to become healthy here would hide the problem.
   - hold: 5s
   - stop-service: { service: etcd, on: etcd-leader }
   - hold: 15s

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: power
 description: |
-  One master is shut down and started again.
+  Shuts down one master cleanly, then starts it again.
 
-  A failure means that planned maintenance of a single master is not safe: clients lost the API for too long, or a
-  master did not become Ready again. Do not drain, patch or migrate masters during the day until this passes.
+  A failure means that planned maintenance of a single master is unsafe: the API was unavailable for
+  too long, or the master did not become Ready again.
 topology: stacked-3
 always:
   - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s

@@ -1,14 +1,14 @@
 # yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: readyz
 description: |
-  The balancer checks whether API servers are ready. etcd stops on one master, and later another master loses power.
-  Once the balancer has noticed, every request succeeds.
+  Stops etcd on one master, and later powers off another, behind a load balancer that checks
+  /readyz. Once the health check has detected each fault, every request must succeed.
 
-  A failure means that the balancer keeps sending requests to an API server that cannot answer. That always happens
-  with a TCP check, as in the topology stacked-3: a third of all requests fail while etcd is down on one master.
+  A failure means that the load balancer keeps routing requests to an API server that cannot serve them. With
+  a TCP check, as in the stacked-3 topology, a third of all requests fail while one master's etcd is down.
 topology: stacked-3-readyz
 always:
-  - api: { outage-below: 30s }                   # open connections hang until the balancer closes them
+  - api: { outage-below: 30s }                   # open connections hang until the load balancer closes them
   - api: { connection: new, outage-below: 15s }
   - node: master1
     is: ready

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: services
 description: |
-  Each service is killed or restarted on one machine and recovers by itself.
+  Kills or restarts each cluster service, and expects it to recover automatically.
 
-  A failure means that after the crash of a single process, someone has to log in and repair it. The failed step
-  shows which service it was; look at its log.
+  A failure means that the crash of a single process requires manual repair. The failed step
+  identifies the service, whose log is the place to start.
 topology: stacked-3
 always:
   - api: { outage-below: 2m }                    # open connections hang while their master has no etcd
@@ -17,7 +17,7 @@ steps:
   - kill-service: { service: kube-scheduler, on: masters }
   - restart-service: { service: containerd, on: master2 }
   - kill-service: { service: kubelet, on: master3 }
-  # One at a time: the scenario kubelet-and-etcd kills both at once.
+  # Let kubelet recover first. The kubelet-and-etcd scenario covers killing both together.
   - expect: { nodes: ready, within: 1m }
   - kill-process: { name: kube-proxy, on: master1 }
   - kill-service: { service: etcd, on: master3 }

@@ -1,6 +1,6 @@
-//! Controls headless Chromium through the DevTools protocol.
+//! A minimal driver for headless Chromium, using the DevTools protocol.
 //!
-//! Records console messages, because a page without errors prints none.
+//! Console messages are recorded so that tests can assert that a page raised no errors.
 
 use std::io::{BufRead, BufReader, PipeWriter, Write};
 use std::path::Path;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// How long an answer may take on a busy host.
+/// The timeout for a response from the browser, with margin for a busy host.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// An emulated screen.
@@ -40,7 +40,7 @@ pub const PHONE: Screen = Screen {
     phone: true,
     dark: true,
 };
-/// The narrowest phone that the page supports.
+/// The narrowest screen that the HTML report supports.
 pub const NARROW_PHONE: Screen = Screen {
     width: 320,
     height: 844,
@@ -48,7 +48,8 @@ pub const NARROW_PHONE: Screen = Screen {
     dark: false,
 };
 
-/// A temporary directory that the browser can use. A snap has its own /tmp, and cannot read hidden directories.
+/// Creates a temporary directory that the browser can read. The Chromium snap has a private /tmp
+/// and cannot read hidden directories.
 pub fn readable_directory() -> TempDir {
     if !crate::host::which("chromium").ends_with("snap/bin/chromium") {
         return tempfile::tempdir().unwrap();
@@ -75,11 +76,11 @@ impl Browser {
     pub fn start() -> Self {
         let profile = readable_directory();
         let (commands, input) = std::io::pipe().unwrap();
-        let (answers, answer_writer) = std::io::pipe().unwrap();
+        let (responses, response_writer) = std::io::pipe().unwrap();
         let child = duct::cmd!(
             "sh",
             "-c",
-            // Chromium reads commands from file descriptor 3 and writes answers to 4.
+            // Chromium reads commands from file descriptor 3 and writes responses to 4.
             "exec chromium \"$@\" 3<&0 4>&1 0</dev/null 1>/dev/null 2>\"$0\"",
             profile.path().join("chromium.log"),
             "--headless",
@@ -90,7 +91,7 @@ impl Browser {
             "--disable-background-networking",
             "--disable-component-update",
             "--disable-sync",
-            // In spite of the options above, it would look up Google's servers.
+            // Chromium resolves Google hosts despite the options above.
             "--host-resolver-rules=MAP * ~NOTFOUND",
             "--hide-scrollbars",
             "--remote-debugging-pipe",
@@ -98,12 +99,12 @@ impl Browser {
         )
         .env("TMPDIR", profile.path())
         .stdin_file(commands)
-        .stdout_file(answer_writer)
+        .stdout_file(response_writer)
         .unchecked()
         .start()
         .unwrap();
         let (sender, messages) = channel();
-        let mut output = BufReader::new(answers);
+        let mut output = BufReader::new(responses);
         std::thread::spawn(move || {
             let mut message = Vec::new();
             while output
@@ -181,9 +182,9 @@ impl Browser {
     pub fn eval(&mut self, expression: &str) -> Value {
         let request =
             json!({ "expression": expression, "returnByValue": true, "awaitPromise": true });
-        let answer = self.call("Runtime.evaluate", &request);
-        assert_eq!(answer.get("exceptionDetails"), None, "{expression}");
-        answer["result"]["value"].clone()
+        let response = self.call("Runtime.evaluate", &request);
+        assert_eq!(response.get("exceptionDetails"), None, "{expression}");
+        response["result"]["value"].clone()
     }
 
     /// Moves the mouse.
@@ -229,7 +230,7 @@ impl Browser {
         }
     }
 
-    /// The role and name of everything that a screen reader can see.
+    /// Returns the role and name of each element in the accessibility tree.
     pub fn accessible_elements(&mut self) -> Vec<(String, String)> {
         let tree = self.call("Accessibility.getFullAXTree", &json!({}));
         let nodes = tree["nodes"].as_array().cloned().unwrap_or_default();
@@ -271,10 +272,10 @@ impl Browser {
             self.log()
         );
         loop {
-            let answer = self.next();
-            if answer["id"] == self.last_id {
-                assert_eq!(answer.get("error"), None, "{method}");
-                return answer["result"].clone();
+            let response = self.next();
+            if response["id"] == self.last_id {
+                assert_eq!(response.get("error"), None, "{method}");
+                return response["result"].clone();
             }
         }
     }
@@ -282,7 +283,7 @@ impl Browser {
     fn next(&mut self) -> Value {
         let message = self.messages.recv_timeout(TIMEOUT).unwrap_or_else(|error| {
             panic!(
-                "no answer from Chromium ({error}). `./quickstart test` installs it.\n{}",
+                "no response from Chromium ({error}). `./quickstart test` installs it.\n{}",
                 self.log()
             )
         });
@@ -300,7 +301,7 @@ impl Browser {
 }
 
 impl Drop for Browser {
-    /// Waits until all processes have stopped, because they write to the profile directory.
+    /// Waits for every Chromium process to exit before the profile directory is deleted.
     fn drop(&mut self) {
         let closed = self
             .input

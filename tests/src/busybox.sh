@@ -1,6 +1,10 @@
 #!/usr/bin/env bash
-# Builds an image from Debian's busybox, in the format of `docker save`: busybox.sh ARCHIVE NAME PAGE COMMAND [NAME=PROGRAM...]
-# It has the text PAGE in /www, and these programs of this host. COMMAND is what it runs.
+# Builds a `docker save` archive from the host's BusyBox.
+#
+# Usage: busybox.sh ARCHIVE NAME PAGE COMMAND [NAME=PROGRAM...]
+#
+# The image runs COMMAND and has the text PAGE in /www/index.html. Each PROGRAM is copied from the
+# host to /bin/NAME, along with its libraries.
 set -euo pipefail
 archive=$(realpath "$1") name=$2 page=$3 command=$4
 shift 4
@@ -13,7 +17,7 @@ mkdir -p root/{bin,www}
 install -d -m 1777 root/tmp
 for program in busybox=busybox "$@"; do
   cp "$(command -v "${program#*=}")" "root/bin/${program%%=*}"
-  # Scripts and static programs need no libraries.
+  # ldd fails for scripts and static binaries.
   ldd "root/bin/${program%%=*}" 2> /dev/null | grep -o '/[^ ]*' | xargs --no-run-if-empty cp --parents --target-directory root || true
 done
 for program in $(busybox --list | grep -vx busybox); do ln -s busybox "root/bin/$program"; done

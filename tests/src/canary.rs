@@ -1,11 +1,12 @@
-//! Searches for the secrets that tests plant. They all begin with `Planted-`.
+//! Detects leaks of the secrets that tests plant, all of which start with `Planted-`.
 
 use std::path::Path;
 
 use duct::cmd;
 
-/// That word, its three spellings in base64, and the beginning of a key, plain and in base64.
-const SIGNS: [&str; 6] = [
+/// The `Planted-` prefix, its three base64 alignments, and the start of a private key (plain and
+/// base64-encoded).
+const MARKERS: [&str; 6] = [
     "Planted-",
     "UGxhbnRlZC",
     "BsYW50ZWQt",
@@ -14,16 +15,16 @@ const SIGNS: [&str; 6] = [
     "LS0tLS1CRUdJTi",
 ];
 
-/// Asserts that a text has no secret.
+/// Asserts that `text` contains no planted secret. `what` names the text in the panic message.
 #[track_caller]
 pub fn assert_not_in(what: &str, text: &str) {
     let leak = text
         .lines()
-        .find(|line| SIGNS.iter().any(|sign| line.contains(sign)));
-    assert!(leak.is_none(), "{what} has a secret: {leak:?}");
+        .find(|line| MARKERS.iter().any(|marker| line.contains(marker)));
+    assert!(leak.is_none(), "{what} leaks a secret: {leak:?}");
 }
 
-/// The same for all files below a directory, including what is in archives.
+/// Asserts that no file under `directory`, including gzipped ones, contains a planted secret.
 pub fn assert_not_below(directory: &Path) {
     for file in cmd!("find", directory, "-type", "f")
         .read()

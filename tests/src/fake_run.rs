@@ -1,4 +1,4 @@
-//! Made-up event logs, to test the HTML report.
+//! Synthetic event logs for testing the HTML report.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ pub struct FakeRun {
     spans: u32,
 }
 
-/// The wall-clock time at a number of seconds after the start.
+/// Returns the wall-clock time `at` seconds after the start of the run.
 pub fn wall(at: f64) -> Timestamp {
     let start: Timestamp = "2026-11-23T06:00:00Z".parse().unwrap();
     start + SignedDuration::from_micros((at * 1e6).round() as i64)
@@ -122,7 +122,7 @@ impl FakeRun {
         );
     }
 
-    /// Adds a change of a machine's state.
+    /// Adds a machine state change.
     pub fn machine(&mut self, at: f64, machine: &str, state: State) {
         let machine = machine.to_owned();
         self.add(
@@ -136,7 +136,7 @@ impl FakeRun {
         );
     }
 
-    /// Adds a change of a node's status.
+    /// Adds a node readiness change.
     pub fn node(&mut self, at: f64, node: &str, ready: bool) {
         let (ready, reason) = if ready {
             (Ready::True, "KubeletReady")
@@ -198,7 +198,7 @@ impl FakeRun {
         );
     }
 
-    /// The events, ordered by time.
+    /// Returns the events, ordered by time.
     pub fn events(mut self) -> Vec<Event> {
         self.events
             .sort_by(|one, other| one.at.total_cmp(&other.at));
@@ -206,7 +206,7 @@ impl FakeRun {
     }
 }
 
-/// Writes events as `events.jsonl`.
+/// Serializes events in the format of `events.jsonl`.
 pub fn jsonl(events: &[Event]) -> Vec<u8> {
     let lines = events
         .iter()
@@ -214,8 +214,8 @@ pub fn jsonl(events: &[Event]) -> Vec<u8> {
     lines.collect::<String>().into_bytes()
 }
 
-/// A run of 100 s: master2 is killed at 20 s and started at 60 s, and the API does not answer from
-/// 21 s to 24 s.
+/// Builds a 100 s run in which master2 is killed at 20 s and restarted at 60 s. The API is down
+/// from 21 s to 24 s.
 pub fn short(verdict: Verdict) -> FakeRun {
     let text = "name: example\ntopology: stacked-3\nsteps:\n  - kill: master2\n  - expect: { node: master2, is: not-ready, within: 30s }\n";
     let mut run = FakeRun::of("example", text);
@@ -261,7 +261,7 @@ pub fn short(verdict: Verdict) -> FakeRun {
     run
 }
 
-/// An hour-long run with 100,000 events and many changes in the cluster.
+/// Builds a one-hour run with 100,000 events and frequent state changes.
 pub fn hour() -> Vec<Event> {
     let mut run = short(Verdict::Failed);
     run.events.retain(|event| {

@@ -1,5 +1,5 @@
-//! Inspects and changes the host without Quorate: containers, networks, processes, the PATH and
-//! disks.
+//! Helpers that inspect and modify the host independently of Quorate: containers, networks,
+//! processes, `PATH` and disks.
 
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
@@ -8,8 +8,8 @@ use std::process::Output;
 use duct::{Expression, cmd};
 use rustix::process::Pid;
 
-/// Runs a command, and captures what it prints. Any exit status will do. Its standard input is
-/// empty, unless it has its own.
+/// Runs a command and captures its output, regardless of exit status. Standard input is empty
+/// unless the expression sets it.
 pub fn capture(command: &Expression) -> std::io::Result<Output> {
     command
         .stdin_null()
@@ -19,7 +19,7 @@ pub fn capture(command: &Expression) -> std::io::Result<Output> {
         .run()
 }
 
-/// Runs a program that must succeed, and returns its output.
+/// Runs a program and returns its standard output. Panics if the program fails.
 pub fn output(program: &str, args: &[&str]) -> String {
     let output = capture(&cmd(program, args))
         .unwrap_or_else(|error| panic!("cannot start {program}, which this test needs: {error}"));
@@ -32,19 +32,20 @@ pub fn output(program: &str, args: &[&str]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// A command that runs as root. Its test needs [`Need::Root`](crate::needs::Need::Root).
+/// Builds a command that runs as root. The test must declare
+/// [`Need::Root`](crate::needs::Need::Root).
 pub fn as_root(command: &[&str]) -> Expression {
     if rustix::process::geteuid().is_root() {
         return cmd(command[0], &command[1..]);
     }
-    // Ignore a password that sudo remembers: it may expire during the test.
+    // Ignore sudo's cached credentials, which could expire during the test.
     cmd(
         "sudo",
         [&["--non-interactive", "--reset-timestamp"], command].concat(),
     )
 }
 
-/// The machines, networks and disks of a run that exist now, according to the provider's own tool.
+/// Lists a run's existing machines, networks and disks, using the provider's own CLI.
 pub fn created_by(provider: &str, label: &str) -> Vec<String> {
     match provider {
         "docker" => containers_and_networks(label),
@@ -52,14 +53,14 @@ pub fn created_by(provider: &str, label: &str) -> Vec<String> {
     }
 }
 
-/// Whether a process is one of the servers that VirtualBox starts on demand. They inherit the
-/// environment of the first `VBoxManage`, but serve all of the user's machines, and end by themselves.
+/// Whether a process is a VirtualBox background service. These inherit the environment of the first
+/// `VBoxManage` call, but are shared by all VMs and exit when idle, so they are not leaks.
 pub(crate) fn is_virtualbox_server(command_line: &str) -> bool {
     let program = Path::new(command_line.split(' ').next().unwrap_or_default());
     program.ends_with("VBoxSVC") || program.ends_with("VBoxXPCOMIPCD")
 }
 
-/// The Docker containers and networks with the label of a run.
+/// Lists the Docker containers and networks that have a run's label.
 pub fn containers_and_networks(label: &str) -> Vec<String> {
     let filter = format!("label=quorate.run={label}");
     let networks = output(
@@ -79,7 +80,7 @@ pub fn containers_and_networks(label: &str) -> Vec<String> {
         .collect()
 }
 
-/// The Docker containers with the label of a run.
+/// Lists the Docker containers that have a run's label.
 pub fn containers(label: &str) -> Vec<String> {
     let filter = format!("label=quorate.run={label}");
     let names = output(
@@ -89,8 +90,8 @@ pub fn containers(label: &str) -> Vec<String> {
     names.lines().map(str::to_owned).collect()
 }
 
-/// This user's processes with the environment variable `NAME=VALUE`, and their command lines. Child
-/// processes inherit the variable.
+/// Returns the PID and command line of each process whose environment contains `variable`, given as
+/// `NAME=VALUE`. Since children inherit their environment, this finds whole process trees.
 pub fn processes_with(variable: &str) -> Vec<(Pid, String)> {
     let processes = std::fs::read_dir("/proc")
         .unwrap()
@@ -111,7 +112,7 @@ pub fn processes_with(variable: &str) -> Vec<(Pid, String)> {
     found.filter_map(command_line).collect()
 }
 
-/// Finds what a run has created on this host, with the provider's own tool instead of Quorate.
+/// A run's resources on this host, as reported by the provider's own CLI.
 #[derive(Debug)]
 pub struct Resources {
     provider: String,
@@ -121,7 +122,7 @@ pub struct Resources {
 }
 
 impl Resources {
-    /// The resources of the run with this prefix.
+    /// Starts tracking the resources whose names contain `prefix`.
     pub fn of(provider: &str, prefix: &str) -> Self {
         let volumes = if provider == "docker" {
             volumes(prefix)
@@ -135,7 +136,7 @@ impl Resources {
         }
     }
 
-    /// The kinds of resources, for messages.
+    /// Names the kinds of resource that this provider creates, for use in messages.
     pub fn kinds(&self) -> &'static str {
         match self.provider.as_str() {
             "docker" => "containers, networks and volumes",
@@ -144,9 +145,9 @@ impl Resources {
         }
     }
 
-    /// The resources that exist now.
+    /// Lists the resources that currently exist.
     pub fn list(&self) -> Vec<String> {
-        let output_of_tool = match self.provider.as_str() {
+        let listing = match self.provider.as_str() {
             "docker" => [
                 output("docker", &["ps", "--all", "--format", "{{.Names}}"]),
                 output("docker", &["network", "ls", "--format", "{{.Name}}"]),
@@ -172,14 +173,13 @@ impl Resources {
                 .map(|list| output("VBoxManage", &list))
                 .concat(),
         };
-        // VBoxManage quotes the names of machines, and keeps their disks in directories with these
-        // names.
+        // VBoxManage prints VM names in quotes, and as directory names in disk paths.
         let name = |line: &str| {
             line.split([' ', '"', '/'])
                 .find(|word| word.contains(&self.prefix))
                 .map(str::to_owned)
         };
-        let mut found: Vec<String> = output_of_tool.lines().filter_map(name).collect();
+        let mut found: Vec<String> = listing.lines().filter_map(name).collect();
         if !self.volumes.is_empty() {
             let existing = output("docker", &["volume", "ls", "--quiet"]);
             found.extend(
@@ -193,7 +193,7 @@ impl Resources {
     }
 }
 
-/// The volumes of a run's containers.
+/// Lists the volumes of a run's containers.
 fn volumes(label: &str) -> Vec<String> {
     let containers = containers(label);
     if containers.is_empty() {
@@ -212,7 +212,7 @@ fn volumes(label: &str) -> Vec<String> {
         .collect()
 }
 
-/// The path of a program, which must be on the PATH.
+/// Finds a program on `PATH`. Panics if it is missing.
 pub fn which(program: &str) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path)
@@ -221,7 +221,7 @@ pub fn which(program: &str) -> PathBuf {
     found.unwrap_or_else(|| panic!("this test needs {program}, which is not on the PATH"))
 }
 
-/// A PATH on which `program` is a script from `tests/fixtures`.
+/// Returns a `PATH` on which `program` is replaced by a script from `tests/fixtures`.
 pub fn path_with_script(directory: &Path, program: &str, script: &str) -> std::ffi::OsString {
     let bin = directory.join(script).with_extension("bin");
     std::fs::create_dir(&bin).unwrap();
@@ -232,14 +232,14 @@ pub fn path_with_script(directory: &Path, program: &str, script: &str) -> std::f
     std::env::join_paths(std::iter::once(bin).chain(std::env::split_paths(&path))).unwrap()
 }
 
-/// The host's PATH without one program.
+/// Returns a `PATH` that has every program of the host except `program`.
 pub fn path_without(directory: &Path, program: &str) -> std::ffi::OsString {
     let bin = directory.join(format!("without-{program}"));
     std::fs::create_dir(&bin).unwrap();
     for directory in std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()) {
         for file in std::fs::read_dir(directory).into_iter().flatten().flatten() {
             if file.file_name() != program {
-                // This fails if the name exists already: the first program on the PATH wins.
+                // Ignore duplicates, so that the first match on `PATH` wins.
                 let _ = symlink(file.path(), bin.join(file.file_name()));
             }
         }
@@ -247,7 +247,7 @@ pub fn path_without(directory: &Path, program: &str) -> std::ffi::OsString {
     bin.into()
 }
 
-/// A Docker container or network that does not belong to Quorate. Dropping it removes it.
+/// A Docker container or network that Quorate does not own and must not remove. Removed on drop.
 #[derive(Debug)]
 pub struct Foreign {
     kind: &'static str,
@@ -275,7 +275,7 @@ impl Foreign {
         }
     }
 
-    /// A container that a fixture creates under this name.
+    /// Takes ownership of a container that a fixture creates.
     pub fn container_named(name: String) -> Self {
         Self {
             kind: "container",
@@ -283,7 +283,7 @@ impl Foreign {
         }
     }
 
-    /// Whether it exists.
+    /// Whether the container or network still exists.
     pub fn exists(&self) -> bool {
         capture(&cmd!("docker", self.kind, "inspect", &self.name))
             .is_ok_and(|output| output.status.success())
@@ -296,14 +296,14 @@ impl Drop for Foreign {
     }
 }
 
-/// A small file system in memory. Dropping it unmounts it.
+/// A small tmpfs for testing a full disk. Unmounted on drop.
 #[derive(Debug)]
 pub struct SmallDisk {
     directory: tempfile::TempDir,
 }
 
 impl SmallDisk {
-    /// Mounts it, which needs root.
+    /// Mounts the tmpfs. Requires root.
     pub fn mount(mebibytes: u32) -> Self {
         let directory = tempfile::Builder::new()
             .prefix("quorate-disk-")
@@ -323,7 +323,7 @@ impl SmallDisk {
         self.directory.path()
     }
 
-    /// Fills the disk to the last byte, and returns the file that does so.
+    /// Fills the disk completely, and returns the path of the filler file.
     pub fn fill(&self) -> PathBuf {
         use std::io::Write;
         let path = self.directory().join("fill");

@@ -1,16 +1,19 @@
-//! Helpers for end-to-end tests, which run the real `quorate` command.
+//! Support code for the end-to-end tests, which run the real `quorate` binary.
 //!
-//! Each [`Bench`] has its own state directory, or that of a [`shared`] cluster. If the test fails, the
-//! directory is kept. Tests do not sleep until a run reaches a phase: they follow its event log.
+//! A test receives a [`Bench`], starts a scenario on it, optionally interferes with the [`Running`]
+//! process, and asserts on the [`Finished`] run. Each bench has its own state directory, or uses
+//! that of a [`shared`] cluster. The directory is kept if the test fails.
+//!
+//! To synchronize with a run, wait for an event in its log instead of sleeping.
 
 #![allow(clippy::unwrap_used, clippy::print_stderr)]
 
 pub mod browser;
+pub mod canary;
 pub mod contract;
 pub mod fake_run;
 pub mod host;
 pub mod needs;
-pub mod canary;
 pub mod registry;
 pub mod shared;
 pub mod terminal;
@@ -41,14 +44,14 @@ use quorate_reports::report::Summary;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-/// How long a run may take on a busy host. In a failed upgrade, kubeadm alone waits 15 minutes.
+/// The timeout for one run on a busy host. In a failed upgrade, kubeadm alone waits 15 minutes.
 const RUN_TIMEOUT: Duration = Duration::from_secs(35 * 60);
-/// How often to check a file or a process.
+/// The polling interval for files and processes.
 const POLL: Duration = Duration::from_millis(50);
-/// What `quorate up` knows about its cluster, in the directory of the run that built it.
-const RECORD_OF_UP: &str = "credentials/up.json";
-/// What `quorate up` has printed, in the state directory.
-const OUTPUT_OF_UP: &str = "up.log";
+/// The description of a persistent cluster, relative to the directory of the run that built it.
+const UP_RECORD: &str = "credentials/up.json";
+/// The saved output of `quorate up`, relative to the state directory.
+const UP_OUTPUT: &str = "up.log";
 
 /// The root of the repository.
 pub fn workspace() -> PathBuf {
@@ -62,10 +65,10 @@ pub fn fixture(name: &str) -> PathBuf {
     workspace().join("tests/fixtures").join(name)
 }
 
-/// The directory that has the state directories of all tests.
+/// The parent of every test's state directory.
 ///
-/// It is not in /tmp: `./quickstart test` cleans all state directories that it finds, and in /tmp any user
-/// could create one.
+/// This is not in /tmp, because `./quickstart test` cleans every state directory that it finds
+/// here, and any user could plant one in /tmp.
 fn benches() -> PathBuf {
     let directory = workspace()
         .join(quorate_model::paths::state())
@@ -78,12 +81,12 @@ fn benches() -> PathBuf {
     directory
 }
 
-/// Waits for a future in a test that has no runtime.
+/// Runs a future to completion from a synchronous test.
 pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Runtime::new().unwrap().block_on(future)
 }
 
-/// A free network for something other than a run. No run uses it until the reservation is dropped.
+/// Reserves a free subnet for a test's own use. Runs avoid it until the reservation is dropped.
 pub fn free_network() -> (Ipv4Net, Reservation) {
     let mut cluster = load_topology(None, &LoadOptions::default()).unwrap();
     let host = Host::here();
@@ -92,28 +95,31 @@ pub fn free_network() -> (Ipv4Net, Reservation) {
     (cluster.network, reservation.expect("a free network"))
 }
 
-/// Runs `quorate` with its own state directory and environment.
+/// A test bench: runs `quorate` with an isolated state directory and environment.
+///
+/// The second judge reviews every run. If the test panics, dropping the bench removes its machines
+/// and keeps its files.
 #[derive(Debug)]
 pub struct Bench {
     binary: PathBuf,
-    /// The program that runs scenarios, if it is not `binary`.
+    /// A program that replaces `binary` for running scenarios.
     runner: Option<PathBuf>,
     temp: Option<TempDir>,
     state: PathBuf,
-    /// The runs that were in the state directory before this test.
+    /// Runs that were already in the state directory when this test started.
     earlier_runs: BTreeSet<PathBuf>,
     env: Vec<(OsString, OsString)>,
 
     _lock: MutexGuard<'static, ()>,
 }
 
-/// Lets only one test thread use a cluster at a time, for small hosts. nextest limits the number of
-/// processes.
+/// Serializes cluster tests within a process, to avoid overloading small hosts. Across processes,
+/// nextest's test groups do the same.
 static LOCK: Mutex<()> = Mutex::new(());
 
 impl Bench {
-    /// Creates a bench. Tests pass `env!("CARGO_BIN_EXE_quorate-under-test")`, which Cargo only
-    /// sets for them.
+    /// Creates a bench. Pass `env!("CARGO_BIN_EXE_quorate-under-test")`, which Cargo sets only when
+    /// compiling integration tests.
     pub fn new(binary: &str) -> Self {
         let lock = LOCK.lock().unwrap_or_else(PoisonError::into_inner);
         // nextest sets this if the tests were built on another host.
@@ -149,9 +155,9 @@ impl Bench {
         self
     }
 
-    /// Starts this program instead of `quorate run`, with the same arguments.
+    /// Runs scenarios with `program` instead of `quorate`, passing the same arguments.
     #[must_use]
-    pub fn starting(mut self, program: &str) -> Self {
+    pub fn with_runner(mut self, program: &str) -> Self {
         self.runner = Some(program.into());
         self
     }
@@ -164,7 +170,7 @@ impl Bench {
         self
     }
 
-    /// The directory for temporary files of this bench.
+    /// A scratch directory for the test's own files.
     pub fn directory(&self) -> &Path {
         self.temp.as_ref().unwrap().path()
     }
@@ -174,7 +180,7 @@ impl Bench {
         runs(&self.state).into_iter().collect()
     }
 
-    /// Runs a command such as `quorate runs --machines`.
+    /// Runs `quorate` with the given arguments and captures its output.
     pub fn quorate(&self, args: &[&str]) -> Output {
         let before = runs(&self.state);
         let output = host::capture(&self.command(args, &self.env)).unwrap();
@@ -184,7 +190,7 @@ impl Bench {
         output
     }
 
-    /// Runs a command that must succeed, and returns all that it has printed.
+    /// Runs `quorate`, asserts that it succeeds, and returns its stderr followed by its stdout.
     #[track_caller]
     pub fn succeed(&self, args: &[&str]) -> String {
         let Output {
@@ -197,33 +203,33 @@ impl Bench {
         printed
     }
 
-    /// Runs `quorate up` on containers.
+    /// Runs `quorate up` with the Docker provider.
     #[track_caller]
     pub fn up(&self, file: &Path) -> String {
         let printed = self.succeed(&["up", file.to_str().unwrap(), "--provider", "docker"]);
-        std::fs::write(self.state.join(OUTPUT_OF_UP), &printed).unwrap();
+        std::fs::write(self.state.join(UP_OUTPUT), &printed).unwrap();
         printed
     }
 
-    /// What [`Self::up`] has printed, perhaps for an earlier test.
+    /// Returns the output of [`Self::up`], which an earlier test may have called.
     pub fn output_of_up(&self) -> String {
-        std::fs::read_to_string(self.state.join(OUTPUT_OF_UP)).unwrap()
+        std::fs::read_to_string(self.state.join(UP_OUTPUT)).unwrap()
     }
 
-    /// The directory of the run that built the cluster of `quorate up`, while that is up.
+    /// Returns the directory of the run that built the persistent cluster, if one exists.
     pub fn persistent_cluster(&self) -> Option<PathBuf> {
         let mut runs = runs(&self.state).into_iter();
-        runs.rfind(|it| it.join(RECORD_OF_UP).exists())
+        runs.rfind(|run| run.join(UP_RECORD).exists())
     }
 
-    /// The network of the cluster that is up.
+    /// Returns the persistent cluster's subnet.
     pub fn network(&self) -> Ipv4Net {
-        let record = std::fs::read(self.persistent_cluster().unwrap().join(RECORD_OF_UP)).unwrap();
+        let record = std::fs::read(self.persistent_cluster().unwrap().join(UP_RECORD)).unwrap();
         let record: serde_json::Value = serde_json::from_slice(&record).unwrap();
         record["network"].as_str().unwrap().parse().unwrap()
     }
 
-    /// Runs `quorate down`, and asserts that nothing is left.
+    /// Runs `quorate down`, and asserts that no resources or processes remain.
     #[track_caller]
     pub fn down(&self) {
         let label = label(&self.persistent_cluster().unwrap());
@@ -243,7 +249,7 @@ impl Bench {
         String::from_utf8(output.stdout).unwrap()
     }
 
-    /// The processes that this bench started and that still run, including their child processes.
+    /// Lists the running processes that this bench started, directly or indirectly.
     pub fn processes(&self) -> Vec<String> {
         let processes = host::processes_with(&format!("QUORATE_STATE={}", self.state.display()));
         processes
@@ -261,13 +267,13 @@ impl Bench {
         {
             assert!(
                 started.elapsed() < timeout,
-                "these processes still run after {timeout:?}: {processes:?}"
+                "processes still running after {timeout:?}: {processes:?}"
             );
             std::thread::sleep(POLL);
         }
     }
 
-    /// Runs a scenario and waits for it.
+    /// Runs a scenario to completion.
     pub fn run(&self, scenario: &Path, args: &[&str]) -> Finished {
         self.start(scenario, args).finish()
     }
@@ -277,9 +283,9 @@ impl Bench {
         self.start_with(scenario, args, &[])
     }
 
-    /// Starts a scenario on a cluster that somebody else built.
+    /// Starts a scenario on the existing cluster that the file `cluster` describes.
     pub fn run_on(&self, scenario: &Path, cluster: &Path) -> Running<'_> {
-        // A person would run it in the directory of that file.
+        // Run from the cluster file's directory, as a user would.
         let directory = cluster.parent().unwrap();
         let name = cluster.file_name().unwrap();
         self.spawn(scenario, directory, &["--cluster".as_ref(), name], &[])
@@ -337,14 +343,14 @@ impl Bench {
         }
     }
 
-    /// This process's environment with additional variables. It is one map because in a chain of
-    /// duct's `env` calls, the first value of a name wins.
+    /// Returns this process's environment plus `additional`. A single map is needed because the
+    /// first value wins in a chain of duct's `env` calls.
     fn environment(&self, additional: &[(OsString, OsString)]) -> BTreeMap<OsString, OsString> {
         let mut environment: BTreeMap<_, _> = std::env::vars_os().collect();
         environment.remove(OsStr::new("QUORATE_PROVIDER"));
-        // The order of runs must not depend on the size of the host. nextest limits the clusters.
+        // Keep the order of runs independent of the host's size. nextest handles parallelism.
         environment.insert("QUORATE_JOBS".into(), "1".into());
-        // Nothing listens there: tests never ask a real registry.
+        // Point at a closed port, so that tests never contact a real registry.
         environment.insert(registry::MIRROR.into(), "http://127.0.0.1:1".into());
         environment.extend(additional.iter().cloned());
         environment.insert("QUORATE_STATE".into(), self.state.clone().into());
@@ -368,14 +374,14 @@ impl Drop for Bench {
         if !std::thread::panicking() {
             return;
         }
-        // Remove the machines, so that they do not affect other tests. The evidence stays.
-        // `down` waits for a console that is still reverting its faults.
+        // Remove the machines so that they do not affect other tests, but keep the artifacts. Run
+        // `down` first, because it waits for a console that is still reverting its faults.
         let _ = host::capture(&self.command(&["down"], &[]));
         let clean = self.command(&["clean", "--all"], &[]);
         let cleaned = host::capture(&clean);
         let directory = self.temp.take().map(TempDir::keep).unwrap_or_default();
         eprintln!(
-            "kept the files of this test in {} (state: {})",
+            "kept this test's files in {} (state: {})",
             directory.display(),
             self.state.display()
         );
@@ -394,20 +400,20 @@ pub struct Running<'a> {
     bench: &'a Bench,
     child: Option<Handle>,
     before: BTreeSet<PathBuf>,
-    /// Remembered, because another run may start later.
+    /// The run directory, cached because another run may start later.
     directory: Option<PathBuf>,
     output_file: PathBuf,
     started: Instant,
 }
 
 impl Running<'_> {
-    /// Waits for the directory of the run.
+    /// Waits for the run directory to be created, and returns its path.
     pub fn directory(&mut self) -> PathBuf {
         if self.directory.is_none() {
             let state = self.bench.state.clone();
             let before = self.before.clone();
             let find = move || runs(&state).difference(&before).next().cloned();
-            self.directory = Some(self.wait_for("it created its directory", find));
+            self.directory = Some(self.wait_for("its directory was created", find));
         }
         self.directory.clone().unwrap()
     }
@@ -422,10 +428,10 @@ impl Running<'_> {
         )
     }
 
-    /// Waits for an event.
+    /// Waits for an event that satisfies `matches`. `description` is used in panic messages.
     pub fn wait_for_event(&mut self, description: &str, matches: impl Fn(&EventKind) -> bool) {
         let mut log = BufReader::new(File::open(self.directory().join("events.jsonl")).unwrap());
-        // The run may be in the middle of a line.
+        // Buffer partial lines, because the run is still writing to the log.
         let mut line = Vec::new();
         self.wait_for(description, move || {
             while log.read_until(b'\n', &mut line).is_ok() && line.ends_with(b"\n") {
@@ -439,7 +445,7 @@ impl Running<'_> {
         });
     }
 
-    /// Waits until a span starts whose title begins with `title`, for example a step.
+    /// Waits for the start of a span, such as a step, whose title begins with `title`.
     pub fn wait_for_start(&mut self, title: &str) {
         self.wait_for_event(
             &format!("`{title}` started"),
@@ -447,7 +453,7 @@ impl Running<'_> {
         );
     }
 
-    /// Waits until `find` returns something. Panics if the run ends first.
+    /// Polls `find` until it returns a value. Panics if the run ends or times out first.
     pub fn wait_for<T>(&mut self, description: &str, mut find: impl FnMut() -> Option<T>) -> T {
         loop {
             if let Some(found) = find() {
@@ -510,7 +516,7 @@ impl Running<'_> {
         }
     }
 
-    /// How the process has ended, if it has.
+    /// Returns the exit status, or `None` if the process is still running.
     fn status(&self) -> Option<ExitStatus> {
         let ended = self.child.as_ref().unwrap().try_wait().unwrap();
         ended.map(|output| output.status)
@@ -536,10 +542,10 @@ impl Drop for Running<'_> {
 #[derive(Debug)]
 pub struct Finished {
     status: ExitStatus,
-    /// What it printed.
+    /// The combined stdout and stderr.
     pub output: String,
     directory: Option<PathBuf>,
-    /// Its event log.
+    /// The run's event log.
     pub events: Vec<Event>,
 }
 
@@ -551,12 +557,12 @@ impl Finished {
             .unwrap_or_else(|| panic!("the run created no directory:\n{}", self.output))
     }
 
-    /// The summary of its events.
+    /// Summarizes the run's events.
     pub fn summary(&self) -> Summary {
         Summary::of(&self.events)
     }
 
-    /// What a step has restarted. Steps count from 1.
+    /// Lists the services that a step restarted. `step` counts from 1.
     pub fn restarts(&self, step: usize) -> Vec<String> {
         self.summary().steps[step - 1]
             .restarts
@@ -565,13 +571,13 @@ impl Finished {
             .collect()
     }
 
-    /// The reason for its verdict.
+    /// The reason given for the verdict.
     pub fn reason(&self) -> String {
         self.summary().reason
     }
 
-    /// Details for the message of a failed assertion: verdict, reason, last failed step, evidence
-    /// and output.
+    /// Formats the verdict, reason, last failed step, run directory and output for an assertion
+    /// message.
     pub fn details(&self) -> String {
         let summary = Summary::of(&self.events);
         let failed_step = self
@@ -595,7 +601,7 @@ impl Finished {
                 _ => None,
             });
         format!(
-            "\nverdict:  {} ({})\nreason:   {}\nfailed:   {}\nevidence: {}\n\n{}",
+            "\nverdict:   {} ({})\nreason:    {}\nfailed:    {}\nartifacts: {}\n\n{}",
             summary.verdict,
             self.status,
             summary.reason,
@@ -618,7 +624,7 @@ impl Finished {
         self.assert_verdict(verdict)
     }
 
-    /// The same without the exit code, which is that of all runs of a command.
+    /// Like [`Self::assert`], but ignores the exit code, which covers the whole batch.
     pub fn assert_verdict(&self, verdict: Verdict) -> &Self {
         match self.events.last().map(|event| &event.what) {
             Some(EventKind::RunEnded {
@@ -641,7 +647,7 @@ impl Finished {
         self
     }
 
-    /// Asserts that the run has failed where its scenario says it does, and exits with 0.
+    /// Asserts that the run failed with a known failure, and therefore exited with 0.
     pub fn assert_known_failure(&self) -> &Self {
         assert_eq!(self.status.code(), Some(0), "exit code{}", self.details());
         let verdict = self.summary().verdict;
@@ -649,7 +655,7 @@ impl Finished {
         self
     }
 
-    /// Asserts that the reason contains all these texts.
+    /// Asserts that the reason contains each of `texts`.
     pub fn assert_reason(&self, texts: &[&str]) -> &Self {
         let reason = self.reason();
         for text in texts {
@@ -662,24 +668,24 @@ impl Finished {
         self
     }
 
-    /// What the failure followed, and its diagnosis.
+    /// Returns the fault that preceded the failure and the diagnosis, one statement per line.
     pub fn cause(&self) -> String {
         let failure = self.summary().failure.unwrap();
         let diagnosis = failure.diagnosis.lines().into_iter().map(|(_, text)| text);
         Vec::from_iter(failure.after.into_iter().chain(diagnosis)).join("\n")
     }
 
-    /// Asserts that [`Self::cause`] has this text.
+    /// Asserts that [`Self::cause`] contains `text`.
     pub fn assert_cause(&self, text: &str) {
         assert!(
             self.cause().contains(text),
-            "`{text}` is not the cause: {}\n{}",
+            "the cause does not contain `{text}`: {}\n{}",
             self.cause(),
             self.details()
         );
     }
 
-    /// Another run of the same command.
+    /// Loads another run of the same batch.
     pub fn other_run(&self, directory: &Path) -> Self {
         let log = read_log(&directory.join("events.jsonl"));
         Self {
@@ -690,15 +696,17 @@ impl Finished {
         }
     }
 
-    /// Asserts that the run left nothing on the host except its evidence. A cluster that is up may
-    /// stay, but without faults.
+    /// Asserts that the run left nothing on the host except its artifacts. A persistent cluster may
+    /// remain, but must have no active faults.
     pub fn assert_clean(&self, bench: &Bench) {
         let label = label(self.directory());
-        let left = self.provider().map(|it| host::created_by(it, &label));
+        let left = self
+            .provider()
+            .map(|provider| host::created_by(provider, &label));
         assert_eq!(
             left.unwrap_or_default(),
             Vec::<String>::new(),
-            "left behind{}",
+            "leaked resources{}",
             self.details()
         );
         let sockets = PathBuf::from("/tmp").join(&label);
@@ -722,7 +730,7 @@ impl Finished {
         );
     }
 
-    /// The provider of its machines, if it has chosen one.
+    /// The provider's name, if the run got as far as choosing one.
     fn provider(&self) -> Option<&str> {
         self.events.iter().find_map(|event| match &event.what {
             EventKind::Provider(provider) => Some(provider.name.as_str()),
@@ -734,7 +742,7 @@ impl Finished {
         assert_eq!(
             bench.processes(),
             Vec::<String>::new(),
-            "these processes still run{}",
+            "leaked processes{}",
             self.details()
         );
     }
@@ -752,7 +760,7 @@ impl Finished {
 
 /// Asserts that the second judge agrees with the results of a run.
 fn assert_judges_agree(directory: &Path) {
-    // The events do not say by how much the engine has stretched its times.
+    // Events do not record the timeout multiplier, so the second judge cannot account for it.
     if quorate_model::slowness::slowness() > 1 {
         return;
     }

@@ -1,4 +1,4 @@
-//! What a test needs from its host. Without that, the test is skipped, and its name says why.
+//! Host prerequisites. A test is skipped if one is missing, and the reason appears in its name.
 
 use std::sync::OnceLock;
 
@@ -7,10 +7,10 @@ use quorate_remote::process::is_on_path;
 
 use crate::{block_on, host, trials};
 
-/// Something that not every host has.
+/// A prerequisite that a test can declare.
 #[derive(Debug, Clone, Copy)]
 pub enum Need {
-    /// Containers as machines.
+    /// A working Docker provider.
     Docker,
     /// Root, or `sudo` without a password.
     Root,
@@ -18,31 +18,31 @@ pub enum Need {
     Browser,
     /// Helm.
     Helm,
-    /// micromamba, to build images from the packages of conda-forge.
+    /// micromamba, for building images from conda-forge packages.
     Micromamba,
-    /// The programs that build images and serve them.
+    /// `docker-registry`, `skopeo` and `busybox`, for building and serving images.
     Images,
-    /// The programs of Redis.
+    /// The Redis binaries.
     Redis,
     /// tmux.
     Tmux,
     /// Vagrant.
     Vagrant,
-    /// VirtualBox's command line tool. `ci/real-vboxmanage exec` installs it.
+    /// The VirtualBox CLI, which `ci/real-vboxmanage exec` installs.
     VBoxManage,
-    /// The program of kube-vip.
+    /// A kube-vip binary, whose path is in `QUORATE_TEST_KUBE_VIP`.
     KubeVip,
 }
 
 impl Need {
-    /// Why this host does not meet the need.
+    /// Returns the reason why this host does not meet the prerequisite, or `None` if it does.
     pub fn problem(self) -> Option<String> {
         static DOCKER: OnceLock<Option<String>> = OnceLock::new();
         match self {
             Self::Docker => DOCKER.get_or_init(docker_problem).clone(),
             Self::Root => {
                 let tried = host::capture(&host::as_root(&["true"]));
-                let works = tried.is_ok_and(|it| it.status.success());
+                let works = tried.is_ok_and(|output| output.status.success());
                 (!works).then(|| "needs sudo without a password".to_owned())
             }
             Self::Browser => missing(&["chromium"]),
@@ -60,7 +60,7 @@ impl Need {
     }
 }
 
-/// Tests are never skipped for a provider that the user has asked for. They fail instead.
+/// If the user explicitly requested Docker, its tests must fail rather than be skipped.
 fn docker_problem() -> Option<String> {
     match trials::requested_provider().as_deref() {
         Some("docker") => None,
@@ -74,6 +74,6 @@ fn docker_problem() -> Option<String> {
 }
 
 fn missing(programs: &[&str]) -> Option<String> {
-    let program = programs.iter().find(|it| !is_on_path(it))?;
+    let program = programs.iter().find(|program| !is_on_path(program))?;
     Some(format!("needs {program} on the PATH"))
 }

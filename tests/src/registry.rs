@@ -1,5 +1,5 @@
-//! A registry on this host that stands in for all others, and images made from Debian's packages.
-//! Needs `docker-registry`, `skopeo` and `busybox`.
+//! A local image registry that replaces all remote ones in tests, and helpers that build images
+//! from the host's binaries. Requires `docker-registry`, `skopeo` and `busybox`.
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -9,12 +9,12 @@ use duct::{Handle, cmd};
 use serde_json::json;
 use tempfile::TempDir;
 
-/// The variable that sends all pulls to a registry.
+/// The environment variable that redirects all image pulls to one registry.
 pub const MIRROR: &str = "QUORATE_REGISTRY_MIRROR";
 /// How long the registry may take to start.
-const START: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Debian's `docker-registry` on the loopback interface. Dropping it stops it.
+/// A `docker-registry` process on the loopback interface. Stopped on drop.
 #[derive(Debug)]
 pub struct Registry {
     address: String,
@@ -28,7 +28,7 @@ impl Registry {
         Self::start_with(&json!(null))
     }
 
-    /// Starts an empty registry that only `ada` may use, with the password `secret`.
+    /// Starts an empty registry that requires the user `ada` and the password `secret`.
     pub fn start_private() -> Self {
         let path = crate::fixture("images/htpasswd");
         Self::start_with(&json!({ "htpasswd": { "realm": "test", "path": path } }))
@@ -68,8 +68,12 @@ impl Registry {
         };
         let started = Instant::now();
         while !registry.log().contains("listening on") {
-            let runs = registry.process.try_wait().unwrap().is_none();
-            assert!(runs && started.elapsed() < START, "{}", registry.log());
+            let is_running = registry.process.try_wait().unwrap().is_none();
+            assert!(
+                is_running && started.elapsed() < START_TIMEOUT,
+                "{}",
+                registry.log()
+            );
             std::thread::sleep(crate::POLL);
         }
         registry
@@ -80,13 +84,15 @@ impl Registry {
         format!("http://{}", self.address)
     }
 
-    /// Pushes the image in an archive, and returns its digest. `name` has no registry: `a/b:1`
-    /// stands in for `ghcr.io/a/b:1`, and `library/busybox:latest` for `busybox`.
+    /// Pushes an image archive and returns its digest.
+    ///
+    /// `name` omits the registry host. For example, push `a/b:1` to serve `ghcr.io/a/b:1`, or
+    /// `library/busybox:latest` to serve `busybox`.
     pub fn push(&self, archive: &Path, name: &str) -> String {
         self.push_with(archive, name, &[])
     }
 
-    /// The same with more options for `skopeo copy`.
+    /// Like [`Self::push`], with extra options for `skopeo copy`.
     pub fn push_with(&self, archive: &Path, name: &str, options: &[&str]) -> String {
         let digest = self.directory.path().join("digest");
         let file = format!("--digestfile={}", digest.display());
@@ -99,12 +105,12 @@ impl Registry {
         std::fs::read_to_string(digest).unwrap()
     }
 
-    /// Pushes [`busybox`] with the page `hello`, and returns its digest.
+    /// Pushes a [`busybox`] image that serves `hello`, and returns its digest.
     pub fn push_busybox(&self, name: &str) -> String {
         self.push(&busybox(self.directory.path(), name, "hello"), name)
     }
 
-    /// How many layers and configurations it has sent.
+    /// Returns the number of blobs (layers and image configurations) downloaded so far.
     pub fn downloads(&self) -> usize {
         let is_download = |line: &&str| line.contains("\"GET /v2/") && line.contains("/blobs/");
         self.log().lines().filter(is_download).count()
@@ -122,14 +128,14 @@ impl Drop for Registry {
     }
 }
 
-/// Writes `busybox.tar` to a directory, in the format of `docker save`. The image has all programs of
-/// busybox, and answers HTTP on port 8080 with `page`.
+/// Writes `busybox.tar`, a `docker save` archive, to `directory`. The image contains BusyBox and
+/// serves `page` over HTTP on port 8080.
 pub fn busybox(directory: &Path, name: &str, page: &str) -> PathBuf {
     build(directory, &[name, page, "httpd -f -p 8080 -h /www"])
 }
 
-/// The same for an image that runs `command`, and has more programs of this host. Each is written
-/// as `NAME-IN-THE-IMAGE=PROGRAM`.
+/// Like [`busybox`], but the image runs `command` and includes extra binaries from the host. Each
+/// entry of `programs` has the form `NAME-IN-IMAGE=HOST-PROGRAM`.
 pub fn image(directory: &Path, name: &str, command: &str, programs: &[&str]) -> PathBuf {
     build(directory, &[&[name, "", command], programs].concat())
 }

@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
-# Removes a shared cluster, unless another test borrows it soon after this one: remove-when-idle.sh QUORATE DIRECTORY LOCK BORROWER
+# Removes a shared cluster after a test ends, unless another test claims it within 5 s.
+#
+# Usage: remove-when-idle.sh QUORATE DIRECTORY LOCK BORROWER
 set -euo pipefail
 quorate=$1 directory=$2 lock=$3 borrower=$4
 
-# The test holds the lock until it ends, however it ends.
+# Wait for the test to exit. Its lock is released even if it is killed.
 flock "$lock" true
 sleep 5
 exec 9< "$lock"
@@ -17,5 +19,5 @@ if ! left=$("$quorate" down 2>&1 9<&- && "$quorate" runs --machines 2>&1 9<&-) |
   printf 'the shared cluster in %s was not removed:\n%s\n' "$directory" "$left" >&2
   exec "$quorate" clean --all 9<&-
 fi
-# Keep the evidence of failed tests.
+# Keep the artifacts of failed tests.
 [[ -e $directory/unfinished || -e $directory/failed ]] || rm -rf "$directory"

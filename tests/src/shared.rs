@@ -1,7 +1,8 @@
-//! Clusters that tests share, although nextest gives each test its own process.
+//! Shares clusters between tests, even though nextest runs each test in its own process.
 //!
-//! The first test that borrows a cluster builds it with `quorate up`. No test knows whether it is the
-//! last, so each one starts `remove-when-idle.sh`. After a failed test, the next one gets a new cluster.
+//! The first test that needs a cluster builds it with `quorate up`. Since no test knows whether it
+//! is the last, each one spawns `remove-when-idle.sh`. After a test fails, the cluster is rebuilt
+//! for the next one.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -11,29 +12,29 @@ use quorate_model::history::log::read as read_log;
 
 use crate::{Bench, benches, fixture, timing};
 
-/// Where a test runs. The topologies of the shared clusters are in `tests/fixtures/shared`.
+/// The cluster that a test runs on. Shared clusters are defined in `tests/fixtures/shared`.
 #[derive(Debug, Clone, Copy)]
 pub enum Cluster {
-    /// The shared cluster with one master.
+    /// Shared: one master.
     OneMaster,
-    /// The shared cluster with one master and two workers.
+    /// Shared: one master and two workers.
     Workers,
-    /// The shared cluster with three masters.
+    /// Shared: three masters.
     ThreeMasters,
-    /// The same with a balancer that asks `/readyz`.
+    /// Shared: three masters, with a load balancer that checks `/readyz`.
     Readyz,
-    /// The shared cluster with two balancers, and with etcd on its own machines.
+    /// Shared: two load balancers, one master and external etcd.
     Separate,
-    /// The shared cluster that is built from a company's files.
+    /// Shared: custom HAProxy and kubeadm files that contain planted secrets.
     Company,
-    /// The test starts its own machines, with one master at most.
+    /// Not shared: the test builds a cluster with at most one master.
     DedicatedSmall,
-    /// The test starts its own machines, with several masters or members of etcd.
+    /// Not shared: the test builds a cluster with several masters or etcd members.
     DedicatedLarge,
 }
 
 impl Cluster {
-    /// The name of its topology, and the beginning of the names of its tests.
+    /// The prefix of test names. For a shared cluster, this is also the name of the topology file.
     pub fn name(self) -> &'static str {
         match self {
             Self::OneMaster => "one-master",
@@ -50,7 +51,7 @@ impl Cluster {
     /// Environment variables for all commands, including `quorate up`.
     fn env(self) -> &'static [(&'static str, &'static str)] {
         match self {
-            // Settings for the user's own Vagrantfiles must not reach those of a run.
+            // The user's own Vagrant settings must not affect a run.
             Self::ThreeMasters => &[
                 ("VAGRANT_DOTFILE_PATH", ".theirs"),
                 ("VAGRANT_VAGRANTFILE", "Theirs"),
@@ -67,16 +68,16 @@ impl Cluster {
         }
     }
 
-    /// Runs a test there.
+    /// Runs `test` on this cluster.
     pub fn run(self, bench: Bench, test: impl FnOnce(Bench)) {
         match self {
             Self::DedicatedSmall | Self::DedicatedLarge => test(bench),
-            _ => self.lend(bench, test),
+            _ => self.run_shared(bench, test),
         }
     }
 
-    /// Runs a test on the shared cluster, and builds that first if necessary.
-    fn lend(self, bench: Bench, test: impl FnOnce(Bench)) {
+    /// Locks the shared cluster, builds it if necessary, and runs `test` on it.
+    fn run_shared(self, bench: Bench, test: impl FnOnce(Bench)) {
         let lock = File::create(self.lock_file()).unwrap();
         lock.lock().unwrap();
         let directory = self.directory();
@@ -84,7 +85,7 @@ impl Cluster {
         let mut bench = bench.state_in(directory.join("state"));
         self.remove_when_idle(&bench);
 
-        // This file stays if the test fails or is killed.
+        // This marker is left behind if the test fails or is killed.
         let unfinished = directory.join("unfinished");
         if unfinished.exists() {
             std::fs::rename(&unfinished, directory.join("failed")).unwrap();
@@ -96,7 +97,7 @@ impl Cluster {
         let needs_build = bench.persistent_cluster().is_none();
         let topology = fixture(&format!("shared/{}.yaml", self.name()));
         if needs_build {
-            // First, because `env` may name a proxy that does not answer.
+            // Download before applying `env`, which may set an unreachable proxy.
             bench.succeed(&["setup", "fetch", "--provider", "docker"]);
         }
         for (name, value) in self.env() {
@@ -115,12 +116,12 @@ impl Cluster {
         std::fs::remove_file(unfinished).unwrap();
     }
 
-    /// It is outside of the cluster's directory, which is deleted while the lock is held.
+    /// The lock file is outside the cluster's directory, which is deleted while the lock is held.
     fn lock_file(self) -> PathBuf {
         benches().join(format!("{}.lock", self.name()))
     }
 
-    /// Each `cargo nextest run` or `cargo test` has its own.
+    /// The cluster's directory, unique to this invocation of `cargo nextest run` or `cargo test`.
     fn directory(self) -> PathBuf {
         let id = std::env::var("NEXTEST_RUN_ID").unwrap_or_else(|_| std::process::id().to_string());
         benches().join(format!("{}-{id:.8}", self.name()))
@@ -129,7 +130,7 @@ impl Cluster {
     fn remove_when_idle(self, bench: &Bench) {
         let borrower = bench.directory().to_str().unwrap();
         std::fs::write(self.directory().join("borrower"), borrower).unwrap();
-        // `tests/run` waits for the lock, and fails if there are errors.
+        // `tests/run` waits for `removals.lock`, and fails if `removals.errors` is not empty.
         let errors = File::options()
             .create(true)
             .append(true)
@@ -155,14 +156,14 @@ impl Cluster {
     }
 }
 
-/// Asserts that a run has used the shared cluster, and has left it fit for the next test. The verdict
-/// does not show that: it only has the first thing that went wrong.
+/// Asserts that a run used the shared cluster and cleaned up successfully. The verdict cannot show
+/// this, because it reflects only the first failure.
 fn assert_used_and_cleaned_up(run: &Path) {
     let events = read_log(&run.join("events.jsonl")).unwrap().events;
     let run = run.display();
     assert!(
         !timing::has_built_cluster(&events),
-        "{run} has built its own cluster, because its topology differs from the shared one"
+        "{run} built its own cluster, because its topology differs from the shared one"
     );
     let mut cleanups = Vec::new();
     for event in &events {
@@ -179,7 +180,7 @@ fn assert_used_and_cleaned_up(run: &Path) {
                 ..
             } if cleanups.contains(&span) => assert!(
                 *verdict == Verdict::Passed && message.is_none(),
-                "{run} has not cleaned up: {message:?}"
+                "{run} failed to clean up: {message:?}"
             ),
             _ => {}
         }

@@ -1,4 +1,4 @@
-//! A real terminal: a shell in tmux, in which `quorate` is the command of a bench.
+//! Drives a shell in tmux, for testing the console in a real terminal.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -8,18 +8,18 @@ use tempfile::TempDir;
 
 use crate::{Bench, host};
 
-/// How long to wait for anything on a busy host.
+/// The timeout for every wait, with margin for a busy host.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A terminal of 80 by 24. Dropping it hangs up.
+/// An 80x24 terminal. Dropping it hangs up the shell.
 #[derive(Debug)]
 pub struct Terminal {
-    /// Has the socket of tmux, which needs a short path.
+    /// Holds the tmux socket, whose path must be short.
     directory: TempDir,
 }
 
 impl Terminal {
-    /// Opens a shell in the directory of the bench.
+    /// Opens a shell in the bench's directory, in which `quorate` runs the binary under test.
     pub fn open(bench: &Bench) -> Self {
         let terminal = Self {
             directory: tempfile::tempdir().unwrap(),
@@ -71,7 +71,7 @@ impl Terminal {
         self
     }
 
-    /// Changes its size.
+    /// Resizes the terminal.
     pub fn resize(&self, columns: u16, rows: u16) -> &Self {
         self.tmux(&[
             "resize-window",
@@ -85,7 +85,8 @@ impl Terminal {
         self
     }
 
-    /// Waits until the screen has a text. Any number of spaces counts as one.
+    /// Waits until the screen contains `text`. Whitespace on the screen is collapsed to single
+    /// spaces.
     #[track_caller]
     pub fn shows(&self, text: &str) -> &Self {
         eventually(|| {
@@ -99,7 +100,7 @@ impl Terminal {
         self
     }
 
-    /// Asserts that the shell has its own screen, its cursor, and its echo back.
+    /// Asserts that the main screen, the cursor and input echo have been restored.
     #[track_caller]
     pub fn assert_restored(&self) {
         assert_eq!(
@@ -111,7 +112,7 @@ impl Terminal {
         self.enter("stty -a").shows(" isig icanon iexten echo ");
     }
 
-    /// Kills the console, as `kill -9` does.
+    /// Sends SIGKILL to the console process.
     pub fn kill_console(&self) {
         let all = host::processes_with(&format!("TERMINAL={}", self.socket().display()));
         let is_console = |(_, line): &(Pid, String)| line.contains("quorate-under-test console");
@@ -125,7 +126,7 @@ impl Drop for Terminal {
     }
 }
 
-/// Waits until a check succeeds. Panics with its last error if that takes too long.
+/// Retries `check` until it succeeds. On timeout, panics with the last error.
 #[track_caller]
 pub fn eventually(mut check: impl FnMut() -> Result<(), String>) {
     let started = Instant::now();

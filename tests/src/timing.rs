@@ -1,6 +1,7 @@
-//! Records what tests wait for and which clusters they build, for `ci/timing`.
+//! Collects timing data for `ci/timing`.
 //!
-//! If `QUORATE_TEST_TIMING` names a file, it gets one JSON object for each wait and each cluster.
+//! If `QUORATE_TEST_TIMING` is set to a path, one JSON line is appended to that file for each wait
+//! and for each cluster that a test builds.
 
 use std::fs::File;
 use std::io::Write;
@@ -8,7 +9,7 @@ use std::io::Write;
 use quorate_model::event::{Event, EventKind, Verdict};
 use serde_json::{Value, json};
 
-/// Records all spans of a run, and its cluster if it has built one.
+/// Records the duration of each span of a run, and whether the run built a cluster.
 pub(crate) fn record_run(events: &[Event]) {
     for (title, seconds, _) in ended_spans(events) {
         record_wait(title, seconds);
@@ -18,23 +19,23 @@ pub(crate) fn record_run(events: &[Event]) {
     }
 }
 
-/// Records that the test has waited for something.
+/// Records the time that the test spent waiting for `title`.
 pub fn record_wait(title: &str, seconds: f64) {
     append(json!({ "wait": title, "seconds": seconds }));
 }
 
-/// Records that the test has built a whole cluster.
+/// Records that the test built a cluster.
 pub fn record_cluster() {
     append(json!({ "cluster": true }));
 }
 
-/// Whether `kubeadm init` has succeeded in a run.
+/// Whether `kubeadm init` succeeded during the run.
 pub(crate) fn has_built_cluster(events: &[Event]) -> bool {
     ended_spans(events)
         .any(|(title, _, verdict)| title == "initialize the cluster" && verdict == Verdict::Passed)
 }
 
-/// The title, the seconds and the verdict of each span that has ended.
+/// Returns the title, duration in seconds and verdict of each completed span.
 fn ended_spans(events: &[Event]) -> impl Iterator<Item = (&str, f64, Verdict)> {
     let title_of = move |ended| {
         events.iter().find_map(|event| match &event.what {
@@ -63,6 +64,6 @@ fn append(mut entry: Value) {
         .append(true)
         .open(path)
         .unwrap();
-    // One write, so that the lines of parallel tests do not mix.
+    // Use a single write, so that lines from parallel tests do not interleave.
     file.write_all(format!("{entry}\n").as_bytes()).unwrap();
 }

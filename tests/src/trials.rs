@@ -1,4 +1,4 @@
-//! Tests that not every host can run: which of them run here, which are skipped, and which fail.
+//! Builds `libtest-mimic` trials that are skipped when the host lacks a prerequisite.
 
 use std::collections::BTreeSet;
 
@@ -11,10 +11,10 @@ use quorate_remote::process::is_on_path;
 
 use crate::needs::Need;
 
-/// A test that is skipped if this host does not meet one of its needs.
+/// Creates a test that is skipped unless this host meets all of `needs`.
 pub fn needing(needs: &[Need], name: &str, test: impl FnOnce() + Send + 'static) -> Trial {
     if !is_selected()
-        && let Some(problem) = needs.iter().find_map(|it| it.problem())
+        && let Some(problem) = needs.iter().find_map(|need| need.problem())
     {
         return skipped(name.to_owned(), &problem);
     }
@@ -24,10 +24,10 @@ pub fn needing(needs: &[Need], name: &str, test: impl FnOnce() + Send + 'static)
     })
 }
 
-/// Whether nextest has started this process for a test that it has found able to run. Examining the
-/// host again would take seconds.
+/// Whether nextest started this process to run a test that it listed as runnable. In that case the
+/// host checks, which take seconds, need not be repeated.
 pub fn is_selected() -> bool {
-    // The name of a skipped test begins with the reason in brackets.
+    // A skipped test's name starts with the reason in brackets.
     std::env::var("NEXTEST_TEST_NAME").is_ok_and(|name| !name.starts_with('['))
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn requested_provider() -> Option<String> {
         .filter(|name| !name.is_empty())
 }
 
-/// Why a provider does not work on this host.
+/// Returns the reason why a provider does not work on this host, or `None` if it does.
 pub async fn problem(provider: &dyn Provider) -> Option<String> {
     if !is_on_path("vagrant") {
         return Some("vagrant is not on the PATH".into());
@@ -50,13 +50,13 @@ pub async fn problem(provider: &dyn Provider) -> Option<String> {
         .map(|finding| finding.found)
 }
 
-/// The tests of a binary, one for each provider.
+/// A collection of tests that run once per provider.
 pub struct ProviderTests {
     arguments: Arguments,
     /// `QUORATE_PROVIDER`.
     requested: Option<String>,
     trials: Vec<Trial>,
-    ignored_because: BTreeSet<String>,
+    skip_reasons: BTreeSet<String>,
 }
 
 impl ProviderTests {
@@ -68,12 +68,12 @@ impl ProviderTests {
             arguments,
             requested: requested_provider(),
             trials: Vec::new(),
-            ignored_because: BTreeSet::new(),
+            skip_reasons: BTreeSet::new(),
         }
     }
 
-    /// Adds the test `PROVIDER::NAME`. If it cannot run because of a `problem`, it is ignored, or
-    /// fails if `QUORATE_PROVIDER` requests this provider.
+    /// Adds a test named `PROVIDER::NAME`. If `problem` is set, the test is skipped, unless
+    /// `QUORATE_PROVIDER` requests this provider, in which case it fails.
     pub fn add(
         &mut self,
         provider: &str,
@@ -97,7 +97,7 @@ impl ProviderTests {
         };
         let reason = format!("{provider}: {reason}");
         self.trials.push(skipped(name, &reason));
-        self.ignored_because.insert(reason);
+        self.skip_reasons.insert(reason);
     }
 
     /// Runs the tests and exits. Fails if `QUORATE_PROVIDER` is unknown, or if no test can run.
@@ -107,11 +107,11 @@ impl ProviderTests {
             .as_ref()
             .filter(|name| providers::by_name(name).is_err())
         {
-            let reason = format!("QUORATE_PROVIDER: there is no provider `{unknown}`");
+            let reason = format!("QUORATE_PROVIDER: unknown provider `{unknown}`");
             self.trials
                 .push(failing(format!("provider {unknown}"), reason));
         } else if self.trials.iter().all(Trial::has_ignored_flag) {
-            let reasons = Vec::from_iter(self.ignored_because).join("\n  ");
+            let reasons = Vec::from_iter(self.skip_reasons).join("\n  ");
             let reason = format!("no test can run on this host:\n  {reasons}");
             self.trials
                 .push(failing("at least one test can run".to_owned(), reason));
@@ -129,7 +129,7 @@ fn failing(name: String, reason: String) -> Trial {
     Trial::test(name, move || Err(reason.into()))
 }
 
-/// A test that is ignored, and fails with the reason if somebody runs it anyway.
+/// Creates an ignored test, which fails with `reason` if it is run anyway.
 fn skipped(name: String, reason: &str) -> Trial {
     let summary = reason.lines().next().unwrap_or_default();
     failing(name, reason.to_owned())

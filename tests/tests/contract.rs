@@ -1,7 +1,7 @@
-//! Tests each provider on real machines: `contract` checks what every provider must do.
-//! `docker::violations` checks that this test notices a provider that breaks its promises.
+//! Runs the provider contract (see `quorate_scenarios::contract`) as `PROVIDER::contract` for each
+//! provider. `docker::violations` verifies that the contract tests detect a faulty provider.
 //!
-//! If a provider does not work on this host, its tests are ignored, or fail if `QUORATE_PROVIDER`
+//! If a provider does not work on this host, its tests are skipped, or fail if `QUORATE_PROVIDER`
 //! requests it.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
@@ -20,33 +20,33 @@ async fn main() {
         let name = provider.name();
         let problem = trials::problem(provider.as_ref()).await;
         tests.add(name, "contract", problem.as_deref(), move || {
-            block_on(keeps_the_contract(name))
+            block_on(check_contract(name))
         });
         if name == "docker" {
             tests.add(name, "violations", problem.as_deref(), || {
-                block_on(lies_are_noticed())
+                block_on(check_violations_are_detected())
             });
         }
     }
     tests.run().await;
 }
 
-async fn keeps_the_contract(provider: &str) -> Result<(), Failed> {
+async fn check_contract(provider: &str) -> Result<(), Failed> {
     let findings = Box::pin(contract::check(provider, &cancelled_by_signals())).await;
-    if !findings.kept() {
-        return Err(format!("{provider} breaks the contract\n{findings}").into());
+    if !findings.is_satisfied() {
+        return Err(format!("{provider} violates the contract\n{findings}").into());
     }
     println!("{findings}");
     Ok(())
 }
 
-async fn lies_are_noticed() -> Result<(), Failed> {
+async fn check_violations_are_detected() -> Result<(), Failed> {
     let report = Box::pin(contract::check_violations(&cancelled_by_signals())).await?;
-    println!("all lies were noticed:\n{report}");
+    println!("all violations were detected:\n{report}");
     Ok(())
 }
 
-/// SIGINT and SIGTERM cancel a test, which then removes its machines.
+/// Returns a token that SIGINT and SIGTERM cancel, so that the test can remove its machines.
 fn cancelled_by_signals() -> CancellationToken {
     let cancel = CancellationToken::new();
     for kind in [SignalKind::interrupt(), SignalKind::terminate()] {

@@ -1,8 +1,8 @@
-//! Runs every scenario that ships with Quorate, and those in `tests/scenarios`, on every provider.
-//! The tests have names such as `docker::kill-master2`.
+//! Runs the built-in scenarios and those in `tests/scenarios` on every provider. Tests are named
+//! `PROVIDER::SCENARIO`, for example `docker::kill-master2`.
 //!
-//! If a provider does not work on this host, its tests are ignored, or fail if `QUORATE_PROVIDER`
-//! requests it. If no provider works, a test fails.
+//! If a provider does not work on this host, its tests are skipped, or fail if `QUORATE_PROVIDER`
+//! requests it. If no provider works, one test fails to report this.
 
 #![allow(clippy::unwrap_used)]
 
@@ -56,9 +56,9 @@ fn scenarios() -> Vec<PathBuf> {
     files
 }
 
-/// What the provider or this host does not support in a scenario.
+/// Returns the reason why the provider or this host cannot run a scenario, if there is one.
 async fn unsupported(provider: &dyn Provider, file: &Path) -> Option<String> {
-    // An invalid file must fail its test instead of being ignored.
+    // An invalid scenario must fail its test rather than be skipped.
     let loaded = load(file, &LoadOptions::default()).ok()?;
     let problems = unsupported_steps(
         &loaded.scenario,
@@ -82,7 +82,8 @@ fn assert_passes(file: &Path, provider: &str) {
     }
 }
 
-/// The shared cluster that fits a scenario, unless that has a command that could change it.
+/// Returns the shared cluster that matches a scenario's topology. Scenarios that run custom
+/// commands get a dedicated cluster, because the commands could modify a shared one.
 fn shared_cluster(file: &Path) -> Option<Cluster> {
     let read = |file: &Path| load(file, &LoadOptions::default()).unwrap().scenario;
     let scenario = read(file);

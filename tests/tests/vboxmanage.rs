@@ -1,5 +1,5 @@
-//! Tests the VirtualBox provider with the real `VBoxManage` and a virtual machine that never
-//! starts: the tool must accept every call, and Quorate must understand its output.
+//! Tests the VirtualBox provider against the real `VBoxManage`, using a VM that is never started.
+//! `VBoxManage` must accept every command, and Quorate must be able to parse its output.
 //! `ci/real-vboxmanage exec` installs the tool.
 
 #![allow(clippy::unwrap_used)]
@@ -18,9 +18,9 @@ use quorate_scenarios::{block_on, host, trials};
 use tempfile::TempDir;
 
 const TOOL: &str = "VBoxManage";
-/// The maximum age of a state that has just changed. The tool's clock may differ from ours.
-const JUST_NOW: Duration = Duration::from_secs(60);
-/// What the tool prints if it does not understand a command line.
+/// The maximum reported age of a state that just changed, allowing for clock differences.
+const MAX_STATE_AGE: Duration = Duration::from_secs(60);
+/// Messages with which `VBoxManage` rejects a command line.
 const USAGE_ERRORS: [&str; 5] = [
     "Syntax error",
     "Usage",
@@ -30,13 +30,12 @@ const USAGE_ERRORS: [&str; 5] = [
 ];
 
 fn main() {
-    let name = "vboxmanage_accepts_all_calls_and_quorate_understands_its_output";
+    let name = "virtualbox_provider_works_with_real_vboxmanage";
     let trial = trials::needing(&[Need::VBoxManage], name, || block_on(test()).unwrap());
     libtest_mimic::run(&Arguments::from_args(), vec![trial]).exit();
 }
 
-/// A virtual machine that is off, with two network interfaces like those that Vagrant creates.
-/// Dropping it removes it.
+/// A powered-off VM with two network interfaces, like those that Vagrant creates. Removed on drop.
 struct Vm {
     name: String,
     site: MachineSite,
@@ -82,7 +81,10 @@ async fn test() -> Result<(), Failed> {
     let vm = Vm::create();
     test_state_and_cable(provider.as_ref(), &vm).await?;
     test_calls_for_running_machines(provider.as_ref(), &vm).await?;
-    let storage = provider.storage().await.ok_or("it must have a storage")?;
+    let storage = provider
+        .storage()
+        .await
+        .ok_or("the provider must report its storage directory")?;
     let info = host::output(TOOL, &["showvminfo", &vm.name, "--machinereadable"]);
     check(
         info.contains(&format!("CfgFile=\"{}/", storage.display())),
@@ -91,10 +93,13 @@ async fn test() -> Result<(), Failed> {
     let left = || host::created_by("virtualbox", &vm.site.prefix());
     check(
         left() == [vm.name.as_str()],
-        "tests must notice a machine that is left",
+        "leak detection must find the machine",
     )?;
     test_removal(provider.as_ref(), &vm).await?;
-    check(left().is_empty(), "tests must notice that it is gone")
+    check(
+        left().is_empty(),
+        "leak detection must find nothing after removal",
+    )
 }
 
 async fn test_state_and_cable(provider: &dyn Provider, vm: &Vm) -> Result<(), Failed> {
@@ -107,8 +112,8 @@ async fn test_state_and_cable(provider: &dyn Provider, vm: &Vm) -> Result<(), Fa
         .since
         .map(|since| Timestamp::now().duration_since(since).unsigned_abs());
     check(
-        age.is_some_and(|age| age < JUST_NOW),
-        &format!("it must have stopped just now: {observed:?}"),
+        age.is_some_and(|age| age < MAX_STATE_AGE),
+        &format!("the state change must be recent: {observed:?}"),
     )?;
     let link = provider.link(&vm.name, vm.site.network).await?;
     check(
@@ -128,9 +133,8 @@ async fn test_state_and_cable(provider: &dyn Provider, vm: &Vm) -> Result<(), Fa
     )
 }
 
-/// Tests the calls that only work on running machines. The tool reports that the machine is off
-/// before it reads the rest of the command line, so this compares the command line with the tool's
-/// help.
+/// Tests the commands that require a running VM. `VBoxManage` reports that the VM is off before it
+/// parses the remaining arguments, so they are checked against its help text instead.
 async fn test_calls_for_running_machines(provider: &dyn Provider, vm: &Vm) -> Result<(), Failed> {
     for (call, result) in [
         ("kill", provider.switch(&vm.name, Switch::Off).await),
@@ -155,7 +159,8 @@ async fn test_calls_for_running_machines(provider: &dyn Provider, vm: &Vm) -> Re
     Ok(())
 }
 
-/// Checks that `VBoxManage help controlvm` documents the command line in an error message.
+/// Checks that the command line quoted in `error` matches a synopsis in `VBoxManage help
+/// controlvm`.
 fn check_synopsis(vm: &str, error: &str) -> Result<(), Failed> {
     let before = format!("VBoxManage controlvm {vm} ");
     let arguments = error
@@ -171,7 +176,7 @@ fn check_synopsis(vm: &str, error: &str) -> Result<(), Failed> {
         line.trim()
             .strip_prefix("VBoxManage controlvm <uuid | vmname> ")
     });
-    // The synopsis writes the number of an interface as N, and choices as `<on | off>`.
+    // The synopsis shows an interface number as `N`, and alternatives as `<on | off>`.
     let documents = |line: &str| match line.strip_suffix(" <on | off>") {
         Some(verb) => ["on", "off"]
             .iter()
@@ -212,7 +217,7 @@ fn check(holds: bool, requirement: &str) -> Result<(), Failed> {
     }
 }
 
-/// The error of a call that must fail, but not because the tool does not understand it.
+/// Returns the error of a call that is expected to fail. A usage error fails the test.
 fn expected_error(call: &str, result: Result<(), MachineError>) -> Result<String, Failed> {
     let Err(error) = result else {
         return Err(format!("{call} must fail on a machine that is off").into());
@@ -222,7 +227,7 @@ fn expected_error(call: &str, result: Result<(), MachineError>) -> Result<String
         .iter()
         .find(|usage_error| error.contains(**usage_error))
     {
-        Some(_) => Err(format!("VBoxManage does not understand {call}: {error}").into()),
+        Some(_) => Err(format!("VBoxManage rejected the arguments for {call}: {error}").into()),
         None => Ok(error),
     }
 }

@@ -1,4 +1,5 @@
-//! What the fuzz targets share. They only read and check files, as `quorate validate` does: nothing runs, and nothing connects.
+//! Code shared by the fuzz targets. Like `quorate validate`, the targets only parse and validate
+//! files; they never run commands or open connections.
 
 use std::fs;
 use std::path::PathBuf;
@@ -10,21 +11,24 @@ use quorate_engine::scenario::validate;
 use quorate_runner::outline::Outline;
 use quorate_syntax::Rendering;
 
-/// The directory of this process. Files in it cannot name files outside of it, unless it is in a Git repository.
+/// A scratch directory for this process. Inputs cannot refer to files outside it, unless it is
+/// inside a Git repository.
 static DIRECTORY: LazyLock<PathBuf> = LazyLock::new(|| {
     let directory = std::env::temp_dir().join(format!("quorate-fuzz-{}", std::process::id()));
     fs::create_dir_all(&directory).expect("the temporary directory is writable");
     directory
 });
 
-/// Writes a file, and returns its path.
+/// Writes a file to the scratch directory and returns its path.
 pub fn write(name: &str, content: &[u8]) -> PathBuf {
     let path = DIRECTORY.join(name);
     fs::write(&path, content).expect("the temporary directory is writable");
     path
 }
 
-/// Reads a scenario or a topology, and puts its plan and its problems into words.
+/// Validates a scenario or topology, then renders its plan and its problems.
+///
+/// Panics if an input is rejected without an error, or if a problem has no suggested fix.
 pub fn read(content: &[u8], cluster: Option<PathBuf>) {
     let options = LoadOptions {
         cluster,
@@ -40,7 +44,7 @@ pub fn read(content: &[u8], cluster: Option<PathBuf>) {
         Err(problems) => {
             assert!(
                 problems.has_errors(),
-                "the file was refused without an error"
+                "the file was rejected without an error"
             );
             problems
         }

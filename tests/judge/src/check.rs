@@ -1,4 +1,5 @@
-//! The answers that a check got, and what they allow `expect`, `hold` and `always` to conclude.
+//! Reconstructs the values of a check over time, and derives which results are valid for `expect`,
+//! `hold` and `always`.
 
 use std::collections::BTreeMap;
 
@@ -10,61 +11,64 @@ use crate::log::{Client, Log, Request, at, float};
 use crate::time::Period;
 use crate::{Clock, MAX_SILENCE};
 
+/// The value of a check at one point in time.
 #[derive(Debug, Clone, Copy)]
-struct Answer {
+struct Sample {
     at: f64,
-    /// None if the reference allows both.
+    /// `None` if the reference allows either value.
     value: Option<bool>,
-    /// Whether the engine must count it. It may ignore a status that could be out of date.
+    /// Whether the engine must use this sample. It may ignore a status that could be stale.
     is_binding: bool,
 }
 
-pub(crate) struct Answers {
-    all: Vec<Answer>,
-    /// Whether the log has an event for each answer, and not only for changes.
+/// The samples of one check during a step or the measurement window.
+pub(crate) struct Samples {
+    all: Vec<Sample>,
+    /// Whether the log records every sample, rather than only changes.
     is_complete: bool,
     time: Period,
     clock: Clock,
 }
 
-impl Answers {
-    /// When the check was certainly seen with this value for the first time.
+impl Samples {
+    /// Returns the earliest time at which the engine must have observed `value`.
     pub(crate) fn first_certain(&self, value: bool) -> Option<f64> {
         let slack = self.clock.slack();
-        let mut binding = self.all.iter().filter(|it| {
-            it.is_binding
-                && it.value == Some(value)
-                && it.at > self.time.start
-                && it.at < self.time.end - slack
+        let mut binding = self.all.iter().filter(|sample| {
+            sample.is_binding
+                && sample.value == Some(value)
+                && sample.at > self.time.start
+                && sample.at < self.time.end - slack
         });
-        let undisputed = binding.find(|answer| {
+        let undisputed = binding.find(|sample| {
             let mut close = self
                 .all
                 .iter()
-                .filter(|it| (it.at - answer.at).abs() <= slack);
-            close.all(|it| it.value == Some(value))
+                .filter(|other| (other.at - sample.at).abs() <= slack);
+            close.all(|other| other.value == Some(value))
         });
-        undisputed.map(|it| it.at)
+        undisputed.map(|sample| sample.at)
     }
 
-    /// When the engine may have seen this value for the first time.
+    /// Returns the earliest time at which the engine may have observed `value`.
     pub(crate) fn first_possible(&self, value: bool) -> Option<f64> {
         self.all
             .iter()
-            .find(|it| it.value != Some(!value))
-            .map(|it| it.at.max(self.time.start))
+            .find(|sample| sample.value != Some(!value))
+            .map(|sample| sample.at.max(self.time.start))
     }
 
     pub(crate) fn skip_start_up(&mut self) {
         self.time.start = self.first_certain(true).unwrap_or(self.time.end);
     }
 
-    /// Whether the check may have been true all the time, and was seen to be true after `end`.
+    /// Whether the check may have been true throughout, including at least once after `end`.
     pub(crate) fn may_have_held(&self, end: f64) -> bool {
-        let is_seen_again = self.all.iter().any(|it| {
-            it.value != Some(false) && (!self.is_complete || it.at >= end - self.clock.slack())
+        let is_seen_again = self.all.iter().any(|sample| {
+            sample.value != Some(false)
+                && (!self.is_complete || sample.at >= end - self.clock.slack())
         });
-        // On a slow host, the engine may tolerate more time without evidence.
+        // On a slow host, the engine may tolerate longer gaps between observations.
         let has_gap = self.is_complete
             && self.clock == Clock::Simulated
             && self.longest_gap(false) > MAX_SILENCE + 1.0;
@@ -72,57 +76,60 @@ impl Answers {
     }
 
     pub(crate) fn may_lack_evidence(&self) -> bool {
-        let last = self.all.iter().rfind(|it| it.is_binding);
+        let last = self.all.iter().rfind(|sample| sample.is_binding);
         !self.is_complete
             || self.longest_gap(true) > MAX_SILENCE - 5.0
-            || last.is_none_or(|it| it.at < self.time.end - 2.0)
+            || last.is_none_or(|sample| sample.at < self.time.end - 2.0)
     }
 
     fn longest_gap(&self, only_binding: bool) -> f64 {
-        let answers = self
+        let samples = self
             .all
             .iter()
-            .filter(|it| it.at > self.time.start && (it.is_binding || !only_binding));
+            .filter(|sample| sample.at > self.time.start && (sample.is_binding || !only_binding));
         let times: Vec<_> = [self.time.start]
             .into_iter()
-            .chain(answers.map(|it| it.at))
+            .chain(samples.map(|sample| sample.at))
             .chain([self.time.end])
             .collect();
-        times.windows(2).map(|it| it[1] - it[0]).fold(0.0, f64::max)
+        times
+            .windows(2)
+            .map(|pair| pair[1] - pair[0])
+            .fold(0.0, f64::max)
     }
 }
 
-/// Where and when a check is asked.
-pub(crate) struct Question<'a> {
+/// The context for sampling a check: the log, its faults and the period of interest.
+pub(crate) struct Query<'a> {
     pub(crate) log: &'a Log,
     pub(crate) faults: &'a Faults<'a>,
     pub(crate) time: Period,
 }
 
-impl Question<'_> {
-    /// None if this judge cannot tell the answers from the events.
-    pub(crate) fn answers(&self, check: &Json) -> Option<Answers> {
-        let (key, _) = CHECKS.into_iter().find(|it| !check[it.0].is_null())?;
+impl Query<'_> {
+    /// Returns the samples of a check, or `None` if they cannot be derived from the events.
+    pub(crate) fn samples(&self, check: &Json) -> Option<Samples> {
+        let (key, _) = CHECKS.into_iter().find(|entry| !check[entry.0].is_null())?;
         let check = match key {
             "api" | "writes" | "http" | "tcp" | "lookup" => &client_keys(key, &check[key]),
             _ => check,
         };
-        let word = text(&check["is"]);
-        let (mut all, is_complete) = match (key, word) {
+        let keyword = text(&check["is"]);
+        let (mut all, is_complete) = match (key, keyword) {
             ("not", _) => {
-                let mut answers = self.answers(&check[key])?;
-                answers
+                let mut samples = self.samples(&check[key])?;
+                samples
                     .all
                     .iter_mut()
-                    .for_each(|it| it.value = it.value.map(|value| !value));
-                return Some(answers);
+                    .for_each(|sample| sample.value = sample.value.map(|value| !value));
+                return Some(samples);
             }
             ("api", "balanced") | ("writes", "present") => return None,
             ("cluster", _) => {
-                // The trial is only one of its parts.
+                // The recorded test covers only part of this check, so it can only prove `false`.
                 let mut trials =
                     self.tests(key, |test| (test["result"] == "false").then_some(false))?;
-                trials.iter_mut().for_each(|it| it.is_binding = false);
+                trials.iter_mut().for_each(|trial| trial.is_binding = false);
                 (trials, false)
             }
             ("object", _) => (
@@ -131,19 +138,22 @@ impl Question<'_> {
             ),
             ("api", _) if !check["on"].is_null() => (self.states(key, check)?, false),
             ("api" | "writes" | "http" | "tcp" | "lookup", _) => (self.requests(key, check)?, true),
-            ("dns" | "pods", _) => (self.tests(key, |test| self.pods_get_answers(test))?, true),
+            ("dns" | "pods", _) => (
+                self.tests(key, |test| self.pod_requests_succeeded(test))?,
+                true,
+            ),
             ("certificates" | "controllers" | "command", _) => (
                 self.tests(key, |test| Some(test["result"] == "true"))?,
                 true,
             ),
             _ => (self.states(key, check)?, false),
         };
-        all.retain(|it| it.at <= self.time.end);
+        all.retain(|sample| sample.at <= self.time.end);
         let earlier = all
             .iter()
-            .rposition(|it| it.at < self.time.start - self.log.clock.slack());
+            .rposition(|sample| sample.at < self.time.start - self.log.clock.slack());
         all.drain(..earlier.unwrap_or(0));
-        Some(Answers {
+        Some(Samples {
             all,
             is_complete,
             time: self.time,
@@ -151,7 +161,7 @@ impl Question<'_> {
         })
     }
 
-    /// The answer of `object`, from the objects that a test has read.
+    /// Evaluates an `object` check from the objects recorded in a test event.
     fn objects_have(&self, check: &Json, test: &Json) -> Option<bool> {
         let Some(objects) = test["found"]["objects"].as_array() else {
             return Some(test["result"] == "true");
@@ -160,13 +170,15 @@ impl Question<'_> {
             .faults
             .all
             .iter()
-            .filter(|it| it.time.start <= at(test));
-        let needs_life =
+            .filter(|fault| fault.time.start <= at(test));
+        let requires_running_pod =
             ["condition=Ready", "jsonpath={.status.phase}=Running"].contains(&text(&check["has"]));
         let each = Vec::from_iter(objects.iter().map(|object| {
-            let mut faults = earlier.clone().filter(|it| object["machine"] == it.machine);
+            let mut faults = earlier
+                .clone()
+                .filter(|fault| object["machine"] == fault.machine);
             match (faults.next_back(), text(&object["has"]["result"])) {
-                (Some(last), _) => (needs_life
+                (Some(last), _) => (requires_running_pod
                     && last.verb == "kill"
                     && last.time.widened(-5.0).contains(at(test)))
                 .then_some(false),
@@ -183,18 +195,20 @@ impl Question<'_> {
         }
     }
 
-    /// The answer of a test with requests from pods. One that was being stopped has not failed.
-    fn pods_get_answers(&self, test: &Json) -> Option<bool> {
-        let stopping = self.faults.all.iter().filter(|it| it.is_stopping());
+    /// Evaluates a test that sends requests from pods. A failure is inconclusive if a machine or
+    /// pod was being stopped at the time.
+    fn pod_requests_succeeded(&self, test: &Json) -> Option<bool> {
+        let stopping = self.faults.all.iter().filter(|fault| fault.is_stopping());
         let is_disturbed = stopping
             .map(Fault::injection)
-            .any(|it| it.start <= at(test) && float(&test["began"]) <= it.end);
+            .any(|injection| injection.start <= at(test) && float(&test["began"]) <= injection.end);
         let has_passed = test["result"] == "true";
         (has_passed || !is_disturbed).then_some(has_passed)
     }
 
-    /// The results of the tests of the check with this key, unless two such checks ran at this time.
-    fn tests(&self, key: &str, value: impl Fn(&Json) -> Option<bool>) -> Option<Vec<Answer>> {
+    /// Returns one sample per test event of the check `key`. Returns `None` unless exactly one such
+    /// check ran during the period.
+    fn tests(&self, key: &str, value: impl Fn(&Json) -> Option<bool>) -> Option<Vec<Sample>> {
         let all = self.log.all("test").iter();
         let current = all
             .clone()
@@ -208,82 +222,90 @@ impl Question<'_> {
         }
         let tests = Vec::from_iter(all.filter(|test| test["id"] == id));
         let stalls = self.log.stalls().widened(self.log.clock.slack());
-        let answers = tests
+        let samples = tests
             .iter()
-            .filter(|it| it["result"] != "unknown")
+            .filter(|test| test["result"] != "unknown")
             .map(|test| {
                 let time = Period::new(float(&test["began"]), at(test));
-                Answer {
+                Sample {
                     at: time.end,
                     value: value(test),
                     is_binding: time.start >= self.time.start && !stalls.touch(time),
                 }
             });
-        Some(answers.collect())
+        Some(samples.collect())
     }
 
-    /// An answer for each time that a request of one of the check's clients ended.
-    fn requests(&self, key: &str, check: &Json) -> Option<Vec<Answer>> {
+    /// Returns one sample per request completed by any of the check's clients.
+    fn requests(&self, key: &str, check: &Json) -> Option<Vec<Sample>> {
         let clients = self.log.clients(key, check)?;
-        let requests = clients.iter().flat_map(|it| self.log.requests(&it.name));
+        let requests = clients
+            .iter()
+            .flat_map(|client| self.log.requests(&client.name));
         let mut times: Vec<_> = requests
-            .map(|it| it.time.end)
-            .filter(|it| self.time.widened(5.0).contains(*it))
+            .map(|request| request.time.end)
+            .filter(|end| self.time.widened(5.0).contains(*end))
             .collect();
         times.sort_by(f64::total_cmp);
         times.dedup();
-        let answers = times.into_iter().map(|at| {
-            let running = clients.iter().filter(|it| !self.faults.off(it).contain(at));
+        let samples = times.into_iter().map(|at| {
+            let running = clients
+                .iter()
+                .filter(|client| !self.faults.off(client).contain(at));
             let each: Vec<_> = running
-                .map(|it| self.answer_of(it, text(&check["is"]), at))
+                .map(|client| self.client_result(client, text(&check["is"]), at))
                 .collect();
             let value = if each.contains(&Some(false)) {
                 Some(false)
             } else {
                 (!each.is_empty() && !each.contains(&None)).then_some(true)
             };
-            Answer {
+            Sample {
                 at,
                 value,
                 is_binding: value.is_some(),
             }
         });
-        Some(answers.collect())
+        Some(samples.collect())
     }
 
-    fn answer_of(&self, client: &Client, word: &str, now: f64) -> Option<bool> {
+    fn client_result(&self, client: &Client, keyword: &str, now: f64) -> Option<bool> {
         let requests = self.log.requests(&client.name);
-        let ended = &requests[..requests.partition_point(|it| it.time.end <= now)];
-        let latest = ended.last().filter(|it| it.time.end > now - 2.0)?;
+        let ended = &requests[..requests.partition_point(|request| request.time.end <= now)];
+        let latest = ended
+            .last()
+            .filter(|request| request.time.end > now - 2.0)?;
         let recent = &ended[ended.len().saturating_sub(8)..];
-        let blind = self.log.stalls().and(&self.faults.off(client));
+        let blind = self.log.stalls().union(&self.faults.off(client));
         if blind
             .widened(self.log.clock.slack())
             .touch(Period::new(recent[0].time.start, now))
         {
             return None;
         }
-        let mut fresh = ended.iter().filter(|it| self.is_fresh(it));
-        match word {
+        let mut fresh = ended.iter().filter(|request| self.is_fresh(request));
+        match keyword {
             "stopped" if latest.ok => self.is_fresh(latest).then_some(false),
-            // It takes a while after the last acknowledgement, and requests overlap.
+            // Requests overlap, and `stopped` lags behind the last acknowledgment.
             "stopped"
                 if ended
                     .iter()
-                    .any(|it| it.ok && it.time.end > self.time.start) =>
+                    .any(|request| request.ok && request.time.end > self.time.start) =>
             {
                 None
             }
-            "stopped" => (now - fresh.next()?.time.end > 2.5 && recent.iter().all(|it| !it.ok))
-                .then_some(true),
+            "stopped" => (now - fresh.next()?.time.end > 2.5
+                && recent.iter().all(|request| !request.ok))
+            .then_some(true),
             "unreachable" if latest.ok => self.is_fresh(latest).then_some(false),
             "unreachable" => recent
                 .iter()
-                .all(|it| !it.ok && self.is_fresh(it))
+                .all(|request| !request.ok && self.is_fresh(request))
                 .then_some(true),
-            // The request that ended last may not be the one that was sent last.
-            _ if recent.iter().any(|it| {
-                it.ok != latest.ok && (it.time.start > latest.time.start || it.time.end == now)
+            // The last request to complete is not necessarily the last one sent.
+            _ if recent.iter().any(|request| {
+                request.ok != latest.ok
+                    && (request.time.start > latest.time.start || request.time.end == now)
             }) =>
             {
                 None
@@ -296,8 +318,8 @@ impl Question<'_> {
         request.time.start > self.time.start + self.log.clock.slack()
     }
 
-    /// An answer for each change of what the cluster reports.
-    fn states(&self, key: &str, check: &Json) -> Option<Vec<Answer>> {
+    /// Returns one sample per status change of the relevant nodes, API servers or etcd members.
+    fn states(&self, key: &str, check: &Json) -> Option<Vec<Sample>> {
         let (kind, name, machines) = match key {
             "nodes" => ("node", "node", self.log.group("nodes")),
             "node" => ("node", "node", self.log.machines(&check[key])?),
@@ -306,47 +328,47 @@ impl Question<'_> {
             _ => return None,
         };
         let mut reports = BTreeMap::new();
-        let mut answers = Vec::new();
+        let mut samples = Vec::new();
         for event in self
             .log
             .all(kind)
             .iter()
-            .filter(|it| machines.contains(&text(&it[name])))
+            .filter(|event| machines.contains(&text(&event[name])))
         {
             reports.insert(text(&event[name]), event);
             let mut all = reports.values();
-            let word = text(check.get("is").unwrap_or(&check[key]));
-            let value = match word {
+            let keyword = text(check.get("is").unwrap_or(&check[key]));
+            let value = match keyword {
                 _ if reports.len() < machines.len() => None,
-                "ready" => Some(all.all(|it| it["ready"] == "True")),
-                "not-ready" => Some(all.all(|it| it["ready"] != "True")),
-                "reachable" => Some(all.all(|it| it["ready"] == true)),
-                "unreachable" => Some(all.all(|it| it["ready"] == false)),
-                "healthy" => all.any(|it| it["healthy"] == false).then_some(false),
-                "leaderless" => all.all(|it| it["healthy"] == true).then_some(false),
-                _ => Some(all.any(|it| !it["alarms"][0].is_null())),
+                "ready" => Some(all.all(|report| report["ready"] == "True")),
+                "not-ready" => Some(all.all(|report| report["ready"] != "True")),
+                "reachable" => Some(all.all(|report| report["ready"] == true)),
+                "unreachable" => Some(all.all(|report| report["ready"] == false)),
+                "healthy" => all
+                    .any(|report| report["healthy"] == false)
+                    .then_some(false),
+                "leaderless" => all.all(|report| report["healthy"] == true).then_some(false),
+                _ => Some(all.any(|report| !report["alarms"][0].is_null())),
             };
-            // After a step has acted on a machine, its reports may be out of date.
-            let is_untouched = !self
-                .faults
-                .all
-                .iter()
-                .any(|it| machines.contains(&it.machine) && it.time.start <= self.time.end);
+            // A machine's reported status may be stale after a fault on that machine.
+            let is_untouched = !self.faults.all.iter().any(|fault| {
+                machines.contains(&fault.machine) && fault.time.start <= self.time.end
+            });
             let is_binding =
                 is_untouched && event["ready"] == "Unknown" && self.log.clock == Clock::Simulated;
-            answers.push(Answer {
+            samples.push(Sample {
                 at: at(event),
-                value: value.filter(|it| {
-                    is_untouched || !it && !matches!(word, "unreachable" | "leaderless")
+                value: value.filter(|is_true| {
+                    is_untouched || !is_true && !matches!(keyword, "unreachable" | "leaderless")
                 }),
                 is_binding,
             });
         }
-        (!answers.is_empty()).then_some(answers)
+        (!samples.is_empty()).then_some(samples)
     }
 }
 
-/// The mapping of a client's check, without short forms.
+/// Expands the short form of a client check, such as `api: reachable`, to a mapping.
 fn client_keys(subject: &str, value: &Json) -> Json {
     let mut keys = match subject {
         _ if value.is_object() => value.clone(),

@@ -1,7 +1,7 @@
-//! When machines were off, cut off or faulty, and so which time `except` leaves out.
+//! Reconstructs when each fault was active, and from that the periods that `except` excludes.
 //!
-//! This judge knows faults by their names. It ignores the `mode` and `effects` of their events, so
-//! that it does not inherit a wrong declaration.
+//! Faults are identified by name. The `mode` and `effects` fields of their events are deliberately
+//! ignored, so that an incorrect declaration in the product shows up as a disagreement.
 
 use serde_json::Value as Json;
 
@@ -29,7 +29,7 @@ pub(crate) struct Fault<'a> {
 }
 
 impl Fault<'_> {
-    /// Whether it switches off or pauses a machine, or pauses pods.
+    /// Whether the fault powers off or pauses a machine, or pauses pods.
     pub(crate) fn is_stopping(&self) -> bool {
         self.verb == "pause" || POWER_CUTS.contains(&self.verb)
     }
@@ -38,7 +38,7 @@ impl Fault<'_> {
         !self.event["pods"].is_null()
     }
 
-    /// The time until it was verified, and the moment before it began.
+    /// The period from one second before the injection began until it was verified.
     pub(crate) fn injection(&self) -> Period {
         Period::new(self.time.start - 1.0, at(self.event))
     }
@@ -51,7 +51,7 @@ impl Fault<'_> {
             _ => return false,
         };
         match self.verb {
-            "partition" => list(&self.event["from"]).iter().any(|it| it == other),
+            "partition" => list(&self.event["from"]).iter().any(|peer| peer == other),
             verb => verb == "isolate",
         }
     }
@@ -76,7 +76,7 @@ impl<'a> Faults<'a> {
             } else {
                 events[index + 1..]
                     .iter()
-                    .find(|it| reverts(it, event))
+                    .find(|later| reverts(later, event))
                     .map_or(FOREVER, at)
             };
             let time = Period::new(wall_time(event, "begun").unwrap_or(at(event)), end);
@@ -90,51 +90,57 @@ impl<'a> Faults<'a> {
         Self { log, all }
     }
 
-    pub(crate) fn times(&self, is_meant: impl Fn(&Fault<'_>) -> bool) -> Periods {
+    pub(crate) fn times(&self, matches: impl Fn(&Fault<'_>) -> bool) -> Periods {
         self.all
             .iter()
-            .filter(|it| is_meant(it))
-            .map(|it| it.time)
+            .filter(|fault| matches(fault))
+            .map(|fault| fault.time)
             .collect()
     }
 
     pub(crate) fn off(&self, client: &Client) -> Periods {
-        self.times(|it| {
-            Some(it.machine) == client.machine.as_deref() && it.is_stopping() && !it.is_in_pods()
+        self.times(|fault| {
+            Some(fault.machine) == client.machine.as_deref()
+                && fault.is_stopping()
+                && !fault.is_in_pods()
         })
     }
 
-    /// The time in which a machine is separated from at least half of the etcd members, by any fault or
-    /// `only` by those of one kind.
+    /// Returns the periods in which `machine` is cut off from at least half of the etcd members. If
+    /// `only` is given, faults with other names are ignored.
     fn separated(&self, machine: &str, only: Option<&str>) -> Periods {
         let members = self.log.group("etcd");
         let apart: Vec<_> = members
             .iter()
             .map(|member| {
-                self.times(|it| {
-                    only.is_none_or(|verb| it.verb == verb) && it.separates(machine, member)
+                self.times(|fault| {
+                    only.is_none_or(|verb| fault.verb == verb) && fault.separates(machine, member)
                 })
             })
             .collect();
         let mut edges: Vec<_> = self
             .all
             .iter()
-            .flat_map(|it| [it.time.start, it.time.end])
+            .flat_map(|fault| [fault.time.start, fault.time.end])
             .collect();
         edges.sort_by(f64::total_cmp);
-        let periods = edges.windows(2).map(|it| Period::new(it[0], it[1]));
+        let periods = edges.windows(2).map(|pair| Period::new(pair[0], pair[1]));
         periods
-            // Faults that follow each other may overlap by a rounding error.
+            // Consecutive faults may overlap by a rounding error.
             .filter(|period| period.seconds() > 1e-6)
             .filter(|period| {
                 let middle = period.start.midpoint(period.end);
-                2 * apart.iter().filter(|it| it.contain(middle)).count() >= members.len()
+                2 * apart
+                    .iter()
+                    .filter(|periods| periods.contain(middle))
+                    .count()
+                    >= members.len()
             })
             .collect()
     }
 
-    /// The time that `except` leaves out for a client, or for a container with its name. None if
-    /// this judge does not understand it.
+    /// Returns the periods that `except` excludes for a client (or for a container of that name),
+    /// or `None` if the exclusion is not supported.
     pub(crate) fn excepted(&self, except: &Json, client: &Client) -> Option<Periods> {
         let machine = client.machine.as_deref().unwrap_or_default();
         let mut all = Vec::new();
@@ -150,15 +156,21 @@ impl<'a> Faults<'a> {
                 "" => Periods::default().gaps(),
                 "any-fault" => self.times(|_| true),
                 "cut-off" | "local-fault" if client.machine.is_none() => continue,
-                "cut-off" => self.off(client).and(&self.separated(machine, None)),
+                "cut-off" => self.off(client).union(&self.separated(machine, None)),
                 "local-fault" => self
-                    .times(|it| it.machine == machine && it.verb != "partition" && !it.is_in_pods())
-                    .and(&self.separated(machine, Some("partition"))),
+                    .times(|fault| {
+                        fault.machine == machine && fault.verb != "partition" && !fault.is_in_pods()
+                    })
+                    .union(&self.separated(machine, Some("partition"))),
                 "start-up" => {
-                    let success = self.log.requests(&client.name).iter().find(|it| it.ok);
+                    let success = self
+                        .log
+                        .requests(&client.name)
+                        .iter()
+                        .find(|request| request.ok);
                     Periods(vec![Period::new(
                         -FOREVER,
-                        success.map_or(FOREVER, |it| it.time.end),
+                        success.map_or(FOREVER, |request| request.time.end),
                     )])
                 }
                 _ => return None,
@@ -168,7 +180,7 @@ impl<'a> Faults<'a> {
                 periods
                     .0
                     .iter()
-                    .map(|it| Period::new(it.start, it.end + plus)),
+                    .map(|period| Period::new(period.start, period.end + plus)),
             );
         }
         Some(all.into_iter().collect())
@@ -180,5 +192,5 @@ fn reverts(event: &Json, fault: &Json) -> bool {
     event["machine"] == fault["machine"]
         && list(&event["reverted"])
             .iter()
-            .any(|it| keys.iter().all(|key| it[key] == fault[key]))
+            .any(|reverted| keys.iter().all(|key| reverted[key] == fault[key]))
 }

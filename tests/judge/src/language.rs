@@ -1,9 +1,12 @@
-//! The parts of a scenario file that matter for its verdict.
+//! The subset of the scenario syntax that affects a verdict.
+//!
+//! The engine's tests compare the public tables with the real syntax, so a new check or threshold
+//! must be added here too.
 
 use jiff::SignedDuration;
 use serde_json::Value as Json;
 
-/// All limits by their subject, in the order in which the limits of one entry get their results.
+/// Threshold keys, grouped by subject, in the order in which the engine evaluates them.
 pub const THRESHOLDS: [(&str, &[&str]); 7] = [
     ("api", REQUEST_THRESHOLDS),
     ("http", REQUEST_THRESHOLDS),
@@ -26,7 +29,7 @@ pub const THRESHOLDS: [(&str, &[&str]); 7] = [
 ];
 const REQUEST_THRESHOLDS: &[&str] = &["outage-below", "error-rate-below", "latency-p99-below"];
 
-/// The keys beside a limit that say which clients it is about.
+/// Keys that select the clients to which a threshold applies.
 pub const CLIENT_KEYS: [&str; 9] = [
     "namespace",
     "rate",
@@ -39,7 +42,8 @@ pub const CLIENT_KEYS: [&str; 9] = [
     "connection",
 ];
 
-/// All checks, with the words that they take. `pods` is last, because others have such a key too.
+/// Every check and its keywords. `pods` must come last, because other checks also have a `pods`
+/// key.
 pub const CHECKS: [(&str, &[&str]); 21] = [
     ("not", &[]),
     ("api", &["reachable", "unreachable", "balanced"]),
@@ -64,11 +68,11 @@ pub const CHECKS: [(&str, &[&str]); 21] = [
     ("pods", &["connected"]),
 ];
 
-/// A check under `always`, or one of the limits of an entry there.
+/// A single invariant: either a check under `always`, or one threshold of an `always` entry.
 pub(crate) struct Invariant<'a> {
     pub(crate) entry: &'a Json,
-    /// The subject and the key of the limit.
-    pub(crate) limit: Option<(&'static str, &'static str)>,
+    /// The threshold's subject and key, such as `("api", "outage-below")`. `None` for a check.
+    pub(crate) threshold: Option<(&'static str, &'static str)>,
 }
 
 pub(crate) fn invariants(scenario: &Json) -> Vec<Invariant<'_>> {
@@ -78,12 +82,15 @@ pub(crate) fn invariants(scenario: &Json) -> Vec<Invariant<'_>> {
             .iter()
             .find(|(subject, keys)| keys.iter().any(|key| !entry[subject][key].is_null()))
         else {
-            all.push(Invariant { entry, limit: None });
+            all.push(Invariant {
+                entry,
+                threshold: None,
+            });
             continue;
         };
         for key in keys.iter().filter(|key| !entry[subject][key].is_null()) {
-            let limit = Some((*subject, *key));
-            all.push(Invariant { entry, limit });
+            let threshold = Some((*subject, *key));
+            all.push(Invariant { entry, threshold });
         }
     }
     all
@@ -92,10 +99,10 @@ pub(crate) fn invariants(scenario: &Json) -> Vec<Invariant<'_>> {
 pub(crate) fn excepts_start_up(entry: &Json) -> bool {
     list(&entry["except"])
         .iter()
-        .any(|it| it["during"] == "start-up")
+        .any(|exclusion| exclusion["during"] == "start-up")
 }
 
-/// The items of a value that may be a list, one item, or missing.
+/// Treats a missing value as an empty list, and a single value as a list of one.
 pub(crate) fn list(value: &Json) -> &[Json] {
     match value {
         Json::Array(items) => items,
@@ -108,7 +115,7 @@ pub(crate) fn text(value: &Json) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-/// A duration in seconds, or a share in percent.
+/// Parses a duration such as `1m` to seconds, or a rate such as `5%` to percent.
 pub(crate) fn number(value: &Json) -> Option<f64> {
     match text(value).strip_suffix('%') {
         Some(percent) => percent.parse().ok(),

@@ -1,7 +1,9 @@
-//! A second judge of runs, written from `docs/reference/evaluation.md` without a look at the engine.
+//! The second judge: an independent evaluator that cross-checks the engine's results.
 //!
-//! It reads an event log, works out which results the reference allows, and compares the engine's
-//! results with them. If more than one is allowed, it says that it has not decided.
+//! This crate implements `docs/reference/verdicts.md` and shares no code with the engine. Given an
+//! event log, [`review`] computes the set of results that the reference allows for each step and
+//! invariant, and reports a disagreement if the engine's result is not in that set. When several
+//! results are allowed, the item counts as undecided.
 
 mod check;
 mod faults;
@@ -10,7 +12,7 @@ mod log;
 mod threshold;
 mod time;
 
-use check::Question;
+use check::Query;
 use faults::Faults;
 pub use language::{CHECKS, CLIENT_KEYS, THRESHOLDS};
 use language::{Invariant, excepts_start_up, invariants, list, number, text};
@@ -19,22 +21,22 @@ use serde_json::Value as Json;
 use threshold::{Evidence, Threshold};
 use time::{FOREVER, Period};
 
-/// Nobody can judge after so many seconds without evidence.
+/// A result is inconclusive after this many seconds without observations.
 const MAX_SILENCE: f64 = 30.0;
-/// By how much the engine's numbers may be rounded.
+/// The maximum rounding error in the engine's measurements.
 const ROUNDING: f64 = 0.051;
 
-/// How far the times in a log can be trusted.
+/// The kind of clock that produced a log, which determines how strictly it is reviewed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Clock {
-    /// The engine takes no time to react, and the log has everything that went wrong.
+    /// A fake cluster: the engine reacts instantly, and the log records every anomaly.
     Simulated,
-    /// The host may be slow or have problems of its own, so the engine may always lack evidence.
+    /// A real cluster: the host may be slow or faulty, so an inconclusive result is always valid.
     Real,
 }
 
 impl Clock {
-    /// Events that are so few seconds apart may count in either order.
+    /// The tolerance in seconds within which two events may be ordered either way.
     fn slack(self) -> f64 {
         match self {
             Self::Simulated => 0.002,
@@ -43,16 +45,16 @@ impl Clock {
     }
 }
 
-/// What the second judge says about a run.
+/// The result of reviewing one run.
 #[derive(Debug, Default)]
 pub struct Review {
-    /// Where the engine does not follow the reference.
+    /// Results that contradict the reference.
     pub disagreements: Vec<String>,
-    /// How many steps and invariants have only one right result.
+    /// The number of steps and invariants with exactly one valid result.
     pub decided: usize,
-    /// The others, each with the reason.
+    /// The remaining steps and invariants, each with the reason why it is undecided.
     pub undecided: Vec<String>,
-    /// The exit code of the run, without regard to a baseline, if this judge can tell.
+    /// The expected exit code, ignoring baselines, or `None` if the run ended early.
     pub exit_code: Option<u8>,
 }
 
@@ -62,12 +64,16 @@ impl Review {
             .extend((!holds).then(|| disagreement.to_owned()));
     }
 
-    /// Compares the engine's result with the results that are allowed.
+    /// Checks the engine's `result` against `results`, a list of `(name, is_allowed)` pairs.
     fn compare(&mut self, title: &str, result: &str, results: &[(&str, bool)]) {
-        let allowed: Vec<_> = results.iter().filter(|it| it.1).map(|it| it.0).collect();
+        let allowed: Vec<_> = results
+            .iter()
+            .filter(|candidate| candidate.1)
+            .map(|candidate| candidate.0)
+            .collect();
         if !allowed.contains(&result) {
             self.disagreements.push(format!(
-                "{title}: is {result}, but must be one of {allowed:?}"
+                "{title}: the engine reported {result}, expected one of {allowed:?}"
             ));
         } else if allowed.len() > 1 {
             self.undecided
@@ -79,14 +85,17 @@ impl Review {
 
     fn skip(&mut self, title: &str) {
         self.undecided
-            .push(format!("{title}: cannot be told from the events"));
+            .push(format!("{title}: cannot be derived from the events"));
     }
 }
 
-/// Judges the text of an `events.jsonl`.
+/// Reviews a run, given the contents of its `events.jsonl`.
 pub fn review(events: &str, clock: Clock) -> Review {
     let log = &Log::read(events, clock);
-    let (steps, tasks) = log.spans().into_iter().partition(|it| it.step.is_some());
+    let (steps, tasks) = log
+        .spans()
+        .into_iter()
+        .partition(|span| span.step.is_some());
     let run = Run {
         log,
         faults: &Faults::of(log),
@@ -101,19 +110,19 @@ pub fn review(events: &str, clock: Clock) -> Review {
     {
         review.require(
             verdict != "passed" || run.steps.is_empty(),
-            "the run has passed, but has measured nothing",
+            "the run passed without any measurement",
         );
         review.skip("a run that ended early");
         return review;
     }
-    run.review_course(&mut review);
+    run.review_sequence(&mut review);
     if log.scenario["steps"].is_array() {
         run.review_invariants(&mut review);
         run.steps
             .iter()
             .for_each(|step| run.review_step(step, &mut review));
     } else {
-        review.skip("the checks and limits of a test in Rust");
+        review.skip("the checks and thresholds of a Rust test");
     }
     run.review_verdict(verdict, &mut review);
     review
@@ -123,7 +132,7 @@ struct Run<'a> {
     log: &'a Log,
     faults: &'a Faults<'a>,
     steps: Vec<Span>,
-    /// The other spans of the scenario, such as those of the health check.
+    /// Spans of the scenario phase that are not steps, such as the final health check.
     tasks: Vec<Span>,
 }
 
@@ -132,60 +141,60 @@ impl Run<'_> {
         self.log.clock == Clock::Real
     }
 
-    /// Whether the invariant of an event is a known failure.
+    /// Whether the event refers to an invariant that is marked as a known failure.
     fn is_known(&self, event: &Json) -> bool {
         self.log
             .all("known-failure")
             .iter()
-            .any(|it| it["of"]["invariant"] == event["index"])
+            .any(|known| known["of"]["invariant"] == event["index"])
     }
 
     fn is_known_step(&self, step: &Span) -> bool {
         let mut known = self.log.all("known-failure").iter();
-        known.any(|it| it["of"]["step"] == step.step.unwrap_or_default())
+        known.any(|event| event["of"]["step"] == step.step.unwrap_or_default())
     }
 
     fn has_outcome(&self, outcome: &str) -> bool {
         self.log
             .all("evaluated")
             .iter()
-            .any(|it| it["outcome"] == outcome)
+            .any(|event| event["outcome"] == outcome)
     }
 
-    /// When the engine first saw a violation that must end the steps.
+    /// Returns the time of the first violation that must abort the steps.
     fn first_violation(&self) -> f64 {
-        let is_own_cluster = self.log.last("run-started")["cluster"].is_string();
+        let is_existing_cluster = self.log.last("run-started")["cluster"].is_string();
         self.log
             .all("violation")
             .iter()
-            .find(|it| is_own_cluster || !self.is_known(it))
+            .find(|violation| is_existing_cluster || !self.is_known(violation))
             .map_or(FOREVER, at)
     }
 
     fn failed_step(&self) -> Option<&Span> {
-        self.steps.iter().find(|it| it.verdict != "passed")
+        self.steps.iter().find(|step| step.verdict != "passed")
     }
 
     fn has_error(&self) -> bool {
         self.steps
             .iter()
-            .chain(self.gate())
-            .any(|it| it.verdict == "error")
+            .chain(self.final_health_check())
+            .any(|span| span.verdict == "error")
     }
 
-    fn gate(&self) -> impl Iterator<Item = &Span> {
-        let last = self.steps.last().map_or(FOREVER, |it| it.time.end);
+    fn final_health_check(&self) -> impl Iterator<Item = &Span> {
+        let last = self.steps.last().map_or(FOREVER, |step| step.time.end);
         self.tasks
             .iter()
-            .filter(move |it| it.time.start >= last && it.time.end <= self.log.steps_ended())
+            .filter(move |task| task.time.start >= last && task.time.end <= self.log.steps_ended())
     }
 
     fn may_be_ended_by_invariant(&self, time: f64) -> bool {
         self.first_violation() <= time + self.log.clock.slack() || self.has_outcome("inconclusive")
     }
 
-    /// Rules 3, 7 and 8: what was measured, and when the steps ended.
-    fn review_course(&self, review: &mut Review) {
+    /// Checks that the measurement window covers the steps, and that the first failure aborts them.
+    fn review_sequence(&self, review: &mut Review) {
         let log = self.log;
         let slack = log.clock.slack();
         let covered = Period::new(
@@ -193,42 +202,48 @@ impl Run<'_> {
             log.steps_ended().min(log.measured().end),
         )
         .widened(slack);
-        let is_covered = self.steps.iter().all(|it| {
-            covered.contains(it.time.start)
-                && (it.verdict != "passed" || covered.contains(it.time.end))
+        let is_covered = self.steps.iter().all(|step| {
+            covered.contains(step.time.start)
+                && (step.verdict != "passed" || covered.contains(step.time.end))
         });
-        review.require(is_covered, "the measured time does not cover the steps");
+        review.require(
+            is_covered,
+            "the measurement window does not cover the steps",
+        );
         review.require(
             log.all("evaluated").len() == log.all("invariant-planned").len(),
-            "not every invariant has one result",
+            "the numbers of planned and evaluated invariants differ",
         );
         let failure = self
             .failed_step()
-            .map_or(FOREVER, |it| it.time.end)
+            .map_or(FOREVER, |step| step.time.end)
             .min(self.first_violation())
             + slack;
-        // A real injection may begin well after its step.
-        let mut late = self.steps.iter().filter(|it| it.time.start > failure);
+        // On a real cluster, an injection may begin well after its step does.
+        let mut late = self.steps.iter().filter(|step| step.time.start > failure);
         review.require(
-            late.all(|it| self.is_real() && it.verdict != "passed"),
+            late.all(|step| self.is_real() && step.verdict != "passed"),
             "a step began after a failure",
         );
         if self.is_real() {
             return;
         }
         review.require(
-            self.faults.all.iter().all(|it| it.time.start <= failure),
+            self.faults
+                .all
+                .iter()
+                .all(|fault| fault.time.start <= failure),
             "a fault was injected after a failure",
         );
         if self.failed_step().is_none() && !self.may_be_ended_by_invariant(log.measured().end) {
             review.require(
                 self.steps.len() == list(&log.scenario["steps"]).len(),
-                "the steps ended without a failure",
+                "steps were skipped although nothing failed",
             );
             let has_fault = self.faults.times(|_| true).contain(log.steps_ended());
             review.require(
-                has_fault || self.gate().next().is_some(),
-                "the cluster did not have to become healthy",
+                has_fault || self.final_health_check().next().is_some(),
+                "the final health check did not run",
             );
         }
     }
@@ -237,18 +252,18 @@ impl Run<'_> {
         let invariants = invariants(&self.log.scenario);
         let results = self.log.all("evaluated");
         if invariants.len() != results.len() {
-            return review.require(false, "the scenario has other invariants than the run");
+            return review.require(false, "the evaluated invariants do not match the scenario");
         }
-        for (Invariant { entry, limit }, result) in invariants.into_iter().zip(results) {
-            let is_broken = self.has_error()
+        for (Invariant { entry, threshold }, result) in invariants.into_iter().zip(results) {
+            let has_errored = self.has_error()
                 || self.has_lost_evidence() && self.log.last("run-ended")["verdict"] == "error";
-            if is_broken && result["outcome"] == "inconclusive" {
-                review.skip("an invariant after the run broke");
+            if has_errored && result["outcome"] == "inconclusive" {
+                review.skip("an invariant of a run that ended in an error");
                 continue;
             }
-            let reviewed = match limit {
+            let reviewed = match threshold {
                 Some((subject, key)) => {
-                    let limit = Threshold {
+                    let threshold = Threshold {
                         log: self.log,
                         faults: self.faults,
                         entry,
@@ -256,7 +271,7 @@ impl Run<'_> {
                         key,
                         is_lenient: true,
                     };
-                    self.review_threshold(limit, result, review)
+                    self.review_threshold(threshold, result, review)
                 }
                 None => self.review_always(entry, result, review),
             };
@@ -266,36 +281,36 @@ impl Run<'_> {
         }
     }
 
-    /// Whether machines may have gone off or come back without an event of a fault.
+    /// Whether machines may have gone down or recovered without a corresponding fault event.
     fn has_unrecorded_faults(&self) -> bool {
         let steps = list(&self.log.scenario["steps"]);
-        let failed = self.failed_step().and_then(|it| steps.get(it.step?));
+        let failed = self.failed_step().and_then(|step| steps.get(step.step?));
         self.is_real()
             && (!self.log.all("unexplained").is_empty()
-                || failed.is_some_and(|it| it["expect"].is_null() && it["hold"].is_null())
+                || failed.is_some_and(|step| step["expect"].is_null() && step["hold"].is_null())
                 || steps
                     .iter()
-                    .any(|it| !it["run"]["repairs"].is_null() || !it["skew-clock"].is_null()))
+                    .any(|step| !step["run"]["repairs"].is_null() || !step["skew-clock"].is_null()))
     }
 
     fn review_threshold(
         &self,
-        limit: Threshold<'_>,
+        threshold: Threshold<'_>,
         result: &Json,
         review: &mut Review,
     ) -> Option<()> {
         if self.has_unrecorded_faults() {
             return None;
         }
-        let low = limit.measure()?;
+        let low = threshold.measure()?;
         let high = Threshold {
             is_lenient: false,
-            ..limit
+            ..threshold
         }
         .measure()?;
         // Writes that cannot be read back may count as lost.
         if self.is_real()
-            && limit.key == "none-lost"
+            && threshold.key == "none-lost"
             && low.evidence == Evidence::Missing
             && result["outcome"] == "violated"
         {
@@ -313,22 +328,22 @@ impl Run<'_> {
             .filter(|_| outcome != "inconclusive")
         {
             let margin = ROUNDING
-                + if limit.is_about_outages() {
+                + if threshold.is_outage() {
                     self.log.clock.slack()
                 } else {
                     0.0
                 };
             review.require(
                 (low.value - margin..=high.value + margin).contains(&value),
-                &format!("{title}: has the number {value}"),
+                &format!("{title}: the measured value {value} is out of range"),
             );
             review.require(
-                (value < limit.threshold() || value == 0.0) == (outcome == "held"),
-                &format!("{title}: is {outcome} with the number {value}"),
+                (value < threshold.bound() || value == 0.0) == (outcome == "held"),
+                &format!("{title}: reported as {outcome}, but the measured value is {value}"),
             );
         }
-        let may_be_below = low.value < limit.threshold() + 1e-6
-            && (low.value == 0.0 || limit.key.ends_with("-below"));
+        let may_be_below = low.value < threshold.bound() + 1e-6
+            && (low.value == 0.0 || threshold.key.ends_with("-below"));
         let may_lack_evidence = match high.evidence {
             Evidence::Complete => false,
             Evidence::Pending => self.may_have_stopped_waiting(),
@@ -338,7 +353,7 @@ impl Run<'_> {
             ("held", may_be_below && low.evidence == Evidence::Complete),
             (
                 "violated",
-                high.value > 0.0 && high.value >= limit.threshold() - 1e-3,
+                high.value > 0.0 && high.value >= threshold.bound() - 1e-3,
             ),
             (
                 "inconclusive",
@@ -349,10 +364,14 @@ impl Run<'_> {
         Some(())
     }
 
-    /// Whether another invariant than the one in question may have ended the wait.
+    /// Whether several invariants are inconclusive, in which case any one of them may have ended
+    /// the wait for the others.
     fn has_lost_evidence(&self) -> bool {
         let results = self.log.all("evaluated").iter();
-        results.filter(|it| it["outcome"] == "inconclusive").count() > 1
+        results
+            .filter(|result| result["outcome"] == "inconclusive")
+            .count()
+            > 1
     }
 
     fn may_have_stopped_waiting(&self) -> bool {
@@ -360,33 +379,36 @@ impl Run<'_> {
         let has_failed = self.has_lost_evidence()
             || self.failed_step().is_some()
             || self.first_violation() < FOREVER
-            || self.gate().any(|it| it.verdict != "passed");
+            || self
+                .final_health_check()
+                .any(|task| task.verdict != "passed");
         has_failed || waited + ROUNDING >= 60.0
     }
 
     fn review_always(&self, entry: &Json, result: &Json, review: &mut Review) -> Option<()> {
         let title = text(&result["invariant"]);
         let outcome = text(&result["outcome"]);
-        let question = Question {
+        let query = Query {
             log: self.log,
             faults: self.faults,
             time: self.log.measured(),
         };
-        let mut answers = question.answers(entry)?;
+        let mut samples = query.samples(entry)?;
         if excepts_start_up(entry) {
-            answers.skip_start_up();
+            samples.skip_start_up();
         }
         let wait = Period::new(self.log.steps_ended(), self.log.measured().end);
-        let is_truncated = self.first_violation() > wait.start && wait.contains(self.first_violation())
-// An answer at the very end of the short wait after a failure may come too late.
-|| self.may_have_stopped_waiting() && (wait.seconds() - 5.0).abs() < ROUNDING;
+        // After a failure, the engine waits only 5 s and may miss a late sample.
+        let is_truncated = self.first_violation() > wait.start
+            && wait.contains(self.first_violation())
+            || self.may_have_stopped_waiting() && (wait.seconds() - 5.0).abs() < ROUNDING;
         let may_lack_evidence =
-            answers.may_lack_evidence() || answers.first_certain(true).is_none() || is_truncated;
+            samples.may_lack_evidence() || samples.first_certain(true).is_none() || is_truncated;
         let results = [
-            ("held", answers.may_have_held(self.log.steps_ended())),
+            ("held", samples.may_have_held(self.log.steps_ended())),
             (
                 "violated",
-                answers.first_possible(false).is_some() || self.is_real() && outcome == "violated",
+                samples.first_possible(false).is_some() || self.is_real() && outcome == "violated",
             ),
             (
                 "inconclusive",
@@ -397,7 +419,7 @@ impl Run<'_> {
         Some(())
     }
 
-    /// Rule 1.
+    /// Checks the result of an `expect` or `hold` step.
     fn review_step(&self, span: &Span, review: &mut Review) {
         let step = &self.log.scenario["steps"][span.step.unwrap_or_default()];
         let Some(check) = step.get("expect").or(step.get("hold")) else {
@@ -409,27 +431,27 @@ impl Run<'_> {
         }
         let Period { start, end } = span.time;
         let slack = self.log.clock.slack();
-        let question = Question {
+        let query = Query {
             log: self.log,
             faults: self.faults,
             time: span.time,
         };
         let (may_pass, may_fail) = if let Some(duration) = number(check) {
             (end + slack >= start + duration, false)
-        } else if let Some(answers) = question.answers(check) {
-            let first = answers.first_possible(true);
+        } else if let Some(samples) = query.samples(check) {
+            let first = samples.first_possible(true);
             if let Some(within) = number(&check["within"]) {
                 // On a slow host, the engine waits longer.
                 let may_be_late = self.is_real() || self.log.stalls().touch(span.time);
                 (
-                    first.is_some_and(|it| may_be_late || it <= start + within + slack),
-                    end + slack >= start + within && answers.first_certain(true).is_none(),
+                    first.is_some_and(|time| may_be_late || time <= start + within + slack),
+                    end + slack >= start + within && samples.first_certain(true).is_none(),
                 )
             } else {
                 let due = first.unwrap_or(FOREVER) + number(&check["for"]).unwrap_or_default();
                 (
-                    end + slack >= due && answers.may_have_held(due),
-                    answers.first_possible(false).is_some() || answers.may_lack_evidence(),
+                    end + slack >= due && samples.may_have_held(due),
+                    samples.first_possible(false).is_some() || samples.may_lack_evidence(),
                 )
             }
         } else {
@@ -446,40 +468,44 @@ impl Run<'_> {
         );
     }
 
-    /// Rules 6 and 8, from the results that were compared above.
+    /// Checks that the verdict follows from the step and invariant results, and derives the exit
+    /// code.
     fn review_verdict(&self, verdict: &str, review: &mut Review) {
         let log = self.log;
         let spans: Vec<_> = self
             .steps
             .iter()
-            .chain(self.gate())
-            .map(|it| it.verdict.as_str())
+            .chain(self.final_health_check())
+            .map(|span| span.verdict.as_str())
             .collect();
-        let is_unjudged = self.has_outcome("inconclusive");
+        let is_inconclusive = self.has_outcome("inconclusive");
         let has_failed = self.has_outcome("violated") || spans.contains(&"failed");
-        let is_right = match verdict {
-            "passed" => !has_failed && !is_unjudged && self.failed_step().is_none(),
-            // For example, `finally` may have failed, or a test in Rust may have panicked.
+        let is_consistent = match verdict {
+            "passed" => !has_failed && !is_inconclusive && self.failed_step().is_none(),
+            // For example, `finally` may have failed, or a Rust test may have panicked.
             _ if self.is_real() => true,
-            "failed" => has_failed || is_unjudged,
-            _ => self.has_error() || is_unjudged,
+            "failed" => has_failed || is_inconclusive,
+            _ => self.has_error() || is_inconclusive,
         };
         review.require(
-            is_right,
-            &format!("the results do not give the verdict {verdict}"),
+            is_consistent,
+            &format!("the results are inconsistent with the verdict {verdict}"),
         );
 
         let known = log.all("known-failure");
         let is_known_step = self
             .failed_step()
             .is_none_or(|step| self.first_violation() <= step.time.end || self.is_known_step(step));
-        let mut passed = self.steps.iter().filter(|it| it.verdict == "passed");
+        let mut passed = self.steps.iter().filter(|step| step.verdict == "passed");
         let is_known_failure = has_failed
-            && !passed.any(|it| self.is_known_step(it))
+            && !passed.any(|step| self.is_known_step(step))
             && is_known_step
-            && self.gate().all(|it| it.verdict == "passed")
-            && log.all("evaluated").iter().all(|it| {
-                it["outcome"] == "held" || it["outcome"] == "violated" && self.is_known(it)
+            && self
+                .final_health_check()
+                .all(|task| task.verdict == "passed")
+            && log.all("evaluated").iter().all(|result| {
+                result["outcome"] == "held"
+                    || result["outcome"] == "violated" && self.is_known(result)
             });
         review.exit_code = Some(match verdict {
             "passed" => u8::from(!known.is_empty()),

@@ -1,4 +1,4 @@
-//! Reads an event log, and sorts its events by what they are about.
+//! Parses an event log, indexing requests by client and all other events by kind.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -12,7 +12,7 @@ use crate::time::{FOREVER, Period, Periods};
 
 const WRITER: &str = "api-writer";
 
-/// The client that reads from the API on the host.
+/// The identity of the client that polls the API from the host.
 pub(crate) fn api() -> Json {
     json!({ "probe": { "to": "api" } })
 }
@@ -21,19 +21,19 @@ pub(crate) fn api() -> Json {
 pub(crate) struct Request {
     pub(crate) time: Period,
     pub(crate) ok: bool,
-    /// Whether it was recorded after Quorate had stopped measuring.
+    /// Whether the request was recorded after the measurement window closed.
     pub(crate) is_late: bool,
 }
 
-/// Somebody who sends requests.
+/// A source of requests.
 pub(crate) struct Client {
-    /// Its identity, as events record it.
+    /// The client's identity, as recorded in events.
     pub(crate) name: Json,
-    /// Its machine, unless it runs on the host.
+    /// The machine that the client runs on, or `None` for the host.
     pub(crate) machine: Option<String>,
 }
 
-/// A step, or another task of the run.
+/// A step, or another task of the scenario phase such as the final health check.
 pub(crate) struct Span {
     pub(crate) step: Option<usize>,
     pub(crate) title: String,
@@ -41,7 +41,8 @@ pub(crate) struct Span {
     pub(crate) verdict: String,
 }
 
-/// The keys of requests. Most events are requests, and this is quicker to read than [`Json`].
+/// The fields of a request event. Most events are requests, and a struct parses faster than
+/// [`Json`].
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case")]
 struct Line<'a> {
@@ -58,7 +59,7 @@ struct Line<'a> {
 
 pub(crate) struct Log {
     pub(crate) clock: Clock,
-    /// Null for a test in Rust.
+    /// The parsed scenario file, or null for a Rust test.
     pub(crate) scenario: Json,
     requests: HashMap<Json, Vec<Request>>,
     events: BTreeMap<String, Vec<Json>>,
@@ -75,7 +76,7 @@ impl Log {
         for line in lines.lines() {
             if let Some((client, request)) = request(line, !log.all("measured").is_empty()) {
                 log.requests.entry(client).or_default().push(request);
-                // Its primary matters too.
+                // Application writes are also kept as events, because they name the primary.
                 if !line.contains("client-write") {
                     continue;
                 }
@@ -100,7 +101,7 @@ impl Log {
         self.all(kind).last().unwrap_or(&Json::Null)
     }
 
-    /// The requests of a client, in the order in which they ended.
+    /// Returns a client's requests, ordered by end time.
     pub(crate) fn requests(&self, client: &Json) -> &[Request] {
         self.requests.get(client).map_or(&[], Vec::as_slice)
     }
@@ -122,35 +123,36 @@ impl Log {
         for start in self
             .all("span-started")
             .iter()
-            .filter(|it| it["phase"] == "scenario")
+            .filter(|event| event["phase"] == "scenario")
         {
             let end = self
                 .all("span-ended")
                 .iter()
-                .find(|it| it["span"] == start["span"]);
+                .find(|event| event["span"] == start["span"]);
             spans.push(Span {
-                step: start["step"].as_u64().map(|it| it as usize),
+                step: start["step"].as_u64().map(|step| step as usize),
                 title: text(&start["title"]).to_owned(),
                 time: Period::new(at(start), end.map_or(FOREVER, at)),
                 verdict: end
-                    .map_or("interrupted", |it| text(&it["verdict"]))
+                    .map_or("interrupted", |event| text(&event["verdict"]))
                     .to_owned(),
             });
         }
         spans
     }
 
-    /// The machines of a target, unless this judge does not know them.
+    /// Resolves a target to machine names. Returns `None` for unsupported targets, such as
+    /// selectors.
     pub(crate) fn machines(&self, target: &Json) -> Option<Vec<&str>> {
-        let each = list(target).iter().map(|it| self.group(text(it)));
+        let each = list(target).iter().map(|item| self.group(text(item)));
         let groups: Vec<_> = each.collect();
         groups
             .iter()
-            .all(|it| !it.is_empty())
+            .all(|group| !group.is_empty())
             .then(|| groups.concat())
     }
 
-    /// The machines of a group, or the machine with this name.
+    /// Resolves a group such as `masters`, or a single machine name.
     pub(crate) fn group(&self, group: &str) -> Vec<&str> {
         let mut machines = Vec::new();
         for (key, value) in self.last("settings")["settings"]
@@ -158,7 +160,10 @@ impl Log {
             .into_iter()
             .flatten()
         {
-            let Some(name) = key.strip_prefix("machines.").filter(|it| !it.contains('.')) else {
+            let Some(name) = key
+                .strip_prefix("machines.")
+                .filter(|name| !name.contains('.'))
+            else {
                 continue;
             };
             let role = text(value).split(',').next().unwrap_or_default();
@@ -177,7 +182,8 @@ impl Log {
         machines
     }
 
-    /// The clients of a threshold. For `api`, each place also has a reused connection per master.
+    /// Returns the clients of a threshold. For `api`, these include one reused connection per
+    /// master from each location.
     pub(crate) fn threshold_clients(&self, subject: &str, keys: &Json) -> Option<Vec<Client>> {
         if subject != "api" {
             return self.clients(subject, keys);
@@ -199,7 +205,7 @@ impl Log {
         self.if_known(clients)
     }
 
-    /// The clients of a check or a limit with these keys, unless this judge does not know them.
+    /// Returns the clients that `keys` select, or `None` if they cannot be identified.
     pub(crate) fn clients(&self, subject: &str, keys: &Json) -> Option<Vec<Client>> {
         let clients = self.named_clients(subject, keys)?;
         if keys["of"].is_string() {
@@ -213,7 +219,7 @@ impl Log {
         if let Some(application) = keys["of"].as_str() {
             let mut nodes = self.machines(&self.scenario["clients"][application]["from"])?;
             let host = (nodes.is_empty() && from.is_empty()).then_some(None);
-            nodes.retain(|it| from.is_empty() || from.contains(it));
+            nodes.retain(|node| from.is_empty() || from.contains(node));
             let clients = nodes.into_iter().map(Some).chain(host).map(|node| Client {
                 name: json!({ "client": [application, node] }),
                 machine: node.map(str::to_owned),
@@ -259,11 +265,12 @@ impl Log {
         Some(in_pods.chain(host).collect())
     }
 
-    /// `None` if a real run has no request of one of these clients, so its name may be wrong.
+    /// Returns `None` if one of the clients sent no request in a real run, which suggests that this
+    /// crate derived the wrong identity for it.
     fn if_known(&self, clients: Vec<Client>) -> Option<Vec<Client>> {
         let are_known = clients
             .iter()
-            .all(|it| self.requests.contains_key(&it.name));
+            .all(|client| self.requests.contains_key(&client.name));
         (self.clock == Clock::Simulated || are_known).then_some(clients)
     }
 }
@@ -294,7 +301,7 @@ pub(crate) fn at(event: &Json) -> f64 {
     float(&event["at"])
 }
 
-/// A time that an event gives by the wall clock, in seconds since the run started.
+/// Converts a wall-clock field of an event to seconds since the start of the run.
 pub(crate) fn wall_time(event: &Json, key: &str) -> Option<f64> {
     let now: Timestamp = text(&event["wall"]).parse().ok()?;
     let then: Timestamp = text(&event[key]).parse().ok()?;

@@ -1,4 +1,4 @@
-//! Judges event logs again: `cargo run --bin second-judge RUN/events.jsonl`.
+//! Runs the second judge on saved event logs: `cargo run --bin second-judge RUN/events.jsonl`.
 
 #![allow(clippy::print_stdout)]
 

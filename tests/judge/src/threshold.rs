@@ -1,7 +1,8 @@
-//! The number of a limit, and the evidence for it.
+//! Measures a threshold invariant, and determines whether there are enough observations for it.
 //!
-//! Each limit is measured twice. The lenient reading decides everything that is borderline in
-//! favor of the cluster, and the strict one against it. The engine must be between the two.
+//! Each threshold is measured twice. The lenient mode resolves every borderline case in the
+//! cluster's favor, and the strict mode resolves it against the cluster. The engine's measurement
+//! must lie between the two.
 
 use serde_json::Value as Json;
 
@@ -17,7 +18,7 @@ const MIN_REQUESTS: usize = 40;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Evidence {
     Complete,
-    /// It might have arrived if the run had waited longer.
+    /// The missing observations might have arrived if the run had waited longer.
     Pending,
     Missing,
 }
@@ -38,22 +39,22 @@ pub(crate) struct Threshold<'a> {
     pub(crate) is_lenient: bool,
 }
 
-/// What a limit sees of one client.
+/// One client's requests, and the periods that do not count toward the threshold.
 struct Traffic {
     requests: Vec<Request>,
     excepted: Periods,
-    /// That, and the time in which its machine is off.
+    /// The `excepted` periods, plus those in which the client's machine is off.
     excluded: Periods,
 }
 
 impl Threshold<'_> {
-    /// The lowest number that violates it.
-    pub(crate) fn threshold(&self) -> f64 {
+    /// Returns the lowest value that violates the threshold.
+    pub(crate) fn bound(&self) -> f64 {
         number(&self.entry[self.subject][self.key]).unwrap_or(1.0)
     }
 
-    /// The seconds that this reading gives to the cluster, or takes from it.
-    fn favor(&self) -> f64 {
+    /// The timing tolerance in seconds: positive in lenient mode, negative in strict mode.
+    fn bias(&self) -> f64 {
         self.log.clock.slack() * if self.is_lenient { 1.0 } else { -1.0 }
     }
 
@@ -65,18 +66,18 @@ impl Threshold<'_> {
     }
 
     fn window(&self) -> Period {
-        self.log.measured().widened(-self.favor())
+        self.log.measured().widened(-self.bias())
     }
 
-    pub(crate) fn is_about_outages(&self) -> bool {
+    pub(crate) fn is_outage(&self) -> bool {
         self.key == "outage-below"
     }
 
-    fn is_about_outages_of(&self, subject: &str) -> bool {
-        self.is_about_outages() && self.subject == subject
+    fn is_outage_of(&self, subject: &str) -> bool {
+        self.is_outage() && self.subject == subject
     }
 
-    /// None if this judge does not know the limit's clients.
+    /// Returns the worst value across all clients, or `None` if they cannot be identified.
     pub(crate) fn measure(&self) -> Option<Measurement> {
         if self.key == "none-crashed" {
             return self.crashes();
@@ -96,17 +97,18 @@ impl Threshold<'_> {
             .opposite()
             .acknowledged()
             .first()
-            .map_or(FOREVER, |it| it.1.end);
+            .map_or(FOREVER, |write| write.1.end);
         for client in &clients {
             let traffic = self.traffic(client)?;
-            // The lenient reading has the fewest requests that do harm, and the most that help.
-            let harming = self.counted(&traffic);
-            let helpful = self.opposite().traffic(client)?;
-            let helping = self.opposite().counted(&helpful);
-            has_requests |= !helping.is_empty();
-            evidence = evidence.max(self.evidence(client, &traffic, &helpful.requests, &clients));
-            if is_statistic && helping.len() < MIN_REQUESTS {
-                // No more will come from a client that is left out to the end.
+            // Lenient mode minimizes the requests that count against the cluster, and maximizes
+            // those that count for it.
+            let counted_against = self.counted(&traffic);
+            let favorable = self.opposite().traffic(client)?;
+            let counted_for = self.opposite().counted(&favorable);
+            has_requests |= !counted_for.is_empty();
+            evidence = evidence.max(self.evidence(client, &traffic, &favorable.requests, &clients));
+            if is_statistic && counted_for.len() < MIN_REQUESTS {
+                // Waiting does not help if the client is excluded until the end of the run.
                 let is_over = traffic.excluded.contain(FOREVER / 2.0);
                 evidence = evidence.max(if is_over {
                     Evidence::Missing
@@ -114,12 +116,12 @@ impl Threshold<'_> {
                     Evidence::Pending
                 });
             }
-            let own = match self.key {
-                _ if is_statistic && harming.len() < MIN_REQUESTS => Some(0.0),
-                "error-rate-below" => Some(error_rate(&harming, &helping)),
+            let client_value = match self.key {
+                _ if is_statistic && counted_against.len() < MIN_REQUESTS => Some(0.0),
+                "error-rate-below" => Some(error_rate(&counted_against, &counted_for)),
                 "latency-p99-below" => Some(p99(
-                    self.latencies(&harming),
-                    self.latencies(&helping).len(),
+                    self.latencies(&counted_against),
+                    self.latencies(&counted_for).len(),
                 )),
                 "outage-below" if self.subject == "watch" => {
                     Some(self.longest(&self.gaps(&traffic)?, &traffic.excluded))
@@ -127,40 +129,38 @@ impl Threshold<'_> {
                 "outage-below" => {
                     let outages = self.outages(&traffic.requests, &self.bridges(client)?);
                     let longest = self.longest(&outages, &self.subtracted(&traffic, &clients));
-                    let is_too_short = self.is_lenient && longest < MIN_OUTAGE + self.favor();
+                    let is_too_short = self.is_lenient && longest < MIN_OUTAGE + self.bias();
                     Some(if is_too_short { 0.0 } else { longest })
                 }
                 "staleness-below" => {
-                    has_new_reads |= helping
-                        .iter()
-                        .any(|it| it.ok && it.time.start + self.favor() >= first_write);
+                    has_new_reads |= counted_for.iter().any(|request| {
+                        request.ok && request.time.start + self.bias() >= first_write
+                    });
                     if !self.is_lenient && self.is_still_behind(client) {
                         evidence = evidence.max(Evidence::Pending);
                     }
                     Some(self.staleness(client, &traffic))
                 }
                 "one-primary" => self.split_brains(&clients),
-                _ => self.wrong_writes(),
+                _ => self.anomalous_writes(),
             };
-            match own {
-                Some(own) => value = value.max(own),
+            match client_value {
+                Some(client_value) => value = value.max(client_value),
                 None => evidence = Evidence::Missing,
             }
         }
-        let running = clients.iter().filter(|it| {
-            let requests = self.log.requests(&it.name);
+        let running = clients.iter().filter(|client| {
+            let requests = self.log.requests(&client.name);
             self.is_lenient
-                || !self.faults.off(it).contain(FOREVER / 2.0)
+                || !self.faults.off(client).contain(FOREVER / 2.0)
                     && requests
                         .iter()
-                        .any(|it| it.time.start > self.log.steps_ended())
+                        .any(|request| request.time.start > self.log.steps_ended())
         });
         if self.key == "one-primary" && running.count() < 2 {
             evidence = Evidence::Missing;
         }
-        if self.is_about_outages() && !has_requests
-            || self.key == "staleness-below" && !has_new_reads
-        {
+        if self.is_outage() && !has_requests || self.key == "staleness-below" && !has_new_reads {
             evidence = Evidence::Missing;
         }
         if self.subject == "watch" && !self.is_lenient && !self.watch_has_caught_up() {
@@ -170,18 +170,21 @@ impl Threshold<'_> {
     }
 
     fn traffic(&self, client: &Client) -> Option<Traffic> {
-        let off = self.faults.off(client).widened(self.favor());
+        let off = self.faults.off(client).widened(self.bias());
         let excepted = self
             .faults
             .excepted(&self.entry["except"], client)?
-            .widened(self.favor());
-        let blind = self.log.stalls().widened(self.favor()).and(&off);
+            .widened(self.bias());
+        let blind = self.log.stalls().widened(self.bias()).union(&off);
         let mut requests = self.log.requests(&client.name).to_vec();
-        requests.retain(|it| it.ok || !blind.touch(it.time));
-        for success in requests.iter_mut().filter(|it| blind.touch(it.time)) {
+        requests.retain(|request| request.ok || !blind.touch(request.time));
+        for success in requests
+            .iter_mut()
+            .filter(|request| blind.touch(request.time))
+        {
             success.time.start = success.time.end;
         }
-        let excluded = excepted.and(&off);
+        let excluded = excepted.union(&off);
         Some(Traffic {
             requests,
             excepted,
@@ -189,11 +192,12 @@ impl Threshold<'_> {
         })
     }
 
-    /// A slow write also counts for each quarter of a second in which the next one had to wait.
+    /// Returns the latencies in seconds. Writes are sequential, so a slow write also counts once
+    /// for each 250 ms interval in which it delayed the next one.
     fn latencies(&self, requests: &[Request]) -> Vec<f64> {
         let each = requests
             .iter()
-            .map(|it| it.time.seconds())
+            .map(|request| request.time.seconds())
             .flat_map(|seconds| {
                 let count = if self.subject == "writes" {
                     (4.0 * seconds) as u32
@@ -205,70 +209,74 @@ impl Threshold<'_> {
         each.collect()
     }
 
-    /// The requests that are not left out.
+    /// Returns the requests that count toward the threshold.
     fn counted(&self, traffic: &Traffic) -> Vec<Request> {
         let window = self.window();
         let mut requests = traffic.requests.clone();
-        requests.retain(|it| it.ok || self.key != "latency-p99-below");
+        requests.retain(|request| request.ok || self.key != "latency-p99-below");
         if self.is_lenient {
-            requests.retain(|it| {
-                window.contains(it.time.start)
-                    && window.contains(it.time.end)
-                    && !traffic.excluded.touch(it.time)
+            requests.retain(|request| {
+                window.contains(request.time.start)
+                    && window.contains(request.time.end)
+                    && !traffic.excluded.touch(request.time)
             });
         } else {
-            // Of a success during a stall, only the answer counts.
-            let stalls = self.log.stalls().widened(-self.favor());
-            requests.retain(|it| {
-                let start = if it.ok && stalls.touch(it.time) {
-                    it.time.end
+            // If a request succeeded during a stall, only its end time counts.
+            let stalls = self.log.stalls().widened(-self.bias());
+            requests.retain(|request| {
+                let start = if request.ok && stalls.touch(request.time) {
+                    request.time.end
                 } else {
-                    it.time.start
+                    request.time.start
                 };
-                window.touches(it.time) && !traffic.excepted.touch(Period::new(start, it.time.end))
+                window.touches(request.time)
+                    && !traffic.excepted.touch(Period::new(start, request.time.end))
             });
         }
         requests
     }
 
-    /// When all of these clients were off.
+    /// Returns the periods in which all of the given clients were off.
     fn all_off(&self, all: &[Client]) -> Periods {
-        let any_on = all.iter().flat_map(|it| self.faults.off(it).gaps().0);
+        let any_on = all
+            .iter()
+            .flat_map(|client| self.faults.off(client).gaps().0);
         Periods::from_iter(any_on).gaps()
     }
 
-    /// The time that is subtracted from an outage. A pause goes on while all clients are off.
+    /// Returns the periods to subtract from an outage. A write outage continues while all of the
+    /// application's clients are off.
     fn subtracted(&self, traffic: &Traffic, all: &[Client]) -> Periods {
         let mut counted = traffic.excluded.gaps();
-        if self.is_about_outages_of("writes") && !self.is_lenient {
-            counted = counted.and(&self.all_off(all));
+        if self.is_outage_of("writes") && !self.is_lenient {
+            counted = counted.union(&self.all_off(all));
         }
-        counted.gaps().and(&traffic.excepted)
+        counted.gaps().union(&traffic.excepted)
     }
 
     fn longest(&self, periods: &[Period], excluded: &Periods) -> f64 {
         let window = self.window();
         periods
             .iter()
-            .map(|it| excluded.subtract_from(it.within(window)))
+            .map(|period| excluded.subtract_from(period.within(window)))
             .fold(0.0, f64::max)
     }
 
-    /// An outage ends if its client sends nothing for longer than this.
-    fn longest_break(&self) -> f64 {
-        let is_troubled = !self.log.all("unsent").is_empty() || !self.log.all("stall").is_empty();
-        if self.is_lenient && is_troubled {
+    /// An outage ends if its client is idle for longer than this many seconds.
+    fn max_idle_time(&self) -> f64 {
+        let had_stalls = !self.log.all("unsent").is_empty() || !self.log.all("stall").is_empty();
+        if self.is_lenient && had_stalls {
             0.49
         } else {
-            2.0 - self.favor()
+            2.0 - self.bias()
         }
     }
 
-    /// The times in which a client may send nothing without ending its outage.
+    /// Returns the periods in which a client may be idle without ending its outage.
     fn bridges(&self, client: &Client) -> Option<Periods> {
         let traffic = self.opposite().traffic(client)?;
-        // While all clients of an application are off, that time is not left out.
-        let may_all_be_off = self.is_lenient && self.is_about_outages_of("writes");
+        // A period in which all of an application's clients are off is not excluded.
+        let may_all_be_off = self.is_lenient && self.is_outage_of("writes");
         Some(if may_all_be_off {
             traffic.excepted
         } else {
@@ -279,37 +287,40 @@ impl Threshold<'_> {
     fn outages(&self, requests: &[Request], bridges: &Periods) -> Vec<Period> {
         let window = self.window();
         let mut known = requests.to_vec();
-        known.retain(|it| !self.is_lenient || it.time.end <= window.end);
+        known.retain(|request| !self.is_lenient || request.time.end <= window.end);
         let mut outages = Vec::new();
         let mut last_success = -FOREVER;
         let mut rest = known.as_slice();
-        for stretch in known.split_inclusive(|it| it.ok) {
+        for stretch in known.split_inclusive(|request| request.ok) {
             let between = Period::new(last_success, stretch[stretch.len() - 1].time.end);
-            if between.seconds() >= MIN_OUTAGE + self.favor() {
-                let waiting = rest.iter().filter(|it| {
-                    !self.is_lenient || it.time.start > last_success.max(window.start)
+            if between.seconds() >= MIN_OUTAGE + self.bias() {
+                let waiting = rest.iter().filter(|request| {
+                    !self.is_lenient || request.time.start > last_success.max(window.start)
                 });
-                let mut waiting: Periods = waiting.map(|it| it.time.within(between)).collect();
+                let mut waiting: Periods = waiting
+                    .map(|request| request.time.within(between))
+                    .collect();
                 waiting.0.dedup_by(|later, earlier| {
                     let hole = Period::new(earlier.end, later.start);
-                    let goes_on = bridges.subtract_from(hole) <= self.longest_break();
-                    if goes_on {
+                    let continues = bridges.subtract_from(hole) <= self.max_idle_time();
+                    if continues {
                         earlier.end = later.end;
                     }
-                    goes_on
+                    continues
                 });
                 outages.extend(waiting.0);
             }
             last_success = between.end;
             rest = &rest[stretch.len()..];
         }
-        outages.retain(|it| {
-            !self.is_lenient || it.within(window).seconds() >= MIN_OUTAGE + self.favor()
+        outages.retain(|outage| {
+            !self.is_lenient || outage.within(window).seconds() >= MIN_OUTAGE + self.bias()
         });
         outages
     }
 
-    /// When the watch was cut or late, or the API neither answered nor acknowledged a write.
+    /// Returns the periods in which the watch was disconnected or lagging, or in which the API
+    /// served neither reads nor writes.
     fn gaps(&self, writer: &Traffic) -> Option<Vec<Period>> {
         let reader = Client {
             name: api(),
@@ -330,84 +341,96 @@ impl Threshold<'_> {
             }
         }
         let stalls = self.log.stalls();
-        gaps.retain(|it| !self.is_lenient || !stalls.touch(*it));
-        Some(Periods::from_iter(gaps.iter().map(|it| it.widened(-self.favor()))).0)
+        gaps.retain(|gap| !self.is_lenient || !stalls.touch(*gap));
+        Some(Periods::from_iter(gaps.iter().map(|gap| gap.widened(-self.bias()))).0)
     }
 
     fn watch_has_caught_up(&self) -> bool {
         let events = self.log.all("stream");
-        let before_end = events.iter().rfind(|it| at(it) < self.log.measured().end);
+        let before_end = events
+            .iter()
+            .rfind(|event| at(event) < self.log.measured().end);
         let last = self.log.last("stream");
-        before_end.is_some_and(|it| it["state"] == "delivering")
+        before_end.is_some_and(|event| event["state"] == "delivering")
             && last["state"] == "delivering"
             && at(last) >= self.log.steps_ended()
     }
 
     fn staleness(&self, reader: &Client, traffic: &Traffic) -> f64 {
         let window = self.window();
-        let reads = self.log.all("stale-read").iter().filter(|it| {
-            let time = Period::new(float(&it["began"]), at(it));
-            it["reader"] == reader.name
+        let reads = self.log.all("stale-read").iter().filter(|read| {
+            let time = Period::new(float(&read["began"]), at(read));
+            read["reader"] == reader.name
                 && window.contains(time.start)
                 && window.contains(time.end)
                 && !traffic.excluded.touch(time)
         });
         reads
-            .map(|it| float(&it["began"]) - float(&it["acknowledged"]))
+            .map(|read| float(&read["began"]) - float(&read["acknowledged"]))
             .fold(0.0, f64::max)
     }
 
     fn is_still_behind(&self, reader: &Client) -> bool {
         let requests = self.log.requests(&reader.name);
-        let answered = requests.iter().filter(|it| it.ok).map(|it| it.time.end);
+        let answered = requests
+            .iter()
+            .filter(|request| request.ok)
+            .map(|request| request.time.end);
         let answered = answered.fold(0.0, f64::max).min(self.log.measured().end);
-        self.log.all("stale-read").iter().any(|it| {
-            it["reader"] == reader.name
-                && at(it) >= answered - 1.0
-                && float(&it["acknowledged"]) <= self.log.steps_ended()
+        self.log.all("stale-read").iter().any(|read| {
+            read["reader"] == reader.name
+                && at(read) >= answered - 1.0
+                && float(&read["acknowledged"]) <= self.log.steps_ended()
         })
     }
 
-    /// The primary and the time of each acknowledged write to the application, in the order of their ends.
+    /// Returns the primary and the period of each acknowledged application write, ordered by end
+    /// time.
     fn acknowledged(&self) -> Vec<(&Json, Period)> {
         let window = self.window();
-        let writes =
-            self.log.all("client-write").iter().filter(|it| {
-                it["of"] == self.entry["writes"]["of"] && it["outcome"] == "acknowledged"
-            });
-        let writes = writes.map(|it| {
+        let writes = self.log.all("client-write").iter().filter(|write| {
+            write["of"] == self.entry["writes"]["of"] && write["outcome"] == "acknowledged"
+        });
+        let writes = writes.map(|write| {
             (
-                &it["server"],
-                Period::new(at(it) - float(&it["latency-ms"]) / 1e3, at(it)),
+                &write["server"],
+                Period::new(at(write) - float(&write["latency-ms"]) / 1e3, at(write)),
             )
         });
         writes
-            .filter(|(_, it)| window.contains(it.start) && window.contains(it.end))
+            .filter(|(_, time)| window.contains(time.start) && window.contains(time.end))
             .collect()
     }
 
-    /// Looks for a write of one primary between two of another. The lenient reading needs all three within
-    /// two seconds, and counts one split at most. None if a primary is unknown.
+    /// Counts split brains: a write acknowledged by one primary between two writes acknowledged by
+    /// another. Returns `None` if a write does not name its primary.
+    ///
+    /// Lenient mode requires all three writes to fall within two seconds, and counts at most one.
     fn split_brains(&self, clients: &[Client]) -> Option<f64> {
         let mut writes = self.acknowledged();
         let blind = clients
             .iter()
-            .fold(self.log.stalls(), |all, it| all.and(&self.faults.off(it)))
-            .widened(self.favor());
-        writes.retain(|(_, it)| !self.is_lenient || !blind.touch(*it));
+            .fold(self.log.stalls(), |all, client| {
+                all.union(&self.faults.off(client))
+            })
+            .widened(self.bias());
+        writes.retain(|(_, time)| !self.is_lenient || !blind.touch(*time));
         let mut count = 0.0;
         for (index, (primary, time)) in writes.iter().enumerate() {
             primary.as_str()?;
             let is_near =
-                |it: &&(&Json, Period)| !self.is_lenient || (it.1.end - time.end).abs() < 1.0;
-            let before =
-                writes[..index].iter().rev().take_while(is_near).find(|it| {
-                    it.0 != *primary && (!self.is_lenient || it.1.end + 1e-3 < time.start)
+                |other: &&(&Json, Period)| !self.is_lenient || (other.1.end - time.end).abs() < 1.0;
+            let before = writes[..index]
+                .iter()
+                .rev()
+                .take_while(is_near)
+                .find(|other| {
+                    other.0 != *primary && (!self.is_lenient || other.1.end + 1e-3 < time.start)
                 });
             let mut later = writes[index..].iter().take_while(is_near);
             if before.is_some_and(|before| {
-                later.any(|it| {
-                    it.0 == before.0 && (!self.is_lenient || it.1.start > time.end + 1e-3)
+                later.any(|other| {
+                    other.0 == before.0 && (!self.is_lenient || other.1.start > time.end + 1e-3)
                 })
             }) {
                 count = if self.is_lenient { 1.0 } else { count + 1.0 };
@@ -416,19 +439,24 @@ impl Threshold<'_> {
         Some(count)
     }
 
-    /// None if nobody has read the writes back after the last step.
-    fn wrong_writes(&self) -> Option<f64> {
-        let judged = at(self.log.last("evaluated"));
+    /// Counts lost, repeated or otherwise anomalous writes. Returns `None` if the writes were not
+    /// read back after the last step.
+    fn anomalous_writes(&self) -> Option<f64> {
+        let evaluated_at = at(self.log.last("evaluated"));
         if self.subject == "watch" {
-            let event = self.log.all("stream").iter().rfind(|it| at(it) <= judged)?;
+            let event = self
+                .log
+                .all("stream")
+                .iter()
+                .rfind(|event| at(event) <= evaluated_at)?;
             return event[self.key.strip_prefix("none-")?].as_f64();
         }
-        let end = Period::new(self.log.steps_ended(), judged);
+        let end = Period::new(self.log.steps_ended(), evaluated_at);
         let mut audits = self.log.all("writes-audit").iter();
-        let audit =
-            audits.rfind(|it| it["of"] == self.entry["writes"]["of"] && end.contains(at(it)))?;
+        let audit = audits
+            .rfind(|event| event["of"] == self.entry["writes"]["of"] && end.contains(at(event)))?;
         match self.key {
-            // A write may be wrong in more than one way.
+            // One write can appear in several of these counts.
             "none-lost" if self.is_lenient && audit["lost"] != 0 => audit["lost"].as_f64(),
             "none-lost" if self.is_lenient => {
                 Some(float(&audit["out-of-order"]).max(float(&audit["leftover"])))
@@ -442,50 +470,46 @@ impl Threshold<'_> {
     }
 
     fn crashes(&self) -> Option<Measurement> {
-        // Kubernetes gives these times in whole seconds, by the clock of the node.
-        let favor = self.favor()
+        // Kubernetes reports container times in whole seconds, using the node's clock.
+        let bias = self.bias()
             * if self.log.clock == Clock::Real {
                 3.0
             } else {
                 1.0
             };
-        let window = self.log.measured().widened(-favor);
+        let window = self.log.measured().widened(-bias);
         let namespace = &self.entry["containers"]["namespace"];
         let is_selected = |event: &&Json| {
-            let own = text(&event["pod"])
+            let pod_namespace = text(&event["pod"])
                 .split_once('/')
-                .map_or("default", |(own, _)| own);
-            namespace.is_null() || namespace == own
+                .map_or("default", |(prefix, _)| prefix);
+            namespace.is_null() || namespace == pod_namespace
         };
         let has_pods =
             namespace.is_null() || self.log.all("pod").iter().any(|pod| is_selected(&pod));
         let mut value = 0.0;
         for exit in self.log.all("exit").iter().filter(is_selected) {
             let ended = wall_time(exit, "ended").unwrap_or(at(exit));
-            let life = Period::new(wall_time(exit, "started").unwrap_or(ended), ended);
+            let lifetime = Period::new(wall_time(exit, "started").unwrap_or(ended), ended);
             let container = Client {
                 name: exit["container"].clone(),
                 machine: Some(text(&exit["node"]).to_owned()),
             };
             let off = self
                 .faults
-                .times(|it| exit["node"] == it.machine && POWER_CUTS.contains(&it.verb));
+                .times(|fault| exit["node"] == fault.machine && POWER_CUTS.contains(&fault.verb));
             let is_excused = if self.is_lenient {
-                off.widened(favor.max(1.0)).touch(life) || at(exit) > window.end
+                off.widened(bias.max(1.0)).touch(lifetime) || at(exit) > window.end
             } else {
                 off.0
                     .iter()
-                    .any(|it| life.widened(favor).contains(it.start))
+                    .any(|period| lifetime.widened(bias).contains(period.start))
             };
             let excepted = self.faults.excepted(&self.entry["except"], &container)?;
             if window.contains(ended)
                 && !is_excused
                 && !excepted
-                    .widened(if self.is_lenient {
-                        favor.max(1.0)
-                    } else {
-                        favor
-                    })
+                    .widened(if self.is_lenient { bias.max(1.0) } else { bias })
                     .contain(ended)
             {
                 value += 1.0;
@@ -502,7 +526,8 @@ impl Threshold<'_> {
         Some(Measurement { value, evidence })
     }
 
-    /// Whether a pod was deleted by force, or a machine lost power during another fault.
+    /// Whether a crash may have gone unreported, for example because a pod was force-deleted or a
+    /// machine lost power during another fault.
     fn may_have_lost_a_report(&self) -> bool {
         let faults = &self.faults.all;
         let mut power_cuts = faults.iter().filter(|cut| POWER_CUTS.contains(&cut.verb));
@@ -517,7 +542,8 @@ impl Threshold<'_> {
             || !self.log.all("runtime").is_empty()
     }
 
-    /// The lenient reading is content with any sign of the API, and the strict one needs all nodes.
+    /// Whether kubelets reported after the last step. Lenient mode accepts any sign that the API is
+    /// up, while strict mode requires a Lease renewal from every node.
     fn have_kubelets_reported(&self) -> bool {
         let (ended, leases) = (self.log.steps_ended(), self.log.all("node-lease"));
         if self.is_lenient {
@@ -525,31 +551,31 @@ impl Threshold<'_> {
                 .log
                 .all("watch")
                 .iter()
-                .filter(|it| it["connected"] == true);
+                .filter(|event| event["connected"] == true);
             return !self.entry["except"].is_null()
-                || watches.chain(leases).any(|it| at(it) >= ended);
+                || watches.chain(leases).any(|event| at(event) >= ended);
         }
         let is_cut = self
             .log
             .all("watch")
             .iter()
-            .any(|it| at(it) >= ended && it["connected"] == false);
-        let fresh = leases.iter().filter(|it| {
-            at(it) < self.log.measured().end && wall_time(it, "renewed") > Some(ended + 4.0)
+            .any(|event| at(event) >= ended && event["connected"] == false);
+        let fresh = leases.iter().filter(|lease| {
+            at(lease) < self.log.measured().end && wall_time(lease, "renewed") > Some(ended + 4.0)
         });
         !is_cut
             && self
                 .log
                 .group("nodes")
                 .iter()
-                .all(|node| fresh.clone().any(|it| it["node"] == *node))
+                .all(|node| fresh.clone().any(|lease| lease["node"] == *node))
     }
 
     fn evidence(
         &self,
         client: &Client,
         traffic: &Traffic,
-        helpful: &[Request],
+        favorable: &[Request],
         all: &[Client],
     ) -> Evidence {
         let window = self.window();
@@ -558,40 +584,42 @@ impl Threshold<'_> {
         } else {
             self.log.measured().start
         };
-        let all_clients_succeeded = traffic
+        let has_initial_success = traffic
             .requests
             .iter()
-            .any(|it| it.ok && it.time.end <= due + self.favor().max(0.0));
+            .any(|request| request.ok && request.time.end <= due + self.bias().max(0.0));
         let is_ignored = self.is_lenient && traffic.excepted.subtract_from(window) <= 0.0;
-        if !all_clients_succeeded && !is_ignored || self.was_silent(client, traffic, all) {
+        if !has_initial_success && !is_ignored || self.was_silent(client, traffic, all) {
             return Evidence::Missing;
         }
         let end = Period::new(
-            self.log.steps_ended() - self.favor(),
-            self.log.measured().end + self.favor().max(0.0),
+            self.log.steps_ended() - self.bias(),
+            self.log.measured().end + self.bias().max(0.0),
         );
-        let sent = if self.is_about_outages() {
+        let sent = if self.is_outage() {
             &traffic.requests
         } else {
-            helpful
+            favorable
         };
-        let mut again = sent.iter().filter(|it| {
-            it.time.start >= end.start && it.time.end <= end.end && (self.is_lenient || !it.is_late)
+        let mut again = sent.iter().filter(|request| {
+            request.time.start >= end.start
+                && request.time.end <= end.end
+                && (self.is_lenient || !request.is_late)
         });
-        let is_complete = match (self.is_about_outages(), self.is_lenient) {
+        let is_complete = match (self.is_outage(), self.is_lenient) {
             (false, _) => again.next().is_some(),
-            (true, true) => again.any(|it| it.ok) || self.is_about_outages_of("watch"),
-            (true, false) => again.next_back().is_some_and(|it| it.ok),
+            (true, true) => again.any(|request| request.ok) || self.is_outage_of("watch"),
+            (true, false) => again.next_back().is_some_and(|request| request.ok),
         };
         let are_all_off = self.all_off(all).contain(FOREVER / 2.0);
-        let is_left_out = match self.key {
+        let is_excluded = match self.key {
             _ if self.is_lenient => traffic.excluded.contain(window.end),
             "outage-below" if self.subject == "writes" && are_all_off => {
                 traffic.excepted.contain(FOREVER / 2.0)
             }
             _ => traffic.excluded.contain(FOREVER / 2.0),
         };
-        if is_complete || is_left_out {
+        if is_complete || is_excluded {
             Evidence::Complete
         } else {
             Evidence::Pending
@@ -600,15 +628,21 @@ impl Threshold<'_> {
 
     fn was_silent(&self, client: &Client, traffic: &Traffic, all: &[Client]) -> bool {
         let window = self.window();
-        if self.is_about_outages_of("writes") {
-            for all_off in self.all_off(all).0.iter().filter(|it| it.touches(window)) {
+        if self.is_outage_of("writes") {
+            for all_off in self
+                .all_off(all)
+                .0
+                .iter()
+                .filter(|period| period.touches(window))
+            {
                 let unobserved = if self.is_lenient {
                     // A client may still succeed while its machine is going down.
-                    let requests = all.iter().flat_map(|it| self.log.requests(&it.name));
-                    let successes = requests.filter(|it| it.ok && all_off.contains(it.time.end));
+                    let requests = all.iter().flat_map(|other| self.log.requests(&other.name));
+                    let successes =
+                        requests.filter(|request| request.ok && all_off.contains(request.time.end));
                     Period::new(
                         successes
-                            .map(|it| it.time.end)
+                            .map(|request| request.time.end)
                             .fold(all_off.start, f64::max),
                         all_off.end,
                     )
@@ -616,7 +650,7 @@ impl Threshold<'_> {
                     between_successes(traffic, *all_off)
                 };
                 if traffic.excepted.subtract_from(unobserved.within(window))
-                    >= self.threshold().min(MAX_SILENCE) + self.favor()
+                    >= self.bound().min(MAX_SILENCE) + self.bias()
                 {
                     return true;
                 }
@@ -624,10 +658,10 @@ impl Threshold<'_> {
         }
         let mut sent = self.log.requests(&client.name).to_vec();
         if !self.is_lenient {
-            let blind = self.log.stalls().and(&self.faults.off(client));
-            sent.retain(|it| it.time.end <= window.end && !blind.touch(it.time));
+            let blind = self.log.stalls().union(&self.faults.off(client));
+            sent.retain(|request| request.time.end <= window.end && !blind.touch(request.time));
         }
-        let busy: Periods = sent.iter().map(|it| it.time).collect();
+        let busy: Periods = sent.iter().map(|request| request.time).collect();
         busy.gaps().0.into_iter().any(|gap| {
             let gap = gap.within(window);
             let seconds = traffic.excluded.subtract_from(gap);
@@ -636,46 +670,46 @@ impl Threshold<'_> {
             } else {
                 gap.seconds()
             };
-            // A real stall may be recorded after the engine has judged.
+            // On a real host, a stall may be recorded only after the evaluation.
             let is_late = self.is_lenient
                 && self.log.clock == Clock::Real
                 && gap.end >= window.end
                 && gap.start >= self.log.steps_ended();
-            if is_late || idle <= MIN_OUTAGE + self.favor() {
+            if is_late || idle <= MIN_OUTAGE + self.bias() {
                 return false;
             }
             let mut hidden = vec![between_successes(traffic, gap)];
-            if self.is_about_outages_of("watch") && !self.is_lenient {
+            if self.is_outage_of("watch") && !self.is_lenient {
                 hidden.extend(self.gaps(traffic).unwrap_or_default());
             }
             let mut hidden = Periods::from_iter(hidden).0;
-            hidden.retain(|it| it.touches(gap));
+            hidden.retain(|period| period.touches(gap));
             let unobserved = self.longest(&hidden, &traffic.excluded);
-            seconds >= MAX_SILENCE + self.favor()
-                || self.is_about_outages() && unobserved >= self.threshold() + self.favor()
+            seconds >= MAX_SILENCE + self.bias()
+                || self.is_outage() && unobserved >= self.bound() + self.bias()
         })
     }
 }
 
-/// From the last success before a period to the first one after it.
+/// Extends a period back to the previous successful request and forward to the next one.
 fn between_successes(traffic: &Traffic, period: Period) -> Period {
     let mut successes = traffic
         .requests
         .iter()
-        .filter(|it| it.ok)
-        .map(|it| it.time.end);
-    let before = successes.clone().rfind(|it| *it <= period.start);
-    let after = successes.find(|it| *it >= period.end);
+        .filter(|request| request.ok)
+        .map(|request| request.time.end);
+    let before = successes.clone().rfind(|end| *end <= period.start);
+    let after = successes.find(|end| *end >= period.end);
     Period::new(before.unwrap_or(-FOREVER), after.unwrap_or(FOREVER))
 }
 
-fn error_rate(harming: &[Request], helping: &[Request]) -> f64 {
-    let failed = harming.iter().filter(|it| !it.ok).count();
-    let succeeded = helping.iter().filter(|it| it.ok).count();
+fn error_rate(counted_against: &[Request], counted_for: &[Request]) -> f64 {
+    let failed = counted_against.iter().filter(|request| !request.ok).count();
+    let succeeded = counted_for.iter().filter(|request| request.ok).count();
     100.0 * failed as f64 / (failed + succeeded).max(1) as f64
 }
 
-/// The nearest rank passes over the slowest hundredth of `count` requests.
+/// Returns the nearest-rank 99th percentile, skipping the slowest 1% of `count` requests.
 fn p99(mut latencies: Vec<f64>, count: usize) -> f64 {
     latencies.sort_by(|a, b| b.total_cmp(a));
     latencies.get(count / 100).copied().unwrap_or_default()

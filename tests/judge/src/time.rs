@@ -1,4 +1,4 @@
-//! Periods of time, in seconds since the run started.
+//! Time intervals and sets of intervals, in seconds since the start of the run.
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Period {
@@ -6,6 +6,7 @@ pub(crate) struct Period {
     pub(crate) end: f64,
 }
 
+/// The end time of a period that never ends.
 pub(crate) const FOREVER: f64 = 1e9;
 
 impl Period {
@@ -35,13 +36,17 @@ impl Period {
     }
 }
 
-/// Periods that are in order and do not overlap.
+/// A sorted set of non-overlapping periods.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Periods(pub(crate) Vec<Period>);
 
 impl FromIterator<Period> for Periods {
     fn from_iter<T: IntoIterator<Item = Period>>(periods: T) -> Self {
-        let mut sorted = Vec::from_iter(periods.into_iter().filter(|it| it.start <= it.end));
+        let mut sorted = Vec::from_iter(
+            periods
+                .into_iter()
+                .filter(|period| period.start <= period.end),
+        );
         sorted.sort_by(|a, b| a.start.total_cmp(&b.start));
         let mut merged: Vec<Period> = Vec::new();
         for period in sorted {
@@ -55,26 +60,28 @@ impl FromIterator<Period> for Periods {
 }
 
 impl Periods {
-    pub(crate) fn and(&self, other: &Self) -> Self {
+    pub(crate) fn union(&self, other: &Self) -> Self {
         self.0.iter().chain(&other.0).copied().collect()
     }
 
     pub(crate) fn widened(&self, by: f64) -> Self {
-        self.0.iter().map(|it| it.widened(by)).collect()
+        self.0.iter().map(|period| period.widened(by)).collect()
     }
 
     pub(crate) fn contain(&self, time: f64) -> bool {
-        self.0.iter().any(|it| it.contains(time))
+        self.0.iter().any(|period| period.contains(time))
     }
 
     pub(crate) fn touch(&self, period: Period) -> bool {
-        self.0.iter().any(|it| it.touches(period))
+        self.0.iter().any(|other| other.touches(period))
     }
 
-    /// All other time.
+    /// Returns the complement of this set.
     pub(crate) fn gaps(&self) -> Self {
-        let starts = [-FOREVER].into_iter().chain(self.0.iter().map(|it| it.end));
-        let ends = self.0.iter().map(|it| it.start).chain([FOREVER]);
+        let starts = [-FOREVER]
+            .into_iter()
+            .chain(self.0.iter().map(|period| period.end));
+        let ends = self.0.iter().map(|period| period.start).chain([FOREVER]);
         Self(
             starts
                 .zip(ends)
@@ -83,9 +90,13 @@ impl Periods {
         )
     }
 
-    /// The seconds of a period that are outside of these.
+    /// Returns how many seconds of `period` lie outside this set.
     pub(crate) fn subtract_from(&self, period: Period) -> f64 {
-        let inside: f64 = self.0.iter().map(|it| it.within(period).seconds()).sum();
+        let inside: f64 = self
+            .0
+            .iter()
+            .map(|other| other.within(period).seconds())
+            .sum();
         period.seconds() - inside
     }
 }

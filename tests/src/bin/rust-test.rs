@@ -1,5 +1,7 @@
-//! Rust tests that end in all possible ways. `clusters/library.rs` starts them, each in a process of
-//! its own, with the arguments of `quorate run`. The "scenario" is the name of the test.
+//! A Rust test that passes, panics or hangs on request.
+//!
+//! `clusters/library.rs` runs this binary in place of `quorate run`. The scenario argument selects
+//! the behavior: `passes`, `panics`, or anything else to hang.
 
 #![allow(clippy::print_stderr)]
 
@@ -21,14 +23,14 @@ async fn main() -> ExitCode {
     let test = quorate::test("single")
         .always(Requests::api().outage_below(MINUTE))
         .always(Writes::to_api().none_lost());
-    let ended = test.run(async |cluster| {
-        create_the_only_config_map(&cluster).await?;
+    let result = test.run(async |cluster| {
+        create_marker_config_map(&cluster).await?;
         let fault = cluster.inject(Fault::block("master1", [10250])).await?;
         match name.as_str() {
             "passes" => {
-                // This blocks the test's runtime, but not the observers.
+                // Blocking the test's runtime must not stall the observers.
                 std::thread::sleep(Duration::from_secs(3));
-                // The fault must drop a packet.
+                // A `block` fault that drops no packets is an error, so send one.
                 let master = cluster
                     .address("master1")
                     .ok_or("the master has no address")?;
@@ -37,7 +39,7 @@ async fn main() -> ExitCode {
                         .is_err()
                 );
                 fault.revert().await?;
-                succeed_at_the_second_attempt(&cluster).await?;
+                succeed_on_second_attempt(&cluster).await?;
                 cluster.expect(Check::etcd_healthy(), MINUTE).await
             }
             "panics" => panic!("no widget"),
@@ -48,7 +50,7 @@ async fn main() -> ExitCode {
             }
         }
     });
-    match ended.await {
+    match result.await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("Error: {error:?}");
@@ -57,7 +59,7 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn succeed_at_the_second_attempt(cluster: &Cluster) -> quorate::Result {
+async fn succeed_on_second_attempt(cluster: &Cluster) -> quorate::Result {
     let has_tried = Cell::new(false);
     let attempt = async || -> quorate::Result {
         if has_tried.replace(true) {
@@ -71,8 +73,8 @@ async fn succeed_at_the_second_attempt(cluster: &Cluster) -> quorate::Result {
         .await
 }
 
-/// Fails if the test sees the ConfigMap of an earlier one.
-async fn create_the_only_config_map(cluster: &Cluster) -> quorate::Result {
+/// Creates a ConfigMap with a fixed name, which fails if an earlier test was not cleaned up.
+async fn create_marker_config_map(cluster: &Cluster) -> quorate::Result {
     let maps: Api<ConfigMap> = Api::default_namespaced(cluster.client());
     let metadata = ObjectMeta {
         name: Some("only".to_owned()),

@@ -1,4 +1,4 @@
-//! Tests the fault `skew-clock`, if machines have their own clocks.
+//! Tests the `skew-clock` fault on providers whose machines have their own clock.
 
 use std::collections::BTreeMap;
 
@@ -11,24 +11,24 @@ use quorate_steps::fault::FaultContext;
 use quorate_steps::fault::active::FaultTracker;
 use quorate_steps::fault::testing::action;
 
-use super::findings::{Finding, Findings, Point};
+use super::findings::{Finding, Findings, Requirement};
 use super::rig::{Rig, message};
 
-const POINTS: [Point; 3] = [
-    Point::ClockSkewed,
-    Point::ClockRestored,
-    Point::ClockChangeReported,
+const REQUIREMENTS: [Requirement; 3] = [
+    Requirement::ClockSkewed,
+    Requirement::ClockRestored,
+    Requirement::ClockChangeReported,
 ];
-/// How many seconds a clock may be off. Emulated machines on a busy host answer slowly.
-const SLACK: f64 = 10.0;
+/// The tolerated clock error in seconds. Emulated machines on a busy host respond slowly.
+const TOLERANCE: f64 = 10.0;
 
 pub(super) async fn check(rig: &Rig, findings: &mut Findings) {
-    if let Some(impossible) = rig.provider().lacks(Capability::OwnClock).await {
-        POINTS
-            .into_iter()
-            .for_each(|point| findings.record(point, Finding::NotOffered(impossible.what.clone())));
+    if let Some(problem) = rig.provider().lacks(Capability::OwnClock).await {
+        REQUIREMENTS.into_iter().for_each(|requirement| {
+            findings.record(requirement, Finding::Unsupported(problem.what.clone()))
+        });
     } else if let Err(reason) = observe(rig, findings).await {
-        findings.not_reached(&POINTS, &reason);
+        findings.not_reached(&REQUIREMENTS, &reason);
     }
 }
 
@@ -51,15 +51,21 @@ async fn observe(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     let on = [rig.subject().clone()];
     let before = ahead(rig).await?;
     faults.inject(&skew, &on).await.map_err(message)?;
-    findings.add(Point::ClockSkewed, near(ahead(rig).await? - before, -600.0));
+    findings.add(
+        Requirement::ClockSkewed,
+        expect_offset(ahead(rig).await? - before, -600.0),
+    );
     faults.restore(&on, None, &[]).await.map_err(message)?;
-    findings.add(Point::ClockRestored, near(ahead(rig).await? - before, 0.0));
+    findings.add(
+        Requirement::ClockRestored,
+        expect_offset(ahead(rig).await? - before, 0.0),
+    );
 
     faults.inject(&skew, &on).await.map_err(message)?;
     let ssh = rig.fleet.ssh(rig.subject()).map_err(message)?;
     Clock::set(&ssh, &rig.cancel).await.map_err(message)?;
     findings.add(
-        Point::ClockChangeReported,
+        Requirement::ClockChangeReported,
         match faults.restore(&on, None, &[]).await {
             Err(error) if error.to_string().contains("the fault ended early") => {
                 Ok("the fault ended early")
@@ -73,7 +79,7 @@ async fn observe(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     Ok(())
 }
 
-/// Seconds that the subject's clock is ahead of the host's.
+/// Returns how many seconds the subject's clock is ahead of the host's.
 pub(super) async fn ahead(rig: &Rig) -> Result<f64, String> {
     rig.fleet
         .clock(rig.subject(), &rig.cancel)
@@ -82,11 +88,11 @@ pub(super) async fn ahead(rig: &Rig) -> Result<f64, String> {
         .map_err(message)
 }
 
-fn near(moved: f64, by: f64) -> Result<String, String> {
-    let seen = format!("its clock changed by {moved:.1} s");
-    if (moved - by).abs() <= SLACK {
-        Ok(seen)
+fn expect_offset(moved: f64, by: f64) -> Result<String, String> {
+    let observed = format!("the clock changed by {moved:.1} s");
+    if (moved - by).abs() <= TOLERANCE {
+        Ok(observed)
     } else {
-        Err(format!("{seen}, not by {by:.0} s"))
+        Err(format!("{observed}, expected {by:.0} s"))
     }
 }

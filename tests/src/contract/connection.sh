@@ -1,5 +1,7 @@
 #!/usr/bin/env bash
-# A connection between two machines that stays open and idle: connection.sh listen | open ADDRESS | state
+# Manages an idle TCP connection between two machines.
+#
+# Usage: connection.sh listen | open ADDRESS | state
 set -euo pipefail
 port=7777
 unit=quorate-connection

@@ -1,13 +1,13 @@
-//! The points of the contract, and the result for each.
+//! The contract's requirements, and a provider's result for each.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::{Duration, Instant};
 
-/// A promise that every provider makes, in the order of the output.
+/// A requirement that every provider must meet, listed in reporting order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs, reason = "`as_str` describes them")]
-pub enum Point {
+pub enum Requirement {
     ComesUp,
     Address,
     Hostname,
@@ -26,11 +26,11 @@ pub enum Point {
     CableRestores,
     CableReported,
     HaltIsClean,
-    HaltSaysGoodbye,
+    HaltClosesConnections,
     HaltKeepsFiles,
     HaltReported,
     KillSparesHost,
-    KillAtOnce,
+    KillIsImmediate,
     KillIsAbrupt,
     KillIsSilent,
     KillReported,
@@ -45,8 +45,8 @@ pub enum Point {
     HalfCreatedRemoved,
 }
 
-impl Point {
-    /// All points.
+impl Requirement {
+    /// Every requirement, in reporting order.
     pub const ALL: [Self; 35] = [
         Self::ComesUp,
         Self::Address,
@@ -66,11 +66,11 @@ impl Point {
         Self::CableRestores,
         Self::CableReported,
         Self::HaltIsClean,
-        Self::HaltSaysGoodbye,
+        Self::HaltClosesConnections,
         Self::HaltKeepsFiles,
         Self::HaltReported,
         Self::KillSparesHost,
-        Self::KillAtOnce,
+        Self::KillIsImmediate,
         Self::KillIsAbrupt,
         Self::KillIsSilent,
         Self::KillReported,
@@ -85,75 +85,73 @@ impl Point {
         Self::HalfCreatedRemoved,
     ];
 
-    /// The promise, as a sentence.
+    /// Describes the requirement.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::ComesUp => "machines start, and are reported as running",
             Self::Address => {
                 "each machine has its address on the private network, and they reach each other"
             }
-            Self::Hostname => "each machine has its host name",
+            Self::Hostname => "each machine has its hostname",
             Self::Ssh => "commands run as root, with unchanged arguments",
-            Self::OtherRunsUnaffected => "removing another run leaves the machines alone",
-            Self::PauseIsSilent => "a paused machine is silent",
-            Self::PauseFreezes => "a paused machine does nothing",
-            Self::ResumeContinues => "a resumed machine continues where it was",
+            Self::OtherRunsUnaffected => "removing another run does not affect the machines",
+            Self::PauseIsSilent => "a paused machine drops traffic silently",
+            Self::PauseFreezes => "a paused machine makes no progress",
+            Self::ResumeContinues => "a resumed machine continues where it left off",
             Self::PauseReported => "the provider reports whether a machine is paused",
-            Self::ClockSkewed => "a skewed clock stays wrong",
+            Self::ClockSkewed => "a skewed clock keeps its offset",
             Self::ClockRestored => "the clock can be restored",
-            Self::ClockChangeReported => "`restore` notices if something else changed the clock",
-            Self::CableIsSilent => "a machine with a pulled cable is silent",
-            Self::CableCuts => {
-                "a machine with a pulled cable is not reachable on the private network"
-            }
-            Self::CableKeepsSsh => "Quorate can still log in to a machine with a pulled cable",
-            Self::CableRestores => {
-                "with the cable plugged in again, the machine has the same address"
-            }
+            Self::ClockChangeReported => "`restore` detects if something else changed the clock",
+            Self::CableIsSilent => "an unplugged machine drops traffic silently",
+            Self::CableCuts => "an unplugged machine is unreachable on the private network",
+            Self::CableKeepsSsh => "an unplugged machine still accepts Quorate's SSH logins",
+            Self::CableRestores => "a reconnected machine has the same address",
             Self::CableReported => "the provider reports whether the cable is plugged in",
             Self::HaltKeepsFiles => "a halted machine keeps unsynced files",
-            Self::HaltSaysGoodbye => "a halted machine closes its connections",
+            Self::HaltClosesConnections => "a halted machine closes its connections",
             Self::HaltIsClean => "a halted machine stops its services",
-            Self::KillSparesHost => "a kill stops no file system but the machine's own",
+            Self::KillSparesHost => "a kill stops only the machine's own file systems",
             Self::HaltReported => "the provider reports a halted machine as stopped",
-            Self::KillAtOnce => "a killed machine is off at once",
-            Self::KillIsSilent => "a killed machine is silent",
-            Self::KillIsAbrupt => "a killed machine does not stop its services",
+            Self::KillIsImmediate => "a killed machine is off immediately",
+            Self::KillIsSilent => "a killed machine drops traffic silently",
+            Self::KillIsAbrupt => "a killed machine does not shut down its services",
             Self::KillReported => "the provider reports a killed machine as stopped",
             Self::UnsyncedIsLost => "unsynced files do not survive a kill",
             Self::DiskSurvives => "synced files survive a kill",
             Self::NewBootId => {
-                "a restarted machine has a new boot id, by which kubelet notices the reboot"
+                "a restarted machine has a new boot ID, which kubelet uses to detect reboots"
             }
             Self::RestartReported => "the provider reports a restart",
-            Self::IdentityKept => "a restarted machine keeps its address and host name",
-            Self::DestroyLeavesNothing => "nothing is left of destroyed machines",
+            Self::IdentityKept => "a restarted machine keeps its address and hostname",
+            Self::DestroyLeavesNothing => "destroyed machines leave no resources behind",
             Self::DestroyReported => "the provider reports a destroyed machine as absent",
-            Self::HalfCreatedFound => "half-created machines are found after Vagrant was killed",
+            Self::HalfCreatedFound => {
+                "partially created machines are found after Vagrant was killed"
+            }
             Self::HalfCreatedRemoved => {
-                "half-created machines are removed after Vagrant was killed"
+                "partially created machines are removed after Vagrant was killed"
             }
         }
     }
 }
 
-/// The result for a point.
+/// The result for one requirement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Finding {
-    /// The provider behaves as expected. Contains what was observed.
+    /// The requirement is met. Contains the observation.
     Holds(String),
-    /// The provider does not behave as expected. Contains what was observed.
-    Broken(String),
-    /// The provider does not support this. Contains the reason.
-    NotOffered(String),
+    /// The requirement is not met. Contains the observation.
+    Violated(String),
+    /// The provider does not support the feature. Contains the reason.
+    Unsupported(String),
 }
 
-/// The results for a provider.
+/// A provider's results for all requirements.
 #[derive(Debug)]
 pub struct Findings {
     provider: String,
     started: Instant,
-    by_point: BTreeMap<Point, (Finding, Duration)>,
+    by_requirement: BTreeMap<Requirement, (Finding, Duration)>,
 }
 
 impl Findings {
@@ -161,61 +159,70 @@ impl Findings {
         Self {
             provider: provider.to_owned(),
             started: Instant::now(),
-            by_point: BTreeMap::new(),
+            by_requirement: BTreeMap::new(),
         }
     }
 
-    /// Records a result. A point holds if all of its results are good.
-    pub(super) fn add(&mut self, point: Point, seen: Result<impl Into<String>, impl Into<String>>) {
+    /// Records an observation. A requirement holds only if all of its observations are `Ok`.
+    pub(super) fn add(
+        &mut self,
+        requirement: Requirement,
+        observed: Result<impl Into<String>, impl Into<String>>,
+    ) {
         self.record(
-            point,
-            match seen {
-                Ok(seen) => Finding::Holds(seen.into()),
-                Err(seen) => Finding::Broken(seen.into()),
+            requirement,
+            match observed {
+                Ok(observed) => Finding::Holds(observed.into()),
+                Err(observed) => Finding::Violated(observed.into()),
             },
         );
     }
 
-    pub(super) fn fail(&mut self, point: Point, seen: impl Into<String>) {
-        self.record(point, Finding::Broken(seen.into()));
+    pub(super) fn fail(&mut self, requirement: Requirement, observed: impl Into<String>) {
+        self.record(requirement, Finding::Violated(observed.into()));
     }
 
-    /// Fails the points that have no result.
-    pub(super) fn not_reached(&mut self, points: &[Point], because: &str) {
-        for point in points
+    /// Fails each of `requirements` that has no result yet.
+    pub(super) fn not_reached(&mut self, requirements: &[Requirement], reason: &str) {
+        for requirement in requirements
             .iter()
-            .filter(|point| !self.by_point.contains_key(*point))
+            .filter(|requirement| !self.by_requirement.contains_key(*requirement))
             .copied()
             .collect::<Vec<_>>()
         {
-            self.fail(point, format!("not reached: {because}"));
+            self.fail(requirement, format!("not reached: {reason}"));
         }
     }
 
-    pub(super) fn record(&mut self, point: Point, finding: Finding) {
+    pub(super) fn record(&mut self, requirement: Requirement, finding: Finding) {
         let at = self.started.elapsed();
-        // On an emulated host, the whole test takes an hour.
-        eprintln!("{at:.0?}: {point:?}: {finding:?}");
-        // One failure is enough.
-        if !matches!(self.by_point.get(&point), Some((Finding::Broken(_), _))) {
-            self.by_point.insert(point, (finding, at));
+        // Log progress, because the contract takes an hour on an emulated host.
+        eprintln!("{at:.0?}: {requirement:?}: {finding:?}");
+        // Never overwrite a violation.
+        if !matches!(
+            self.by_requirement.get(&requirement),
+            Some((Finding::Violated(_), _))
+        ) {
+            self.by_requirement.insert(requirement, (finding, at));
         }
     }
 
-    /// The result for a point.
-    pub fn about(&self, point: Point) -> Option<&Finding> {
-        self.by_point.get(&point).map(|(finding, _)| finding)
+    /// Returns the result for a requirement, if one was recorded.
+    pub fn get(&self, requirement: Requirement) -> Option<&Finding> {
+        self.by_requirement
+            .get(&requirement)
+            .map(|(finding, _)| finding)
     }
 
-    /// Whether all points have a result, and none is broken.
-    pub fn kept(&self) -> bool {
-        let kept = |point: Point| {
+    /// Whether every requirement has a result, and none is violated.
+    pub fn is_satisfied(&self) -> bool {
+        let is_satisfied = |requirement: Requirement| {
             matches!(
-                self.about(point),
-                Some(Finding::Holds(_) | Finding::NotOffered(_))
+                self.get(requirement),
+                Some(Finding::Holds(_) | Finding::Unsupported(_))
             )
         };
-        Point::ALL.into_iter().all(kept)
+        Requirement::ALL.into_iter().all(is_satisfied)
     }
 }
 
@@ -223,26 +230,26 @@ impl fmt::Display for Findings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "contract of provider {}, {:.0} s:",
+            "contract results for {}, {:.0} s:",
             self.provider,
             self.started.elapsed().as_secs_f64()
         )?;
-        for point in Point::ALL {
-            let Some((finding, at)) = self.by_point.get(&point) else {
-                writeln!(f, "       -    NOT REACHED  {}", point.as_str())?;
+        for requirement in Requirement::ALL {
+            let Some((finding, at)) = self.by_requirement.get(&requirement) else {
+                writeln!(f, "       -    NOT REACHED  {}", requirement.as_str())?;
                 continue;
             };
-            let (mark, seen) = match finding {
-                Finding::Holds(seen) => ("ok         ", seen),
-                Finding::Broken(seen) => ("BROKEN     ", seen),
-                Finding::NotOffered(reason) => ("NOT OFFERED", reason),
+            let (mark, observed) = match finding {
+                Finding::Holds(observed) => ("ok         ", observed),
+                Finding::Violated(observed) => ("VIOLATED   ", observed),
+                Finding::Unsupported(reason) => ("UNSUPPORTED", reason),
             };
-            let seen = seen.replace('\n', "\n      ");
+            let observed = observed.replace('\n', "\n      ");
             writeln!(
                 f,
-                "  {:6.1} s  {mark}  {}: {seen}",
+                "  {:6.1} s  {mark}  {}: {observed}",
                 at.as_secs_f64(),
-                point.as_str()
+                requirement.as_str()
             )?;
         }
         Ok(())
@@ -254,18 +261,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_contract_needs_a_good_result_for_every_point() {
+    fn contract_requires_every_requirement_to_hold() {
         let mut findings = Findings::of("docker");
-        for point in Point::ALL {
-            assert!(!findings.kept(), "kept without {point:?}");
-            findings.add(point, Ok::<_, String>("seen"));
+        for requirement in Requirement::ALL {
+            assert!(
+                !findings.is_satisfied(),
+                "satisfied without {requirement:?}"
+            );
+            findings.add(requirement, Ok::<_, String>("seen"));
         }
-        assert!(findings.kept());
-        findings.fail(Point::Ssh, "it refuses connections");
-        findings.add(Point::Ssh, Ok::<_, String>("now it works"));
+        assert!(findings.is_satisfied());
+        findings.fail(Requirement::Ssh, "it refuses connections");
+        findings.add(Requirement::Ssh, Ok::<_, String>("now it works"));
         assert!(
-            !findings.kept(),
-            "a good result replaced a failure:\n{findings}"
+            !findings.is_satisfied(),
+            "a later success overwrote a violation:\n{findings}"
         );
     }
 }

@@ -1,5 +1,7 @@
 #!/usr/bin/env bash
-# Checks what is left of what prepare.sh created: inspect.sh TEXT
+# Reports which of the files created by prepare.sh survived a restart.
+#
+# Usage: inspect.sh TEXT
 directory=/var/lib/quorate-contract
 places=("$directory" /opt/quorate-contract /var/quorate-contract-volume)
 echo "synced=$(grep -lsxF "$1" "${places[@]/%//kept}" | wc -l) of 3"

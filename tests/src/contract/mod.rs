@@ -1,35 +1,37 @@
-//! Tests what every provider must do, on two real machines without Kubernetes.
+//! The provider contract: the behavior that faults rely on, tested on two real machines without
+//! Kubernetes.
 //!
-//! A [`Point`] is one promise of the contract. The tests do not trust what a provider reports: one
-//! machine watches the other, and the hypervisor's or Docker's own tool shows what exists.
+//! Each [`Requirement`] is verified independently of what the provider reports. Faults are applied
+//! to one machine (the *subject*) and observed from the other (the *witness*), and resources are
+//! listed with the hypervisor's or Docker's own CLI.
 
 mod cable;
 mod clock;
 mod findings;
-mod violations;
 mod pause;
 mod peer;
 mod power;
 mod removal;
 mod rig;
 mod start;
+mod violations;
 
 use std::panic::AssertUnwindSafe;
 
-pub use findings::{Finding, Findings, Point};
+pub use findings::{Finding, Findings, Requirement};
 use futures::FutureExt;
-pub use violations::check_violations;
 use quorate_providers::machine::provider::Provider;
 use rig::Rig;
 use tokio_util::sync::CancellationToken;
+pub use violations::check_violations;
 
-/// Tests a provider. Always removes the machines.
+/// Runs the contract against a provider. The machines are removed even if a check panics.
 pub async fn check(provider: &str, cancel: &CancellationToken) -> Findings {
     let mut findings = Findings::of(provider);
     let rig = match Rig::create(provider, None, cancel).await {
         Ok(rig) => rig,
         Err(reason) => {
-            findings.fail(Point::ComesUp, reason);
+            findings.fail(Requirement::ComesUp, reason);
             return findings;
         }
     };
@@ -47,7 +49,7 @@ async fn check_machines(rig: &Rig, findings: &mut Findings) {
     if !start::check(rig, findings).await {
         return;
     }
-    // Without optimization, these futures would overflow the stack.
+    // Boxed, because these futures overflow the stack in debug builds.
     Box::pin(pause::check(rig, findings)).await;
     Box::pin(clock::check(rig, findings)).await;
     Box::pin(cable::check(rig, findings)).await;
@@ -65,11 +67,11 @@ async fn check_half_created(provider: &str, findings: &mut Findings, cancel: &Ca
                 .await;
             rig.remove().await;
         }
-        Err(reason) => findings.fail(Point::HalfCreatedFound, reason),
+        Err(reason) => findings.fail(Requirement::HalfCreatedFound, reason),
     }
 }
 
-/// A provider that must exist.
+/// Looks up a provider by name. Panics if the name is unknown.
 fn named(provider: &str) -> Box<dyn Provider> {
     quorate_providers::machine::providers::by_name(provider).unwrap()
 }

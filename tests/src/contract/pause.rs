@@ -1,28 +1,28 @@
-//! Tests `pause` and `resume` with a counter that runs on the machine.
+//! Tests pausing and resuming, using a counter that runs on the machine.
 
 use std::time::{Duration, Instant};
 
 use quorate_model::State;
 
-use super::findings::{Findings, Point};
+use super::findings::{Findings, Requirement};
 use super::peer;
 use super::rig::{Counter, Rig, message};
 
-const POINTS: [Point; 4] = [
-    Point::PauseIsSilent,
-    Point::PauseFreezes,
-    Point::ResumeContinues,
-    Point::PauseReported,
+const REQUIREMENTS: [Requirement; 4] = [
+    Requirement::PauseIsSilent,
+    Requirement::PauseFreezes,
+    Requirement::ResumeContinues,
+    Requirement::PauseReported,
 ];
 /// How long the machine is paused. The shared ssh connection does not survive much longer pauses.
 const PAUSE: Duration = Duration::from_secs(3);
-/// How long output that was already sent may take to arrive.
-const ARRIVAL: Duration = Duration::from_millis(500);
+/// How long to wait for counter output that is already in flight.
+const DRAIN_TIME: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) async fn check(rig: &Rig, findings: &mut Findings) {
     if let Err(reason) = observe(rig, findings).await {
-        findings.not_reached(&POINTS, &reason);
+        findings.not_reached(&REQUIREMENTS, &reason);
     }
 }
 
@@ -49,11 +49,17 @@ async fn pause_and_resume(
         .pause(rig.subject(), &rig.cancel)
         .await
         .map_err(message)?;
-    tokio::time::sleep(ARRIVAL).await;
+    tokio::time::sleep(DRAIN_TIME).await;
     let paused = Instant::now();
     let at_pause = counter.last();
-    findings.add(Point::PauseReported, rig.expect_state(State::Paused).await);
-    findings.add(Point::PauseIsSilent, peer::feels(rig, peer::SILENCE).await);
+    findings.add(
+        Requirement::PauseReported,
+        rig.expect_state(State::Paused).await,
+    );
+    findings.add(
+        Requirement::PauseIsSilent,
+        peer::expect_connections(rig, peer::SILENT).await,
+    );
     tokio::time::sleep(PAUSE.saturating_sub(paused.elapsed())).await;
     let at_resume = counter.last();
     let length = paused.elapsed().as_secs_f64();
@@ -64,7 +70,7 @@ async fn pause_and_resume(
         .map_err(message)?;
     let resumed = Instant::now();
     findings.add(
-        Point::ResumeContinues,
+        Requirement::ResumeContinues,
         counter
             .wait_for(at_resume + 1, TIMEOUT)
             .await
@@ -75,26 +81,33 @@ async fn pause_and_resume(
     // If the machine had kept running during the pause, its counter would now be above this limit.
     let limit = at_pause as f64 + ticks_per_second * (late + length / 2.0) + 2.0;
     let frozen = at_resume == at_pause && (first as f64) < limit;
-    let seen = format!(
-        "its counter was at {at_pause}, at {at_resume} {length:.1} s later, and continued at {first}"
+    let description = format!(
+        "the counter was {at_pause} when paused, {at_resume} after {length:.1} s, and resumed at {first}"
     );
     findings.add(
-        Point::PauseFreezes,
-        if frozen { Ok(seen) } else { Err(seen) },
+        Requirement::PauseFreezes,
+        if frozen {
+            Ok(description)
+        } else {
+            Err(description)
+        },
     );
-    findings.add(Point::PauseReported, rig.expect_state(State::Running).await);
-    findings.add(Point::ResumeContinues, abandon_logins(rig).await);
+    findings.add(
+        Requirement::PauseReported,
+        rig.expect_state(State::Running).await,
+    );
+    findings.add(Requirement::ResumeContinues, abandon_logins(rig).await);
     Ok(())
 }
 
-/// After a long pause, sshd finds many connections whose clients have given up.
+/// Checks that sshd survives a burst of abandoned connections, as it must after a long pause.
 async fn abandon_logins(rig: &Rig) -> Result<&'static str, String> {
     let script = "for _ in {1..40}; do head -n 1 < /dev/tcp/127.0.0.1/22 | grep ^SSH || exit; done";
     let ssh = rig.fleet.ssh(rig.subject()).map_err(message)?;
     match ssh.script(script, &[]).output().await {
-        Ok(_) => Ok("sshd still answers after 40 abandoned logins"),
+        Ok(_) => Ok("sshd still responds after 40 abandoned logins"),
         Err(error) => Err(format!(
-            "sshd stops answering after abandoned logins: {error}"
+            "sshd stops responding after abandoned logins: {error}"
         )),
     }
 }

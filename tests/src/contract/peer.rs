@@ -1,13 +1,13 @@
-//! What the witness feels when the subject has a fault: on an open connection, and on a new one.
+//! Observes, from the witness, how a fault on the subject affects open and new connections.
 
 use super::rig::Rig;
 
 const SCRIPT: &str = include_str!("connection.sh");
 
-/// What a peer feels of a machine that says no goodbye.
-pub(super) const SILENCE: &str = "an open connection hangs, and a new one gets no answer";
-/// What it feels of one that has shut down.
-pub(super) const GOODBYE: &str = "an open connection is closed, and a new one gets no answer";
+/// The expected behavior if the subject disappears without closing its connections.
+pub(super) const SILENT: &str = "an open connection hangs, and a new one gets no answer";
+/// The expected behavior after a clean shutdown.
+pub(super) const CLOSED: &str = "an open connection is closed, and a new one gets no answer";
 
 /// Opens a connection from the witness to the subject.
 pub(super) async fn connect(rig: &Rig) -> Result<(), String> {
@@ -18,14 +18,14 @@ pub(super) async fn connect(rig: &Rig) -> Result<(), String> {
     Ok(())
 }
 
-/// What the witness feels now. This is an error unless it was expected.
-pub(super) async fn feels(rig: &Rig, expected: &str) -> Result<String, String> {
+/// Describes the current behavior of both connections. Returns `Err` unless it matches `expected`.
+pub(super) async fn expect_connections(rig: &Rig, expected: &str) -> Result<String, String> {
     let new = rig.new_connection().await?;
     let open = rig.script(rig.witness(), SCRIPT, &["state"]).await?;
-    let felt = format!("an open connection {open}, and a new one {new}");
-    if felt == expected {
-        Ok(felt)
+    let observed = format!("an open connection {open}, and a new one {new}");
+    if observed == expected {
+        Ok(observed)
     } else {
-        Err(felt)
+        Err(observed)
     }
 }

@@ -5,42 +5,42 @@ use std::time::{Duration, Instant};
 use quorate_model::State;
 use quorate_remote::power::PowerCutBarrier;
 
-use super::findings::{Finding, Findings, Point};
+use super::findings::{Finding, Findings, Requirement};
 use super::peer;
 use super::rig::{Rig, message};
 use super::start::{address, hostname};
 
-const HALT: [Point; 4] = [
-    Point::HaltSaysGoodbye,
-    Point::HaltKeepsFiles,
-    Point::HaltIsClean,
-    Point::HaltReported,
+const HALT: [Requirement; 4] = [
+    Requirement::HaltClosesConnections,
+    Requirement::HaltKeepsFiles,
+    Requirement::HaltIsClean,
+    Requirement::HaltReported,
 ];
-const KILL: [Point; 9] = [
-    Point::KillIsSilent,
-    Point::UnsyncedIsLost,
-    Point::NewBootId,
-    Point::KillAtOnce,
-    Point::KillIsAbrupt,
-    Point::KillReported,
-    Point::DiskSurvives,
-    Point::RestartReported,
-    Point::IdentityKept,
+const KILL: [Requirement; 9] = [
+    Requirement::KillIsSilent,
+    Requirement::UnsyncedIsLost,
+    Requirement::NewBootId,
+    Requirement::KillIsImmediate,
+    Requirement::KillIsAbrupt,
+    Requirement::KillReported,
+    Requirement::DiskSurvives,
+    Requirement::RestartReported,
+    Requirement::IdentityKept,
 ];
-/// How long a machine may answer after it was killed. A clean shutdown takes longer.
-const PARALLEL: Duration = Duration::from_secs(1);
-/// How long to watch it for that.
-const WATCHED: Duration = Duration::from_secs(6);
+/// How long a machine may stay reachable after a kill. A clean shutdown takes longer than this.
+const MAX_KILL_DELAY: Duration = Duration::from_secs(1);
+/// How long to wait for a killed machine to become unreachable.
+const KILL_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Halts the machine. This also proves that the test service notices a clean shutdown, which
-/// `check_kill` relies on.
+/// Halts the machine and starts it again. This also shows that the test service detects a clean
+/// shutdown, which `check_kill` relies on.
 pub(super) async fn check_halt(rig: &Rig, findings: &mut Findings) {
-    if let Err(reason) = halted(rig, findings).await {
+    if let Err(reason) = observe_halt(rig, findings).await {
         findings.not_reached(&HALT, &reason);
     }
 }
 
-async fn halted(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
+async fn observe_halt(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     let token = "before the halt";
     prepare(rig, token).await?;
     rig.fleet
@@ -48,22 +48,31 @@ async fn halted(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
         .await
         .map_err(message)?;
     findings.add(
-        Point::HaltSaysGoodbye,
-        peer::feels(rig, peer::GOODBYE).await,
+        Requirement::HaltClosesConnections,
+        peer::expect_connections(rig, peer::CLOSED).await,
     );
-    findings.add(Point::HaltReported, rig.expect_state(State::Stopped).await);
+    findings.add(
+        Requirement::HaltReported,
+        rig.expect_state(State::Stopped).await,
+    );
     rig.fleet
         .start(rig.subject(), &rig.cancel)
         .await
         .map_err(message)?;
-    findings.add(Point::HaltReported, rig.expect_state(State::Running).await);
-    let after = inspect(rig, token).await?;
-    findings.add(Point::HaltKeepsFiles, files(&after.unsynced, "3 of 3"));
     findings.add(
-        Point::HaltIsClean,
+        Requirement::HaltReported,
+        rig.expect_state(State::Running).await,
+    );
+    let after = inspect(rig, token).await?;
+    findings.add(
+        Requirement::HaltKeepsFiles,
+        expect_intact(&after.unsynced, "3 of 3"),
+    );
+    findings.add(
+        Requirement::HaltIsClean,
         match after.stopped_cleanly {
-            true => Ok("its test service was stopped cleanly"),
-            false => Err("its test service was not stopped cleanly"),
+            true => Ok("the test service was stopped cleanly"),
+            false => Err("the test service was not stopped cleanly"),
         },
     );
     Ok(())
@@ -71,79 +80,100 @@ async fn halted(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
 
 /// Kills the machine and starts it again.
 pub(super) async fn check_kill(rig: &Rig, findings: &mut Findings) {
-    if let Err(reason) = killed(rig, findings).await {
+    if let Err(reason) = observe_kill(rig, findings).await {
         findings.not_reached(&KILL, &reason);
     }
 }
 
-async fn killed(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
+async fn observe_kill(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     let token = format!("before the kill of {}", rig.site.run);
     prepare(rig, &token).await?;
     rig.wait_for_reachable(true, Duration::from_secs(5)).await?;
     let before = rig.expect_state(State::Running).await?;
-    let asked = Instant::now();
+    let started = Instant::now();
     rig.fleet
         .kill(rig.subject(), PowerCutBarrier::default(), &rig.cancel)
         .await
         .map_err(message)?;
-    let call = asked.elapsed();
-    findings.add(Point::KillAtOnce, at_once(rig, call).await);
-    findings.add(Point::KillIsSilent, peer::feels(rig, peer::SILENCE).await);
-    findings.add(Point::KillReported, rig.expect_state(State::Stopped).await);
+    let call = started.elapsed();
+    findings.add(
+        Requirement::KillIsImmediate,
+        expect_immediate_kill(rig, call).await,
+    );
+    findings.add(
+        Requirement::KillIsSilent,
+        peer::expect_connections(rig, peer::SILENT).await,
+    );
+    findings.add(
+        Requirement::KillReported,
+        rig.expect_state(State::Stopped).await,
+    );
     rig.fleet
         .start(rig.subject(), &rig.cancel)
         .await
         .map_err(message)?;
     let after = inspect(rig, &token).await?;
     findings.add(
-        Point::KillIsAbrupt,
+        Requirement::KillIsAbrupt,
         match after.stopped_cleanly {
-            true => Err("its test service was stopped cleanly"),
-            false => Ok("its test service was not stopped cleanly"),
+            true => Err("the test service was stopped cleanly"),
+            false => Ok("the test service was not stopped cleanly"),
         },
     );
-    findings.add(Point::DiskSurvives, files(&after.synced, "3 of 3"));
-    findings.add(Point::UnsyncedIsLost, files(&after.unsynced, "0 of 3"));
     findings.add(
-        Point::NewBootId,
+        Requirement::DiskSurvives,
+        expect_intact(&after.synced, "3 of 3"),
+    );
+    findings.add(
+        Requirement::UnsyncedIsLost,
+        expect_intact(&after.unsynced, "0 of 3"),
+    );
+    findings.add(
+        Requirement::NewBootId,
         after
             .new_boot_id
-            .then_some("it has changed")
-            .ok_or("it is the same"),
+            .then_some("the boot ID changed")
+            .ok_or("the boot ID is unchanged"),
     );
     findings.add(
-        Point::RestartReported,
-        restarted(rig, &before, after.new_boot).await,
+        Requirement::RestartReported,
+        expect_restart_reported(rig, &before, after.new_boot).await,
     );
-    findings.add(Point::IdentityKept, address(rig, rig.subject()).await);
-    findings.add(Point::IdentityKept, hostname(rig, rig.subject()).await);
+    findings.add(Requirement::IdentityKept, address(rig, rig.subject()).await);
+    findings.add(
+        Requirement::IdentityKept,
+        hostname(rig, rig.subject()).await,
+    );
     Ok(())
 }
 
-fn files(intact: &str, expected: &str) -> Result<String, String> {
-    let seen = format!("{intact} are intact (in /var, outside of it, and on a volume)");
+fn expect_intact(intact: &str, expected: &str) -> Result<String, String> {
+    let observed = format!("{intact} files are intact (in /var, in /opt, and on a volume)");
     if intact == expected {
-        Ok(seen)
+        Ok(observed)
     } else {
-        Err(seen)
+        Err(observed)
     }
 }
 
-/// Tries to kill a container that has another file system where one of its disks should be.
+/// Checks that a kill is refused if a foreign file system is mounted over a container's disk.
 pub(super) async fn check_foreign_disks(rig: &Rig, findings: &mut Findings) {
     if !rig.machines.in_containers() {
-        let reason = "virtual machines cannot reach the file systems of the host";
+        let reason = "virtual machines cannot access the host's file systems";
         return findings.record(
-            Point::KillSparesHost,
-            Finding::NotOffered(reason.to_owned()),
+            Requirement::KillSparesHost,
+            Finding::Unsupported(reason.to_owned()),
         );
     }
     for kind in ["tmpfs", "ext4"] {
-        findings.add(Point::KillSparesHost, refused(rig, kind).await);
+        findings.add(
+            Requirement::KillSparesHost,
+            expect_kill_refused(rig, kind).await,
+        );
     }
 }
 
-async fn refused(rig: &Rig, kind: &str) -> Result<String, String> {
+async fn expect_kill_refused(rig: &Rig, kind: &str) -> Result<String, String> {
     let script = include_str!("scratch.sh");
     rig.script(rig.subject(), script, &["cover", kind]).await?;
     let kill = rig
@@ -152,7 +182,7 @@ async fn refused(rig: &Rig, kind: &str) -> Result<String, String> {
     let refusal = kill
         .await
         .err()
-        .ok_or(format!("it stopped a foreign {kind}"))?
+        .ok_or(format!("the kill stopped a foreign {kind} file system"))?
         .to_string();
     rig.script(rig.subject(), script, &["uncover"]).await?;
     if refusal.contains("refusing to stop /var/covered") {
@@ -162,24 +192,28 @@ async fn refused(rig: &Rig, kind: &str) -> Result<String, String> {
     }
 }
 
-/// Whether the witness cannot reach the machine soon after the kill.
-async fn at_once(rig: &Rig, call: Duration) -> Result<String, String> {
-    let gone = rig.wait_for_reachable(false, WATCHED).await?;
-    let seen = format!(
-        "the kill took {:.1} s, and {:.1} s later the machine did not answer",
+/// Checks that the subject becomes unreachable within [`MAX_KILL_DELAY`].
+async fn expect_immediate_kill(rig: &Rig, call: Duration) -> Result<String, String> {
+    let gone = rig.wait_for_reachable(false, KILL_TIMEOUT).await?;
+    let observed = format!(
+        "the kill took {:.1} s, and the machine was unreachable {:.1} s later",
         call.as_secs_f64(),
         gone.as_secs_f64()
     );
-    if gone <= PARALLEL {
-        Ok(seen)
+    if gone <= MAX_KILL_DELAY {
+        Ok(observed)
     } else {
-        Err(seen)
+        Err(observed)
     }
 }
 
-async fn restarted(rig: &Rig, before: &str, new_boot: bool) -> Result<String, String> {
+async fn expect_restart_reported(
+    rig: &Rig,
+    before: &str,
+    new_boot: bool,
+) -> Result<String, String> {
     if !new_boot {
-        return Err("its memory was not cleared".to_owned());
+        return Err("the machine's /run was not cleared".to_owned());
     }
     let after = rig.expect_state(State::Running).await?;
     match after == before {

@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
-# Prepares a machine for a power failure: a synced and an unsynced file on each kind of disk, the id of this boot, and a service that
-# creates a file when it is stopped cleanly.
+# Prepares a machine for a power loss test. Writes a synced and an unsynced file to each kind of
+# disk, saves the boot ID, and starts a service that leaves a marker file on clean shutdown.
+#
+# Usage: prepare.sh TEXT
 set -euo pipefail
 directory=/var/lib/quorate-contract
 places=("$directory" /opt/quorate-contract /var/quorate-contract-volume)

@@ -1,5 +1,7 @@
 #!/usr/bin/env bash
-# Says what happens to a new connection within two seconds: reach.sh ADDRESS PORT
+# Prints the outcome of a TCP connection attempt with a 2 s timeout.
+#
+# Usage: reach.sh ADDRESS PORT
 # shellcheck disable=SC2016 # expanded by the inner shell
 if error=$(LC_ALL=C timeout 2 bash -c 'exec 3<> "/dev/tcp/$0/$1"' "$1" "$2" 2>&1); then
   echo 'is accepted'

@@ -1,21 +1,27 @@
-//! Tests that machines are removed, including those that Vagrant has not finished creating.
+//! Tests machine removal, including machines that Vagrant created only partially.
 
 use std::time::{Duration, Instant};
 
 use quorate_model::State;
 use rustix::process::{Signal, kill_process};
 
-use super::findings::{Findings, Point};
+use super::findings::{Findings, Requirement};
 use super::rig::{Rig, message};
 use crate::host;
 use crate::host::Resources;
 
-const DESTROY: [Point; 2] = [Point::DestroyLeavesNothing, Point::DestroyReported];
-const HALF_CREATED: [Point; 2] = [Point::HalfCreatedFound, Point::HalfCreatedRemoved];
-/// How long Vagrant may take to create something.
+const DESTROY: [Requirement; 2] = [
+    Requirement::DestroyLeavesNothing,
+    Requirement::DestroyReported,
+];
+const HALF_CREATED: [Requirement; 2] = [
+    Requirement::HalfCreatedFound,
+    Requirement::HalfCreatedRemoved,
+];
+/// How long Vagrant may take to create its first machine.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Removes the machines as a run does.
+/// Removes the machines the way a run does, and checks that nothing remains.
 pub(super) async fn check_destroy(rig: &Rig, findings: &mut Findings) {
     if let Err(reason) = destroyed(rig, findings).await {
         findings.not_reached(&DESTROY, &reason);
@@ -27,23 +33,23 @@ async fn destroyed(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     let resources = Resources::of(rig.real_provider.name(), &rig.site.prefix());
     if resources.list().is_empty() {
         return Err(format!(
-            "the machines are running, but this test finds nothing called {}",
+            "the machines are running, but no resource name contains {}",
             rig.site.prefix()
         ));
     }
     rig.fleet.close().await;
     let removed = rig.remove_with(rig.provider()).await;
     findings.add(
-        Point::DestroyLeavesNothing,
-        removed.map(|()| "it was removed").map_err(message),
+        Requirement::DestroyLeavesNothing,
+        removed.map(|()| "removal succeeded").map_err(message),
     );
     findings.add(
-        Point::DestroyLeavesNothing,
+        Requirement::DestroyLeavesNothing,
         nothing_left(rig, &resources).await,
     );
     let observed = rig.provider().state(&id).await.map_err(message)?;
     findings.add(
-        Point::DestroyReported,
+        Requirement::DestroyReported,
         match observed.state {
             State::Absent => Ok(observed.proof),
             state => Err(format!(
@@ -65,18 +71,18 @@ async fn nothing_left(rig: &Rig, resources: &Resources) -> Result<String, String
     match (left.as_slice(), listed.as_slice()) {
         ([], []) => Ok(format!("no {}", resources.kinds())),
         ([], listed) => Err(format!(
-            "nothing is left, but the provider lists {}",
+            "no resources remain, but the provider lists {}",
             listed.join(", ")
         )),
         (left, listed) => Err(format!(
-            "left behind: {} (the provider lists {})",
+            "leaked resources: {} (the provider lists {})",
             left.join(", "),
             listed.len()
         )),
     }
 }
 
-/// Kills Vagrant as soon as it has created something.
+/// Kills Vagrant in the middle of `vagrant up`, and checks that its machines can be removed.
 pub(super) async fn check_half_created(rig: &Rig, findings: &mut Findings) {
     if let Err(reason) = half_created(rig, findings).await {
         findings.not_reached(&HALF_CREATED, &reason);
@@ -102,7 +108,7 @@ async fn half_created(rig: &Rig, findings: &mut Findings) -> Result<(), String> 
         .filter(|name| !listed.iter().any(|listed| listed.contains(name.as_str())))
         .collect();
     findings.add(
-        Point::HalfCreatedFound,
+        Requirement::HalfCreatedFound,
         match missed.is_empty() {
             true => Ok(listed.join(", ")),
             false => Err(format!(
@@ -112,25 +118,25 @@ async fn half_created(rig: &Rig, findings: &mut Findings) -> Result<(), String> 
     );
     let removed = rig.remove_with(rig.provider()).await;
     findings.add(
-        Point::HalfCreatedRemoved,
-        removed.map(|()| "it was removed").map_err(message),
+        Requirement::HalfCreatedRemoved,
+        removed.map(|()| "removal succeeded").map_err(message),
     );
     findings.add(
-        Point::HalfCreatedRemoved,
+        Requirement::HalfCreatedRemoved,
         nothing_left(rig, &resources).await,
     );
     Ok(())
 }
 
-/// Waits until Vagrant has created something, kills all its processes, and returns what exists
-/// then.
+/// Kills all Vagrant processes as soon as a machine exists, and returns the resources at that
+/// point.
 async fn kill_vagrant(rig: &Rig, resources: &Resources) -> Result<Vec<String>, String> {
     let started = Instant::now();
     let timeout = rig.fleet.timeout(CREATION_TIMEOUT);
     while !resources.list().iter().any(|name| {
         rig.fleet
             .machines()
-            .any(|it| name.contains(&rig.site.name(&it.name)))
+            .any(|machine| name.contains(&rig.site.name(&machine.name)))
     }) {
         if started.elapsed() > timeout || rig.cancel.is_cancelled() {
             return Err(format!(
@@ -146,7 +152,7 @@ async fn kill_vagrant(rig: &Rig, resources: &Resources) -> Result<Vec<String>, S
         && !processes.is_empty()
     {
         for (process, _) in processes {
-            // It may have ended already.
+            // The process may have exited already.
             let _ = kill_process(process, Signal::KILL);
         }
         tokio::time::sleep(Duration::from_millis(20)).await;

@@ -1,4 +1,4 @@
-//! Two machines of a provider for tests, and helpers to observe them.
+//! The two machines that the contract tests run on, and helpers for observing them.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,29 +26,29 @@ use quorate_syntax::Rendering;
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 
-use super::violations::{FaultyProvider, Violation};
 use super::named;
+use super::violations::{FaultyProvider, Violation};
 use crate::fixture;
 
-/// How often to check something.
+/// The polling interval.
 const POLL: Duration = Duration::from_millis(50);
 const TICKS: &str = include_str!("ticks.sh");
 const REACH: &str = include_str!("reach.sh");
 
-/// Two machines. They do not exist until [`Rig::up`] creates them.
+/// A subject and a witness machine. Neither exists until [`Rig::up`] is called.
 pub(super) struct Rig {
     /// Creates the machines with the provider under test.
     pub(super) machines: BuiltMachines,
-    /// Reaches and controls them.
+    /// SSH access and power control for the machines.
     pub(super) fleet: Fleet,
-    /// The real provider.
+    /// The provider without injected violations.
     pub(super) real_provider: Box<dyn Provider>,
-    /// Their files and names.
+    /// The machines' names and file locations.
     pub(super) site: MachineSite,
-    /// Stops everything.
+    /// Cancels all operations on the machines.
     pub(super) cancel: CancellationToken,
     cluster: Cluster,
-    /// If the test is killed, `quorate runs --machines` and `quorate clean` find the machines by this run.
+    /// Registers the machines as a run, so that `quorate clean` finds them if the test is killed.
     run: RunDirectory,
     _alive: RunLock,
     _reservation: Option<Reservation>,
@@ -56,7 +56,8 @@ pub(super) struct Rig {
 }
 
 impl Rig {
-    /// Prepares everything except the machines. With `lies`, the tested provider is one that lies.
+    /// Prepares the run directory, network and Vagrantfile. If `violations` is given, the provider
+    /// is wrapped in a [`FaultyProvider`].
     pub(super) async fn create(
         provider: &str,
         violations: Option<Arc<Mutex<Vec<Violation>>>>,
@@ -134,7 +135,7 @@ impl Rig {
         self.cluster.machines.get_index(1).unwrap().0
     }
 
-    /// The machine that observes it.
+    /// The machine that observes the subject.
     pub(super) fn witness(&self) -> &MachineName {
         self.cluster.machines.get_index(0).unwrap().0
     }
@@ -144,15 +145,15 @@ impl Rig {
         self.cluster.machines.keys()
     }
 
-    /// Their topology.
+    /// The description of the two machines.
     pub(super) fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// The provider's id of the subject.
+    /// The provider's ID for the subject.
     pub(super) fn id(&self) -> Result<String, String> {
         let id = self.vagrant().id(self.subject().as_str());
-        id.ok_or_else(|| "Vagrant has not created it".to_owned())
+        id.ok_or_else(|| "Vagrant has not created the subject".to_owned())
     }
 
     /// The directory of the Vagrantfile.
@@ -168,10 +169,10 @@ impl Rig {
         )
     }
 
-    /// The last output of Vagrant.
+    /// Returns the last 15 lines of Vagrant's output.
     pub(super) fn vagrant_output(&self) -> String {
         let output = std::fs::read_to_string(&self.site.log).unwrap_or_default();
-        // Leave out Ruby's stack traces.
+        // Omit Ruby stack traces.
         let lines: Vec<&str> = output
             .lines()
             .filter(|line| !line.contains(":in `"))
@@ -217,14 +218,13 @@ impl Rig {
         Ok(self.new_connection().await? == "is accepted")
     }
 
-    /// What happens to a new connection from the witness to the subject.
+    /// Describes the outcome of a new connection from the witness to the subject.
     pub(super) async fn new_connection(&self) -> Result<String, String> {
         let address = self.cluster.machines[self.subject()].ip.to_string();
         self.script(self.witness(), REACH, &[&address, "22"]).await
     }
 
-    /// Waits until the witness can reach the subject, or until it cannot. Returns how long that
-    /// took.
+    /// Waits until the subject's reachability equals `reached`, and returns the elapsed time.
     pub(super) async fn wait_for_reachable(
         &self,
         reached: bool,
@@ -232,9 +232,9 @@ impl Rig {
     ) -> Result<Duration, String> {
         let started = Instant::now();
         loop {
-            let asked = started.elapsed();
+            let elapsed = started.elapsed();
             if self.is_reachable().await? == reached {
-                return Ok(asked);
+                return Ok(elapsed);
             }
             if started.elapsed() > self.fleet.timeout(within) {
                 let can = if reached { "cannot" } else { "can still" };
@@ -242,14 +242,14 @@ impl Rig {
                 let witness = self.witness();
                 return Err(format!(
                     "{witness} {can} reach {subject} after {:.1} s",
-                    asked.as_secs_f64()
+                    elapsed.as_secs_f64()
                 ));
             }
             tokio::time::sleep(POLL).await;
         }
     }
 
-    /// Checks that the provider reports a state of the subject within a second.
+    /// Checks that the provider reports the subject as `state` within one second.
     pub(super) async fn expect_state(&self, state: State) -> Result<String, String> {
         let started = Instant::now();
         loop {
@@ -263,7 +263,7 @@ impl Rig {
             }
             if started.elapsed() > Duration::from_secs(1) {
                 return Err(format!(
-                    "it is {state}, but the provider reports {}: {}",
+                    "the machine is {state}, but the provider reports {}: {}",
                     observed.state, observed.proof
                 ));
             }
@@ -271,14 +271,14 @@ impl Rig {
         }
     }
 
-    /// Removes the machines like a run does, with the given provider.
+    /// Removes the machines the way a run does, using the given provider.
     pub(super) async fn remove_with(&self, provider: &dyn Provider) -> Result<(), MachineError> {
         let log = self.site.directory.join(REMOVAL_LOG);
         quorate_providers::machine::remove(provider, &self.site.run, &self.site.directory, &log)
             .await
     }
 
-    /// Removes the machines and stops everything.
+    /// Removes the machines and the run directory, logging any error.
     pub(super) async fn remove(&self) {
         self.fleet.close().await;
         let removed = self.run.remove().await;
@@ -339,19 +339,19 @@ impl Counter {
         }
     }
 
-    /// The last number that arrived.
+    /// The most recent value received.
     pub(super) fn last(&self) -> u64 {
         self.count.load(Ordering::SeqCst)
     }
 
-    /// Waits until the counter has reached a number.
+    /// Waits until the counter reaches `tick`.
     pub(super) async fn wait_for(&self, tick: u64, within: Duration) -> Result<(), String> {
         let started = Instant::now();
         while self.last() < tick {
             if started.elapsed() > within || self.task.is_finished() {
                 let last = self.last();
                 return Err(format!(
-                    "its counter is still at {last} after {:.1} s",
+                    "the counter is still at {last} after {:.1} s",
                     started.elapsed().as_secs_f64()
                 ));
             }

@@ -1,40 +1,43 @@
-//! Tests new machines: address, host name and ssh.
+//! Tests newly created machines: address, hostname and SSH access.
 
 use std::time::Duration;
 
 use quorate_model::{MachineName, State};
 
-use super::findings::{Findings, Point};
+use super::findings::{Findings, Requirement};
 use super::rig::{Rig, message};
 
-/// An argument that shells would change without correct quoting.
+/// An argument that a shell would mangle unless it is quoted correctly.
 const SPECIAL_CHARACTERS: &str = r#"it's "two" words; $HOME `id` \ *"#;
 
 /// Starts both machines and tests them. Returns whether they started.
 pub(super) async fn check(rig: &Rig, findings: &mut Findings) -> bool {
     if let Err(error) = rig.up().await {
         findings.fail(
-            Point::ComesUp,
+            Requirement::ComesUp,
             format!("{error}\nlast output of Vagrant:\n{}", rig.vagrant_output()),
         );
         return false;
     }
-    findings.add(Point::ComesUp, rig.expect_state(State::Running).await);
+    findings.add(Requirement::ComesUp, rig.expect_state(State::Running).await);
     for name in rig.names() {
-        findings.add(Point::Address, address(rig, name).await);
-        findings.add(Point::Hostname, hostname(rig, name).await);
-        findings.add(Point::Ssh, ssh(rig, name).await);
+        findings.add(Requirement::Address, address(rig, name).await);
+        findings.add(Requirement::Hostname, hostname(rig, name).await);
+        findings.add(Requirement::Ssh, ssh(rig, name).await);
     }
     let reached = rig.wait_for_reachable(true, Duration::from_secs(5)).await;
-    findings.add(Point::Address, reached.map(|_| "they reach each other"));
     findings.add(
-        Point::OtherRunsUnaffected,
+        Requirement::Address,
+        reached.map(|_| "the witness reaches the subject"),
+    );
+    findings.add(
+        Requirement::OtherRunsUnaffected,
         survives_removal_of_another_run(rig).await,
     );
     true
 }
 
-/// Whether a machine has its address and prefix length.
+/// Checks that a machine has the expected address and prefix length.
 pub(super) async fn address(rig: &Rig, name: &MachineName) -> Result<String, String> {
     let ip = rig.cluster().machines[name].ip;
     let network = rig.cluster().network;
@@ -61,16 +64,14 @@ pub(super) async fn address(rig: &Rig, name: &MachineName) -> Result<String, Str
     }
 }
 
-/// Whether a machine has its full host name.
+/// Checks that a machine has the expected fully qualified hostname.
 pub(super) async fn hostname(rig: &Rig, name: &MachineName) -> Result<String, String> {
     let wanted = format!("{name}.example.com");
     let found = rig.run(name, &["hostname", "--fqdn"]).await?;
     if found == wanted {
         Ok(found)
     } else {
-        Err(format!(
-            "the host name of {name} is {found:?}, not {wanted}"
-        ))
+        Err(format!("the hostname of {name} is {found:?}, not {wanted}"))
     }
 }
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Prints ten numbers per second until the reader is gone. `read` on an empty pipe replaces `sleep`, which would need processes.
+# Prints an increasing counter ten times per second until stdout is closed. Waits with `read` on an
+# empty pipe, because `sleep` would fork a process for each tick.
 exec {never}<> <(:)
 for ((tick = 1; ; tick++)); do
   echo "$tick"

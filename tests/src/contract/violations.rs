@@ -1,6 +1,6 @@
-//! Tests the contract tests themselves: they must notice a provider that breaks the contract.
+//! Verifies that the contract tests detect a provider that violates the contract.
 //!
-//! [`FaultyProvider`] wraps the provider of containers and gets one thing wrong at a time.
+//! [`FaultyProvider`] wraps the Docker provider and injects selected [`Violation`]s.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -21,14 +21,13 @@ use quorate_remote::power::{Link, PowerCutBarrier, PowerReport};
 use quorate_remote::process::Command;
 use tokio_util::sync::CancellationToken;
 
-use super::findings::{Findings, Point};
+use super::findings::{Findings, Requirement};
 use super::rig::{Rig, lock, message};
 use super::{cable, findings, named, pause, power, removal, start};
 
-/// The provider of containers.
-const CONTAINERS: &str = "docker";
-/// The delay of a late kill.
-const LATE: Duration = Duration::from_secs(4);
+const DOCKER: &str = "docker";
+/// The delay that [`Violation::KillsLate`] adds to a kill.
+const KILL_DELAY: Duration = Duration::from_secs(4);
 
 /// One way to break the contract.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,8 +51,8 @@ pub(super) enum Violation {
 }
 
 impl Violation {
-    /// The lies about running machines. Lies in one group break different points, so one test can
-    /// notice all of them.
+    /// Violations that apply to running machines. Those in the same group break different
+    /// requirements, so a single pass can detect all of them.
     const GROUPS: [&[Self]; 10] = [
         &[Self::AnswersWhilePaused],
         &[Self::ClosesConnections, Self::KeepsUnsyncedFiles],
@@ -67,28 +66,28 @@ impl Violation {
         &[Self::ReportsRunning, Self::LosesSyncedFiles],
     ];
 
-    /// The point that it breaks.
-    fn breaks(self) -> Point {
+    /// The requirement that this violation breaks.
+    fn breaks(self) -> Requirement {
         match self {
-            Self::IgnoresPause => Point::PauseFreezes,
-            Self::IgnoresResume => Point::ResumeContinues,
-            Self::IgnoresCable => Point::CableCuts,
-            Self::ReportsCableUp => Point::CableReported,
-            Self::LogsInByCable => Point::CableKeepsSsh,
-            Self::IgnoresKill | Self::KillsLate => Point::KillAtOnce,
-            Self::ClosesConnections => Point::KillIsSilent,
-            Self::KeepsUnsyncedFiles => Point::UnsyncedIsLost,
-            Self::AnswersWhilePaused => Point::PauseIsSilent,
-            Self::KillsCleanly => Point::KillIsAbrupt,
-            Self::ReportsRunning => Point::KillReported,
-            Self::LosesSyncedFiles => Point::DiskSurvives,
-            Self::HidesRestarts => Point::RestartReported,
-            Self::RemovesNothing => Point::DestroyLeavesNothing,
-            Self::ListsNothing => Point::HalfCreatedFound,
+            Self::IgnoresPause => Requirement::PauseFreezes,
+            Self::IgnoresResume => Requirement::ResumeContinues,
+            Self::IgnoresCable => Requirement::CableCuts,
+            Self::ReportsCableUp => Requirement::CableReported,
+            Self::LogsInByCable => Requirement::CableKeepsSsh,
+            Self::IgnoresKill | Self::KillsLate => Requirement::KillIsImmediate,
+            Self::ClosesConnections => Requirement::KillIsSilent,
+            Self::KeepsUnsyncedFiles => Requirement::UnsyncedIsLost,
+            Self::AnswersWhilePaused => Requirement::PauseIsSilent,
+            Self::KillsCleanly => Requirement::KillIsAbrupt,
+            Self::ReportsRunning => Requirement::KillReported,
+            Self::LosesSyncedFiles => Requirement::DiskSurvives,
+            Self::HidesRestarts => Requirement::RestartReported,
+            Self::RemovesNothing => Requirement::DestroyLeavesNothing,
+            Self::ListsNothing => Requirement::HalfCreatedFound,
         }
     }
 
-    /// Runs the tests that should notice it.
+    /// Runs the part of the contract that should detect this violation.
     async fn check(self, rig: &Rig, findings: &mut Findings) {
         match self {
             Self::IgnoresPause | Self::IgnoresResume | Self::AnswersWhilePaused => {
@@ -105,51 +104,71 @@ impl Violation {
     }
 }
 
-type Lies = Arc<Mutex<Vec<Violation>>>;
+type ActiveViolations = Arc<Mutex<Vec<Violation>>>;
 
-/// Runs the contract tests with every lie. Returns how each lie was noticed, or an error if one was
-/// not.
+/// Runs the contract tests against every violation, and returns a report of how each was detected.
+/// The report is an `Err` if any violation went undetected.
 pub async fn check_violations(cancel: &CancellationToken) -> Result<String, String> {
-    let current: Lies = Arc::default();
+    let active: ActiveViolations = Arc::default();
     let mut report = Report::default();
-    let rig = Rig::create(CONTAINERS, Some(Arc::clone(&current)), cancel).await?;
+    let rig = Rig::create(DOCKER, Some(Arc::clone(&active)), cancel).await?;
     let ended = match rig.up().await {
-        Ok(()) => test_running_lies(&rig, &current, &mut report).await,
+        Ok(()) => test_running_machines(&rig, &active, &mut report).await,
         Err(error) => Err(message(error)),
     };
     rig.remove().await;
     ended?;
-    test_half_created_lies(&current, &mut report, cancel).await?;
+    test_half_created_machines(&active, &mut report, cancel).await?;
     report.end()
 }
 
-async fn test_running_lies(rig: &Rig, current: &Lies, report: &mut Report) -> Result<(), String> {
-    test_lies(rig, current, report).await?;
-    *lock(current) = vec![Violation::RemovesNothing];
+async fn test_running_machines(
+    rig: &Rig,
+    active: &ActiveViolations,
+    report: &mut Report,
+) -> Result<(), String> {
+    test_groups(rig, active, report).await?;
+    *lock(active) = vec![Violation::RemovesNothing];
     let mut findings = Findings::of(rig.real_provider.name());
     Violation::RemovesNothing.check(rig, &mut findings).await;
-    report.add(Violation::RemovesNothing, Point::DestroyLeavesNothing, &findings);
+    report.add(
+        Violation::RemovesNothing,
+        Requirement::DestroyLeavesNothing,
+        &findings,
+    );
     Ok(())
 }
 
-async fn test_half_created_lies(
-    current: &Lies,
+async fn test_half_created_machines(
+    active: &ActiveViolations,
     report: &mut Report,
     cancel: &CancellationToken,
 ) -> Result<(), String> {
-    let rig = Rig::create(CONTAINERS, Some(Arc::clone(current)), cancel).await?;
-    let mut findings = Findings::of(CONTAINERS);
-    *lock(current) = vec![Violation::ListsNothing, Violation::RemovesNothing];
+    let rig = Rig::create(DOCKER, Some(Arc::clone(active)), cancel).await?;
+    let mut findings = Findings::of(DOCKER);
+    *lock(active) = vec![Violation::ListsNothing, Violation::RemovesNothing];
     removal::check_half_created(&rig, &mut findings).await;
     rig.remove().await;
-    report.add(Violation::ListsNothing, Point::HalfCreatedFound, &findings);
-    report.add(Violation::RemovesNothing, Point::HalfCreatedRemoved, &findings);
+    report.add(
+        Violation::ListsNothing,
+        Requirement::HalfCreatedFound,
+        &findings,
+    );
+    report.add(
+        Violation::RemovesNothing,
+        Requirement::HalfCreatedRemoved,
+        &findings,
+    );
     Ok(())
 }
 
-async fn test_lies(rig: &Rig, current: &Lies, report: &mut Report) -> Result<(), String> {
+async fn test_groups(
+    rig: &Rig,
+    active: &ActiveViolations,
+    report: &mut Report,
+) -> Result<(), String> {
     for violations in Violation::GROUPS {
-        *lock(current) = violations.to_vec();
+        *lock(active) = violations.to_vec();
         let reconnect = violations.contains(&Violation::LogsInByCable);
         if reconnect {
             rig.fleet
@@ -159,9 +178,10 @@ async fn test_lies(rig: &Rig, current: &Lies, report: &mut Report) -> Result<(),
         }
         let mut findings = Findings::of(rig.real_provider.name());
         violations[0].check(rig, &mut findings).await;
-        violations.iter()
-            .for_each(|lie| report.add(*lie, lie.breaks(), &findings));
-        lock(current).clear();
+        violations
+            .iter()
+            .for_each(|violation| report.add(*violation, violation.breaks(), &findings));
+        lock(active).clear();
         repair(rig, reconnect)
             .await
             .map_err(|reason| format!("after {violations:?}: {reason}"))?;
@@ -169,7 +189,7 @@ async fn test_lies(rig: &Rig, current: &Lies, report: &mut Report) -> Result<(),
     Ok(())
 }
 
-/// Repairs the machine after a lie. `reconnect` asks for a new ssh connection.
+/// Restores the subject after a group of violations. `reconnect` forces a new SSH connection.
 async fn repair(rig: &Rig, reconnect: bool) -> Result<(), String> {
     let id = rig.id()?;
     let cancel = &rig.cancel;
@@ -190,14 +210,17 @@ async fn repair(rig: &Rig, reconnect: bool) -> Result<(), String> {
         .await
         .map_err(message)?;
     let mut findings = Findings::of(rig.real_provider.name());
-    findings.add(Point::Address, start::address(rig, rig.subject()).await);
-    match findings.about(Point::Address) {
+    findings.add(
+        Requirement::Address,
+        start::address(rig, rig.subject()).await,
+    );
+    match findings.get(Requirement::Address) {
         Some(findings::Finding::Holds(_)) => Ok(()),
         other => Err(format!("{other:?}")),
     }
 }
 
-/// How the lies were noticed.
+/// A record of how each violation was detected.
 #[derive(Debug, Default)]
 struct Report {
     lines: Vec<String>,
@@ -205,16 +228,19 @@ struct Report {
 }
 
 impl Report {
-    fn add(&mut self, lie: Violation, point: Point, findings: &Findings) {
-        let line = match findings.about(point) {
-            Some(findings::Finding::Broken(seen)) if !seen.starts_with("not reached") => {
-                format!("  {lie:?}: broke \"{}\": {seen}", point.as_str())
+    fn add(&mut self, violation: Violation, requirement: Requirement, findings: &Findings) {
+        let line = match findings.get(requirement) {
+            Some(findings::Finding::Violated(observed)) if !observed.starts_with("not reached") => {
+                format!(
+                    "  {violation:?}: broke \"{}\": {observed}",
+                    requirement.as_str()
+                )
             }
             other => {
                 self.missed = true;
                 format!(
-                    "  {lie:?} WAS NOT NOTICED: {}: {other:?}\n{findings}",
-                    point.as_str()
+                    "  {violation:?} WAS NOT DETECTED: {}: {other:?}\n{findings}",
+                    requirement.as_str()
                 )
             }
         };
@@ -227,20 +253,20 @@ impl Report {
     }
 }
 
-/// A provider that tells the current lies and is honest otherwise.
+/// A provider that delegates to a real one, except for the currently active violations.
 #[derive(Debug)]
 pub(super) struct FaultyProvider {
-    honest: Box<dyn Provider>,
-    current: Lies,
+    inner: Box<dyn Provider>,
+    active: ActiveViolations,
 }
 
 impl FaultyProvider {
-    pub(super) fn new(honest: Box<dyn Provider>, current: Lies) -> Self {
-        Self { honest, current }
+    pub(super) fn new(inner: Box<dyn Provider>, active: ActiveViolations) -> Self {
+        Self { inner, active }
     }
 
-    fn tells(&self, lie: Violation) -> bool {
-        lock(&self.current).contains(&lie)
+    fn has(&self, violation: Violation) -> bool {
+        lock(&self.active).contains(&violation)
     }
 }
 
@@ -257,26 +283,28 @@ impl Provider for FaultyProvider {
     async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {
         let is_ignored = match to {
             Switch::On | Switch::Off => false,
-            Switch::Pause => self.tells(Violation::IgnoresPause),
-            Switch::Resume => self.tells(Violation::IgnoresResume) || self.tells(Violation::IgnoresPause),
+            Switch::Pause => self.has(Violation::IgnoresPause),
+            Switch::Resume => {
+                self.has(Violation::IgnoresResume) || self.has(Violation::IgnoresPause)
+            }
         };
         if is_ignored {
             return Ok(());
         }
-        self.honest.switch(id, to).await
+        self.inner.switch(id, to).await
     }
 
     async fn set_link(&self, id: &str, network: Ipv4Net, up: bool) -> Result<(), MachineError> {
-        if self.tells(Violation::IgnoresCable) {
+        if self.has(Violation::IgnoresCable) {
             Ok(())
         } else {
-            self.honest.set_link(id, network, up).await
+            self.inner.set_link(id, network, up).await
         }
     }
 
     async fn link(&self, id: &str, network: Ipv4Net) -> Result<Link, MachineError> {
-        let link = self.honest.link(id, network).await?;
-        Ok(if self.tells(Violation::ReportsCableUp) {
+        let link = self.inner.link(id, network).await?;
+        Ok(if self.has(Violation::ReportsCableUp) {
             Link { up: true, ..link }
         } else {
             link
@@ -284,18 +312,18 @@ impl Provider for FaultyProvider {
     }
 
     async fn lacks(&self, capability: Capability) -> Option<Problem> {
-        self.honest.lacks(capability).await
+        self.inner.lacks(capability).await
     }
 
     async fn state(&self, id: &str) -> Result<PowerReport, MachineError> {
-        let observed = self.honest.state(id).await?;
-        Ok(if self.tells(Violation::ReportsRunning) {
+        let observed = self.inner.state(id).await?;
+        Ok(if self.has(Violation::ReportsRunning) {
             PowerReport {
                 state: State::Running,
                 since: None,
                 ..observed
             }
-        } else if self.tells(Violation::HidesRestarts) {
+        } else if self.has(Violation::HidesRestarts) {
             PowerReport {
                 proof: format!("container is {}", observed.state),
                 ..observed
@@ -306,19 +334,19 @@ impl Provider for FaultyProvider {
     }
 
     fn name(&self) -> &'static str {
-        self.honest.name()
+        self.inner.name()
     }
 
     async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> {
-        self.honest.findings(host, cluster).await
+        self.inner.findings(host, cluster).await
     }
 
     async fn storage(&self) -> Option<std::path::PathBuf> {
-        self.honest.storage().await
+        self.inner.storage().await
     }
 
     fn form(&self, own_box: bool) -> ImageFormat {
-        self.honest.form(own_box)
+        self.inner.form(own_box)
     }
 
     async fn prepare(
@@ -326,7 +354,7 @@ impl Provider for FaultyProvider {
         site: &MachineSite,
         cancel: &CancellationToken,
     ) -> Result<Option<String>, MachineError> {
-        self.honest.prepare(site, cancel).await
+        self.inner.prepare(site, cancel).await
     }
 
     async fn ssh_config(
@@ -335,9 +363,9 @@ impl Provider for FaultyProvider {
         site: &MachineSite,
         machine: &Machine,
     ) -> Result<String, MachineError> {
-        let config = self.honest.ssh_config(vagrant, site, machine).await?;
+        let config = self.inner.ssh_config(vagrant, site, machine).await?;
         // OpenSSH uses the first value that it finds for an option.
-        let private = if self.tells(Violation::LogsInByCable) {
+        let private = if self.has(Violation::LogsInByCable) {
             format!("HostName {}\n", machine.ip)
         } else {
             String::new()
@@ -351,22 +379,23 @@ impl Provider for FaultyProvider {
         network: Ipv4Net,
         together: PowerCutBarrier,
     ) -> Result<Option<String>, MachineError> {
-        if self.tells(Violation::LosesSyncedFiles) {
+        if self.has(Violation::LosesSyncedFiles) {
             docker(&["exec", id, "shred", "/var/lib/quorate-contract/kept"]).await?;
         }
-        if self.tells(Violation::KillsLate) {
-            let honest = named(self.name());
+        if self.has(Violation::KillsLate) {
+            let inner = named(self.name());
             let id = id.to_owned();
             tokio::spawn(async move {
-                tokio::time::sleep(LATE).await;
-                honest.cut_power(&id, network, together).await
+                tokio::time::sleep(KILL_DELAY).await;
+                inner.cut_power(&id, network, together).await
             });
-        } else if self.tells(Violation::KillsCleanly) {
+        } else if self.has(Violation::KillsCleanly) {
             docker(&["stop", "--time", "30", id]).await?;
-        } else if self.tells(Violation::ClosesConnections) || self.tells(Violation::KeepsUnsyncedFiles) {
+        } else if self.has(Violation::ClosesConnections) || self.has(Violation::KeepsUnsyncedFiles)
+        {
             docker(&["kill", id]).await?;
-        } else if !self.tells(Violation::IgnoresKill) {
-            return self.honest.cut_power(id, network, together).await;
+        } else if !self.has(Violation::IgnoresKill) {
+            return self.inner.cut_power(id, network, together).await;
         }
         Ok(None)
     }
@@ -377,26 +406,26 @@ impl Provider for FaultyProvider {
         network: Ipv4Net,
         silent: bool,
     ) -> Result<(), MachineError> {
-        // A container that stays paused could not be made to answer again.
-        if self.tells(Violation::AnswersWhilePaused) || self.tells(Violation::IgnoresResume) {
+        // Traffic to a container that stays paused could not be restored afterward.
+        if self.has(Violation::AnswersWhilePaused) || self.has(Violation::IgnoresResume) {
             return Ok(());
         }
-        self.honest.set_silent(id, network, silent).await
+        self.inner.set_silent(id, network, silent).await
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError> {
-        if self.tells(Violation::ListsNothing) {
+        if self.has(Violation::ListsNothing) {
             Ok(Vec::new())
         } else {
-            self.honest.list(prefix).await
+            self.inner.list(prefix).await
         }
     }
 
     async fn remove(&self, prefix: &str) -> Result<(), MachineError> {
-        if self.tells(Violation::RemovesNothing) {
+        if self.has(Violation::RemovesNothing) {
             Ok(())
         } else {
-            self.honest.remove(prefix).await
+            self.inner.remove(prefix).await
         }
     }
 }

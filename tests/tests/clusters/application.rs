@@ -1,4 +1,4 @@
-//! Watches an application while the cluster is broken, as its users would.
+//! Checks the outages that Quorate reports for an application against an independent HTTP client.
 
 use std::io::{self, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -11,13 +11,13 @@ use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, fixture};
 
 crate::case::cases! {
-    Ci, Workers: outages_are_reported_as_users_outside_and_in_pods_see_them;
+    Ci, Workers: reported_outages_match_independent_client;
 }
 
-/// How long the test's own client waits for a connection, and then for an answer.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// The independent client's connect and read timeout.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A request of the test's own client. Times are seconds since its first request.
+/// One request of the independent client. Times are in seconds since the client started.
 struct Request {
     sent: f64,
     /// When the TCP handshake succeeded, if it did.
@@ -26,22 +26,22 @@ struct Request {
     ok: bool,
 }
 
-/// Sends worker1 five requests a second until it is stopped. To start curl as often would cost a
-/// tenth of a core, which the cluster needs.
+/// Sends five requests per second to worker1 until `stopped` is set. Spawning curl at this rate
+/// would take a tenth of a core away from the cluster.
 fn requests(network: Ipv4Net, stopped: &AtomicBool) -> Vec<Request> {
     let server = SocketAddr::from((network.hosts().nth(59).unwrap(), 30082));
-    let begun = Instant::now();
-    let now = move || begun.elapsed().as_secs_f64();
+    let started = Instant::now();
+    let now = move || started.elapsed().as_secs_f64();
     let request = move || {
         let sent = now();
-        let connection = TcpStream::connect_timeout(&server, PATIENCE);
+        let connection = TcpStream::connect_timeout(&server, CLIENT_TIMEOUT);
         let connected = connection.is_ok().then(now);
-        let answer = connection.and_then(get);
+        let response = connection.and_then(get);
         Request {
             sent,
             connected,
             done: now(),
-            ok: answer.is_ok_and(|answer| answer.contains("hostname: ")),
+            ok: response.is_ok_and(|response| response.contains("hostname: ")),
         }
     };
     std::thread::scope(|scope| {
@@ -50,30 +50,33 @@ fn requests(network: Ipv4Net, stopped: &AtomicBool) -> Vec<Request> {
             threads.push(scope.spawn(request));
             std::thread::sleep(Duration::from_millis(200));
         }
-        threads.into_iter().map(|it| it.join().unwrap()).collect()
+        threads
+            .into_iter()
+            .map(|thread| thread.join().unwrap())
+            .collect()
     })
 }
 
 fn get(mut connection: TcpStream) -> io::Result<String> {
-    connection.set_read_timeout(Some(PATIENCE))?;
+    connection.set_read_timeout(Some(CLIENT_TIMEOUT))?;
     connection.write_all(b"GET / HTTP/1.0\r\n\r\n")?;
     io::read_to_string(connection)
 }
 
-/// How many seconds the longest outage lasted for any client, at least and at most.
+/// Returns lower and upper bounds, in seconds, for the longest outage that any client could see.
 ///
-/// When the network is back, the requests that have waited overflow the small backlog of the
-/// server. Until that is over, it takes luck to get an answer. So an outage ends no earlier than
-/// the first handshake, and no later than when requests are answered promptly again.
+/// When the network recovers, queued requests overflow the server's small backlog, and whether a
+/// request succeeds is briefly a matter of chance. An outage therefore ends between the first
+/// successful handshake and the point at which responses are consistently fast again.
 fn longest_outage(requests: &[Request]) -> RangeInclusive<f64> {
     let is_prompt = |request: &Request| request.ok && request.done - request.sent < 1.0;
     let outage = |cut: usize| {
         let (before, after) = requests.split_at(cut);
-        let last_answered = before.iter().rfind(|request| request.ok)?;
+        let last_success = before.iter().rfind(|request| request.ok)?;
         let handshakes = after.iter().filter_map(|request| request.connected);
         let first_handshake = handshakes.reduce(f64::min)?;
         let steady = after.windows(5).find(|five| five.iter().all(is_prompt))?;
-        Some(first_handshake - after[0].sent..=steady[4].done - last_answered.sent)
+        Some(first_handshake - after[0].sent..=steady[4].done - last_success.sent)
     };
     (0..requests.len())
         .filter(|&at| requests[at].connected.is_none())
@@ -82,7 +85,7 @@ fn longest_outage(requests: &[Request]) -> RangeInclusive<f64> {
         .expect("the test's client saw no outage that ended")
 }
 
-fn outages_are_reported_as_users_outside_and_in_pods_see_them(bench: Bench) {
+fn reported_outages_match_independent_client(bench: Bench) {
     let network = bench.network();
     let stopped = AtomicBool::new(false);
     let (run, requests) = std::thread::scope(|scope| {
@@ -113,7 +116,7 @@ fn outages_are_reported_as_users_outside_and_in_pods_see_them(bench: Bench) {
         "{:?}",
         summary.apps
     );
-    // Only the way to worker1 is cut.
+    // Only the path to worker1 is cut.
     assert!(
         outage("the API from a pod on worker2") < 25.0,
         "{:?}",
@@ -124,11 +127,11 @@ fn outages_are_reported_as_users_outside_and_in_pods_see_them(bench: Bench) {
         "{:?}",
         summary.apps
     );
-    let seen = longest_outage(&requests);
-    // Each client notices the beginning or the end up to one of its intervals late.
-    let agreed = seen.start() - 0.5..=*seen.end();
+    let observed = longest_outage(&requests);
+    // Each client detects the start and end of an outage up to one request interval late.
+    let tolerated = observed.start() - 0.5..=*observed.end();
     assert!(
-        agreed.contains(&reported),
-        "Quorate reports {reported} s, and the test's client saw {seen:?}"
+        tolerated.contains(&reported),
+        "Quorate reports {reported} s, and the test's client saw {observed:?}"
     );
 }

@@ -1,4 +1,5 @@
-//! Attaches to the cluster of `examples/tutorial`, which knows nothing of Quorate, and breaks it.
+//! Tests against an existing cluster: the one in `examples/tutorial`, which is built without
+//! Quorate.
 
 #![allow(clippy::print_stdout)]
 
@@ -24,21 +25,21 @@ use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 
 crate::case::cases! {
-    Ci, OneMaster: an_attached_cluster_is_only_broken_if_allowed_and_repaired_after_a_killed_run;
-    Existing, DedicatedLarge: the_cluster_of_the_tutorial_is_broken_and_left_as_it_was;
-    Existing, DedicatedLarge: a_wrong_balancer_wrong_credentials_and_a_stopped_machine_are_noticed;
-    Existing, DedicatedLarge: machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands;
-    Existing, DedicatedLarge: an_unusual_cluster_is_as_it_was_after_every_fault;
-    Existing, DedicatedLarge: clean_reverts_a_fault_of_the_user_and_a_drain_without_the_files_of_the_scenario;
-    Existing, DedicatedLarge, Root: faults_end_by_themselves_if_this_host_loses_its_network;
-    Existing, DedicatedLarge: a_cluster_is_as_it_was_after_a_run_was_killed_at_any_moment;
-    Existing, DedicatedLarge: rust_tests_leave_the_cluster_as_it_was_however_they_end;
-    Existing, DedicatedLarge: the_workload_of_a_scenario_is_removed_and_takes_nothing_over;
-    Existing, DedicatedLarge, Helm: clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine;
-    Existing, DedicatedLarge: services_are_found_where_other_distributions_have_them;
+    Ci, OneMaster: existing_cluster_requires_allow_disruption_and_clean_reverts_killed_run;
+    Existing, DedicatedLarge: tutorial_cluster_is_restored_after_passed_killed_and_interrupted_runs;
+    Existing, DedicatedLarge: run_detects_incomplete_balancer_bad_credentials_and_stopped_machine;
+    Existing, DedicatedLarge: ssh_logins_and_power_commands_work_without_vagrant;
+    Existing, DedicatedLarge: nonstandard_cluster_is_restored_after_each_fault;
+    Existing, DedicatedLarge: clean_reverts_custom_fault_and_drain_without_scenario_files;
+    Existing, DedicatedLarge, Root: faults_expire_when_host_loses_network;
+    Existing, DedicatedLarge: clean_restores_cluster_after_run_is_killed_at_random;
+    Existing, DedicatedLarge: rust_tests_restore_cluster_after_panic_and_sigkill;
+    Existing, DedicatedLarge: workload_is_removed_and_never_adopts_existing_objects;
+    Existing, DedicatedLarge, Helm: clean_keeps_foreign_objects_and_skips_unreachable_machine;
+    Existing, DedicatedLarge: service_faults_support_rke2_and_kubespray_layouts;
 }
 
-/// The cluster of the tutorial, in a directory of its own.
+/// The example cluster, running from a temporary copy of its directory.
 struct Tutorial {
     _cleanup: Cleanup,
     directory: TempDir,
@@ -47,7 +48,7 @@ struct Tutorial {
 }
 
 impl Tutorial {
-    /// Brings the cluster up as a reader of the tutorial would, but with a fence.
+    /// Starts the cluster with `vagrant up`, as a user would, and adds an egress firewall.
     fn up() -> Self {
         let recorder = Recorder::unwritten();
         let cancel = CancellationToken::new();
@@ -73,8 +74,8 @@ impl Tutorial {
         let common = File::options()
             .append(true)
             .open(directory.path().join("provision/common.sh"));
-        let fence = std::fs::read(fixture("firewall-tutorial.sh")).unwrap();
-        common.unwrap().write_all(&fence).unwrap();
+        let firewall = std::fs::read(fixture("firewall-tutorial.sh")).unwrap();
+        common.unwrap().write_all(&firewall).unwrap();
         let env = [("IMAGE", image), ("NETWORK", prefix)];
         let tutorial = Self {
             _cleanup: Cleanup::new(directory.path(), network),
@@ -82,8 +83,8 @@ impl Tutorial {
             env,
             _reservation: reservation,
         };
-        // Vagrant looks at all containers of this host, and fails if another test removes one of
-        // them meanwhile.
+        // Vagrant inspects every container on the host, and fails if another test removes one at
+        // the same time, so retry.
         let up = || tutorial.try_vagrant(&["up", "--provider", "docker"]);
         let started = Instant::now();
         let mut result = up();
@@ -102,7 +103,7 @@ impl Tutorial {
         tutorial
     }
 
-    /// Lets the Vagrant of a bench find this cluster.
+    /// Sets the environment variables that Vagrant needs to find this cluster.
     fn configure(&self, bench: Bench) -> Bench {
         self.env
             .iter()
@@ -125,7 +126,7 @@ impl Tutorial {
             .fold(vagrant, |vagrant, (name, value)| vagrant.env(name, value))
     }
 
-    /// Returns the output of Vagrant, as an error if it failed.
+    /// Runs Vagrant and returns its output, as an `Err` if it failed.
     fn try_vagrant(&self, args: &[&str]) -> Result<String, String> {
         let output = host::capture(&self.vagrant_command(args)).unwrap();
         if output.status.success() {
@@ -141,19 +142,22 @@ impl Tutorial {
         host::output("docker", &["exec", &id, "sh", "-c", command])
     }
 
-    /// The id of a machine's container, if Vagrant has created it.
+    /// Returns a machine's container ID, if Vagrant has created the container.
     fn id(&self, machine: &str) -> Option<String> {
         let file = format!(".vagrant/machines/{machine}/docker/id");
         std::fs::read_to_string(self.path().join(file)).ok()
     }
 
-    /// The ids of the containers that Vagrant created.
+    /// Returns the container IDs: first the load balancer's, then the masters'.
     fn ids(&self) -> Vec<String> {
         let machines = ["balancer", "master1", "master2", "master3"];
-        machines.into_iter().filter_map(|it| self.id(it)).collect()
+        machines
+            .into_iter()
+            .filter_map(|machine| self.id(machine))
+            .collect()
     }
 
-    /// The ids of the containers, and whether they run.
+    /// Returns each container's ID and whether it is running.
     fn containers(&self) -> Vec<String> {
         let inspect = |id: &String| {
             host::output(
@@ -165,13 +169,13 @@ impl Tutorial {
     }
 }
 
-/// Removes the tutorial's cluster when it is dropped, or when the test is killed.
+/// Removes the example cluster on drop, or if the test process is killed.
 struct Cleanup {
     /// `remove-tutorial.sh`, which waits until `alive` is closed.
     script: duct::Handle,
     alive: Option<PipeWriter>,
-    /// kubelet changes settings of this host's kernel. Quorate restores them when the network of its
-    /// last run is gone, so the tutorial counts as a run with an empty network.
+    /// kubelet changes the host's kernel settings, and Quorate restores them once the last run's
+    /// network is removed. This placeholder run keeps an empty network for the test's duration.
     site: MachineSite,
     _reservation: Reservation,
 }
@@ -221,8 +225,7 @@ impl Drop for Cleanup {
     }
 }
 
-/// Runs a script in `tests/fixtures` on all masters, one after the other. Returns what it
-/// prints on each.
+/// Runs a script from `tests/fixtures` on each master in turn, and returns the outputs.
 fn on_masters(tutorial: &Tutorial, script: &str) -> Vec<String> {
     let run = |container: &String| {
         let (id, _) = container.split_once(' ').unwrap();
@@ -238,11 +241,11 @@ fn text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
 
-/// The machines of a shared cluster stand in for the tutorial, which takes minutes to build.
-fn an_attached_cluster_is_only_broken_if_allowed_and_repaired_after_a_killed_run(bench: Bench) {
+/// Attaches to a shared cluster, because the example cluster takes minutes to build.
+fn existing_cluster_requires_allow_disruption_and_clean_reverts_killed_run(bench: Bench) {
     let vagrant = bench.persistent_cluster().unwrap().join("vagrant");
     let file = bench.directory().join("cluster.yaml");
-    let [from, to] = [&vagrant, &file].map(|it| it.to_str().unwrap());
+    let [from, to] = [&vagrant, &file].map(|path| path.to_str().unwrap());
     bench.succeed(&["attach", from, "--output", to]);
     let scenario = fixture("existing-cluster.yaml");
     let refused = bench.run_on(&scenario, &file).finish();
@@ -266,7 +269,7 @@ fn an_attached_cluster_is_only_broken_if_allowed_and_repaired_after_a_killed_run
     assert!(!namespaces.contains("quorate"), "{namespaces}");
 }
 
-fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was(bench: Bench) {
+fn tutorial_cluster_is_restored_after_passed_killed_and_interrupted_runs(bench: Bench) {
     let tutorial = Tutorial::up();
     let bench = tutorial.configure(bench);
     let containers = tutorial.containers();
@@ -274,7 +277,7 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was(bench: Bench) {
     let directory = tutorial.path().to_str().unwrap();
     let cluster = file.to_str().unwrap();
 
-    // A master asks for a command to be run on this host.
+    // `attach` must not run an exec plugin planted in a master's admin.conf.
     let owned = tutorial.path().join("owned");
     let exec = format!(
         "exec: {{ apiVersion: client.authentication.k8s.io/v1, command: touch, args: [{}] }}",
@@ -320,7 +323,7 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was(bench: Bench) {
         );
     }
 
-    // Nothing is broken before the file allows it.
+    // Runs are refused until the cluster file allows disruption.
     let refused = bench.run_on(&fixture("portable.yaml"), &file).finish();
     assert_eq!(refused.exit_code(), Some(2));
     assert!(
@@ -346,8 +349,7 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was(bench: Bench) {
         "a machine was killed",
         |what| matches!(what, EventKind::Fault { machine, .. } if machine == "master3"),
     );
-    // Until then, a second run keeps its hands off the cluster, even with a cluster file of its
-    // own.
+    // While the first run is alive, a second run is locked out, even with its own cluster file.
     let copy = tutorial.path().join("copy.yaml");
     std::fs::copy(&file, &copy).unwrap();
     let second = bench.run_on(&fixture("portable.yaml"), &copy).finish();
@@ -372,7 +374,7 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was(bench: Bench) {
     assert!(cleaned.status.success(), "{}", text(&cleaned));
     assert!(bench.ls().starts_with("nothing"), "{}", bench.ls());
 
-    // An interrupted run does not threaten the machines.
+    // An interrupted run cleans up without removing the machines.
     let mut interrupted = bench.run_on(&fixture("portable-balanced.yaml"), &file);
     interrupted.wait_for_start("attach to the cluster");
     interrupted.signal(Signal::INT);
@@ -388,9 +390,9 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was(bench: Bench) {
         interrupted.output
     );
 
-    // The same containers run, and nothing of Quorate is left in them.
+    // The original containers are still running, with no trace of Quorate.
     assert_eq!(tutorial.containers(), containers);
-    // An API server that has just started refuses requests until it has read the roles.
+    // A freshly started API server denies requests until it has loaded the RBAC roles.
     on_masters(&tutorial, "wait-for-health.sh");
     let traces = tutorial
         .on("master2", "ls -d /etc/kubernetes/*quorate* /run/quorate /var/lib/quorate* 2> /dev/null; kubectl get ns");
@@ -400,12 +402,12 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was(bench: Bench) {
     );
 }
 
-fn a_wrong_balancer_wrong_credentials_and_a_stopped_machine_are_noticed(bench: Bench) {
+fn run_detects_incomplete_balancer_bad_credentials_and_stopped_machine(bench: Bench) {
     let tutorial = Tutorial::up();
     let bench = tutorial.configure(bench);
     let file = attach(&tutorial, &bench);
 
-    // A balancer that knows only two of three masters is noticed.
+    // A load balancer that lists only two of the three masters fails the run.
     tutorial.on(
         "balancer",
         "sed -i /k8s-master-2/d /etc/haproxy/haproxy.cfg && systemctl restart haproxy",
@@ -416,7 +418,7 @@ fn a_wrong_balancer_wrong_credentials_and_a_stopped_machine_are_noticed(bench: B
     run.assert(Verdict::Failed)
         .assert_reason(&["master3 has served no request through the load balancer"]);
 
-    // So are credentials that the API rejects, and a machine that is off.
+    // Unusable credentials and a stopped machine are errors.
     let anonymous = tutorial.on(
         "master1",
         "sed -e s/client-certificate-data:.*/token:\\ x/ -e /client-key-data/d /etc/kubernetes/admin.conf",
@@ -441,7 +443,7 @@ fn a_wrong_balancer_wrong_credentials_and_a_stopped_machine_are_noticed(bench: B
         .assert_reason(&["master3 is stopped", "start it"]);
 }
 
-/// An agent with the key of the tutorial's machines, as a user may have one.
+/// An SSH agent that holds the key for the example cluster's machines.
 struct Agent {
     process: duct::Handle,
     socket: PathBuf,
@@ -479,8 +481,8 @@ impl Drop for Agent {
     }
 }
 
-/// A PATH on which `ssh` reads the known hosts from the tutorial's directory. It ignores HOME, and
-/// a later `-F` wins.
+/// Returns a `PATH` whose `ssh` wrapper uses a `known_hosts` file in the cluster's directory. A
+/// wrapper is needed because ssh ignores `HOME`. A later `-F` still overrides the wrapper's.
 fn path_with_own_known_hosts(tutorial: &Tutorial) -> String {
     let directory = tutorial.path().display();
     std::fs::write(
@@ -498,8 +500,7 @@ fn path_with_own_known_hosts(tutorial: &Tutorial) -> String {
     format!("{directory}:{}", std::env::var("PATH").unwrap())
 }
 
-/// The cluster file for the same machines, but Quorate knows nothing of Vagrant: the user logs
-/// in by ssh, and switches the machines.
+/// Writes a cluster file that uses SSH logins and `power` commands instead of Vagrant.
 fn attach_by_ssh(tutorial: &Tutorial, bench: &Bench) -> PathBuf {
     let file = tutorial.path().join("by-ssh.yaml");
     let ips = [200, 10, 20, 30].map(|last| format!("vagrant@{}.{last}", tutorial.env[1].1));
@@ -546,7 +547,7 @@ fn attach_by_ssh(tutorial: &Tutorial, bench: &Bench) -> PathBuf {
             .to_owned();
         found = found.replace(&line, &line.replace(" }", &format!(", {power} }}")));
     }
-    // Clients need no balancer if they know all masters.
+    // Bypass the load balancer, and connect to the masters directly.
     let api = found
         .lines()
         .find(|line| line.starts_with("api: "))
@@ -556,7 +557,7 @@ fn attach_by_ssh(tutorial: &Tutorial, bench: &Bench) -> PathBuf {
     file
 }
 
-fn machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands(bench: Bench) {
+fn ssh_logins_and_power_commands_work_without_vagrant(bench: Bench) {
     let tutorial = Tutorial::up();
     let agent = Agent::of(&tutorial);
     let bench = bench
@@ -569,8 +570,8 @@ fn machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands(bench: B
         .assert(Verdict::Passed)
         .assert_clean(&bench);
 
-    // Without these commands, machines restart themselves. These containers come back like real
-    // machines.
+    // Without `power` commands, only faults after which a machine reboots by itself are possible. A
+    // Docker restart policy makes the containers reboot like real machines.
     let only_ssh = std::fs::read_to_string(&by_ssh).unwrap();
     let only_ssh: Vec<&str> = only_ssh
         .lines()
@@ -604,7 +605,7 @@ fn machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands(bench: B
         .assert(Verdict::Passed)
         .assert_clean(&bench);
 
-    // A cluster that is unhealthy before the first fault is left alone.
+    // No fault is injected into a cluster that is already unhealthy.
     tutorial.on(
         "master1",
         "E=\"etcdctl --cacert /etc/kubernetes/pki/etcd/ca.crt --cert /etc/kubernetes/pki/etcd/server.crt \
@@ -617,7 +618,7 @@ fn machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands(bench: B
         .assert_reason(&["etcd", "2 members"]);
 }
 
-/// Writes the cluster file, and allows Quorate to break the cluster.
+/// Writes a cluster file with `allow-disruption: true`.
 fn attach(tutorial: &Tutorial, bench: &Bench) -> PathBuf {
     let file = tutorial.path().join("cluster.yaml");
     let directory = tutorial.path().to_str().unwrap();
@@ -633,9 +634,8 @@ fn attach(tutorial: &Tutorial, bench: &Bench) -> PathBuf {
     file
 }
 
-/// A cluster in which etcd keeps its data elsewhere and has a quota, and the masters have
-/// neither curl nor jq.
-fn an_unusual_cluster_is_as_it_was_after_every_fault(bench: Bench) {
+/// Here etcd has a custom data directory and quota, and the masters lack curl and jq.
+fn nonstandard_cluster_is_restored_after_each_fault(bench: Bench) {
     let tutorial = Tutorial::up();
     let bench = tutorial.configure(bench);
     on_masters(&tutorial, "unusual-master.sh");
@@ -643,7 +643,7 @@ fn an_unusual_cluster_is_as_it_was_after_every_fault(bench: Bench) {
     let before = on_masters(&tutorial, "master-state.sh");
     let assert_unchanged = || assert_eq!(on_masters(&tutorial, "master-state.sh"), before);
 
-    // What cannot be reverted there is not injected.
+    // A fault that could not be reverted on this cluster is refused.
     let full = bench
         .run_on(&workspace().join("scenarios/full-disk.yaml"), &file)
         .finish();
@@ -658,7 +658,7 @@ fn an_unusual_cluster_is_as_it_was_after_every_fault(bench: Bench) {
         .assert_clean(&bench);
     assert_unchanged();
 
-    // The second procedure of this scenario repairs nothing.
+    // The scenario's second `run` step claims to repair a fault, but does nothing.
     let repair = bench
         .run_on(&fixture("portable-repair.yaml"), &file)
         .finish();
@@ -667,8 +667,8 @@ fn an_unusual_cluster_is_as_it_was_after_every_fault(bench: Bench) {
         .assert_reason(&["step 5", "not repaired: `stop-service kubelet on master3`"]);
     assert_unchanged();
 
-    // Somebody repairs one of two faults of a killed run. `quorate clean` finds the other, and
-    // keeps its hands off a cluster in use.
+    // After a killed run, one of its two faults is repaired manually. `quorate clean` reverts the
+    // other one, but only if no other run holds the cluster's lock.
     let partitioned =
         |what: &EventKind| matches!(what, EventKind::Fault { machine, .. } if machine == "master2");
     let mut killed = bench.run_on(&fixture("portable-partition.yaml"), &file);
@@ -699,7 +699,7 @@ fn an_unusual_cluster_is_as_it_was_after_every_fault(bench: Bench) {
     assert_unchanged();
 }
 
-fn clean_reverts_a_fault_of_the_user_and_a_drain_without_the_files_of_the_scenario(bench: Bench) {
+fn clean_reverts_custom_fault_and_drain_without_scenario_files(bench: Bench) {
     let tutorial = Tutorial::up();
     let bench = tutorial.configure(bench);
     let file = attach(&tutorial, &bench);
@@ -728,8 +728,8 @@ fn clean_reverts_a_fault_of_the_user_and_a_drain_without_the_files_of_the_scenar
     assert!(!nodes.contains("SchedulingDisabled"), "{nodes}");
 }
 
-/// Nobody is left who could revert them.
-fn faults_end_by_themselves_if_this_host_loses_its_network(bench: Bench) {
+/// Quorate can no longer reach the machines, so they must revert the faults themselves.
+fn faults_expire_when_host_loses_network(bench: Bench) {
     let tutorial = Tutorial::up();
     let bench = tutorial.configure(bench);
     let file = attach(&tutorial, &bench);
@@ -740,8 +740,7 @@ fn faults_end_by_themselves_if_this_host_loses_its_network(bench: Bench) {
     run.wait_for_event("master2 is cut off", partitioned);
     let unplugged = Unplugged::from(&tutorial);
     std::thread::sleep(LEASE + Duration::from_secs(20));
-    // Only Quorate removes its namespace, its lock, which has expired, and the directory that
-    // knows what to revert.
+    // The machines do not remove Quorate's namespace, its expired lock or its revert records.
     let left = [
         "namespace/quorate-writes\n",
         "/run/quorate\n",
@@ -760,7 +759,7 @@ fn faults_end_by_themselves_if_this_host_loses_its_network(bench: Bench) {
     assert_eq!(on_masters(&tutorial, "master-state.sh"), before);
 }
 
-/// No packet from this host reaches the machines until this is dropped.
+/// Drops all packets from this host to the machines for as long as the value lives.
 struct Unplugged(Vec<String>);
 
 impl Unplugged {
@@ -789,7 +788,7 @@ impl Drop for Unplugged {
     }
 }
 
-/// A fault for each way to revert one. None of the second kind takes an etcd member away, so
+/// Fault pairs that cover every revert mechanism. The second fault of a pair never affects etcd, so
 /// that the quorum survives.
 const FAULTS: [[&str; 2]; 13] = [
     [
@@ -846,9 +845,9 @@ const FAULTS: [[&str; 2]; 13] = [
     ],
 ];
 
-/// Kills runs at random moments. Then somebody reboots or repairs a master, or does nothing,
-/// before `quorate clean`.
-fn a_cluster_is_as_it_was_after_a_run_was_killed_at_any_moment(bench: Bench) {
+/// Kills runs at random times. Before `quorate clean` runs, a master may be rebooted or repaired
+/// manually. `QUORATE_KILLED_RUNS` sets the number of runs.
+fn clean_restores_cluster_after_run_is_killed_at_random(bench: Bench) {
     let runs = std::env::var("QUORATE_KILLED_RUNS").map_or(4, |runs| runs.parse().unwrap());
     let tutorial = Tutorial::up();
     let bench = tutorial.configure(bench);
@@ -873,32 +872,36 @@ fn a_cluster_is_as_it_was_after_a_run_was_killed_at_any_moment(bench: Bench) {
         killed.finish();
         let master = &tutorial.ids()[1 + run % 3];
         let repair = "systemctl start containerd kubelet; nft flush ruleset netdev";
-        let meddling: &[&str] = match run % 4 {
+        let tampering: &[&str] = match run % 4 {
             1 => &["restart", "--time", "0", master],
             3 => &["exec", master, "sh", "-c", repair],
             _ => &["version"],
         };
         // This may fail, for example because the master is off.
-        let _ = host::capture(&cmd("docker", meddling));
+        let _ = host::capture(&cmd("docker", tampering));
         let cleaned = bench.quorate(&["clean"]);
-        let story = format!(
-            "run {run}, killed {random} ms after `{first}`, then {meddling:?}:\n{}",
+        let context = format!(
+            "run {run}, killed {random} ms after `{first}`, then {tampering:?}:\n{}",
             text(&cleaned)
         );
-        assert!(cleaned.status.success(), "{story}");
+        assert!(cleaned.status.success(), "{context}");
         on_masters(&tutorial, "wait-for-health.sh");
-        assert_eq!(on_masters(&tutorial, "master-state.sh"), before, "{story}");
-        println!("{story}");
+        assert_eq!(
+            on_masters(&tutorial, "master-state.sh"),
+            before,
+            "{context}"
+        );
+        println!("{context}");
     }
     assert!(bench.ls().starts_with("nothing"), "{}", bench.ls());
 }
 
-fn rust_tests_leave_the_cluster_as_it_was_however_they_end(bench: Bench) {
+fn rust_tests_restore_cluster_after_panic_and_sigkill(bench: Bench) {
     let tutorial = Tutorial::up();
     let bench = tutorial.configure(bench);
     let file = attach(&tutorial, &bench);
     let bench = bench
-        .starting(env!("CARGO_BIN_EXE_rust-test"))
+        .with_runner(env!("CARGO_BIN_EXE_rust-test"))
         .env("QUORATE_CLUSTER", file);
     on_masters(&tutorial, "wait-for-health.sh");
     let before = on_masters(&tutorial, "master-state.sh");
@@ -921,7 +924,7 @@ fn rust_tests_leave_the_cluster_as_it_was_however_they_end(bench: Bench) {
     assert_eq!(on_masters(&tutorial, "master-state.sh"), before);
 }
 
-fn the_workload_of_a_scenario_is_removed_and_takes_nothing_over(bench: Bench) {
+fn workload_is_removed_and_never_adopts_existing_objects(bench: Bench) {
     let tutorial = Tutorial::up();
     let bench = tutorial.configure(bench);
     let file = attach(&tutorial, &bench);
@@ -958,7 +961,7 @@ fn the_workload_of_a_scenario_is_removed_and_takes_nothing_over(bench: Bench) {
     assert_eq!(objects(), before);
 }
 
-fn clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine(bench: Bench) {
+fn clean_keeps_foreign_objects_and_skips_unreachable_machine(bench: Bench) {
     let tutorial = Tutorial::up();
     let agent = Agent::of(&tutorial);
     let bench = bench
@@ -983,7 +986,7 @@ fn clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine(ben
     ]));
     assert!(plan.contains("the Gadget `trial/ours`"), "{plan}");
 
-    // A hook that only renders against a cluster takes nothing over.
+    // A Helm hook that renders only against a live cluster must not adopt existing objects either.
     tutorial.on(
         "master1",
         "echo Planted-cni > /etc/cni/net.d/calico-kubeconfig && kubectl create configmap settings",
@@ -1030,7 +1033,7 @@ fn clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine(ben
     assert!(
         ["/ours", "/settings", "/quorate-observer"]
             .iter()
-            .all(|it| !left.contains(it)),
+            .all(|name| !left.contains(name)),
         "{left}"
     );
     bench
@@ -1039,7 +1042,7 @@ fn clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine(ben
         .for_each(|run| canary::assert_not_below(run));
 }
 
-fn services_are_found_where_other_distributions_have_them(bench: Bench) {
+fn service_faults_support_rke2_and_kubespray_layouts(bench: Bench) {
     let tutorial = Tutorial::up();
     let bench = tutorial.configure(bench);
     for (script, distribution) in [("like-rke2.sh", "rke2"), ("like-kubespray.sh", "kubespray")] {
@@ -1053,7 +1056,7 @@ fn services_are_found_where_other_distributions_have_them(bench: Bench) {
         ]);
         assert!(attached.status.success(), "{}", text(&attached));
         let found = std::fs::read_to_string(&file).unwrap();
-        // Nothing but its own services tells RKE2 from kubeadm, and these do not run here.
+        // RKE2 is detected by its systemd units, which this imitation lacks.
         let found = found.replace("distribution: kubeadm", "distribution: rke2");
         assert!(
             found.contains(&format!("distribution: {distribution}\n")),

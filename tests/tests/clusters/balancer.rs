@@ -1,38 +1,36 @@
-//! Other balancers than the default one: users' templates and kube-vip.
+//! Tests custom load balancers: HAProxy, nginx and keepalived templates, and kube-vip.
 
 use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, Finished, fixture, workspace};
 
 crate::case::cases! {
-    Ci, Company: haproxy_template_serves_the_api_on_its_own_port;
-    Lifecycle, DedicatedLarge, KubeVip: kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_its_lease_ends;
+    Ci, Company: haproxy_template_serves_api_on_custom_port;
+    Lifecycle, DedicatedLarge, KubeVip: kube_vip_holds_virtual_ip_of_stopped_api_server_until_lease_expires;
     Lifecycle, DedicatedSmall: nginx_and_keepalived_templates_fail_over;
-    Ci, Separate: a_keepalived_that_does_not_watch_haproxy_fails_for_that_reason;
-    Lifecycle, DedicatedLarge: keepalived_checks_its_file_and_the_error_names_the_users_line;
-    Lifecycle, DedicatedLarge: a_script_that_needs_another_host_breaks_the_run;
-    Lifecycle, DedicatedLarge: keepalived_alone_survives_a_dead_master_but_not_a_stopped_api_server;
-    Lifecycle, DedicatedLarge: keepalived_alone_passes_if_it_watches_the_api_server;
-    Lifecycle, DedicatedLarge: a_worker_whose_balancer_knows_one_master_loses_the_api_with_it;
+    Ci, Separate: keepalived_without_track_script_is_diagnosed;
+    Lifecycle, DedicatedLarge: keepalived_config_error_names_template_line;
+    Lifecycle, DedicatedLarge: check_script_that_needs_foreign_host_is_an_error;
+    Lifecycle, DedicatedLarge: keepalived_without_proxy_survives_power_loss_but_not_stopped_api_server;
+    Lifecycle, DedicatedLarge: keepalived_without_proxy_passes_when_tracking_api_server;
+    Lifecycle, DedicatedLarge: worker_balancer_with_one_backend_fails_when_that_master_dies;
 }
 
-fn haproxy_template_serves_the_api_on_its_own_port(bench: Bench) {
+fn haproxy_template_serves_api_on_custom_port(bench: Bench) {
     let run = bench.run(&fixture("haproxy-of-another-cluster.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
 }
 
-fn kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_its_lease_ends(
-    bench: Bench,
-) {
+fn kube_vip_holds_virtual_ip_of_stopped_api_server_until_lease_expires(bench: Bench) {
     let program = std::env::var("QUORATE_TEST_KUBE_VIP").unwrap();
     std::fs::copy(program, bench.directory().join("kube-vip")).unwrap();
-    let shipped =
+    let built_in =
         std::fs::read_to_string(workspace().join("scenarios/balancers-on-masters.yaml")).unwrap();
     let [scenario, cluster] =
         ["scenario.yaml", "cluster.yaml"].map(|name| bench.directory().join(name));
     let topology = "{ extends: stacked-3-vip-on-masters, load-balancer: { kube-vip: kube-vip } }";
     std::fs::write(
         &scenario,
-        shipped.replace("stacked-3-vip-on-masters", topology),
+        built_in.replace("stacked-3-vip-on-masters", topology),
     )
     .unwrap();
     bench.up(&scenario);
@@ -55,7 +53,7 @@ fn kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_it
     .unwrap();
     std::fs::write(
         &scenario,
-        shipped.replace("outage-below: 25s", "outage-below: 8s"),
+        built_in.replace("outage-below: 25s", "outage-below: 8s"),
     )
     .unwrap();
     let strict = bench.run_on(&scenario, &cluster).finish();
@@ -76,22 +74,22 @@ fn nginx_and_keepalived_templates_fail_over(bench: Bench) {
         .assert_clean(&bench);
 }
 
-/// Runs the shipped scenario `two-balancers` with a configuration of keepalived.
+/// Runs the built-in `two-balancers` scenario with the given keepalived template.
 fn two_balancers(bench: &Bench, name: &str) -> Finished {
     let file = bench.directory().join("keepalived.conf");
     std::fs::copy(fixture(&format!("balancers/{name}")), file).unwrap();
-    let shipped = std::fs::read_to_string(workspace().join("scenarios/two-balancers.yaml"));
+    let built_in = std::fs::read_to_string(workspace().join("scenarios/two-balancers.yaml"));
     let topology = "{ extends: stacked-3-vip, load-balancer: { keepalived: keepalived.conf } }";
     let scenario = bench.directory().join("scenario.yaml");
     std::fs::write(
         &scenario,
-        shipped.unwrap().replace("stacked-3-vip", topology),
+        built_in.unwrap().replace("stacked-3-vip", topology),
     )
     .unwrap();
     bench.run(&scenario, &[])
 }
 
-fn a_keepalived_that_does_not_watch_haproxy_fails_for_that_reason(bench: Bench) {
+fn keepalived_without_track_script_is_diagnosed(bench: Bench) {
     let run = run(&bench, "unwatched.yaml");
     run.assert(Verdict::Failed).assert_clean(&bench);
     run.assert_cause("stop-service haproxy");
@@ -99,29 +97,30 @@ fn a_keepalived_that_does_not_watch_haproxy_fails_for_that_reason(bench: Bench) 
     assert!(run.output.contains(reason), "{}", run.details());
 }
 
-fn keepalived_checks_its_file_and_the_error_names_the_users_line(bench: Bench) {
+fn keepalived_config_error_names_template_line(bench: Bench) {
     two_balancers(&bench, "mistaken.conf")
         .assert(Verdict::Error)
         .assert_reason(&["keepalived.conf:5)", "VRID '300' not valid"])
         .assert_clean(&bench);
 }
 
-fn a_script_that_needs_another_host_breaks_the_run(bench: Bench) {
+fn check_script_that_needs_foreign_host_is_an_error(bench: Bench) {
     two_balancers(&bench, "foreign-host.conf")
         .assert(Verdict::Error)
         .assert_reason(&["fails before any fault was injected", "theirs.invalid"])
         .assert_clean(&bench);
 }
 
-fn keepalived_alone_survives_a_dead_master_but_not_a_stopped_api_server(bench: Bench) {
+fn keepalived_without_proxy_survives_power_loss_but_not_stopped_api_server(bench: Bench) {
     let run = run(&bench, "keepalived-alone.yaml");
     run.assert(Verdict::Failed).assert_clean(&bench);
     let reason = "has no `track_script`";
     assert!(run.output.contains(reason), "{}", run.details());
 }
 
-fn keepalived_alone_passes_if_it_watches_the_api_server(bench: Bench) {
-    let [scenario, file] = ["scenario.yaml", "watching.conf"].map(|it| bench.directory().join(it));
+fn keepalived_without_proxy_passes_when_tracking_api_server(bench: Bench) {
+    let [scenario, file] =
+        ["scenario.yaml", "watching.conf"].map(|name| bench.directory().join(name));
     std::fs::copy(fixture("balancers/watching-api.conf"), file).unwrap();
     let text = std::fs::read_to_string(fixture("balancers/keepalived-alone.yaml")).unwrap();
     std::fs::write(&scenario, text.replace("unwatched", "watching")).unwrap();
@@ -131,7 +130,7 @@ fn keepalived_alone_passes_if_it_watches_the_api_server(bench: Bench) {
         .assert_clean(&bench);
 }
 
-fn a_worker_whose_balancer_knows_one_master_loses_the_api_with_it(bench: Bench) {
+fn worker_balancer_with_one_backend_fails_when_that_master_dies(bench: Bench) {
     run(&bench, "worker-knows-one-master.yaml")
         .assert(Verdict::Failed)
         .assert_reason(&["the API through the load balancer on worker"])

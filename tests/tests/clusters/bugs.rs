@@ -1,4 +1,4 @@
-//! One quick pair of the track record, through `bugs/run`.
+//! Tests `bugs/run` on the bug that is quickest to reproduce.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -6,10 +6,10 @@ use std::path::Path;
 use quorate_scenarios::{Bench, workspace};
 
 crate::case::cases! {
-    Lifecycle, DedicatedSmall, Helm, Micromamba: a_bug_of_redis_is_red_only_for_its_own_reason_and_its_fix_is_green;
+    Lifecycle, DedicatedSmall, Helm, Micromamba: redis_bug_counts_as_reproduced_only_for_reported_reason;
 }
 
-/// Asserts the exit code of `bugs/run`, and the cells that it writes.
+/// Runs `bugs/run`, and asserts its exit code and the table cells that it writes.
 fn assert_row(bench: &Bench, quorate: &Path, code: i32, cells: &str) {
     let page = bench.directory().join("page.md");
     let output = duct::cmd!(
@@ -34,7 +34,7 @@ fn assert_row(bench: &Bench, quorate: &Path, code: i32, cells: &str) {
     assert_eq!(output.status.code(), Some(code));
 }
 
-fn a_bug_of_redis_is_red_only_for_its_own_reason_and_its_fix_is_green(bench: Bench) {
+fn redis_bug_counts_as_reproduced_only_for_reported_reason(bench: Bench) {
     assert_row(
         &bench,
         crate::QUORATE.as_ref(),
@@ -42,7 +42,7 @@ fn a_bug_of_redis_is_red_only_for_its_own_reason_and_its_fix_is_green(bench: Ben
         "| 7.2.4 | 7.2.5 | 1 of 1 | 1 of 1 |",
     );
 
-    // The same batch again, with another reason.
+    // Replay the batch with a different failure reason, which must not count as a reproduction.
     let replay = bench.directory().join("replay");
     let script = r#"#!/bin/sh
         sed -i s/slave,fail/other/g "$QUORATE_STATE"/runs/*/report.json

@@ -1,24 +1,24 @@
-//! Tests clusters with Calico: `QUORATE_KUBERNETES_VERSION=1.36 cargo nextest run --profile calico`
+//! Tests clusters that use Calico, which requires a recent Kubernetes version:
+//! `QUORATE_KUBERNETES_VERSION=1.36 cargo nextest run --profile calico`
 //!
-//! Calico needs a recent Kubernetes. If the download sites are not reachable, set
-//! `QUORATE_SOURCE`.
+//! Set `QUORATE_SOURCE` if the default download sites are unreachable.
 
 use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, fixture, workspace};
 
 crate::case::cases! {
-    Calico, DedicatedLarge: calico_connects_pods_with_and_without_an_api;
-    Calico, DedicatedLarge: pods_that_a_network_policy_separates_are_reported;
-    Calico, DedicatedLarge: an_unhealthy_calico_breaks_the_run_before_the_first_step;
+    Calico, DedicatedLarge: calico_connects_pods_with_and_without_api;
+    Calico, DedicatedLarge: pods_separated_by_network_policy_are_reported;
+    Calico, DedicatedLarge: unhealthy_calico_is_an_error_before_first_step;
 }
 
-fn calico_connects_pods_with_and_without_an_api(bench: Bench) {
+fn calico_connects_pods_with_and_without_api(bench: Bench) {
     let file = workspace().join("scenarios/pods-without-api.yaml");
     let run = bench.run(&file, &["--set", "kubernetes.network-plugin=calico"]);
     run.assert(Verdict::Passed).assert_clean(&bench);
 }
 
-fn pods_that_a_network_policy_separates_are_reported(bench: Bench) {
+fn pods_separated_by_network_policy_are_reported(bench: Bench) {
     let run = bench.run(&fixture("calico-denies.yaml"), &[]);
     let reason = [
         "step 2",
@@ -30,7 +30,7 @@ fn pods_that_a_network_policy_separates_are_reported(bench: Bench) {
         .assert_clean(&bench);
 }
 
-fn an_unhealthy_calico_breaks_the_run_before_the_first_step(bench: Bench) {
+fn unhealthy_calico_is_an_error_before_first_step(bench: Bench) {
     let run = bench.run(&fixture("calico-unhealthy.yaml"), &[]);
     let reason = ["calico-node", "not ready"];
     run.assert(Verdict::Error)

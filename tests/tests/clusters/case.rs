@@ -1,15 +1,15 @@
-//! Says for each test when it runs, on which cluster, and what it needs from the host.
+//! Test registration: each test declares its group, its cluster and its host prerequisites.
 //!
-//! A test is named `CLUSTER::GROUP::MODULE::FUNCTION`. nextest takes tests in the order of their names, so
-//! those that share a cluster follow each other. `.config/nextest.toml` selects tests by the first two parts.
+//! Tests are named `CLUSTER::GROUP::MODULE::FUNCTION`. nextest runs tests in name order, so tests
+//! that share a cluster run consecutively. `.config/nextest.toml` filters on the first two parts.
 
 use libtest_mimic::Trial;
 use quorate_scenarios::needs::Need;
 use quorate_scenarios::shared::Cluster;
 use quorate_scenarios::{Bench, trials};
 
-/// Lists the tests of a module, each as `GROUP, CLUSTER, NEED...: FUNCTION;`. The compiler reports a
-/// test that is not listed as dead code.
+/// Registers a module's tests, each as `GROUP, CLUSTER, NEED...: FUNCTION;`. An unregistered test
+/// triggers a dead code warning.
 macro_rules! cases {
     ($($group:ident, $cluster:ident $(, $need:ident)*: $test:ident;)+) => {
         pub(crate) fn cases() -> Vec<libtest_mimic::Trial> {
@@ -25,26 +25,26 @@ macro_rules! cases {
 }
 pub(crate) use cases;
 
-/// When a test runs. Each group except `Quick` has a nextest profile of the same name.
+/// Determines when a test runs. Each group except `Quick` has a nextest profile of the same name.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Group {
-    /// `./quickstart test`, and CI too.
+    /// Smoke tests, run by `./quickstart test` and in CI.
     Quick,
-    /// What must pass before a change lands.
+    /// Tests that must pass before a change is merged.
     Ci,
-    /// More cases in which checks and faults must give the right verdict.
+    /// Further tests that checks and faults produce the correct verdict.
     Verdicts,
-    /// More ways to build, reuse and remove clusters.
+    /// Further tests of building, reusing and removing clusters.
     Lifecycle,
-    /// Clusters that somebody else built.
+    /// Tests on existing clusters, which Quorate did not build.
     Existing,
-    /// Upgrades of Kubernetes.
+    /// Kubernetes upgrades.
     Upgrades,
-    /// Clusters with Calico, which must be downloaded.
+    /// Tests with Calico, which has to be downloaded.
     Calico,
 }
 
-/// The test for one line of [`cases`]. `path` is the full path of its function.
+/// Creates the trial for one [`cases`] entry. `path` is the full path of the test function.
 pub(crate) fn trial(
     group: Group,
     cluster: Cluster,

@@ -1,4 +1,4 @@
-//! `quorate check` on a real cluster.
+//! Tests `quorate check` on a real cluster.
 
 use std::path::Path;
 
@@ -6,12 +6,12 @@ use quorate_scenarios::{Bench, fixture, workspace};
 use serde_json::{Value, json};
 
 crate::case::cases! {
-    Ci, ThreeMasters: check_finds_a_planted_mistake_and_works_with_the_read_only_role;
+    Ci, ThreeMasters: check_finds_misconfiguration_and_works_with_read_only_role;
 }
 
 const LEDGER: &str = "deployment/check/ledger";
 
-fn check_finds_a_planted_mistake_and_works_with_the_read_only_role(bench: Bench) {
+fn check_finds_misconfiguration_and_works_with_read_only_role(bench: Bench) {
     let kubectl = |args: &str, input: &str| {
         let command = format!("sudo kubectl --kubeconfig /etc/kubernetes/admin.conf {args}");
         let config = bench.persistent_cluster().unwrap().join("ssh/master1.conf");
@@ -50,7 +50,11 @@ fn check_finds_a_planted_mistake_and_works_with_the_read_only_role(bench: Bench)
         (&complete["nodes"], &complete["machines"]),
         (&json!(3), &json!(4))
     );
-    assert_eq!(of_ledger(&complete)["rule"], "not-replaced", "{complete:#}");
+    assert_eq!(
+        ledger_finding(&complete)["rule"],
+        "not-replaced",
+        "{complete:#}"
+    );
     // The single load balancer is a true single point of failure, and earlier tests may have left both
     // DNS pods on one node.
     for finding in complete["findings"].as_array().unwrap() {
@@ -64,9 +68,9 @@ fn check_finds_a_planted_mistake_and_works_with_the_read_only_role(bench: Bench)
         );
     }
 
-    // The role lacks only the dry run.
+    // The read-only role can do everything except the dry run.
     assert_eq!(
-        of_ledger(&limited)["rule"],
+        ledger_finding(&limited)["rule"],
         "single-instance",
         "{limited:#}"
     );
@@ -90,13 +94,13 @@ fn check(bench: &Bench, kubeconfig: &Path) -> Value {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-fn of_ledger(report: &Value) -> &Value {
+fn ledger_finding(report: &Value) -> &Value {
     let mut findings = report["findings"].as_array().unwrap().iter();
     let finding = findings.find(|finding| finding["subject"]["owner"] == LEDGER);
     finding.unwrap_or(&Value::Null)
 }
 
-/// Returns a copy of a kubeconfig whose user has only this token.
+/// Returns a copy of a kubeconfig that authenticates with `token`.
 fn with_token(kubeconfig: &Path, token: &str) -> String {
     let mut copy = json!(kube::config::Kubeconfig::read_from(kubeconfig).unwrap());
     copy["users"][0]["user"] = json!({ "token": token });

@@ -1,4 +1,4 @@
-//! A client in Rust writes to a real Redis.
+//! Tests a custom `Client` implementation against a real Redis server.
 
 use std::time::Duration;
 
@@ -9,43 +9,46 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 crate::case::cases! {
-    Lifecycle, DedicatedSmall, Images, Redis: a_redis_without_a_disk_loses_its_writes_with_its_pod;
+    Lifecycle, DedicatedSmall, Images, Redis: custom_client_detects_writes_lost_with_redis_pod;
 }
 
 struct Redis(Endpoint);
 
 impl Redis {
-    async fn ask(&self, command: &str) -> std::io::Result<String> {
+    async fn request(&self, command: &str) -> std::io::Result<String> {
         let mut stream = TcpStream::connect((self.0.host.as_str(), self.0.port)).await?;
         let password = self.0.password.as_deref().unwrap_or_default();
         let request = format!("auth {password}\r\n{command}\r\nquit\r\n");
         stream.write_all(request.as_bytes()).await?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await?;
-        Ok(answer)
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await?;
+        Ok(response)
     }
 }
 
 impl Client for Redis {
     async fn write(&mut self, number: u64) -> Outcome {
-        match self.ask(&format!("sadd numbers {number}")).await {
-            Ok(answer) if answer.contains(":1") => Outcome::Acknowledged { primary: None },
+        match self.request(&format!("sadd numbers {number}")).await {
+            Ok(response) if response.contains(":1") => Outcome::Acknowledged { primary: None },
             other => Outcome::Unknown(format!("{other:?}")),
         }
     }
 
     async fn read(&mut self) -> Result<Vec<u64>, ReadError> {
-        let answer = self.ask("smembers numbers").await?;
-        if answer.matches("+OK").count() != 2 {
-            return Err(answer.into());
+        let response = self.request("smembers numbers").await?;
+        if response.matches("+OK").count() != 2 {
+            return Err(response.into());
         }
-        Ok(answer.lines().filter_map(|it| it.parse().ok()).collect())
+        Ok(response
+            .lines()
+            .filter_map(|line| line.parse().ok())
+            .collect())
     }
 }
 
 #[tokio::main]
-async fn a_redis_without_a_disk_loses_its_writes_with_its_pod(_: Bench) {
-    // A test can only read files in its repository.
+async fn custom_client_detects_writes_lost_with_redis_pod(_: Bench) {
+    // A Rust test can only read files inside its repository.
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let programs = ["redis-server=redis-check-rdb"];
     image(directory.path(), "test/redis:1", "redis-server", &programs);
@@ -55,7 +58,7 @@ async fn a_redis_without_a_disk_loses_its_writes_with_its_pod(_: Bench) {
     let clients = Clients::new("redis.default.svc:6379", Redis)
         .from(Target::Nodes)
         .password_from("redis", "password");
-    let ended = quorate::test(topology.to_str().unwrap())
+    let result = quorate::test(topology.to_str().unwrap())
         .workload("fixtures/clients/redis.yaml")
         .clients("db", clients)
         .always(Writes::to("db").none_lost())
@@ -64,7 +67,7 @@ async fn a_redis_without_a_disk_loses_its_writes_with_its_pod(_: Bench) {
             let writes = Writes::to("db").acknowledged();
             cluster.expect(writes, Duration::from_secs(60)).await
         });
-    let error = ended.await.unwrap_err();
+    let error = result.await.unwrap_err();
     assert_eq!(error.verdict(), Verdict::Failed, "{error}");
     assert!(error.reason().contains("lost of"), "{error}");
 }

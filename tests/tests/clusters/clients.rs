@@ -1,4 +1,4 @@
-//! Clients that write to a real Redis, which is Debian's, and the disks below it.
+//! Tests application clients, pod faults and volumes against a real Redis server.
 
 use quorate_model::State;
 use quorate_model::event::{Event, EventKind, Verdict};
@@ -7,19 +7,19 @@ use quorate_scenarios::registry::{MIRROR, Registry, image};
 use quorate_scenarios::{Bench, fixture};
 
 crate::case::cases! {
-    Ci, OneMaster, Images, Redis: volumes_can_be_full;
-    Ci, OneMaster, Images, Redis: a_power_cut_loses_only_unsynced_writes;
-    Ci, Workers, Images, Redis: clients_find_two_primaries_and_duplicates;
-    Ci, Workers, Images, Redis: faults_in_pods_hit_only_those_pods;
-    Ci, Workers, Images, Redis: each_kind_of_client_survives_its_node_and_one_lost_write_is_found;
+    Ci, OneMaster, Images, Redis: fill_disk_fills_pod_volumes;
+    Ci, OneMaster, Images, Redis: power_loss_drops_only_unsynced_writes;
+    Ci, Workers, Images, Redis: clients_detect_split_brain_and_duplicate_writes;
+    Ci, Workers, Images, Redis: pod_faults_affect_only_selected_pods;
+    Ci, Workers, Images, Redis: all_client_kinds_survive_node_restart_and_detect_lost_write;
 }
 
-/// A bench whose machines can pull `test/redis:1` as long as the registry exists.
+/// Starts a registry that serves `test/redis:1`. Keep the registry alive during the test.
 fn with_redis(bench: Bench) -> (Bench, Registry) {
     let registry = Registry::start();
     let bench = bench.env(MIRROR, registry.url());
     let client = format!("client={}", fixture("clients/client.sh").display());
-    // Debian's tool for checking files is the server under another name.
+    // On Debian, `redis-check-rdb` is the server binary under another name.
     let programs = [
         "redis-server=redis-check-rdb",
         "redis-cli=redis-cli",
@@ -35,7 +35,7 @@ fn with_redis(bench: Bench) -> (Bench, Registry) {
     (bench, registry)
 }
 
-fn volumes_can_be_full(bench: Bench) {
+fn fill_disk_fills_pod_volumes(bench: Bench) {
     let (bench, _registry) = with_redis(bench);
     bench
         .run(&fixture("power/volumes.yaml"), &[])
@@ -43,7 +43,7 @@ fn volumes_can_be_full(bench: Bench) {
         .assert_reason(&["step 6", "has no volume"]);
 }
 
-fn a_power_cut_loses_only_unsynced_writes(bench: Bench) {
+fn power_loss_drops_only_unsynced_writes(bench: Bench) {
     let (bench, _registry) = with_redis(bench);
     let run = bench.run(&fixture("power/unsynced.yaml"), &[]);
     run.assert(Verdict::Failed)
@@ -52,29 +52,30 @@ fn a_power_cut_loses_only_unsynced_writes(bench: Bench) {
     let events = read_log(&run.directory().join("events.jsonl"))
         .unwrap()
         .events;
-    let is_off =
-        |it: &Event| matches!(it.what, EventKind::Machine { state, .. } if state == State::Stopped);
+    let is_off = |event: &Event| matches!(event.what, EventKind::Machine { state, .. } if state == State::Stopped);
     assert!(
         events.iter().any(is_off),
-        "checks cannot tell that the crashed machine is off"
+        "no event records that the crashed machine was off"
     );
     let careful = &run.summary().applications[0];
     assert_eq!(careful.name, "careful");
     assert_eq!(careful.read_back.as_ref().unwrap().lost, 0);
 }
 
-fn clients_find_two_primaries_and_duplicates(bench: Bench) {
+fn clients_detect_split_brain_and_duplicate_writes(bench: Bench) {
     let (bench, _registry) = with_redis(bench);
     let split = bench.run(&fixture("clients/split-brain.yaml"), &[]);
     split.assert(Verdict::Failed);
-    let limits = split.summary().always;
+    let invariants = split.summary().always;
     assert!(
-        limits.iter().all(|it| it.violation.is_some()),
-        "{limits:#?}"
+        invariants
+            .iter()
+            .all(|invariant| invariant.violation.is_some()),
+        "{invariants:#?}"
     );
 }
 
-fn faults_in_pods_hit_only_those_pods(bench: Bench) {
+fn pod_faults_affect_only_selected_pods(bench: Bench) {
     let (bench, _registry) = with_redis(bench);
     bench
         .run(&fixture("clients/in-pods.yaml"), &[])
@@ -82,16 +83,16 @@ fn faults_in_pods_hit_only_those_pods(bench: Bench) {
         .assert_reason(&["step 18", "the fault ended early"]);
 }
 
-fn each_kind_of_client_survives_its_node_and_one_lost_write_is_found(bench: Bench) {
+fn all_client_kinds_survive_node_restart_and_detect_lost_write(bench: Bench) {
     let (bench, _registry) = with_redis(bench);
     let run = bench.run(&fixture("clients/one-lost.yaml"), &[]);
     run.assert(Verdict::Failed)
         .assert_reason(&["1 lost of", "acknowledged writes to on-host"])
         .assert_clean(&bench);
     let applications = run.summary().applications;
-    let lost = applications.iter().map(|it| {
-        let read_back = it.read_back.as_ref().unwrap();
-        (it.name.as_str(), read_back.lost)
+    let lost = applications.iter().map(|application| {
+        let read_back = application.read_back.as_ref().unwrap();
+        (application.name.as_str(), read_back.lost)
     });
     assert_eq!(
         lost.collect::<Vec<_>>(),

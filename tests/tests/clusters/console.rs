@@ -1,4 +1,4 @@
-//! `quorate up`, the console in a real terminal, and `quorate down`.
+//! Tests persistent clusters (`quorate up` and `quorate down`), and the console in a real terminal.
 
 use std::path::PathBuf;
 
@@ -9,50 +9,51 @@ use quorate_scenarios::{Bench, fixture, host, label};
 use rustix::process::{Signal, kill_process};
 
 crate::case::cases! {
-    Ci, DedicatedSmall, Images, Tmux: a_cluster_stays_until_down_even_if_its_console_is_killed;
-    Lifecycle, DedicatedSmall, Images, Tmux: a_persistent_cluster_survives_a_failed_step_and_a_closed_console_but_not_a_reboot;
+    Ci, DedicatedSmall, Images, Tmux: persistent_cluster_outlives_killed_console;
+    Lifecycle, DedicatedSmall, Images, Tmux: persistent_cluster_survives_failed_step_and_hangup_but_not_host_reboot;
 }
 
 const IMAGE: &str = "shop/console:dev";
-const LATER: &str = "registry.invalid/shop/later:1";
+const REGISTRY_IMAGE: &str = "registry.invalid/shop/later:1";
 const PROMPT: &str = "Tab: complete";
 const FAULT: &str = "stop-service: { service: haproxy, on: balancer }";
 
-fn a_cluster_stays_until_down_even_if_its_console_is_killed(bench: Bench) {
+fn persistent_cluster_outlives_killed_console(bench: Bench) {
     let registry = Registry::start();
-    let desk = Desk::with_shop(bench, &registry);
-    desk.up_renews_images_but_refuses_another_cluster();
-    desk.a_session_becomes_a_test();
-    desk.console_with_fault().kill_console();
-    eventually(|| desk.is_whole());
-    desk.images_can_be_pulled_and_runs_notice_the_new_pod();
-    desk.0.down();
+    let workspace = Workspace::with_shop(bench, &registry);
+    workspace.up_renews_images_but_refuses_another_cluster();
+    workspace.session_is_saved_as_scenario();
+    workspace.console_with_fault().kill_console();
+    eventually(|| workspace.check_fault_reverted());
+    workspace.runs_report_manual_changes();
+    workspace.0.down();
 }
 
-fn a_persistent_cluster_survives_a_failed_step_and_a_closed_console_but_not_a_reboot(bench: Bench) {
+fn persistent_cluster_survives_failed_step_and_hangup_but_not_host_reboot(bench: Bench) {
     let registry = Registry::start();
-    let desk = Desk::with_shop(bench, &registry);
-    desk.a_failed_run_opens_the_console();
-    desk.faults_end_with_the_console();
-    desk.up_asks_for_a_rebuild_after_a_reboot();
-    desk.0.down();
+    let workspace = Workspace::with_shop(bench, &registry);
+    workspace.failed_run_opens_console();
+    workspace.faults_are_reverted_when_console_exits();
+    workspace.up_requires_rebuild_after_host_reboot();
+    workspace.0.down();
 }
 
-struct Desk(Bench);
+/// A user's project directory, with a persistent cluster built from its `shop.yaml`.
+struct Workspace(Bench);
 
-impl Desk {
-    /// Brings up a cluster with the shop.
+impl Workspace {
+    /// Creates a persistent cluster that runs the `shop` Deployment.
     fn with_shop(bench: Bench, registry: &Registry) -> Self {
         registry.push_busybox("shop/later:1");
-        let desk = Self(bench.env(MIRROR, registry.url()));
+        let workspace = Self(bench.env(MIRROR, registry.url()));
         for name in ["shop.yaml", "pods.yaml"] {
-            std::fs::copy(fixture("is-interactive").join(name), desk.file(name)).unwrap();
+            std::fs::copy(fixture("console").join(name), workspace.file(name)).unwrap();
         }
-        // Only in a repository may a scenario name files outside of its directory.
-        std::fs::create_dir(desk.file(".git")).unwrap();
-        busybox(desk.0.directory(), IMAGE, "old");
-        desk.0.up(&desk.file("shop.yaml"));
-        desk
+        // A scenario may refer to files outside its directory only within a Git repository.
+        std::fs::create_dir(workspace.file(".git")).unwrap();
+        busybox(workspace.0.directory(), IMAGE, "old");
+        workspace.0.up(&workspace.file("shop.yaml"));
+        workspace
     }
 
     fn file(&self, name: &str) -> PathBuf {
@@ -74,7 +75,7 @@ impl Desk {
         ])
     }
 
-    /// Runs a scenario on the cluster, and returns what its notes say about changes.
+    /// Runs a scenario, and returns its notes about changes to the persistent cluster.
     fn changes_seen_by(&self, name: &str) -> String {
         let run = self.0.run(&self.file(name), &[]);
         run.assert(Verdict::Passed);
@@ -86,7 +87,7 @@ impl Desk {
         run.summary()
             .caveats
             .into_iter()
-            .filter(|it| it.contains("the persistent cluster"))
+            .filter(|caveat| caveat.contains("the persistent cluster"))
             .collect()
     }
 
@@ -121,7 +122,7 @@ impl Desk {
         );
     }
 
-    fn a_session_becomes_a_test(&self) {
+    fn session_is_saved_as_scenario(&self) {
         let terminal = Terminal::open(&self.0);
         terminal
             .enter("quorate console")
@@ -159,7 +160,7 @@ impl Desk {
         assert_eq!(self.changes_seen_by("saved.yaml"), "");
     }
 
-    fn a_failed_run_opens_the_console(&self) {
+    fn failed_run_opens_console(&self) {
         std::fs::copy(self.file("shop.yaml"), self.file("wrong.yaml")).unwrap();
         let steps =
             format!("steps:\n  - {FAULT}\n  - run: {{ command: exit 1 }}\n  - restore: balancer");
@@ -183,30 +184,30 @@ impl Desk {
         let terminal = Terminal::open(&self.0);
         terminal.enter("quorate console").shows(PROMPT);
         terminal.enter(FAULT).shows("✓ step 1").shows(PROMPT);
-        assert!(self.is_whole().is_err());
+        assert!(self.check_fault_reverted().is_err());
         terminal
     }
 
-    fn faults_end_with_the_console(&self) {
+    fn faults_are_reverted_when_console_exits(&self) {
         self.console_with_fault()
             .press("C-c")
             .shows("exit code 0")
             .assert_restored();
-        self.is_whole().unwrap();
+        self.check_fault_reverted().unwrap();
 
         drop(self.console_with_fault());
-        eventually(|| self.is_whole());
+        eventually(|| self.check_fault_reverted());
         let hung_up = self.0.runs().pop().unwrap();
         eventually(|| {
             hung_up
                 .join("report.html")
                 .metadata()
                 .map(drop)
-                .map_err(|it| it.to_string())
+                .map_err(|error| error.to_string())
         });
     }
 
-    fn is_whole(&self) -> Result<(), String> {
+    fn check_fault_reverted(&self) -> Result<(), String> {
         let output = self
             .0
             .quorate(&["ssh", "balancer", "systemctl is-active haproxy"]);
@@ -217,13 +218,13 @@ impl Desk {
             .ok_or(format!("{output:?}"))
     }
 
-    fn use_image_of_registry(&self) {
-        self.kubectl(&format!("set image deployment/shop shop={LATER}"));
+    fn use_registry_image(&self) {
+        self.kubectl(&format!("set image deployment/shop shop={REGISTRY_IMAGE}"));
         self.kubectl("rollout status deployment/shop --timeout 2m");
     }
 
-    fn images_can_be_pulled_and_runs_notice_the_new_pod(&self) {
-        self.use_image_of_registry();
+    fn runs_report_manual_changes(&self) {
+        self.use_registry_image();
         self.0.succeed(&[
             "ssh",
             "balancer",
@@ -238,7 +239,7 @@ impl Desk {
         }
     }
 
-    fn up_asks_for_a_rebuild_after_a_reboot(&self) {
+    fn up_requires_rebuild_after_host_reboot(&self) {
         let built = &self.0.runs()[0];
         let state = built.ancestors().nth(2).unwrap();
         for (process, _) in host::processes_with(&format!("QUORATE_STATE={}", state.display())) {

@@ -1,5 +1,5 @@
-//! On a host where a run cannot work, it must end as broken, say how to fix the problem, and leave
-//! nothing behind.
+//! Tests host and provisioning problems. The run must end with an error, suggest a fix, and clean
+//! up.
 
 use std::time::Duration;
 
@@ -9,14 +9,14 @@ use quorate_scenarios::{Bench, fixture, free_network, host, label};
 use rustix::process::Signal;
 
 crate::case::cases! {
-    Quick, DedicatedSmall: without_a_docker_daemon_the_fix_is_to_start_it;
-    Quick, DedicatedSmall: without_vagrant_the_fix_is_to_install_it;
-    Lifecycle, DedicatedSmall: haproxy_errors_in_a_template_are_shown;
-    Quick, DedicatedSmall: a_chosen_network_in_use_is_reported_and_not_removed;
-    Lifecycle, DedicatedSmall: runs_that_start_at_the_same_time_use_different_networks;
-    Ci, DedicatedSmall: if_etcd_crashes_the_report_shows_its_error_and_its_logs_are_kept;
-    Lifecycle, DedicatedSmall: if_vagrant_fails_halfway_the_created_machines_are_removed;
-    Quick, DedicatedSmall, Root: a_full_disk_ends_the_run_but_machines_are_still_removed;
+    Quick, DedicatedSmall: missing_docker_daemon_suggests_starting_it;
+    Quick, DedicatedSmall: missing_vagrant_suggests_installing_it;
+    Lifecycle, DedicatedSmall: haproxy_template_error_is_shown;
+    Quick, DedicatedSmall: requested_network_in_use_is_reported_and_kept;
+    Lifecycle, DedicatedSmall: concurrent_runs_use_different_networks;
+    Ci, DedicatedSmall: etcd_crash_during_init_is_reported_with_logs;
+    Lifecycle, DedicatedSmall: partial_vagrant_failure_removes_created_machines;
+    Quick, DedicatedSmall, Root: full_host_disk_is_an_error_and_machines_are_removed;
 }
 
 fn assert_run_error(bench: &Bench, reason: &[&str]) {
@@ -31,7 +31,7 @@ fn assert_run_error(bench: &Bench, reason: &[&str]) {
     );
 }
 
-fn without_a_docker_daemon_the_fix_is_to_start_it(bench: Bench) {
+fn missing_docker_daemon_suggests_starting_it(bench: Bench) {
     let missing_socket = format!(
         "unix://{}",
         bench.directory().join("missing.sock").display()
@@ -42,7 +42,7 @@ fn without_a_docker_daemon_the_fix_is_to_start_it(bench: Bench) {
     );
 }
 
-fn without_vagrant_the_fix_is_to_install_it(bench: Bench) {
+fn missing_vagrant_suggests_installing_it(bench: Bench) {
     let path = host::path_without(bench.directory(), "vagrant");
     assert_run_error(
         &bench.env("PATH", path),
@@ -50,7 +50,7 @@ fn without_vagrant_the_fix_is_to_install_it(bench: Bench) {
     );
 }
 
-fn haproxy_errors_in_a_template_are_shown(bench: Bench) {
+fn haproxy_template_error_is_shown(bench: Bench) {
     let run = bench.run(&fixture("haproxy-refuses.yaml"), &[]);
     let reason = [
         "start the load balancer on balancer",
@@ -62,7 +62,7 @@ fn haproxy_errors_in_a_template_are_shown(bench: Bench) {
         .assert_clean(&bench);
 }
 
-fn a_chosen_network_in_use_is_reported_and_not_removed(bench: Bench) {
+fn requested_network_in_use_is_reported_and_kept(bench: Bench) {
     let (network, _reservation) = free_network();
     let network = network.to_string();
     let foreign = Foreign::network(&network);
@@ -70,11 +70,11 @@ fn a_chosen_network_in_use_is_reported_and_not_removed(bench: Bench) {
     assert_run_error(&bench, &["is in use", "fix:", "--network"]);
     assert!(
         foreign.exists(),
-        "Quorate removed a network that is not its own"
+        "Quorate removed a network that it does not own"
     );
 }
 
-fn runs_that_start_at_the_same_time_use_different_networks(bench: Bench) {
+fn concurrent_runs_use_different_networks(bench: Bench) {
     let start = || {
         let mut run = bench.start(&fixture("hold-single.yaml"), &[]);
         run.directory();
@@ -103,7 +103,7 @@ fn runs_that_start_at_the_same_time_use_different_networks(bench: Bench) {
     }
 }
 
-fn if_etcd_crashes_the_report_shows_its_error_and_its_logs_are_kept(bench: Bench) {
+fn etcd_crash_during_init_is_reported_with_logs(bench: Bench) {
     let mut run = bench.start(&fixture("hold-single.yaml"), &[]);
     run.wait_for_start("initialize the cluster");
     let master = format!("{}-master1", run.label());
@@ -137,7 +137,7 @@ fn if_etcd_crashes_the_report_shows_its_error_and_its_logs_are_kept(bench: Bench
     );
 }
 
-fn if_vagrant_fails_halfway_the_created_machines_are_removed(bench: Bench) {
+fn partial_vagrant_failure_removes_created_machines(bench: Bench) {
     let path = host::path_with_script(bench.directory(), "vagrant", "vagrant-name-taken.sh");
     let bench = bench
         .env("PATH", path)
@@ -145,7 +145,7 @@ fn if_vagrant_fails_halfway_the_created_machines_are_removed(bench: Bench) {
     let mut run = bench.start(&fixture("hold-single.yaml"), &[]);
     let run_label = run.label();
     let foreign = Foreign::container_named(format!("{run_label}-master1"));
-    run.wait_for("it created a machine", || {
+    run.wait_for("a machine was created", || {
         (!host::containers(&run_label).is_empty()).then_some(())
     });
     let run = run.finish();
@@ -158,7 +158,7 @@ fn if_vagrant_fails_halfway_the_created_machines_are_removed(bench: Bench) {
         .assert_clean(&bench);
     assert!(
         foreign.exists(),
-        "Quorate removed a container that is not its own"
+        "Quorate removed a container that it does not own"
     );
     for (file, expected) in [
         (
@@ -177,7 +177,7 @@ fn if_vagrant_fails_halfway_the_created_machines_are_removed(bench: Bench) {
     }
 }
 
-fn a_full_disk_ends_the_run_but_machines_are_still_removed(bench: Bench) {
+fn full_host_disk_is_an_error_and_machines_are_removed(bench: Bench) {
     let disk = SmallDisk::mount(8);
     let bench = bench.state_in(disk.directory());
     let mut run = bench.start(&fixture("hold-single.yaml"), &[]);
@@ -202,12 +202,11 @@ fn a_full_disk_ends_the_run_but_machines_are_still_removed(bench: Bench) {
     assert_eq!(
         host::containers_and_networks(&label),
         Vec::<String>::new(),
-        "left behind{}",
+        "leaked resources{}",
         run.details()
     );
     std::fs::remove_file(filler).unwrap();
-    // The full disk kept the run from recording that its machines are gone, so it is listed as
-    // orphaned until `clean`.
+    // The run could not record the removal on a full disk, so it stays orphaned until `clean`.
     assert!(bench.quorate(&["clean"]).status.success());
     bench.wait_for_processes(Duration::from_secs(10));
     assert!(bench.ls().starts_with("nothing"), "{}", bench.ls());

@@ -1,5 +1,7 @@
-//! Scenarios that tempt Quorate to give a verdict without evidence. The logic is tested without
-//! machines, in `engine/tests`. These tests show that the real observers tell it the truth.
+//! Adversarial scenarios, in which missing or stale observations could produce a wrong verdict.
+//!
+//! The evaluation logic is tested against a fake cluster in `quorate-engine`. These tests verify
+//! that the real observers give it accurate data.
 
 use quorate_model::event::Verdict;
 use quorate_model::event::Verdict::{Error, Failed, Passed};
@@ -7,59 +9,59 @@ use quorate_scenarios::{Bench, fixture};
 use rustix::process::Signal;
 
 crate::case::cases! {
-    Ci, Separate: members_that_are_seen_to_be_stopped_have_no_leader;
-    Ci, OneMaster: quorate_looks_past_its_faults_and_an_error_of_its_script_is_no_proof;
-    Verdicts, OneMaster: nodes_are_not_known_to_be_ready_without_masters;
-    Ci, OneMaster: a_pod_that_is_not_replaced_is_missed_and_its_quota_is_named;
-    Verdicts, OneMaster: a_short_freeze_is_an_outage;
-    Verdicts, OneMaster: a_pod_that_has_ended_does_not_count;
-    Verdicts, OneMaster: a_short_scenario_waits_for_enough_writes;
-    Lifecycle, DedicatedSmall: a_stopped_container_runtime_does_not_pass_the_gate;
-    Verdicts, Workers: a_client_must_come_back_after_its_machine;
-    Verdicts, Workers: an_observer_survives_the_drain_of_its_node;
-    Verdicts, OneMaster: a_run_step_can_create_a_workload_but_does_not_excuse_a_typo;
-    Lifecycle, DedicatedSmall: the_gate_misses_the_pod_of_an_operator_in_spite_of_a_run_step;
-    Verdicts, Workers: a_refusal_by_a_packet_filter_does_not_prove_that_etcd_is_down;
-    Verdicts, Workers: a_fault_does_not_last_if_its_pod_gets_a_new_network;
-    Verdicts, Workers: a_pod_stays_paused_if_only_its_sidecar_restarts;
-    Verdicts, Workers: the_same_labels_can_mean_another_pod_in_a_later_fault;
-    Verdicts, Workers: a_hold_waits_for_the_requests_that_hang;
-    Verdicts, Workers: a_check_under_always_waits_for_the_requests_that_hang;
-    Verdicts, Workers: a_slow_request_counts_for_those_that_wait_behind_it;
-    Verdicts, Workers: a_rule_of_the_network_plugin_does_not_bypass_a_partition;
-    Verdicts, Workers: a_rule_of_a_firewall_does_not_bypass_a_block;
-    Verdicts, Workers: a_pod_is_not_known_to_be_ready_after_a_command_has_stopped_its_runtime;
-    Verdicts, Workers: a_runtime_that_does_not_answer_kubelet_is_as_good_as_stopped;
-    Verdicts, Workers: a_command_that_stops_a_kubelet_cannot_hide_a_crash;
-    Verdicts, Workers: a_process_is_killed_even_if_it_has_changed_its_title;
-    Verdicts, Workers: a_node_that_is_being_drained_need_not_keep_its_pods;
-    Verdicts, Workers: a_paused_client_has_no_outage;
-    Verdicts, Workers: a_pod_must_report_again_after_a_fault_on_another_node;
-    Verdicts, Workers: a_frozen_primary_is_not_its_own_successor;
-    Verdicts, Workers: a_command_cannot_name_a_frozen_primary_either;
-    Verdicts, Workers: a_command_may_name_a_pending_pod_among_others;
-    Verdicts, Workers: an_object_stays_when_its_kind_changes_its_version;
-    Verdicts, Workers: a_first_crash_counts_before_its_restart_is_reported;
-    Verdicts, Workers: the_pings_that_prove_a_partition_are_no_effect_of_another;
-    Verdicts, Workers: a_hold_sees_the_write_that_hangs_when_it_begins;
-    Verdicts, Workers: a_pod_stays_paused_until_its_native_sidecar_restarts;
-    Verdicts, Workers: a_pod_that_scaling_has_removed_is_not_missed;
-    Verdicts, Workers: the_proof_of_a_slow_link_does_not_fill_it;
-    Verdicts, Workers: a_replica_set_must_replace_its_pod;
-    Verdicts, Workers: a_fault_of_the_users_cannot_hide_a_crash;
-    Verdicts, Workers: a_hold_waits_for_the_timeout_of_a_write;
-    Verdicts, Workers: a_container_that_its_runtime_has_lost_has_crashed;
-    Verdicts, Workers: a_lost_node_hides_no_missing_pod_of_a_daemonset;
-    Verdicts, Workers: pods_and_units_can_be_killed_twice_without_the_balancer;
-    Verdicts, Workers: network_faults_cover_ipv6_and_tell_no_sender;
-    Verdicts, Workers: a_command_must_repair_all_of_a_fault;
-    Verdicts, Workers: a_disk_that_is_still_full_is_not_repaired;
-    Verdicts, Workers: a_link_that_is_still_slow_is_not_repaired;
-    Verdicts, Workers: a_unit_that_keeps_crashing_is_not_repaired;
-    Verdicts, Workers: a_busy_link_can_be_slowed_down;
-    Verdicts, Workers: pods_that_answer_with_an_error_are_connected;
-    Verdicts, OneMaster: a_watch_that_hangs_with_the_api_has_a_gap;
-    Verdicts, OneMaster: a_frozen_quorate_is_not_blamed_on_the_cluster;
+    Ci, Separate: stopped_etcd_members_count_as_leaderless;
+    Ci, OneMaster: observers_bypass_faults_and_script_error_is_inconclusive;
+    Verdicts, OneMaster: node_readiness_is_unknown_without_masters;
+    Ci, OneMaster: unreplaced_pod_fails_and_diagnosis_names_quota;
+    Verdicts, OneMaster: short_freeze_counts_as_outage;
+    Verdicts, OneMaster: terminated_pod_is_not_counted;
+    Verdicts, OneMaster: short_scenario_waits_for_enough_writes;
+    Lifecycle, DedicatedSmall: final_health_check_detects_stopped_runtime;
+    Verdicts, Workers: client_must_resume_after_machine_restart;
+    Verdicts, Workers: observer_survives_drain_of_its_node;
+    Verdicts, OneMaster: run_step_may_create_workload_but_typo_is_an_error;
+    Lifecycle, DedicatedSmall: final_health_check_detects_lost_operator_pod;
+    Verdicts, Workers: firewall_reject_does_not_prove_etcd_is_down;
+    Verdicts, Workers: pod_fault_ends_early_when_sandbox_is_recreated;
+    Verdicts, Workers: pod_stays_paused_when_only_sidecar_restarts;
+    Verdicts, Workers: pod_selector_is_resolved_again_for_each_fault;
+    Verdicts, Workers: hold_waits_for_in_flight_requests;
+    Verdicts, Workers: always_check_waits_for_in_flight_requests;
+    Verdicts, Workers: latency_includes_requests_queued_behind_slow_one;
+    Verdicts, Workers: network_plugin_rule_does_not_bypass_partition;
+    Verdicts, Workers: firewall_rule_does_not_bypass_block;
+    Verdicts, Workers: pod_readiness_is_unknown_after_command_stops_runtime;
+    Verdicts, Workers: runtime_without_cri_counts_as_stopped;
+    Verdicts, Workers: command_that_stops_kubelet_cannot_hide_crash;
+    Verdicts, Workers: kill_process_finds_process_with_changed_title;
+    Verdicts, Workers: draining_node_may_lose_its_pods;
+    Verdicts, Workers: paused_client_has_no_outage;
+    Verdicts, Workers: pod_status_must_be_refreshed_after_fault_on_other_node;
+    Verdicts, Workers: selector_rejects_paused_primary;
+    Verdicts, Workers: command_selector_rejects_paused_primary;
+    Verdicts, Workers: command_selector_tolerates_pending_pod;
+    Verdicts, Workers: object_check_survives_crd_version_change;
+    Verdicts, Workers: first_crash_counts_before_restart_is_reported;
+    Verdicts, Workers: verification_pings_do_not_count_as_dropped_packets;
+    Verdicts, Workers: hold_counts_write_already_in_flight;
+    Verdicts, Workers: pod_stays_paused_until_native_sidecar_restarts;
+    Verdicts, Workers: scaled_down_pod_does_not_count_as_lost;
+    Verdicts, Workers: slow_verification_does_not_saturate_link;
+    Verdicts, Workers: bare_replica_set_must_replace_its_pod;
+    Verdicts, Workers: custom_fault_cannot_hide_crash;
+    Verdicts, Workers: hold_waits_for_long_write_timeout;
+    Verdicts, Workers: container_lost_by_runtime_counts_as_crashed;
+    Verdicts, Workers: lost_node_does_not_hide_missing_daemonset_pod;
+    Verdicts, Workers: pods_and_units_can_be_killed_twice_without_load_balancer;
+    Verdicts, Workers: network_faults_drop_silently_and_cover_ipv6;
+    Verdicts, Workers: repairs_rejects_partial_repair;
+    Verdicts, Workers: repairs_rejects_disk_that_is_still_full;
+    Verdicts, Workers: repairs_rejects_link_that_is_still_slow;
+    Verdicts, Workers: repairs_rejects_crash_looping_unit;
+    Verdicts, Workers: slow_works_on_saturated_link;
+    Verdicts, Workers: pods_returning_http_errors_count_as_connected;
+    Verdicts, OneMaster: hanging_watch_counts_as_outage;
+    Verdicts, OneMaster: stalled_quorate_is_an_error_not_a_failure;
 }
 
 fn assert_verdict(bench: &Bench, name: &str, verdict: Verdict, reason: &[&str]) {
@@ -70,7 +72,7 @@ fn assert_verdict(bench: &Bench, name: &str, verdict: Verdict, reason: &[&str]) 
         .assert_clean(bench);
 }
 
-fn quorate_looks_past_its_faults_and_an_error_of_its_script_is_no_proof(bench: Bench) {
+fn observers_bypass_faults_and_script_error_is_inconclusive(bench: Bench) {
     assert_verdict(
         &bench,
         "past-the-faults",
@@ -79,18 +81,18 @@ fn quorate_looks_past_its_faults_and_an_error_of_its_script_is_no_proof(bench: B
     );
 }
 
-fn a_pod_that_is_not_replaced_is_missed_and_its_quota_is_named(bench: Bench) {
+fn unreplaced_pod_fails_and_diagnosis_names_quota(bench: Bench) {
     let run = bench.run(&fixture("evidence/pod-not-replaced.yaml"), &[]);
     run.assert(Failed)
         .assert_reason(&["step 4", "shop/web has 1 of 2 ready pods"]);
     run.assert_cause("exceeded quota: pods");
 }
 
-fn members_that_are_seen_to_be_stopped_have_no_leader(bench: Bench) {
+fn stopped_etcd_members_count_as_leaderless(bench: Bench) {
     assert_verdict(&bench, "members-stopped", Passed, &[]);
 }
 
-fn nodes_are_not_known_to_be_ready_without_masters(bench: Bench) {
+fn node_readiness_is_unknown_without_masters(bench: Bench) {
     assert_verdict(
         &bench,
         "nodes-ready-without-masters",
@@ -99,7 +101,7 @@ fn nodes_are_not_known_to_be_ready_without_masters(bench: Bench) {
     );
 }
 
-fn a_short_freeze_is_an_outage(bench: Bench) {
+fn short_freeze_counts_as_outage(bench: Bench) {
     assert_verdict(
         &bench,
         "short-freeze",
@@ -108,15 +110,15 @@ fn a_short_freeze_is_an_outage(bench: Bench) {
     );
 }
 
-fn a_pod_that_has_ended_does_not_count(bench: Bench) {
+fn terminated_pod_is_not_counted(bench: Bench) {
     assert_verdict(&bench, "ended-pod-counts", Passed, &[]);
 }
 
-fn a_short_scenario_waits_for_enough_writes(bench: Bench) {
+fn short_scenario_waits_for_enough_writes(bench: Bench) {
     assert_verdict(&bench, "healthy-but-failed", Passed, &[]);
 }
 
-fn a_stopped_container_runtime_does_not_pass_the_gate(bench: Bench) {
+fn final_health_check_detects_stopped_runtime(bench: Bench) {
     assert_verdict(
         &bench,
         "runtime-stopped",
@@ -125,7 +127,7 @@ fn a_stopped_container_runtime_does_not_pass_the_gate(bench: Bench) {
     );
 }
 
-fn a_client_must_come_back_after_its_machine(bench: Bench) {
+fn client_must_resume_after_machine_restart(bench: Bench) {
     assert_verdict(
         &bench,
         "client-does-not-return",
@@ -134,15 +136,15 @@ fn a_client_must_come_back_after_its_machine(bench: Bench) {
     );
 }
 
-fn an_observer_survives_the_drain_of_its_node(bench: Bench) {
+fn observer_survives_drain_of_its_node(bench: Bench) {
     assert_verdict(&bench, "drained-observer", Passed, &[]);
 }
 
-fn a_run_step_can_create_a_workload_but_does_not_excuse_a_typo(bench: Bench) {
+fn run_step_may_create_workload_but_typo_is_an_error(bench: Bench) {
     assert_verdict(&bench, "mistyped-name", Error, &["the Deployment `wep`"]);
 }
 
-fn the_gate_misses_the_pod_of_an_operator_in_spite_of_a_run_step(bench: Bench) {
+fn final_health_check_detects_lost_operator_pod(bench: Bench) {
     assert_verdict(
         &bench,
         "operator-loses-a-pod",
@@ -151,11 +153,11 @@ fn the_gate_misses_the_pod_of_an_operator_in_spite_of_a_run_step(bench: Bench) {
     );
 }
 
-fn a_paused_client_has_no_outage(bench: Bench) {
+fn paused_client_has_no_outage(bench: Bench) {
     assert_verdict(&bench, "client-paused", Passed, &[]);
 }
 
-fn a_watch_that_hangs_with_the_api_has_a_gap(bench: Bench) {
+fn hanging_watch_counts_as_outage(bench: Bench) {
     assert_verdict(
         &bench,
         "watch-frozen",
@@ -164,7 +166,7 @@ fn a_watch_that_hangs_with_the_api_has_a_gap(bench: Bench) {
     );
 }
 
-fn a_frozen_quorate_is_not_blamed_on_the_cluster(bench: Bench) {
+fn stalled_quorate_is_an_error_not_a_failure(bench: Bench) {
     let mut run = bench.start(&fixture("evidence/frozen-observer.yaml"), &[]);
     run.wait_for_start("hold for");
     run.signal(Signal::STOP);
@@ -176,7 +178,7 @@ fn a_frozen_quorate_is_not_blamed_on_the_cluster(bench: Bench) {
         .assert_clean(&bench);
 }
 
-fn a_refusal_by_a_packet_filter_does_not_prove_that_etcd_is_down(bench: Bench) {
+fn firewall_reject_does_not_prove_etcd_is_down(bench: Bench) {
     assert_verdict(
         &bench,
         "etcd-unseen",
@@ -185,23 +187,23 @@ fn a_refusal_by_a_packet_filter_does_not_prove_that_etcd_is_down(bench: Bench) {
     );
 }
 
-fn the_same_labels_can_mean_another_pod_in_a_later_fault(bench: Bench) {
+fn pod_selector_is_resolved_again_for_each_fault(bench: Bench) {
     assert_verdict(&bench, "second-primary", Passed, &[]);
 }
 
-fn a_fault_does_not_last_if_its_pod_gets_a_new_network(bench: Bench) {
+fn pod_fault_ends_early_when_sandbox_is_recreated(bench: Bench) {
     assert_verdict(&bench, "new-sandbox", Error, &["ended early"]);
 }
 
-fn a_pod_stays_paused_if_only_its_sidecar_restarts(bench: Bench) {
+fn pod_stays_paused_when_only_sidecar_restarts(bench: Bench) {
     assert_verdict(&bench, "sidecar-thaws-pod", Failed, &["is frozen"]);
 }
 
-fn a_hold_waits_for_the_requests_that_hang(bench: Bench) {
+fn hold_waits_for_in_flight_requests(bench: Bench) {
     assert_verdict(&bench, "hold-ends-before-its-requests", Failed, &["step 3"]);
 }
 
-fn a_check_under_always_waits_for_the_requests_that_hang(bench: Bench) {
+fn always_check_waits_for_in_flight_requests(bench: Bench) {
     assert_verdict(
         &bench,
         "always-ends-before-its-requests",
@@ -210,11 +212,11 @@ fn a_check_under_always_waits_for_the_requests_that_hang(bench: Bench) {
     );
 }
 
-fn a_slow_request_counts_for_those_that_wait_behind_it(bench: Bench) {
+fn latency_includes_requests_queued_behind_slow_one(bench: Bench) {
     assert_verdict(&bench, "reused-connection-hides-latency", Failed, &["p99"]);
 }
 
-fn a_rule_of_the_network_plugin_does_not_bypass_a_partition(bench: Bench) {
+fn network_plugin_rule_does_not_bypass_partition(bench: Bench) {
     assert_verdict(
         &bench,
         "rule-ahead-of-the-partition",
@@ -223,19 +225,19 @@ fn a_rule_of_the_network_plugin_does_not_bypass_a_partition(bench: Bench) {
     );
 }
 
-fn a_rule_of_a_firewall_does_not_bypass_a_block(bench: Bench) {
+fn firewall_rule_does_not_bypass_block(bench: Bench) {
     assert_verdict(&bench, "rule-ahead-of-the-block", Passed, &[]);
 }
 
-fn a_pod_is_not_known_to_be_ready_after_a_command_has_stopped_its_runtime(bench: Bench) {
+fn pod_readiness_is_unknown_after_command_stops_runtime(bench: Bench) {
     assert_verdict(&bench, "runbook-stops-the-runtime", Failed, &["step 4"]);
 }
 
-fn a_runtime_that_does_not_answer_kubelet_is_as_good_as_stopped(bench: Bench) {
+fn runtime_without_cri_counts_as_stopped(bench: Bench) {
     assert_verdict(&bench, "runtime-without-cri", Failed, &["step 2"]);
 }
 
-fn a_command_that_stops_a_kubelet_cannot_hide_a_crash(bench: Bench) {
+fn command_that_stops_kubelet_cannot_hide_crash(bench: Bench) {
     assert_verdict(
         &bench,
         "runbook-hides-a-crash",
@@ -244,15 +246,15 @@ fn a_command_that_stops_a_kubelet_cannot_hide_a_crash(bench: Bench) {
     );
 }
 
-fn a_process_is_killed_even_if_it_has_changed_its_title(bench: Bench) {
+fn kill_process_finds_process_with_changed_title(bench: Bench) {
     assert_verdict(&bench, "process-with-a-title", Passed, &[]);
 }
 
-fn a_node_that_is_being_drained_need_not_keep_its_pods(bench: Bench) {
+fn draining_node_may_lose_its_pods(bench: Bench) {
     assert_verdict(&bench, "rolling-drain", Passed, &[]);
 }
 
-fn the_pings_that_prove_a_partition_are_no_effect_of_another(bench: Bench) {
+fn verification_pings_do_not_count_as_dropped_packets(bench: Bench) {
     assert_verdict(
         &bench,
         "partition-drops-only-own-pings",
@@ -261,23 +263,23 @@ fn the_pings_that_prove_a_partition_are_no_effect_of_another(bench: Bench) {
     );
 }
 
-fn a_hold_sees_the_write_that_hangs_when_it_begins(bench: Bench) {
+fn hold_counts_write_already_in_flight(bench: Bench) {
     assert_verdict(&bench, "hold-skips-the-hanging-write", Failed, &["step 4"]);
 }
 
-fn a_pod_stays_paused_until_its_native_sidecar_restarts(bench: Bench) {
+fn pod_stays_paused_until_native_sidecar_restarts(bench: Bench) {
     assert_verdict(&bench, "native-sidecar-stays-frozen", Failed, &["step 3"]);
 }
 
-fn a_pod_that_scaling_has_removed_is_not_missed(bench: Bench) {
+fn scaled_down_pod_does_not_count_as_lost(bench: Bench) {
     assert_verdict(&bench, "rollout-after-scale-down", Passed, &[]);
 }
 
-fn the_proof_of_a_slow_link_does_not_fill_it(bench: Bench) {
+fn slow_verification_does_not_saturate_link(bench: Bench) {
     assert_verdict(&bench, "slow-floods-its-own-link", Passed, &[]);
 }
 
-fn a_replica_set_must_replace_its_pod(bench: Bench) {
+fn bare_replica_set_must_replace_its_pod(bench: Bench) {
     assert_verdict(
         &bench,
         "only-pod-is-never-replaced",
@@ -286,7 +288,7 @@ fn a_replica_set_must_replace_its_pod(bench: Bench) {
     );
 }
 
-fn a_fault_of_the_users_cannot_hide_a_crash(bench: Bench) {
+fn custom_fault_cannot_hide_crash(bench: Bench) {
     assert_verdict(
         &bench,
         "crash-while-runtime-hangs",
@@ -295,7 +297,7 @@ fn a_fault_of_the_users_cannot_hide_a_crash(bench: Bench) {
     );
 }
 
-fn a_hold_waits_for_the_timeout_of_a_write(bench: Bench) {
+fn hold_waits_for_long_write_timeout(bench: Bench) {
     assert_verdict(
         &bench,
         "patient-client-hangs",
@@ -304,15 +306,15 @@ fn a_hold_waits_for_the_timeout_of_a_write(bench: Bench) {
     );
 }
 
-fn a_container_that_its_runtime_has_lost_has_crashed(bench: Bench) {
+fn container_lost_by_runtime_counts_as_crashed(bench: Bench) {
     assert_verdict(&bench, "lost-container", Failed, &["exited with 137"]);
 }
 
-fn pods_and_units_can_be_killed_twice_without_the_balancer(bench: Bench) {
+fn pods_and_units_can_be_killed_twice_without_load_balancer(bench: Bench) {
     assert_verdict(&bench, "kills-without-the-balancer", Passed, &[]);
 }
 
-fn a_lost_node_hides_no_missing_pod_of_a_daemonset(bench: Bench) {
+fn lost_node_does_not_hide_missing_daemonset_pod(bench: Bench) {
     assert_verdict(
         &bench,
         "daemonset-beside-a-lost-node",
@@ -321,55 +323,55 @@ fn a_lost_node_hides_no_missing_pod_of_a_daemonset(bench: Bench) {
     );
 }
 
-fn network_faults_cover_ipv6_and_tell_no_sender(bench: Bench) {
+fn network_faults_drop_silently_and_cover_ipv6(bench: Bench) {
     assert_verdict(&bench, "silent-drops", Passed, &[]);
 }
 
-fn a_disk_that_is_still_full_is_not_repaired(bench: Bench) {
+fn repairs_rejects_disk_that_is_still_full(bench: Bench) {
     assert_verdict(&bench, "moved-aside", Failed, &["step 3", "not repaired"]);
 }
 
-fn a_link_that_is_still_slow_is_not_repaired(bench: Bench) {
+fn repairs_rejects_link_that_is_still_slow(bench: Bench) {
     assert_verdict(&bench, "still-slow", Failed, &["step 2", "not repaired"]);
 }
 
-fn a_unit_that_keeps_crashing_is_not_repaired(bench: Bench) {
+fn repairs_rejects_crash_looping_unit(bench: Bench) {
     assert_verdict(&bench, "crash-loop", Failed, &["step 3", "not repaired"]);
 }
 
-fn a_busy_link_can_be_slowed_down(bench: Bench) {
+fn slow_works_on_saturated_link(bench: Bench) {
     assert_verdict(&bench, "busy-link", Passed, &[]);
 }
 
-fn pods_that_answer_with_an_error_are_connected(bench: Bench) {
+fn pods_returning_http_errors_count_as_connected(bench: Bench) {
     assert_verdict(&bench, "answers-404", Passed, &[]);
 }
 
-fn a_command_must_repair_all_of_a_fault(bench: Bench) {
+fn repairs_rejects_partial_repair(bench: Bench) {
     assert_verdict(&bench, "half-repaired", Failed, &["step 6", "not repaired"]);
 }
 
-fn a_pod_must_report_again_after_a_fault_on_another_node(bench: Bench) {
+fn pod_status_must_be_refreshed_after_fault_on_other_node(bench: Bench) {
     assert_verdict(&bench, "far-side-of-a-partition", Failed, &["step 2"]);
 }
 
-fn a_frozen_primary_is_not_its_own_successor(bench: Bench) {
+fn selector_rejects_paused_primary(bench: Bench) {
     assert_verdict(&bench, "frozen-primary", Failed, &["step 2", "are paused"]);
 }
 
-fn a_command_cannot_name_a_frozen_primary_either(bench: Bench) {
+fn command_selector_rejects_paused_primary(bench: Bench) {
     let reason = ["step 2", "which is paused"];
     assert_verdict(&bench, "frozen-primary-by-command", Failed, &reason);
 }
 
-fn a_command_may_name_a_pending_pod_among_others(bench: Bench) {
+fn command_selector_tolerates_pending_pod(bench: Bench) {
     assert_verdict(&bench, "pending-pod-by-command", Passed, &[]);
 }
 
-fn an_object_stays_when_its_kind_changes_its_version(bench: Bench) {
+fn object_check_survives_crd_version_change(bench: Bench) {
     assert_verdict(&bench, "kind-changes-its-version", Passed, &[]);
 }
 
-fn a_first_crash_counts_before_its_restart_is_reported(bench: Bench) {
+fn first_crash_counts_before_restart_is_reported(bench: Bench) {
     assert_verdict(&bench, "first-crash", Failed, &["exited with 1"]);
 }

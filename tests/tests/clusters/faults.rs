@@ -1,17 +1,17 @@
-//! Faults begin and end on real machines, and have the effect that their names promise.
+//! Tests that faults have the documented effect on real machines, and that they can be reverted.
 
 use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, Finished, fixture};
 
 crate::case::cases! {
-    Ci, Separate: a_wiped_member_is_replaced;
-    Ci, ThreeMasters: another_master_replaces_each_part_of_the_control_plane;
-    Ci, DedicatedLarge: etcd_recovers_from_a_full_database_and_a_full_disk;
-    Ci, ThreeMasters: the_remaining_faults_begin_and_end;
-    Ci, Workers: pods_are_killed_deleted_and_drained_unless_their_budget_forbids_it;
+    Ci, Separate: wiped_etcd_member_is_replaced;
+    Ci, ThreeMasters: control_plane_components_fail_over;
+    Ci, DedicatedLarge: etcd_recovers_from_full_database_and_full_disk;
+    Ci, ThreeMasters: remaining_faults_are_injected_and_reverted;
+    Ci, Workers: pod_faults_and_drain_work_unless_budget_blocks_eviction;
     Ci, Workers: everyday_steps_pass;
-    Lifecycle, DedicatedLarge: the_panic_of_a_member_that_was_rolled_back_is_shown;
-    Verdicts, ThreeMasters: a_master_that_gets_no_large_packets_fails_its_clients;
+    Lifecycle, DedicatedLarge: rolled_back_etcd_member_panic_is_reported;
+    Verdicts, ThreeMasters: mtu_black_hole_causes_failed_requests;
 }
 
 fn assert_fails(bench: &Bench, file: &str, reason: &[&str]) -> Finished {
@@ -22,34 +22,39 @@ fn assert_fails(bench: &Bench, file: &str, reason: &[&str]) -> Finished {
     run
 }
 
-fn another_master_replaces_each_part_of_the_control_plane(bench: Bench) {
+fn control_plane_components_fail_over(bench: Bench) {
     let reason = ["step 7", "has served no request through the load balancer"];
     assert_fails(&bench, "faults/control-plane.yaml", &reason);
 }
 
-fn a_wiped_member_is_replaced(bench: Bench) {
+fn wiped_etcd_member_is_replaced(bench: Bench) {
     let run = bench.run(&fixture("faults/wiped.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
 }
 
-fn etcd_recovers_from_a_full_database_and_a_full_disk(bench: Bench) {
+fn etcd_recovers_from_full_database_and_full_disk(bench: Bench) {
     let run = bench.run(&fixture("faults/no-space.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
 }
 
-fn the_remaining_faults_begin_and_end(bench: Bench) {
+fn remaining_faults_are_injected_and_reverted(bench: Bench) {
     let run = bench.run(&fixture("faults/remaining.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
 }
 
-fn pods_are_killed_deleted_and_drained_unless_their_budget_forbids_it(bench: Bench) {
+fn pod_faults_and_drain_work_unless_budget_blocks_eviction(bench: Bench) {
     let run = assert_fails(
         &bench,
         "faults/pods.yaml",
         &["step 16", "master1 was not drained", "disruption budget db"],
     );
     let faults = run.summary().faults;
-    let last: Vec<&str> = faults.iter().rev().take(4).map(|it| &*it.title).collect();
+    let last: Vec<&str> = faults
+        .iter()
+        .rev()
+        .take(4)
+        .map(|fault| &*fault.title)
+        .collect();
     assert_eq!(
         last,
         [
@@ -66,7 +71,7 @@ fn everyday_steps_pass(bench: Bench) {
     run.assert(Verdict::Passed).assert_clean(&bench);
 }
 
-fn the_panic_of_a_member_that_was_rolled_back_is_shown(bench: Bench) {
+fn rolled_back_etcd_member_panic_is_reported(bench: Bench) {
     let run = assert_fails(
         &bench,
         "faults/member-rolled-back.yaml",
@@ -75,13 +80,15 @@ fn the_panic_of_a_member_that_was_rolled_back_is_shown(bench: Bench) {
     run.assert_cause("fault rolled-back on master");
     let crashes = run.summary().failure.unwrap().crashes;
     assert!(
-        crashes.iter().any(|it| it.contains("panic: tocommit(")),
+        crashes
+            .iter()
+            .any(|crash| crash.contains("panic: tocommit(")),
         "{}",
         run.details()
     );
 }
 
-fn a_master_that_gets_no_large_packets_fails_its_clients(bench: Bench) {
+fn mtu_black_hole_causes_failed_requests(bench: Bench) {
     assert_fails(&bench, "faults/mtu-black-hole.yaml", &["requests"])
         .assert_cause("fault black-hole on master");
 }

@@ -1,4 +1,4 @@
-//! Container images from a registry on this host, from Docker and from archives.
+//! Tests that pods can pull images from a local registry, from Docker and from archives.
 
 use std::path::PathBuf;
 
@@ -9,13 +9,13 @@ use quorate_scenarios::{Bench, fixture};
 use serde_json::json;
 
 crate::case::cases! {
-    Ci, Workers, Images: pods_get_images_from_a_private_registry_from_docker_and_from_an_archive;
-    Verdicts, OneMaster, Images: a_mistyped_image_breaks_the_run_and_its_pod_says_why;
+    Ci, Workers, Images: pods_pull_from_private_registry_docker_and_archive;
+    Verdicts, OneMaster, Images: mistyped_image_is_an_error_and_pod_event_explains_it;
 }
 
 const WEB: &str = "registry.invalid/shop/web:1";
 
-/// The scenario `any-image` with all that it needs. Dropping it removes the image from Docker.
+/// The `any-image` scenario and its images. Dropping it removes the image from Docker.
 struct AnyImage {
     bench: Bench,
     scenario: PathBuf,
@@ -38,7 +38,7 @@ impl AnyImage {
         for name in ["workers.yaml", "one-master.yaml"] {
             std::fs::copy(fixture("shared").join(name), directory.join(name)).unwrap();
         }
-        // What `docker login` writes for `ada:secret`.
+        // The credentials file that `docker login` would write for `ada:secret`.
         let url = registry.url();
         let login = json!({ "auths": { url.as_str(): { "auth": "YWRhOnNlY3JldA==" } } });
         std::fs::write(directory.join("config.json"), login.to_string()).unwrap();
@@ -55,14 +55,14 @@ impl Drop for AnyImage {
     }
 }
 
-fn pods_get_images_from_a_private_registry_from_docker_and_from_an_archive(bench: Bench) {
+fn pods_pull_from_private_registry_docker_and_archive(bench: Bench) {
     let registry = Registry::start_private();
     let AnyImage { bench, scenario } = &AnyImage::new(bench, &registry);
     let run = bench.run(scenario, &[]);
     run.assert(Verdict::Passed).assert_clean(bench);
 }
 
-fn a_mistyped_image_breaks_the_run_and_its_pod_says_why(bench: Bench) {
+fn mistyped_image_is_an_error_and_pod_event_explains_it(bench: Bench) {
     let registry = Registry::start();
     let bench = bench.env(MIRROR, registry.url());
     let run = bench.run(&fixture("images/mistyped.yaml"), &[]);

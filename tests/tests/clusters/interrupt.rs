@@ -1,4 +1,4 @@
-//! Interrupts runs in each phase with SIGINT and SIGTERM, and kills them with SIGKILL.
+//! Tests cleanup after SIGINT, SIGTERM and SIGKILL in each phase of a run.
 
 use std::time::Duration;
 
@@ -11,14 +11,14 @@ use quorate_scenarios::{Bench, Running, fixture, host};
 use rustix::process::Signal;
 
 crate::case::cases! {
-    Ci, OneMaster: sigint_ends_a_step_at_once;
-    Quick, DedicatedSmall: sigint_while_machines_start_leaves_nothing;
-    Ci, DedicatedSmall: sigterm_while_kubeadm_runs_leaves_nothing;
-    Lifecycle, DedicatedSmall: after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded;
-    Quick, DedicatedSmall: clean_removes_what_a_killed_run_left_and_nothing_else;
+    Ci, OneMaster: sigint_aborts_step_immediately;
+    Quick, DedicatedSmall: sigint_during_machine_startup_cleans_up;
+    Ci, DedicatedSmall: sigterm_during_kubeadm_cleans_up;
+    Lifecycle, DedicatedSmall: sigint_during_machine_restart_records_state_and_logs;
+    Quick, DedicatedSmall: clean_removes_only_resources_of_killed_run;
 }
 
-/// A shared SSH connection needs about a minute to notice that its machine is gone.
+/// A multiplexed SSH connection takes about a minute to detect that its machine is gone.
 const SSH_TIMEOUT: Duration = Duration::from_secs(75);
 
 /// Starts a run, waits until `reach_phase` returns, and sends the signal.
@@ -32,7 +32,7 @@ fn assert_interrupted(bench: Bench, signal: Signal, reach_phase: impl FnOnce(&mu
         .assert_clean(&bench);
     assert!(
         run.directory().join("vagrant/Vagrantfile").is_file(),
-        "the evidence is missing{}",
+        "the artifacts are missing{}",
         run.details()
     );
 }
@@ -40,22 +40,22 @@ fn assert_interrupted(bench: Bench, signal: Signal, reach_phase: impl FnOnce(&mu
 fn wait_for_first_machine(run: &mut Running<'_>) {
     run.wait_for_start("start the machines");
     let label = run.label();
-    run.wait_for("it created a machine", || {
+    run.wait_for("a machine was created", || {
         (!host::containers(&label).is_empty()).then_some(())
     });
 }
 
-fn sigint_while_machines_start_leaves_nothing(bench: Bench) {
+fn sigint_during_machine_startup_cleans_up(bench: Bench) {
     assert_interrupted(bench, Signal::INT, wait_for_first_machine);
 }
 
-fn sigterm_while_kubeadm_runs_leaves_nothing(bench: Bench) {
+fn sigterm_during_kubeadm_cleans_up(bench: Bench) {
     assert_interrupted(bench, Signal::TERM, |run| {
         run.wait_for_start("initialize the cluster");
     });
 }
 
-fn sigint_ends_a_step_at_once(bench: Bench) {
+fn sigint_aborts_step_immediately(bench: Bench) {
     let mut run = bench.start(&fixture("hold-single.yaml"), &[]);
     run.wait_for_start("hold for");
     run.signal(Signal::INT);
@@ -64,7 +64,7 @@ fn sigint_ends_a_step_at_once(bench: Bench) {
         .assert_clean(&bench);
 }
 
-fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded(bench: Bench) {
+fn sigint_during_machine_restart_records_state_and_logs(bench: Bench) {
     let mut run = bench.start(&fixture("started-again.yaml"), &[]);
     run.wait_for_start("start master1");
     let name = format!("{}-master1", run.label());
@@ -104,7 +104,7 @@ fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded(bench: 
         "the journal is missing{}",
         run.details()
     );
-    // Requests without an answer must count as failed.
+    // Unanswered requests must count as failed.
     let api = Summary::of(&log.events).api.unwrap();
     assert!(
         api.failed > 0 && api.longest_outage.as_secs() >= 1,
@@ -113,7 +113,7 @@ fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded(bench: 
     );
 }
 
-fn clean_removes_what_a_killed_run_left_and_nothing_else(bench: Bench) {
+fn clean_removes_only_resources_of_killed_run(bench: Bench) {
     // This run stays in progress: the fixture hangs after the first machine.
     let path = host::path_with_script(bench.directory(), "vagrant", "vagrant-stands-still.sh");
     let env = [
@@ -169,16 +169,16 @@ fn clean_removes_what_a_killed_run_left_and_nothing_else(bench: Bench) {
     assert_eq!(host::containers_and_networks(&label), Vec::<String>::new());
     assert!(
         foreign.exists(),
-        "`clean` removed a container that is not Quorate's"
+        "`clean` removed a container that Quorate does not own"
     );
     assert_eq!(
         host::containers(&alive.label()).len(),
         1,
-        "`clean` removed the machine of a run that is alive"
+        "`clean` removed a machine of an active run"
     );
     assert!(
         directory.join("events.jsonl").is_file(),
-        "`clean` removed the evidence"
+        "`clean` removed the artifacts"
     );
 
     alive.signal(Signal::INT);

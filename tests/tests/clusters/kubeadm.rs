@@ -1,15 +1,15 @@
-//! Clusters with the user's own settings for kubeadm.
+//! Tests clusters with custom kubeadm settings.
 
 use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, fixture};
 
 crate::case::cases! {
-    Lifecycle, DedicatedSmall: kubeadm_rejects_a_misspelled_field;
-    Lifecycle, DedicatedSmall: an_unknown_flag_ends_the_run_with_the_error_of_its_component;
-    Ci, Company: a_cluster_has_the_settings_of_a_kubeadm_file;
+    Lifecycle, DedicatedSmall: kubeadm_rejects_misspelled_field;
+    Lifecycle, DedicatedSmall: unknown_flag_reports_component_error;
+    Ci, Company: kubeadm_patches_are_applied;
 }
 
-fn kubeadm_rejects_a_misspelled_field(bench: Bench) {
+fn kubeadm_rejects_misspelled_field(bench: Bench) {
     let run = bench.run(&fixture("kubeadm/unknown-field.yaml"), &[]);
     run.assert(Verdict::Error)
         .assert_reason(&["kubeadm rejects", "unknown field", "maxPodz"])
@@ -21,7 +21,7 @@ fn kubeadm_rejects_a_misspelled_field(bench: Bench) {
     );
 }
 
-fn an_unknown_flag_ends_the_run_with_the_error_of_its_component(bench: Bench) {
+fn unknown_flag_reports_component_error(bench: Bench) {
     let run = bench.run(&fixture("kubeadm/unknown-flag.yaml"), &[]);
     run.assert(Verdict::Error).assert_clean(&bench);
     assert!(
@@ -31,7 +31,7 @@ fn an_unknown_flag_ends_the_run_with_the_error_of_its_component(bench: Bench) {
     );
 }
 
-fn a_cluster_has_the_settings_of_a_kubeadm_file(bench: Bench) {
+fn kubeadm_patches_are_applied(bench: Bench) {
     let run = bench.run(&fixture("kubeadm/settings.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
     let read = |name| std::fs::read_to_string(run.directory().join(name)).unwrap();

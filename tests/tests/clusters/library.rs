@@ -1,5 +1,5 @@
-//! Tests in Rust share a cluster across processes, and leave nothing, however they end. Their code
-//! is in `src/bin/rust-test.rs`.
+//! Tests that Rust tests share a cluster across processes and always clean up. The binary under
+//! test is `src/bin/rust-test.rs`.
 
 use std::path::Path;
 
@@ -9,10 +9,10 @@ use quorate_scenarios::{Bench, Finished, Running, host, label};
 use rustix::process::Signal;
 
 crate::case::cases! {
-    Ci, DedicatedSmall: tests_take_turns_on_one_cluster_and_the_last_one_removes_it;
-    Quick, DedicatedSmall: without_a_provider_a_test_fails_and_says_what_to_install;
-    Lifecycle, DedicatedSmall: sigterm_reverts_the_faults_and_leaves_nothing;
-    Lifecycle, DedicatedSmall: the_next_test_cleans_up_after_one_that_was_killed;
+    Ci, DedicatedSmall: rust_tests_share_one_cluster_and_last_one_removes_it;
+    Quick, DedicatedSmall: missing_provider_error_says_what_to_install;
+    Lifecycle, DedicatedSmall: sigterm_reverts_faults_and_cleans_up;
+    Lifecycle, DedicatedSmall: next_test_cleans_up_after_killed_test;
 }
 
 const RUST_TEST: &str = env!("CARGO_BIN_EXE_rust-test");
@@ -21,17 +21,17 @@ fn start<'a>(bench: &'a Bench, test: &str) -> Running<'a> {
     bench.start(Path::new(test), &[])
 }
 
-/// The titles of the faults and reverts, without their machines.
-fn verbs(run: &Finished) -> Vec<String> {
-    let verbs = run.events.iter().filter_map(|event| match &event.what {
+/// Returns the names of the injected faults and reverts, in order.
+fn fault_names(run: &Finished) -> Vec<String> {
+    let fault_names = run.events.iter().filter_map(|event| match &event.what {
         EventKind::Fault { verb, .. } => Some(verb.name.clone()),
         _ => None,
     });
-    verbs.collect()
+    fault_names.collect()
 }
 
-fn tests_take_turns_on_one_cluster_and_the_last_one_removes_it(bench: Bench) {
-    let bench = bench.starting(RUST_TEST);
+fn rust_tests_share_one_cluster_and_last_one_removes_it(bench: Bench) {
+    let bench = bench.with_runner(RUST_TEST);
     let mut first = start(&bench, "panics");
     let cluster = first.label();
     let second = start(&bench, "passes");
@@ -43,7 +43,12 @@ fn tests_take_turns_on_one_cluster_and_the_last_one_removes_it(bench: Bench) {
         "panicked at tests/src/bin/rust-test.rs:",
         "no widget",
     ]);
-    assert_eq!(verbs(&first), ["block", "restore"], "{}", first.details());
+    assert_eq!(
+        fault_names(&first),
+        ["block", "restore"],
+        "{}",
+        first.details()
+    );
     let summary = first.summary();
     let line = summary.steps.last().unwrap().line as usize;
     let code = include_str!("../../src/bin/rust-test.rs")
@@ -72,8 +77,8 @@ fn tests_take_turns_on_one_cluster_and_the_last_one_removes_it(bench: Bench) {
     second.assert_clean(&bench);
 }
 
-fn without_a_provider_a_test_fails_and_says_what_to_install(bench: Bench) {
-    let bench = bench.starting(RUST_TEST);
+fn missing_provider_error_says_what_to_install(bench: Bench) {
+    let bench = bench.with_runner(RUST_TEST);
     let path = host::path_without(bench.directory(), "vagrant");
     let bench = bench.env("PATH", path);
     let run = start(&bench, "passes").finish();
@@ -82,19 +87,19 @@ fn without_a_provider_a_test_fails_and_says_what_to_install(bench: Bench) {
         .assert_clean(&bench);
 }
 
-/// nextest ends a test that takes too long like this.
-fn sigterm_reverts_the_faults_and_leaves_nothing(bench: Bench) {
-    let bench = bench.starting(RUST_TEST);
+/// nextest sends SIGTERM to a test that times out.
+fn sigterm_reverts_faults_and_cleans_up(bench: Bench) {
+    let bench = bench.with_runner(RUST_TEST);
     let mut run = start(&bench, "hangs");
     run.wait_for_start("hang");
     run.signal(Signal::TERM);
     let run = run.finish();
     run.assert(Verdict::Interrupted).assert_clean(&bench);
-    assert_eq!(verbs(&run), ["block", "restore"], "{}", run.details());
+    assert_eq!(fault_names(&run), ["block", "restore"], "{}", run.details());
 }
 
-fn the_next_test_cleans_up_after_one_that_was_killed(bench: Bench) {
-    let bench = bench.starting(RUST_TEST);
+fn next_test_cleans_up_after_killed_test(bench: Bench) {
+    let bench = bench.with_runner(RUST_TEST);
     let mut killed = start(&bench, "hangs");
     killed.wait_for_start("hang");
     killed.signal(Signal::KILL);

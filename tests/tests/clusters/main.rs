@@ -1,6 +1,7 @@
-//! Tests that start machines. They are one program, because each program takes seconds to link.
+//! Tests that run on real clusters. They share one binary, because linking takes seconds per
+//! binary.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+#![allow(clippy::unwrap_used, reason = "test helpers")]
 #![allow(clippy::needless_pass_by_value, reason = "each test owns its bench")]
 
 mod application;
@@ -8,28 +9,28 @@ mod attach;
 mod balancer;
 mod batch;
 mod bugs;
-mod console;
 mod calico;
 mod case;
 mod check;
 mod client_trait;
 mod clients;
+mod console;
 mod errors;
 mod evidence;
 mod faults;
-mod reuse;
 mod images;
 mod interrupt;
 mod kubeadm;
 mod library;
-mod tampering;
 mod misconfigured;
 mod negative;
 mod operations;
 mod patroni;
 mod reasons;
+mod reuse;
 mod sandbox;
 mod secrets;
+mod tampering;
 mod workload;
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
@@ -65,7 +66,7 @@ fn main() {
         workload::cases(),
     ];
     let mut trials = Vec::from_iter(modules.into_iter().flatten());
-    // Without nextest too, the tests of a cluster must follow each other.
+    // Keep tests that share a cluster together, also under plain `cargo test`.
     trials.sort_by(|one, other| one.name().cmp(other.name()));
     let mut arguments = libtest_mimic::Arguments::from_args();
     arguments.test_threads = Some(1);

@@ -7,30 +7,30 @@ use quorate_model::history::History;
 use quorate_scenarios::{Bench, Finished, fixture, host, workspace};
 
 crate::case::cases! {
-    Ci, OneMaster: the_users_custom_checks_pass_until_an_open_connection_hangs;
-    Ci, Workers: failed_requests_to_an_application_violate_its_error_rate;
-    Ci, Separate: an_etcd_machine_that_is_cut_off_gives_stale_reads;
-    Verdicts, Workers: a_connection_to_a_pod_on_a_lost_node_hangs_although_new_ones_work;
-    Verdicts, DedicatedSmall: a_pod_whose_token_is_rejected_has_no_api;
-    Verdicts, OneMaster: an_unexpectedly_acknowledged_write_is_named;
-    Lifecycle, DedicatedSmall: controllers_must_work_after_the_last_step;
-    Verdicts, OneMaster: a_node_without_dns_is_named;
-    Lifecycle, DedicatedLarge: a_dead_master_cannot_be_replaced_while_etcd_still_lists_it;
-    Lifecycle, DedicatedLarge: a_restored_snapshot_must_not_reuse_revisions;
-    Verdicts, ThreeMasters: a_killed_master_is_named_and_its_journal_is_linked;
-    Verdicts, OneMaster: the_last_words_and_the_events_of_pods_that_do_not_run_are_shown;
-    Verdicts, ThreeMasters: a_partitioned_etcd_member_is_named;
-    Lifecycle, DedicatedLarge: a_client_that_reuses_its_connection_hangs_while_new_clients_reach_another_master;
-    Verdicts, Workers: pods_count_again_when_their_machine_is_back;
-    Verdicts, Workers: a_statefulset_that_does_not_replace_a_pod_is_explained;
-    Verdicts, Separate: two_balancers_with_the_virtual_ip_are_named;
-    Verdicts, ThreeMasters: a_tcp_check_sends_requests_to_a_master_without_etcd;
-    Verdicts, ThreeMasters: pods_that_cannot_reach_each_other_are_named;
-    Verdicts, DedicatedSmall: an_api_server_without_memory_is_named;
-    Verdicts, OneMaster: a_missing_etcd_alarm_is_reported;
-    Verdicts, OneMaster: the_longest_pause_between_writes_is_reported;
-    Verdicts, OneMaster: an_api_server_without_etcd_is_named;
-    Verdicts, Workers: pods_on_a_dead_worker_are_named_and_do_not_count;
+    Ci, OneMaster: custom_checks_pass_until_open_connection_hangs;
+    Ci, Workers: failed_application_requests_violate_error_rate;
+    Ci, Separate: partitioned_etcd_member_serves_stale_reads;
+    Verdicts, Workers: reused_connection_to_lost_pod_hangs_while_new_ones_work;
+    Verdicts, DedicatedSmall: rejected_pod_token_counts_as_api_outage;
+    Verdicts, OneMaster: reason_names_unexpectedly_acknowledged_write;
+    Lifecycle, DedicatedSmall: final_health_check_requires_working_controllers;
+    Verdicts, OneMaster: reason_names_node_without_dns;
+    Lifecycle, DedicatedLarge: master_replacement_fails_while_etcd_lists_old_member;
+    Lifecycle, DedicatedLarge: restored_snapshot_must_not_reuse_revisions;
+    Verdicts, ThreeMasters: report_names_killed_master_and_links_its_journal;
+    Verdicts, OneMaster: report_shows_logs_and_events_of_failing_pods;
+    Verdicts, ThreeMasters: reason_names_partitioned_etcd_member;
+    Lifecycle, DedicatedLarge: reused_api_connection_hangs_while_new_ones_fail_over;
+    Verdicts, Workers: pods_count_again_after_machine_recovers;
+    Verdicts, Workers: diagnosis_explains_unreplaced_statefulset_pod;
+    Verdicts, Separate: reason_names_both_virtual_ip_holders;
+    Verdicts, ThreeMasters: tcp_check_keeps_routing_to_master_without_etcd;
+    Verdicts, ThreeMasters: reason_names_disconnected_pods;
+    Verdicts, DedicatedSmall: reason_names_api_server_without_memory;
+    Verdicts, OneMaster: reason_reports_missing_etcd_alarm;
+    Verdicts, OneMaster: reason_reports_longest_write_outage;
+    Verdicts, OneMaster: reason_names_api_server_without_etcd;
+    Verdicts, Workers: pods_on_dead_worker_are_named_and_not_counted;
 }
 
 fn assert_fails(bench: &Bench, file: &str, reason: &[&str]) -> Finished {
@@ -41,7 +41,7 @@ fn assert_fails(bench: &Bench, file: &str, reason: &[&str]) -> Finished {
     run
 }
 
-fn the_users_custom_checks_pass_until_an_open_connection_hangs(bench: Bench) {
+fn custom_checks_pass_until_open_connection_hangs(bench: Bench) {
     assert_fails(
         &bench,
         "custom-checks/all.yaml",
@@ -49,26 +49,26 @@ fn the_users_custom_checks_pass_until_an_open_connection_hangs(bench: Bench) {
     );
 }
 
-fn failed_requests_to_an_application_violate_its_error_rate(bench: Bench) {
+fn failed_application_requests_violate_error_rate(bench: Bench) {
     let reason = ["% of the requests to http://master1:30081/ failed (threshold 1 %)"];
     let run = assert_fails(&bench, "half-of-the-pods.yaml", &reason);
-    // The pods on the other worker keep answering.
+    // The pods on the other worker keep responding.
     let apps = run.summary().apps;
-    let web = apps.iter().find(|it| it.name == "http://master1:30081/");
+    let web = apps.iter().find(|app| app.name == "http://master1:30081/");
     assert!(
         web.unwrap().requests.longest_outage.as_secs() < 10,
         "{apps:?}"
     );
 }
 
-fn an_etcd_machine_that_is_cut_off_gives_stale_reads(bench: Bench) {
+fn partitioned_etcd_member_serves_stale_reads(bench: Bench) {
     bench
         .run(&fixture("clients/stale.yaml"), &[])
         .assert_known_failure()
         .assert_reason(&["the reader of serializable was", "behind"]);
 }
 
-fn a_connection_to_a_pod_on_a_lost_node_hangs_although_new_ones_work(bench: Bench) {
+fn reused_connection_to_lost_pod_hangs_while_new_ones_work(bench: Bench) {
     assert_fails(
         &bench,
         "custom-checks/open-connection-hangs.yaml",
@@ -76,7 +76,7 @@ fn a_connection_to_a_pod_on_a_lost_node_hangs_although_new_ones_work(bench: Benc
     );
 }
 
-fn a_pod_whose_token_is_rejected_has_no_api(bench: Bench) {
+fn rejected_pod_token_counts_as_api_outage(bench: Bench) {
     assert_fails(
         &bench,
         "custom-checks/token-rejected.yaml",
@@ -84,7 +84,7 @@ fn a_pod_whose_token_is_rejected_has_no_api(bench: Bench) {
     );
 }
 
-fn an_unexpectedly_acknowledged_write_is_named(bench: Bench) {
+fn reason_names_unexpectedly_acknowledged_write(bench: Bench) {
     let run = assert_fails(
         &bench,
         "writes-not-stopped.yaml",
@@ -97,10 +97,10 @@ fn an_unexpectedly_acknowledged_write_is_named(bench: Bench) {
     run.assert_reason(&["write ", " was acknowledged"]);
 }
 
-fn controllers_must_work_after_the_last_step(bench: Bench) {
+fn final_health_check_requires_working_controllers(bench: Bench) {
     let mut run = bench.start(&fixture("no-write-is-lost.yaml"), &[]);
     run.wait_for_start("hold for");
-    // Quorate did not stop the controller manager, so no fault is active.
+    // Stop the controller manager behind Quorate's back, so that no fault is active.
     let master = format!("{}-master1", run.label());
     host::output(
         "docker",
@@ -121,8 +121,8 @@ fn controllers_must_work_after_the_last_step(bench: Bench) {
         .assert_clean(&bench);
 }
 
-/// Hosts that reach only a Debian mirror have no CoreDNS.
-fn a_node_without_dns_is_named(bench: Bench) {
+/// Requires CoreDNS, which is unavailable on hosts that can reach only a Debian mirror.
+fn reason_names_node_without_dns(bench: Bench) {
     assert_fails(
         &bench,
         "dns-stopped.yaml",
@@ -133,7 +133,7 @@ fn a_node_without_dns_is_named(bench: Bench) {
     );
 }
 
-/// Runs a changed copy of a scenario that ships with Quorate.
+/// Asserts that a built-in scenario fails once `change` has been applied to its text.
 fn assert_fails_if_changed(
     bench: &Bench,
     name: &str,
@@ -150,7 +150,7 @@ fn assert_fails_if_changed(
         .assert_clean(bench);
 }
 
-fn a_dead_master_cannot_be_replaced_while_etcd_still_lists_it(bench: Bench) {
+fn master_replacement_fails_while_etcd_lists_old_member(bench: Bench) {
     assert_fails_if_changed(
         &bench,
         "replace-dead-master",
@@ -165,7 +165,7 @@ fn a_dead_master_cannot_be_replaced_while_etcd_still_lists_it(bench: Bench) {
     );
 }
 
-fn a_restored_snapshot_must_not_reuse_revisions(bench: Bench) {
+fn restored_snapshot_must_not_reuse_revisions(bench: Bench) {
     assert_fails_if_changed(
         &bench,
         "restored-snapshot",
@@ -179,7 +179,7 @@ fn a_restored_snapshot_must_not_reuse_revisions(bench: Bench) {
     );
 }
 
-fn a_killed_master_is_named_and_its_journal_is_linked(bench: Bench) {
+fn report_names_killed_master_and_links_its_journal(bench: Bench) {
     let reason = ["step 3", "expect all nodes Ready within 25s", "master2"];
     let run = assert_fails(&bench, "killed-master-still-expected.yaml", &reason);
     assert!(
@@ -187,7 +187,7 @@ fn a_killed_master_is_named_and_its_journal_is_linked(bench: Bench) {
         "{}",
         run.details()
     );
-    // The journal of the killed machine is part of the evidence, and the report links to it.
+    // The killed machine's journal is collected, and the report links to it.
     let journal =
         std::fs::read_to_string(run.directory().join("machines/master2/journal.txt")).unwrap();
     assert!(journal.contains("containerd["), "{journal}");
@@ -200,7 +200,7 @@ fn a_killed_master_is_named_and_its_journal_is_linked(bench: Bench) {
     run.assert_cause("kill master2 (step ");
 }
 
-fn the_last_words_and_the_events_of_pods_that_do_not_run_are_shown(bench: Bench) {
+fn report_shows_logs_and_events_of_failing_pods(bench: Bench) {
     let run = assert_fails(&bench, "pods-do-not-start.yaml", &["step 3", "shop"]);
     run.assert_cause("cannot open the database");
     let warnings = run.summary().failure.unwrap().warnings.join("\n");
@@ -209,7 +209,7 @@ fn the_last_words_and_the_events_of_pods_that_do_not_run_are_shown(bench: Bench)
     }
 }
 
-fn a_partitioned_etcd_member_is_named(bench: Bench) {
+fn reason_names_partitioned_etcd_member(bench: Bench) {
     let run = assert_fails(
         &bench,
         "partitioned-member-still-expected.yaml",
@@ -222,7 +222,7 @@ fn a_partitioned_etcd_member_is_named(bench: Bench) {
     );
 }
 
-fn a_client_that_reuses_its_connection_hangs_while_new_clients_reach_another_master(bench: Bench) {
+fn reused_api_connection_hangs_while_new_ones_fail_over(bench: Bench) {
     let reason = [
         "the API over a reused connection to master1 was unavailable for",
         "(threshold 20s); last error: no answer within",
@@ -233,7 +233,7 @@ fn a_client_that_reuses_its_connection_hangs_while_new_clients_reach_another_mas
     assert!(new.longest_outage.as_secs() < 20, "{new:?}");
 }
 
-fn pods_count_again_when_their_machine_is_back(bench: Bench) {
+fn pods_count_again_after_machine_recovers(bench: Bench) {
     let run = bench.run(&fixture("pods-come-back.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
     let steps = run.summary().steps;
@@ -260,14 +260,14 @@ fn pods_count_again_when_their_machine_is_back(bench: Bench) {
     );
 }
 
-fn a_statefulset_that_does_not_replace_a_pod_is_explained(bench: Bench) {
+fn diagnosis_explains_unreplaced_statefulset_pod(bench: Bench) {
     let run = assert_fails(&bench, "database-on-a-dead-worker.yaml", &["step 4"]);
     run.assert_cause("a StatefulSet must never run a pod twice");
     let log = std::fs::read_to_string(run.directory().join("logs/finally-1.log")).unwrap();
     assert!(log.contains("cleaned up"), "{log}");
 }
 
-fn two_balancers_with_the_virtual_ip_are_named(bench: Bench) {
+fn reason_names_both_virtual_ip_holders(bench: Bench) {
     let reason = [
         "step 4",
         "balancer1 and balancer2 hold the virtual IP at the same time",
@@ -275,7 +275,7 @@ fn two_balancers_with_the_virtual_ip_are_named(bench: Bench) {
     assert_fails(&bench, "two-holders.yaml", &reason);
 }
 
-fn a_tcp_check_sends_requests_to_a_master_without_etcd(bench: Bench) {
+fn tcp_check_keeps_routing_to_master_without_etcd(bench: Bench) {
     assert_fails(
         &bench,
         "tcp-check-without-etcd.yaml",
@@ -283,7 +283,7 @@ fn a_tcp_check_sends_requests_to_a_master_without_etcd(bench: Bench) {
     );
 }
 
-fn pods_that_cannot_reach_each_other_are_named(bench: Bench) {
+fn reason_names_disconnected_pods(bench: Bench) {
     let run = assert_fails(
         &bench,
         "pods-not-connected.yaml",
@@ -302,7 +302,7 @@ fn pods_that_cannot_reach_each_other_are_named(bench: Bench) {
     }
 }
 
-fn an_api_server_without_memory_is_named(bench: Bench) {
+fn reason_names_api_server_without_memory(bench: Bench) {
     let run = assert_fails(
         &bench,
         "server-without-memory.yaml",
@@ -311,7 +311,7 @@ fn an_api_server_without_memory_is_named(bench: Bench) {
     run.assert_cause("stress-memory master1 leaving 64MiB (step 3");
 }
 
-fn a_missing_etcd_alarm_is_reported(bench: Bench) {
+fn reason_reports_missing_etcd_alarm(bench: Bench) {
     assert_fails(
         &bench,
         "no-alarm.yaml",
@@ -319,7 +319,7 @@ fn a_missing_etcd_alarm_is_reported(bench: Bench) {
     );
 }
 
-fn the_longest_pause_between_writes_is_reported(bench: Bench) {
+fn reason_reports_longest_write_outage(bench: Bench) {
     assert_fails(
         &bench,
         "writes-paused.yaml",
@@ -330,7 +330,7 @@ fn the_longest_pause_between_writes_is_reported(bench: Bench) {
     );
 }
 
-fn an_api_server_without_etcd_is_named(bench: Bench) {
+fn reason_names_api_server_without_etcd(bench: Bench) {
     assert_fails(
         &bench,
         "server-without-etcd.yaml",
@@ -338,7 +338,7 @@ fn an_api_server_without_etcd_is_named(bench: Bench) {
     );
 }
 
-fn pods_on_a_dead_worker_are_named_and_do_not_count(bench: Bench) {
+fn pods_on_dead_worker_are_named_and_not_counted(bench: Bench) {
     let reason = [
         "step 3",
         " on worker1 since ",

@@ -1,22 +1,20 @@
-//! Steps that do more than break a machine: units, certificates, commands during a fault, and what
-//! runs at the end.
+//! Tests operational steps: upgrades, certificates, systemd units, commands during a fault, and
+//! `finally`. Also covers Service networking.
 
 use quorate_model::event::{EventKind, Verdict};
 use quorate_scenarios::{Bench, fixture, workspace};
 
 crate::case::cases! {
-    Lifecycle, DedicatedLarge: a_busy_cluster_survives_a_stopped_unit_an_expired_certificate_and_a_command_during_a_fault;
-    Upgrades, DedicatedLarge: an_upgrade_reports_what_it_costs_and_loses_no_write;
-    Upgrades, DedicatedLarge: two_upgrades_at_once_cost_etcd_its_quorum;
-    Verdicts, OneMaster: the_old_address_of_a_service_is_forgotten_and_leads_nowhere;
+    Lifecycle, DedicatedLarge: busy_cluster_survives_stopped_unit_expired_certificate_and_isolation;
+    Upgrades, DedicatedLarge: upgrade_reports_restarts_and_loses_no_writes;
+    Upgrades, DedicatedLarge: parallel_upgrades_lose_etcd_quorum;
+    Verdicts, OneMaster: old_service_ip_leaves_dns_and_is_blocked;
     Verdicts, OneMaster: services_work_on_hosts_without_br_netfilter;
-    Upgrades, DedicatedLarge: a_dead_master_prevents_an_upgrade;
-    Lifecycle, DedicatedLarge: all_servers_use_renewed_certificates_after_a_restart;
+    Upgrades, DedicatedLarge: dead_master_prevents_upgrade;
+    Lifecycle, DedicatedLarge: servers_use_renewed_certificates_after_restart;
 }
 
-fn a_busy_cluster_survives_a_stopped_unit_an_expired_certificate_and_a_command_during_a_fault(
-    bench: Bench,
-) {
+fn busy_cluster_survives_stopped_unit_expired_certificate_and_isolation(bench: Bench) {
     let run = bench.run(&fixture("operations.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
     let log =
@@ -43,7 +41,7 @@ fn a_busy_cluster_survives_a_stopped_unit_an_expired_certificate_and_a_command_d
     assert!(notices.max() > Some(1000), "{}", run.details());
 }
 
-fn an_upgrade_reports_what_it_costs_and_loses_no_write(bench: Bench) {
+fn upgrade_reports_restarts_and_loses_no_writes(bench: Bench) {
     let run = bench.run(&workspace().join("scenarios/upgrade.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
     for (step, master) in [(2, "master1"), (4, "master2"), (6, "master3")] {
@@ -76,7 +74,7 @@ fn an_upgrade_reports_what_it_costs_and_loses_no_write(bench: Bench) {
     );
 }
 
-fn two_upgrades_at_once_cost_etcd_its_quorum(bench: Bench) {
+fn parallel_upgrades_lose_etcd_quorum(bench: Bench) {
     let run = bench.run(&fixture("two-upgrades-at-once.yaml"), &[]);
     run.assert(Verdict::Failed)
         .assert_reason(&["the API was unreachable"])
@@ -90,7 +88,7 @@ fn two_upgrades_at_once_cost_etcd_its_quorum(bench: Bench) {
     }
 }
 
-fn the_old_address_of_a_service_is_forgotten_and_leads_nowhere(bench: Bench) {
+fn old_service_ip_leaves_dns_and_is_blocked(bench: Bench) {
     bench
         .run(&fixture("moved-service.yaml"), &[])
         .assert(Verdict::Passed)
@@ -104,7 +102,7 @@ fn services_work_on_hosts_without_br_netfilter(bench: Bench) {
         .assert_clean(&bench);
 }
 
-fn a_dead_master_prevents_an_upgrade(bench: Bench) {
+fn dead_master_prevents_upgrade(bench: Bench) {
     let run = bench.run(&fixture("upgrade-without-master3.yaml"), &[]);
     let reason = ["step 4", "upgrade Kubernetes on master1", "[master3]"];
     run.assert(Verdict::Failed)
@@ -112,7 +110,7 @@ fn a_dead_master_prevents_an_upgrade(bench: Bench) {
         .assert_clean(&bench);
 }
 
-fn all_servers_use_renewed_certificates_after_a_restart(bench: Bench) {
+fn servers_use_renewed_certificates_after_restart(bench: Bench) {
     let run = bench.run(
         &workspace().join("scenarios/renewed-certificates.yaml"),
         &[],

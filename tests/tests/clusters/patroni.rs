@@ -1,11 +1,11 @@
-//! The example in `examples/patroni`: a real database, and clients that count its commits.
+//! Runs the PostgreSQL example in `examples/patroni`.
 
 use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, Finished, fixture, workspace};
 
 crate::case::cases! {
-    Ci, Workers: asynchronous_replication_loses_commits_as_is_known;
-    Lifecycle, DedicatedSmall: synchronous_replication_loses_no_commit;
+    Ci, Workers: asynchronous_replication_loses_commits_as_known_failure;
+    Lifecycle, DedicatedSmall: synchronous_replication_loses_no_commits;
 }
 
 fn run(bench: &Bench, scenario: &str, args: &[&str]) -> Finished {
@@ -14,7 +14,7 @@ fn run(bench: &Bench, scenario: &str, args: &[&str]) -> Finished {
     bench.run(&directory.join(scenario), args)
 }
 
-fn asynchronous_replication_loses_commits_as_is_known(bench: Bench) {
+fn asynchronous_replication_loses_commits_as_known_failure(bench: Bench) {
     let topology = fixture("workers-with-patroni.yaml");
     let run = run(
         &bench,
@@ -24,7 +24,7 @@ fn asynchronous_replication_loses_commits_as_is_known(bench: Bench) {
     run.assert_known_failure().assert_clean(&bench);
 }
 
-fn synchronous_replication_loses_no_commit(bench: Bench) {
+fn synchronous_replication_loses_no_commits(bench: Bench) {
     let run = run(&bench, "synchronous.yaml", &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
 }

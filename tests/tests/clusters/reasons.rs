@@ -1,26 +1,26 @@
-//! Short scenarios, each with its own reason for its verdict.
+//! Short scenarios that each check the reason given for one kind of failure or error.
 
 use quorate_model::event::Verdict::{Error, Failed};
 use quorate_scenarios::{Bench, fixture, host};
 
 crate::case::cases! {
-    Ci, OneMaster: a_container_that_crashes_without_a_fault_is_named;
-    Verdicts, OneMaster: a_process_that_does_not_exist_cannot_be_killed;
-    Ci, OneMaster: a_command_that_fails_is_quoted;
-    Quick, OneMaster: a_fault_that_ends_too_early_breaks_the_run;
-    Ci, OneMaster: a_watch_that_is_cut_for_too_long_fails_the_run;
-    Quick, OneMaster: a_lost_write_fails_the_run;
-    Ci, OneMaster: commands_report_what_they_restart_and_must_fail_if_they_say_so;
+    Ci, OneMaster: reason_names_crashed_container;
+    Verdicts, OneMaster: killing_missing_process_is_an_error;
+    Ci, OneMaster: reason_quotes_failed_command_output;
+    Quick, OneMaster: fault_that_ends_early_is_an_error;
+    Ci, OneMaster: watch_outage_above_threshold_fails_run;
+    Quick, OneMaster: lost_write_fails_run;
+    Ci, OneMaster: run_step_reports_restarts_and_enforces_fails_with;
 }
 
-fn a_container_that_crashes_without_a_fault_is_named(bench: Bench) {
+fn reason_names_crashed_container(bench: Bench) {
     bench
         .run(&fixture("container-crashes.yaml"), &[])
         .assert(Failed)
         .assert_reason(&["on master1 exited with 137"]);
 }
 
-fn a_process_that_does_not_exist_cannot_be_killed(bench: Bench) {
+fn killing_missing_process_is_an_error(bench: Bench) {
     bench
         .run(&fixture("no-such-process.yaml"), &[])
         .assert(Error)
@@ -30,21 +30,21 @@ fn a_process_that_does_not_exist_cannot_be_killed(bench: Bench) {
         ]);
 }
 
-fn a_command_that_fails_is_quoted(bench: Bench) {
+fn reason_quotes_failed_command_output(bench: Bench) {
     bench
         .run(&fixture("procedure-fails.yaml"), &[])
         .assert(Failed)
         .assert_reason(&["step 5 (line 15, ", "there is no member master9"]);
 }
 
-fn a_fault_that_ends_too_early_breaks_the_run(bench: Bench) {
+fn fault_that_ends_early_is_an_error(bench: Bench) {
     bench
         .run(&fixture("fault-ends-too-early.yaml"), &[])
         .assert(Error)
         .assert_reason(&["step 4", "the fault ended early: unit haproxy is active"]);
 }
 
-fn a_watch_that_is_cut_for_too_long_fails_the_run(bench: Bench) {
+fn watch_outage_above_threshold_fails_run(bench: Bench) {
     bench
         .run(&fixture("watch-cut-for-long.yaml"), &[])
         .assert(Failed)
@@ -54,7 +54,7 @@ fn a_watch_that_is_cut_for_too_long_fails_the_run(bench: Bench) {
         ]);
 }
 
-fn a_lost_write_fails_the_run(bench: Bench) {
+fn lost_write_fails_run(bench: Bench) {
     let mut run = bench.start(&fixture("no-write-is-lost.yaml"), &[]);
     run.wait_for_start("hold for");
     let master = format!("{}-master1", run.label());
@@ -70,7 +70,7 @@ fn a_lost_write_fails_the_run(bench: Bench) {
         .assert_reason(&["1 lost of ", "(write 1)"]);
 }
 
-fn commands_report_what_they_restart_and_must_fail_if_they_say_so(bench: Bench) {
+fn run_step_reports_restarts_and_enforces_fails_with(bench: Bench) {
     let run = bench.run(&fixture("error-expected.yaml"), &[]);
     run.assert(Failed)
         .assert_reason(&["step 3", "exit 0 succeeded, but was expected to fail"]);

@@ -1,11 +1,11 @@
-//! Tests that runs can reuse the cluster of an earlier run.
+//! Tests the cases in which a run must not reuse the previous run's cluster.
 
 use quorate_model::event::{Event, EventKind, Verdict};
 use quorate_scenarios::{Bench, fixture, host};
 
 crate::case::cases! {
-    Lifecycle, DedicatedSmall: a_cluster_on_which_a_pod_has_moved_is_replaced;
-    Lifecycle, DedicatedSmall: an_unhealthy_cluster_is_replaced;
+    Lifecycle, DedicatedSmall: cluster_with_moved_pod_is_replaced;
+    Lifecycle, DedicatedSmall: unhealthy_cluster_is_replaced;
 }
 
 fn has_span(events: &[Event], wanted: &str) -> bool {
@@ -14,7 +14,7 @@ fn has_span(events: &[Event], wanted: &str) -> bool {
         .any(|event| matches!(&event.what, EventKind::SpanStarted { title, .. } if title == wanted))
 }
 
-fn a_cluster_on_which_a_pod_has_moved_is_replaced(bench: Bench) {
+fn cluster_with_moved_pod_is_replaced(bench: Bench) {
     let file = fixture("evidence/drain-moves-the-pod.yaml");
     let first = bench.run(&file, &[file.to_str().unwrap()]);
     let second = first.other_run(&bench.runs()[1]);
@@ -24,7 +24,7 @@ fn a_cluster_on_which_a_pod_has_moved_is_replaced(bench: Bench) {
     assert!(has_span(&second.events, "start the machines"));
 }
 
-fn an_unhealthy_cluster_is_replaced(bench: Bench) {
+fn unhealthy_cluster_is_replaced(bench: Bench) {
     let file = fixture("no-write-is-lost.yaml");
     let mut run = bench.start(&file, &[file.to_str().unwrap()]);
     run.wait_for_start("collect logs");

@@ -1,4 +1,5 @@
-//! A cluster that Quorate builds touches nothing else. The outside is this host and a container on it.
+//! Tests that Quorate and the clusters it builds leave everything else alone: the host, other
+//! containers, other clusters and the user's own objects.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::time::Duration;
@@ -8,19 +9,19 @@ use quorate_scenarios::terminal::eventually;
 use quorate_scenarios::{Bench, fixture, host, label};
 
 crate::case::cases! {
-    Ci, Company: only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_machine;
-    Ci, Company: a_run_ignores_a_login_to_another_cluster_and_spares_the_objects_of_the_user;
-    Lifecycle, OneMaster, Helm: a_workload_is_removed_in_spite_of_upgrades_jobs_and_finalizers;
-    Lifecycle, OneMaster: a_definition_stays_with_an_object_of_the_user;
-    Lifecycle, OneMaster: a_cluster_that_is_up_gives_free_space_back_to_the_host;
+    Ci, Company: egress_firewall_holds_even_if_machine_rules_are_flushed;
+    Ci, Company: run_ignores_other_cluster_login_and_keeps_user_objects;
+    Lifecycle, OneMaster, Helm: workload_is_removed_despite_upgrades_jobs_and_finalizers;
+    Lifecycle, OneMaster: crd_is_kept_while_user_object_exists;
+    Lifecycle, OneMaster: persistent_cluster_returns_freed_disk_space_to_host;
 }
 
 const KUBECTL: &str = "sudo kubectl --kubeconfig /etc/kubernetes/admin.conf";
 
-/// A container that has nothing to do with the cluster. It listens on port 80.
-struct Stranger(String);
+/// A container outside the cluster that listens on port 80.
+struct OutsideContainer(String);
 
-impl Stranger {
+impl OutsideContainer {
     fn start(image: &str) -> Self {
         let run = [
             "run", "--detach", "--rm", image, "timeout", "300", "nc", "-lk", "80",
@@ -36,7 +37,7 @@ impl Stranger {
     }
 }
 
-impl Drop for Stranger {
+impl Drop for OutsideContainer {
     fn drop(&mut self) {
         host::output("docker", &["rm", "--force", &self.0]);
     }
@@ -55,19 +56,19 @@ fn addresses(container: &str) -> String {
     )
 }
 
-fn only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_machine(bench: Bench) {
+fn egress_firewall_holds_even_if_machine_rules_are_flushed(bench: Bench) {
     let host = bench.network().hosts().next().unwrap();
     let _servers = [18070, 18071].map(|port| TcpListener::bind((host, port)).unwrap());
     let table = label(&bench.persistent_cluster().unwrap());
     let master = format!("{table}-master1");
     let image = inspect(&master, "{{.Image}}");
-    let stranger = Stranger::start(&image);
-    let outside = addresses(&stranger.0);
+    let outsider = OutsideContainer::start(&image);
+    let outside = addresses(&outsider.0);
     eventually(|| {
-        stranger
+        outsider
             .reaches(&outside, "80")
             .then_some(())
-            .ok_or("it does not listen".to_owned())
+            .ok_or("the container is not listening yet".to_owned())
     });
     let on_master = |command: &str| bench.succeed(&["ssh", "master1", command]);
 
@@ -77,18 +78,18 @@ fn only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_mac
             (host.to_string(), 18071, true),
             (outside.clone(), 80, true),
         ] {
-            let said = on_master(&format!(
+            let output = on_master(&format!(
                 "{KUBECTL} exec daemonset/sh-cgi -- sh -c 'wget -T 1 -O - {address}:{port}' 2>&1 || true"
             ));
             assert_eq!(
-                said.contains("refused"),
+                output.contains("refused"),
                 is_refused,
-                "{address}:{port}: {said}"
+                "{address}:{port}: {output}"
             );
         }
         on_master(&format!("nc -zw2 {host} 18070"));
         for address in addresses(&master).split(' ') {
-            assert!(!stranger.reaches(address, "22"), "{address}");
+            assert!(!outsider.reaches(address, "22"), "{address}");
         }
     };
     let notes = || {
@@ -112,7 +113,7 @@ fn only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_mac
     on_master(flush);
     assert_isolated();
 
-    // As if the firewall of this host had been reloaded.
+    // Simulate a reload of the host's firewall.
     let as_root = "run --rm --network host --cap-add NET_ADMIN";
     let delete = format!("{as_root} {image} nft delete table inet {table}");
     host::output("docker", &Vec::from_iter(delete.split(' ')));
@@ -122,7 +123,7 @@ fn only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_mac
     notes();
 }
 
-fn a_run_ignores_a_login_to_another_cluster_and_spares_the_objects_of_the_user(bench: Bench) {
+fn run_ignores_other_cluster_login_and_keeps_user_objects(bench: Bench) {
     let other = TcpListener::bind((Ipv4Addr::LOCALHOST, 18071)).unwrap();
     other.set_nonblocking(true).unwrap();
 
@@ -141,14 +142,14 @@ fn a_run_ignores_a_login_to_another_cluster_and_spares_the_objects_of_the_user(b
     kubectl("delete configmap/replaced namespace/shop --wait=false");
 }
 
-fn a_workload_is_removed_in_spite_of_upgrades_jobs_and_finalizers(bench: Bench) {
+fn workload_is_removed_despite_upgrades_jobs_and_finalizers(bench: Bench) {
     for _ in 0..2 {
         let run = bench.run(&fixture("sandbox/removal/hard-to-remove.yaml"), &[]);
         run.assert(Verdict::Passed);
     }
 }
 
-fn a_definition_stays_with_an_object_of_the_user(bench: Bench) {
+fn crd_is_kept_while_user_object_exists(bench: Bench) {
     let run = bench.run(&fixture("sandbox/removal/route-of-the-user.yaml"), &[]);
     run.assert(Verdict::Passed);
     let kubectl = |command| bench.succeed(&["ssh", "master1", KUBECTL, command]);
@@ -156,7 +157,7 @@ fn a_definition_stays_with_an_object_of_the_user(bench: Bench) {
     kubectl("delete crd httproutes.gateway.networking.k8s.io");
 }
 
-fn a_cluster_that_is_up_gives_free_space_back_to_the_host(bench: Bench) {
+fn persistent_cluster_returns_freed_disk_space_to_host(bench: Bench) {
     let on_master = |command| bench.succeed(&["ssh", "master1", command]);
     let mebibytes = || -> u32 {
         let used = on_master("sudo du --block-size 1M /disks/system.img | cut --fields 1");

@@ -1,13 +1,13 @@
-//! Plants a secret in each kind of input, and searches everything that Quorate stores or prints.
+//! Plants a secret in each kind of input, then searches everything that Quorate stores or prints.
 
 use quorate_model::event::Verdict;
-use quorate_scenarios::{Bench, fixture, canary};
+use quorate_scenarios::{Bench, canary, fixture};
 
 crate::case::cases! {
-    Ci, Company, Helm: no_secret_is_in_the_evidence_however_a_run_ends;
+    Ci, Company, Helm: secrets_never_leak_regardless_of_verdict;
 }
 
-fn no_secret_is_in_the_evidence_however_a_run_ends(bench: Bench) {
+fn secrets_never_leak_regardless_of_verdict(bench: Bench) {
     canary::assert_not_in("the output", &bench.output_of_up());
     for (name, verdict) in [
         ("passes", Verdict::Passed),
@@ -24,10 +24,10 @@ fn no_secret_is_in_the_evidence_however_a_run_ends(bench: Bench) {
         );
         canary::assert_not_in("the output", &run.output);
     }
-    // Until then, the directory of its first run has the credentials of the cluster.
+    // While the cluster is up, its credentials are in the directory of the run that built it.
     bench.down();
     bench
         .runs()
         .iter()
-        .for_each(|it| canary::assert_not_below(it));
+        .for_each(|run| canary::assert_not_below(run));
 }

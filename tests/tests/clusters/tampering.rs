@@ -1,15 +1,15 @@
-//! Changes a cluster behind Quorate's back. Quorate must notice, and must not blame the scenario.
+//! Changes a cluster behind Quorate's back, and checks that the verdict reflects the interference.
 
 use quorate_model::event::{EventKind, Verdict};
 use quorate_scenarios::{Bench, Running, fixture, host};
 
 crate::case::cases! {
-    Ci, ThreeMasters: a_machine_killed_by_hand_breaks_the_run;
-    Lifecycle, DedicatedLarge: faults_that_cannot_be_injected_or_do_not_last_break_the_run;
-    Lifecycle, DedicatedLarge: no_member_is_wiped_while_another_one_is_dead;
+    Ci, ThreeMasters: externally_killed_machine_is_an_error;
+    Lifecycle, DedicatedLarge: failed_injection_is_an_error_and_early_ends_are_recorded;
+    Lifecycle, DedicatedLarge: wipe_is_refused_while_another_member_is_down;
     Lifecycle, DedicatedLarge: two_wiped_members_of_five_are_replaced;
-    Verdicts, ThreeMasters: a_stranger_called_etcd_is_not_killed;
-    Lifecycle, DedicatedLarge: removing_an_etcd_member_by_hand_fails_the_run;
+    Verdicts, ThreeMasters: kill_service_ignores_unrelated_etcd_process;
+    Lifecycle, DedicatedLarge: externally_removed_etcd_member_fails_run;
 }
 
 /// Runs a command on a machine and returns its output.
@@ -27,7 +27,7 @@ fn exec_script(run: &mut Running<'_>, script: &str, argument: &str) -> String {
     exec(run, "master1", &["bash", "-c", &text, script, argument])
 }
 
-fn a_machine_killed_by_hand_breaks_the_run(bench: Bench) {
+fn externally_killed_machine_is_an_error(bench: Bench) {
     let mut run = bench.start(&fixture("hold.yaml"), &[]);
     run.wait_for_start("hold for");
     host::output("docker", &["kill", &format!("{}-master2", run.label())]);
@@ -41,7 +41,7 @@ fn a_machine_killed_by_hand_breaks_the_run(bench: Bench) {
         .assert_clean(&bench);
 }
 
-fn faults_that_cannot_be_injected_or_do_not_last_break_the_run(bench: Bench) {
+fn failed_injection_is_an_error_and_early_ends_are_recorded(bench: Bench) {
     let mut run = bench.start(&fixture("faults-that-do-not-last.yaml"), &[]);
     run.wait_for_start("hold for");
     let flush = "flush chain netdev quorate-partition incoming";
@@ -65,7 +65,7 @@ fn faults_that_cannot_be_injected_or_do_not_last_break_the_run(bench: Bench) {
     }
 }
 
-fn no_member_is_wiped_while_another_one_is_dead(bench: Bench) {
+fn wipe_is_refused_while_another_member_is_down(bench: Bench) {
     let run = bench.run(&fixture("wipe-with-a-dead-member.yaml"), &[]);
     run.assert(Verdict::Error)
         .assert_reason(&["refusing `wipe`", "not healthy on master3"])
@@ -86,14 +86,14 @@ fn two_wiped_members_of_five_are_replaced(bench: Bench) {
         .assert_clean(&bench);
 }
 
-fn a_stranger_called_etcd_is_not_killed(bench: Bench) {
+fn kill_service_ignores_unrelated_etcd_process(bench: Bench) {
     bench
         .run(&fixture("wrong-etcd-killed.yaml"), &[])
         .assert(Verdict::Passed)
         .assert_clean(&bench);
 }
 
-fn removing_an_etcd_member_by_hand_fails_the_run(bench: Bench) {
+fn externally_removed_etcd_member_fails_run(bench: Bench) {
     let mut run = bench.start(&fixture("etcd-stays-whole.yaml"), &[]);
     run.wait_for_start("hold for");
     let members_left = exec_script(&mut run, "remove-member.sh", "master3");

@@ -1,27 +1,28 @@
-//! Installs a chart, a Kustomize directory and a network plugin, and reuses the cluster with them.
+//! Tests installing a Helm chart, a Kustomize directory and a network plugin, and reusing the
+//! cluster.
 
 use quorate_model::event::{EventKind, Verdict};
 use quorate_scenarios::registry::{MIRROR, Registry, busybox};
 use quorate_scenarios::{Bench, Finished, fixture};
 
 crate::case::cases! {
-    Ci, DedicatedSmall, Images, Helm: a_cluster_with_the_users_workload_is_reused_after_a_failure_and_without_the_registry;
-    Ci, DedicatedSmall: a_missing_image_is_found_before_a_machine_starts;
-    Lifecycle, DedicatedSmall, Images, Helm: a_new_image_gets_a_new_cluster_and_a_crash_is_shown_with_its_last_words;
-    Lifecycle, DedicatedSmall, Images, Helm: a_changed_workload_is_not_reused_and_a_scenario_never_takes_over_an_object;
+    Ci, DedicatedSmall, Images, Helm: cluster_with_workload_is_reused_after_failure_and_without_registry;
+    Ci, DedicatedSmall: missing_image_is_detected_before_machines_start;
+    Lifecycle, DedicatedSmall, Images, Helm: changed_image_rebuilds_cluster_and_crash_logs_are_shown;
+    Lifecycle, DedicatedSmall, Images, Helm: changed_workload_rebuilds_cluster_and_objects_are_never_adopted;
 }
 
-/// A bench whose registry has the image of the chart.
+/// Starts a registry that serves the chart's image.
 fn with_registry(bench: Bench) -> (Bench, Registry) {
     let registry = Registry::start();
     registry.push_busybox("shop/store:1");
     (bench.env(MIRROR, registry.url()), registry)
 }
 
-/// Runs scenarios with one command. `meanwhile` acts when the first one has got its images.
+/// Runs scenarios as one batch, and calls `meanwhile` once the first has fetched its images.
 fn run<const N: usize>(bench: &Bench, names: [&str; N], meanwhile: impl FnOnce()) -> [Finished; N] {
     let files = names.map(|name| fixture(&format!("workloads/{name}.yaml")));
-    let others = files[1..].iter().map(|it| it.to_str().unwrap());
+    let others = files[1..].iter().map(|file| file.to_str().unwrap());
     let mut running = bench.start(&files[0], &Vec::from_iter(others));
     running.wait_for_start("start the machines");
     meanwhile();
@@ -37,16 +38,14 @@ fn assert_reused(run: &Finished, expected: bool) {
     assert_eq!(!builds, expected, "{}", run.details());
 }
 
-fn a_cluster_with_the_users_workload_is_reused_after_a_failure_and_without_the_registry(
-    bench: Bench,
-) {
+fn cluster_with_workload_is_reused_after_failure_and_without_registry(bench: Bench) {
     let (bench, registry) = with_registry(bench);
     let [first, second, third] = run(&bench, ["fails", "works", "bypassed"], || drop(registry));
     first
         .assert_verdict(Verdict::Failed)
         .assert_reason(&["step 2", "cannot reach"]);
 
-    // It has the same workload of its own, so the first run must have removed that.
+    // The second scenario installs the same release, so the first run must have removed it.
     second.assert_verdict(Verdict::Passed);
     assert_reused(&second, true);
 
@@ -59,7 +58,7 @@ fn a_cluster_with_the_users_workload_is_reused_after_a_failure_and_without_the_r
     }
 }
 
-fn a_missing_image_is_found_before_a_machine_starts(bench: Bench) {
+fn missing_image_is_detected_before_machines_start(bench: Bench) {
     let directory = tempfile::tempdir().unwrap();
     let scenario = directory.path().join("scenario.yaml");
     let pod = "{ apiVersion: v1, kind: Pod, metadata: { name: a }, spec: { containers: [{ name: a, image: no/such:1 }] } }";
@@ -73,7 +72,7 @@ fn a_missing_image_is_found_before_a_machine_starts(bench: Bench) {
     assert!(!run.output.contains("start the machines"), "{}", run.output);
 }
 
-fn a_new_image_gets_a_new_cluster_and_a_crash_is_shown_with_its_last_words(bench: Bench) {
+fn changed_image_rebuilds_cluster_and_crash_logs_are_shown(bench: Bench) {
     let (bench, registry) = with_registry(bench);
     let name = "shop/store:1";
     let push = || _ = registry.push(&busybox(bench.directory(), name, "newer"), name);
@@ -86,7 +85,7 @@ fn a_new_image_gets_a_new_cluster_and_a_crash_is_shown_with_its_last_words(bench
     assert_reused(&second, false);
 }
 
-fn a_changed_workload_is_not_reused_and_a_scenario_never_takes_over_an_object(bench: Bench) {
+fn changed_workload_rebuilds_cluster_and_objects_are_never_adopted(bench: Bench) {
     let (bench, _registry) = with_registry(bench);
     let [first, second] = run(&bench, ["scales", "takes-over"], || ());
     first.assert_verdict(Verdict::Passed);

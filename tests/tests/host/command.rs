@@ -1,22 +1,22 @@
-//! Commands that end before they need a machine, and how tests notice what a command leaves running.
+//! Tests CLI errors that occur before any machine starts, and the detection of leaked processes.
 
 use quorate_scenarios::terminal::eventually;
 use quorate_scenarios::{Bench, canary};
 
 crate::tests! {
-    no_secret_is_in_a_message_about_a_mistake;
-    an_unknown_provider_gets_a_list_of_known_ones;
-    a_virtual_machine_counts_as_left_behind_but_the_server_of_virtualbox_does_not;
+    validation_errors_do_not_leak_secrets;
+    unknown_provider_error_lists_known_providers;
+    leak_check_counts_vms_but_not_virtualbox_services;
 }
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
 
-fn no_secret_is_in_a_message_about_a_mistake() {
+fn validation_errors_do_not_leak_secrets() {
     let bench = Bench::new(QUORATE);
     let secret = "kind: Secret\nstringData:\n  a: Planted-manifest\n b: c\n";
     std::fs::write(bench.directory().join("secret.yaml"), secret).unwrap();
     let file = bench.directory().join("scenario.yaml");
-    for (workload, mistake) in [
+    for (workload, expected) in [
         ("secret.yaml", "secret.yaml:4"),
         (
             "{ chart: a, repo: 'http://ada:Planted-login@example.invalid' }",
@@ -32,12 +32,12 @@ fn no_secret_is_in_a_message_about_a_mistake() {
         std::fs::write(&file, text).unwrap();
         let output = bench.quorate(&["validate", file.to_str().unwrap()]);
         let output = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert!(output.contains(mistake), "{output}");
+        assert!(output.contains(expected), "{output}");
         canary::assert_not_in("the message", &output);
     }
 }
 
-fn an_unknown_provider_gets_a_list_of_known_ones() {
+fn unknown_provider_error_lists_known_providers() {
     let bench = Bench::new(QUORATE);
     let output = bench.quorate(&["run", "kill-one-master", "--provider", "dokcer"]);
     let errors = String::from_utf8_lossy(&output.stderr);
@@ -48,9 +48,9 @@ fn an_unknown_provider_gets_a_list_of_known_ones() {
     assert!(bench.ls().starts_with("nothing"), "{}", bench.ls());
 }
 
-fn a_virtual_machine_counts_as_left_behind_but_the_server_of_virtualbox_does_not() {
+fn leak_check_counts_vms_but_not_virtualbox_services() {
     let bench = Bench::new(QUORATE);
-    let stand_ins = ["VBoxSVC", "VBoxHeadless"].map(|name| {
+    let fake_processes = ["VBoxSVC", "VBoxHeadless"].map(|name| {
         duct::cmd!(
             "bash",
             "-c",
@@ -66,7 +66,7 @@ fn a_virtual_machine_counts_as_left_behind_but_the_server_of_virtualbox_does_not
         [only] if only.contains("/VBoxHeadless") => Ok(()),
         others => Err(format!("{others:?}")),
     });
-    for process in stand_ins {
+    for process in fake_processes {
         process.kill().unwrap();
         process.wait().unwrap();
     }

@@ -1,4 +1,4 @@
-//! Gets container images from a registry on this host and from archives.
+//! Tests fetching container images from a local registry and from archives.
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -12,16 +12,16 @@ use quorate_scenarios::registry::{Registry, busybox};
 use tokio_util::sync::CancellationToken;
 
 crate::tests! {
-    an_image_is_downloaded_once_and_then_needs_no_network, needs Images;
-    the_next_run_follows_a_tag_that_has_moved, needs Images;
-    an_image_that_cannot_be_had_gets_an_error_with_a_fix, needs Images;
-    archives_bring_images_by_their_names_and_changes_are_noticed, needs Images;
-    an_image_can_be_discarded_once_it_has_been_rebuilt, needs Images;
+    fetch_downloads_once_and_then_works_offline, needs Images;
+    fetch_follows_moved_tag, needs Images;
+    fetch_errors_suggest_a_fix, needs Images;
+    import_detects_changed_archive, needs Images;
+    discard_removes_only_superseded_images, needs Images;
 }
 
 const WEB: &str = "registry.invalid/shop/web:1";
 
-/// Gets an image as a new run would, and returns its digest.
+/// Fetches an image the way a new run would, and returns its digest.
 async fn fetch(cache: &Path, mirror: &str, name: &str) -> Result<String, String> {
     let images = Images::at(cache.into(), Some(mirror.into()), &Recorder::unwritten());
     let names = [(ImageName::parse(name).unwrap(), None)];
@@ -31,24 +31,24 @@ async fn fetch(cache: &Path, mirror: &str, name: &str) -> Result<String, String>
     }
 }
 
-async fn bring(cache: &Path, archive: &Path) -> Digests {
+async fn import(cache: &Path, archive: &Path) -> Digests {
     let images = Images::at(cache.into(), None, &Recorder::unwritten());
-    let place = Source::new(Path::new("topology.yaml"), "").line(0);
-    let archives = [place.with(LocalImage::Archive(archive.into()))];
+    let location = Source::new(Path::new("topology.yaml"), "").line(0);
+    let archives = [location.with(LocalImage::Archive(archive.into()))];
     let cancel = CancellationToken::new();
     images.bring(&archives, &cancel).await.unwrap();
     images.digests()
 }
 
 #[tokio::main]
-async fn an_image_is_downloaded_once_and_then_needs_no_network() {
+async fn fetch_downloads_once_and_then_works_offline() {
     let temp = tempfile::tempdir().unwrap();
     let cache = temp.path();
     let registry = Registry::start();
     let url = registry.url();
     let pushed = Ok(registry.push_busybox("shop/web:1"));
-    let at_once = tokio::join!(fetch(cache, &url, WEB), fetch(cache, &url, WEB));
-    assert_eq!(at_once, (pushed.clone(), pushed.clone()));
+    let concurrent = tokio::join!(fetch(cache, &url, WEB), fetch(cache, &url, WEB));
+    assert_eq!(concurrent, (pushed.clone(), pushed.clone()));
     assert_eq!(registry.downloads(), 2, "one layer and one configuration");
 
     drop(registry);
@@ -56,14 +56,14 @@ async fn an_image_is_downloaded_once_and_then_needs_no_network() {
     assert_eq!(fetch(cache, &url, WEB).await, pushed);
     assert_eq!(fetch(cache, &url, &pinned).await, pushed);
 
-    let _never_answers = TcpListener::bind(url.strip_prefix("http://").unwrap()).unwrap();
+    let _unresponsive_registry = TcpListener::bind(url.strip_prefix("http://").unwrap()).unwrap();
     let started = Instant::now();
     assert_eq!(fetch(cache, &url, WEB).await, pushed);
     assert!(started.elapsed() < Duration::from_secs(20));
 }
 
 #[tokio::main]
-async fn the_next_run_follows_a_tag_that_has_moved() {
+async fn fetch_follows_moved_tag() {
     let temp = tempfile::tempdir().unwrap();
     let registry = Registry::start();
     for page in ["old", "new"] {
@@ -73,7 +73,7 @@ async fn the_next_run_follows_a_tag_that_has_moved() {
 }
 
 #[tokio::main]
-async fn an_image_that_cannot_be_had_gets_an_error_with_a_fix() {
+async fn fetch_errors_suggest_a_fix() {
     let temp = tempfile::tempdir().unwrap();
     let empty = Registry::start();
     let private = Registry::start_private();
@@ -89,20 +89,20 @@ async fn an_image_that_cannot_be_had_gets_an_error_with_a_fix() {
 }
 
 #[tokio::main]
-async fn archives_bring_images_by_their_names_and_changes_are_noticed() {
+async fn import_detects_changed_archive() {
     let temp = tempfile::tempdir().unwrap();
     let directory = temp.path();
-    let old = bring(directory, &busybox(directory, "shop:dev", "old")).await;
-    let new = bring(directory, &busybox(directory, "shop:dev", "new")).await;
+    let old = import(directory, &busybox(directory, "shop:dev", "old")).await;
+    let new = import(directory, &busybox(directory, "shop:dev", "new")).await;
     assert!(old.keys().eq(new.keys()) && old != new, "{old:?} {new:?}");
 }
 
 #[tokio::main]
-async fn an_image_can_be_discarded_once_it_has_been_rebuilt() {
+async fn discard_removes_only_superseded_images() {
     let temp = tempfile::tempdir().unwrap();
     let directory = temp.path();
-    let old = bring(directory, &busybox(directory, "shop:dev", "old")).await;
-    let new = bring(directory, &busybox(directory, "shop:dev", "new")).await;
+    let old = import(directory, &busybox(directory, "shop:dev", "old")).await;
+    let new = import(directory, &busybox(directory, "shop:dev", "new")).await;
     let images = Images::at(directory.into(), None, &Recorder::unwritten());
     for (digests, stays) in [(old, false), (new, true)] {
         let digest: String = digests.into_values().collect();

@@ -1,6 +1,6 @@
-//! Tests that need this host's browser, Docker or Vagrant, but no cluster.
+//! Tests that need host tools, such as a browser, Docker or Vagrant, but no cluster.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+#![allow(clippy::unwrap_used, reason = "test helpers")]
 
 mod command;
 mod images;
@@ -8,8 +8,8 @@ mod page;
 mod root;
 mod vagrant;
 
-/// Lists the tests of a module, each as `FUNCTION;` or `FUNCTION, needs NEED;`. The compiler reports a
-/// test that is not listed as dead code.
+/// Registers a module's tests, each as `FUNCTION;` or `FUNCTION, needs NEED;`. An unregistered test
+/// triggers a dead code warning.
 macro_rules! tests {
     ($($test:ident $(, needs $need:ident)?;)+) => {
         pub(crate) fn tests() -> Vec<libtest_mimic::Trial> {

@@ -1,5 +1,5 @@
-//! Tests `report.html` in a real browser: on desktops and phones, with a keyboard, for screen
-//! readers, and on paper.
+//! Tests `report.html` in a real browser: desktop and phone layouts, keyboard navigation, screen
+//! reader support and printing.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -14,21 +14,21 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 crate::tests! {
-    bars_are_where_the_events_say, needs Browser;
-    the_timeline_starts_at_zero_with_the_clients_and_has_no_empty_row, needs Browser;
-    mouse_touch_and_keyboard_show_details, needs Browser;
-    the_verdict_fits_on_every_screen, needs Browser;
-    a_click_on_a_time_shows_it_on_the_timeline, needs Browser;
-    labels_are_never_cut, needs Browser;
-    a_rotated_phone_shows_the_same_seconds, needs Browser;
-    the_panel_never_covers_the_focused_bar, needs Browser;
-    times_on_the_axis_do_not_overlap, needs Browser;
-    a_screen_reader_gets_names_and_roles, needs Browser;
-    the_page_works_on_paper_and_without_its_script, needs Browser;
-    a_hundred_thousand_events_fit_on_a_page, needs Browser;
-    a_link_opens_a_log_at_the_right_time, needs Browser;
-    the_page_of_a_suite_begins_with_what_to_fix, needs Browser;
-    variants_page_lists_each_variant_under_each_measurement, needs Browser;
+    timeline_bars_match_event_times, needs Browser;
+    timeline_starts_at_zero_with_clients_and_has_no_empty_rows, needs Browser;
+    details_panel_works_with_mouse_touch_and_keyboard, needs Browser;
+    verdict_fits_on_every_screen, needs Browser;
+    time_link_focuses_timeline_bar, needs Browser;
+    bar_labels_are_never_clipped, needs Browser;
+    timeline_keeps_visible_range_after_rotation, needs Browser;
+    details_panel_never_covers_focused_bar, needs Browser;
+    axis_labels_do_not_overlap, needs Browser;
+    report_exposes_accessible_names_and_roles, needs Browser;
+    report_works_in_print_and_without_javascript, needs Browser;
+    report_handles_100k_events, needs Browser;
+    log_link_scrolls_to_failure_time, needs Browser;
+    suite_report_starts_with_fixes, needs Browser;
+    variants_report_lists_each_variant_per_metric, needs Browser;
 }
 
 fn quorate() -> OsString {
@@ -36,7 +36,7 @@ fn quorate() -> OsString {
     quorate.unwrap_or_else(|| env!("CARGO_BIN_EXE_quorate-under-test").into())
 }
 
-/// Writes the report of an event log into an empty run directory.
+/// Renders the HTML report for an event log in a temporary directory.
 fn write_report(log: &[u8]) -> (TempDir, PathBuf) {
     let directory = readable_directory();
     let events = directory.path().join("events.jsonl");
@@ -49,7 +49,7 @@ fn write_report(log: &[u8]) -> (TempDir, PathBuf) {
     (directory, page)
 }
 
-/// Opens the report of a failed run, as `report.html` in the returned directory.
+/// Opens the report of a failed run. The returned directory contains it as `report.html`.
 fn open_report() -> (TempDir, Browser) {
     let (directory, page) = write_report(&jsonl(&short(Verdict::Failed).events()));
     let mut browser = Browser::start();
@@ -57,21 +57,21 @@ fn open_report() -> (TempDir, Browser) {
     (directory, browser)
 }
 
-/// The start and end of elements on the timeline, in seconds of the run. Its first step begins at 19 s,
-/// and it ends at 100 s.
+/// Returns the start and end of each matching timeline element, in seconds since the run started.
+/// The timeline covers 19 s (the first step) to 100 s.
 fn positions(browser: &mut Browser, selector: &str) -> Vec<(f64, f64)> {
     let script = format!(
         "(() => {{ const track = document.querySelector('.axis .track').getBoundingClientRect();
             const at = (x) => 19 + 81 * (x - track.left) / track.width;
-            return [...document.querySelectorAll({selector:?})].map((it) => it.getBoundingClientRect())
-                .map((it) => [at(it.left), at(it.right)]); }})()"
+            return [...document.querySelectorAll({selector:?})].map((element) => element.getBoundingClientRect())
+                .map((box) => [at(box.left), at(box.right)]); }})()"
     );
     let pairs = browser.eval(&script);
     pairs
         .as_array()
         .unwrap()
         .iter()
-        .map(|it| (it[0].as_f64().unwrap(), it[1].as_f64().unwrap()))
+        .map(|pair| (pair[0].as_f64().unwrap(), pair[1].as_f64().unwrap()))
         .collect()
 }
 
@@ -84,7 +84,7 @@ fn assert_positions(browser: &mut Browser, selector: &str, expected: &[(f64, f64
     assert!(all, "{selector} is at {actual:?}, not at {expected:?}");
 }
 
-fn bars_are_where_the_events_say() {
+fn timeline_bars_match_event_times() {
     let (_directory, mut browser) = open_report();
     let lane = |row: &str| format!(".lane[data-machine=master2] .row.{row} .bar");
     assert_positions(
@@ -100,11 +100,11 @@ fn bars_are_where_the_events_say() {
     assert_positions(&mut browser, ".bands .band.fault", &[(19.5, 60.0)]);
     assert_positions(&mut browser, ".chart .outage", &[(20.992, 24.0)]);
     assert_positions(&mut browser, ".steps .bar", &[(19.0, 20.0), (20.0, 50.0)]);
-    // A fault is visible behind all rows.
+    // A fault's band spans all rows.
     let across = "(() => { const [band, plot] = ['.bands .fault', '.plot']
-        .map((it) => document.querySelector(it).getBoundingClientRect()); return plot.height - band.height; })()";
+        .map((selector) => document.querySelector(selector).getBoundingClientRect()); return plot.height - band.height; })()";
     assert!(browser.eval(across).as_f64().unwrap().abs() < 1.0);
-    // The path of failed requests starts with the first of them.
+    // The SVG path of failed requests starts at the first failure.
     let first = browser.eval(
         "(() => { const path = document.querySelector('.chart .bad');
             return 19 + 81 * parseFloat(path.getAttribute('d').slice(1)) / path.ownerSVGElement.viewBox.baseVal.width; })()",
@@ -113,7 +113,7 @@ fn bars_are_where_the_events_say() {
     assert_eq!(browser.console(), Vec::<String>::new());
 }
 
-fn the_timeline_starts_at_zero_with_the_clients_and_has_no_empty_row() {
+fn timeline_starts_at_zero_with_clients_and_has_no_empty_rows() {
     let (_directory, mut browser) = open_report();
     assert_eq!(
         browser.eval("document.querySelector('.axis .track span').textContent"),
@@ -133,13 +133,13 @@ fn the_timeline_starts_at_zero_with_the_clients_and_has_no_empty_row() {
     );
 }
 
-fn mouse_touch_and_keyboard_show_details() {
+fn details_panel_works_with_mouse_touch_and_keyboard() {
     let (directory, mut browser) = open_report();
     const PANEL: &str = "document.querySelector('.panel').textContent";
     let place = |browser: &mut Browser, selector: &str| -> (f64, f64) {
         let script = format!(
-            "(() => {{ const it = document.querySelector({selector:?}); it.scrollIntoView({{ block: 'center' }});
-                const box = it.getBoundingClientRect(); return [box.left + box.width / 2, box.top + box.height / 2]; }})()"
+            "(() => {{ const element = document.querySelector({selector:?}); element.scrollIntoView({{ block: 'center' }});
+                const box = element.getBoundingClientRect(); return [box.left + box.width / 2, box.top + box.height / 2]; }})()"
         );
         let place = browser.eval(&script);
         (place[0].as_f64().unwrap(), place[1].as_f64().unwrap())
@@ -193,18 +193,17 @@ fn mouse_touch_and_keyboard_show_details() {
     let (x, y) = place(&mut browser, stopped);
     browser.tap(x, y);
     assert!(panel(&mut browser).contains("master2 is stopped"));
-    // The panel can be closed by touch and by keyboard. The keyboard then continues on the
-    // timeline.
+    // The panel can be closed by touch or keyboard. Closing it returns focus to the timeline.
     let hidden = "document.querySelector('.panel').hidden";
     let size = browser.eval(
-        "(() => { const it = document.querySelector('.close').getBoundingClientRect();
-            return [it.width, it.height, it.left + it.width / 2, it.top + it.height / 2]; })()",
+        "(() => { const box = document.querySelector('.close').getBoundingClientRect();
+            return [box.width, box.height, box.left + box.width / 2, box.top + box.height / 2]; })()",
     );
     let size: Vec<f64> = size
         .as_array()
         .unwrap()
         .iter()
-        .map(|it| it.as_f64().unwrap())
+        .map(|value| value.as_f64().unwrap())
         .collect();
     assert!(size[0] >= 44.0 && size[1] >= 44.0, "{size:?}");
     browser.tap(size[2], size[3]);
@@ -223,7 +222,7 @@ fn mouse_touch_and_keyboard_show_details() {
     assert_eq!(browser.console(), Vec::<String>::new());
 }
 
-fn the_verdict_fits_on_every_screen() {
+fn verdict_fits_on_every_screen() {
     let mut browser = Browser::start();
     let log = jsonl(&short(Verdict::Failed).events());
     let logs = [
@@ -256,13 +255,13 @@ fn the_verdict_fits_on_every_screen() {
                 bottom < f64::from(screen.height),
                 "{expected}: the header ends at {bottom}"
             );
-            let wide = browser
+            let width = browser
                 .eval("document.documentElement.scrollWidth")
                 .as_f64()
                 .unwrap();
             assert!(
-                wide <= f64::from(screen.width),
-                "{expected}: the page is {wide} wide on {screen:?}"
+                width <= f64::from(screen.width),
+                "{expected}: the page is {width} px wide on {screen:?}"
             );
             assert_eq!(browser.console(), Vec::<String>::new(), "{expected}");
         }
@@ -274,12 +273,12 @@ fn wait_for_frame(browser: &mut Browser) {
     browser.eval("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))");
 }
 
-fn a_click_on_a_time_shows_it_on_the_timeline() {
+fn time_link_focuses_timeline_bar() {
     let (directory, mut browser) = open_report();
     for screen in [DESKTOP, PHONE] {
         browser.open(&directory.path().join("report.html"), screen);
         browser.eval(
-            "[...document.querySelectorAll('.events tr')].find((it) => it.textContent.includes('node master2 is NotReady'))
+            "[...document.querySelectorAll('.events tr')].find((element) => element.textContent.includes('node master2 is NotReady'))
                 .querySelector('a.at').focus()",
         );
         browser.press("Enter");
@@ -301,7 +300,7 @@ fn a_click_on_a_time_shows_it_on_the_timeline() {
         );
         let seen = browser.eval(
             "(() => { const [bar, panel, cursor, scroller] = [document.activeElement, ...['.panel', '.cursor', '.scroller']
-                    .map((it) => document.querySelector(it))].map((it) => it.getBoundingClientRect());
+                    .map((selector) => document.querySelector(selector))].map((element) => element.getBoundingClientRect());
                 return bar.top >= 0 && bar.bottom <= panel.top && cursor.left >= scroller.left
                     && cursor.left <= scroller.right; })()",
         );
@@ -309,24 +308,24 @@ fn a_click_on_a_time_shows_it_on_the_timeline() {
     }
 }
 
-fn labels_are_never_cut() {
+fn bar_labels_are_never_clipped() {
     let (directory, mut browser) = open_report();
-    const LABELS: &str = "[...document.querySelectorAll('.bar > span')].map((it) =>
-            [it.textContent, it.getBoundingClientRect(), it.parentNode.getBoundingClientRect()])
+    const LABELS: &str = "[...document.querySelectorAll('.bar > span')].map((element) =>
+            [element.textContent, element.getBoundingClientRect(), element.parentNode.getBoundingClientRect()])
         .filter(([, label, bar]) => label.top < bar.bottom - 2)";
     for screen in [DESKTOP, PHONE, NARROW_PHONE] {
         browser.open(&directory.path().join("report.html"), screen);
         browser.eval("document.querySelector('[data-zoom=all]').click()");
         let cut = browser.eval(&format!(
-            "{LABELS}.filter(([, label, bar]) => label.right > bar.right + 0.5).map(([it]) => it)"
+            "{LABELS}.filter(([, label, bar]) => label.right > bar.right + 0.5).map(([text]) => text)"
         ));
         assert_eq!(cut, Value::Array(vec![]), "{screen:?}");
-        let there = browser.eval(&format!("{LABELS}.length"));
-        assert!(there.as_u64().unwrap() > 5, "{there} on {screen:?}");
+        let count = browser.eval(&format!("{LABELS}.length"));
+        assert!(count.as_u64().unwrap() > 5, "{count} on {screen:?}");
     }
 }
 
-fn a_rotated_phone_shows_the_same_seconds() {
+fn timeline_keeps_visible_range_after_rotation() {
     let (directory, mut browser) = open_report();
     browser.open(&directory.path().join("report.html"), PHONE);
     browser.eval("document.querySelector('[data-zoom=at]').click()");
@@ -342,7 +341,7 @@ fn a_rotated_phone_shows_the_same_seconds() {
         view.as_array()
             .unwrap()
             .iter()
-            .map(|it| it.as_f64().unwrap())
+            .map(|value| value.as_f64().unwrap())
             .collect()
     };
     let before = in_view(&mut browser);
@@ -364,7 +363,7 @@ fn a_rotated_phone_shows_the_same_seconds() {
     }
 }
 
-fn the_panel_never_covers_the_focused_bar() {
+fn details_panel_never_covers_focused_bar() {
     let (_directory, mut browser) = open_report();
     browser.press("Tab");
     browser.press("Tab");
@@ -386,15 +385,15 @@ fn the_panel_never_covers_the_focused_bar() {
     }
 }
 
-fn times_on_the_axis_do_not_overlap() {
+fn axis_labels_do_not_overlap() {
     let (directory, mut browser) = open_report();
     for (screen, last) in [(DESKTOP, "80"), (PHONE, "60")] {
         browser.open(&directory.path().join("report.html"), screen);
         browser.eval("document.querySelector('[data-zoom=all]').click()");
         let cut = "(() => { const track = document.querySelector('.axis .track').getBoundingClientRect();
-            const ticks = [...document.querySelectorAll('.axis .track span')].map((it) => [it.textContent, it.getBoundingClientRect()]);
-            return { last: ticks.at(-1)[0], cut: ticks.filter(([, it]) => it.right > track.right + 0.5 || it.left < track.left - 0.5)
-                .map(([text]) => text), over: ticks.filter(([, it], n) => n > 0 && it.left < ticks[n - 1][1].right - 0.5)
+            const ticks = [...document.querySelectorAll('.axis .track span')].map((element) => [element.textContent, element.getBoundingClientRect()]);
+            return { last: ticks.at(-1)[0], cut: ticks.filter(([, box]) => box.right > track.right + 0.5 || box.left < track.left - 0.5)
+                .map(([text]) => text), over: ticks.filter(([, box], n) => n > 0 && box.left < ticks[n - 1][1].right - 0.5)
                 .map(([text]) => text) }; })()";
         let axis = browser.eval(cut);
         assert_eq!(axis["last"], last, "{axis}");
@@ -406,14 +405,14 @@ fn times_on_the_axis_do_not_overlap() {
     }
 }
 
-fn a_screen_reader_gets_names_and_roles() {
+fn report_exposes_accessible_names_and_roles() {
     let (_directory, mut browser) = open_report();
     let elements = browser.accessible_elements();
     let named = |role: &'static str| {
         elements
             .iter()
-            .filter(move |it| it.0 == role)
-            .map(|it| it.1.as_str())
+            .filter(move |element| element.0 == role)
+            .map(|element| element.1.as_str())
     };
     for role in ["link", "button", "region", "list", "heading", "navigation"] {
         assert!(named(role).count() > 0, "there is no {role}");
@@ -436,7 +435,7 @@ fn a_screen_reader_gets_names_and_roles() {
     assert!(named("list").any(|name| name == "master2, node"));
 }
 
-fn the_page_works_on_paper_and_without_its_script() {
+fn report_works_in_print_and_without_javascript() {
     let (_directory, mut browser) = open_report();
     assert!(browser.print() > 10_000);
     browser.emulate_media("print", true);
@@ -444,7 +443,7 @@ fn the_page_works_on_paper_and_without_its_script() {
     assert_eq!(
         browser.eval(background),
         Value::from("rgb(255, 255, 255)"),
-        "paper is not white"
+        "the print background is not white"
     );
     let hidden = "getComputedStyle(document.querySelector('nav')).display";
     assert_eq!(browser.eval(hidden), Value::from("none"));
@@ -466,7 +465,7 @@ fn the_page_works_on_paper_and_without_its_script() {
     );
 }
 
-fn a_hundred_thousand_events_fit_on_a_page() {
+fn report_handles_100k_events() {
     let events = fake_run::hour();
     assert_eq!(events.len(), 100_000);
     let (_directory, page) = write_report(&jsonl(&events));
@@ -482,7 +481,7 @@ fn a_hundred_thousand_events_fit_on_a_page() {
     }
 }
 
-fn a_link_opens_a_log_at_the_right_time() {
+fn log_link_scrolls_to_failure_time() {
     let mut run = short(Verdict::Failed);
     run.add(
         1.0,
@@ -513,8 +512,9 @@ fn a_link_opens_a_log_at_the_right_time() {
     assert!(scrolled > 1000.0, "the log opened at the top ({scrolled})");
 }
 
-/// Opens the page of a batch of real runs, each with its task. `goal` is that of its plan.
-fn open_batch(goal: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
+/// Opens the report of a batch of recorded runs, given as `(recording, task)` pairs. `kind` is the
+/// `kind` field of the batch's plan.
+fn open_batch(kind: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
     let state = readable_directory();
     let recorded = quorate_scenarios::workspace().join("harness/reports/src/report/recorded");
     for (name, _) in runs {
@@ -527,7 +527,7 @@ fn open_batch(goal: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
     let batch = state.path().join("batches/1");
     std::fs::create_dir_all(&batch).unwrap();
     let partition = json!({ "part": 1, "of": 1 });
-    let plan = json!({ "kind": goal, "partition": partition, "fingerprint": "", "skipped": [] });
+    let plan = json!({ "kind": kind, "partition": partition, "fingerprint": "", "skipped": [] });
     let ledger = json!({ "plan": plan, "runs": runs });
     std::fs::write(batch.join("batch.json"), ledger.to_string()).unwrap();
     let write = duct::cmd!(quorate(), "report", "--batch", &batch, "--out", &batch);
@@ -535,14 +535,14 @@ fn open_batch(goal: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
     let mut browser = Browser::start();
     for screen in [NARROW_PHONE, PHONE, DESKTOP] {
         browser.open(&batch.join("report.html"), screen);
-        let wide = browser.eval("document.documentElement.scrollWidth");
-        assert!(wide.as_u64().unwrap() <= screen.width.into(), "{screen:?}");
+        let width = browser.eval("document.documentElement.scrollWidth");
+        assert!(width.as_u64().unwrap() <= screen.width.into(), "{screen:?}");
         assert_eq!(browser.console(), Vec::<String>::new());
     }
     (state, browser)
 }
 
-fn the_page_of_a_suite_begins_with_what_to_fix() {
+fn suite_report_starts_with_fixes() {
     let names = ["tcp-check", "balancer-lost"];
     let runs = names.map(|name| (name, json!("listed")));
     let (state, mut browser) = open_batch(&json!({ "list": names }), &runs);
@@ -556,7 +556,7 @@ fn the_page_of_a_suite_begins_with_what_to_fix() {
     assert_eq!(link, format!("file://{}", report.display()));
 }
 
-fn variants_page_lists_each_variant_under_each_measurement() {
+fn variants_report_lists_each_variant_per_metric() {
     let variants = json!({ "variants": { "scenario": "<b>", "names": ["tcp", "readyz"] } });
     let runs = [
         ("frozen-tcp", json!({ "variant": 0 })),

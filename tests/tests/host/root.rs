@@ -1,4 +1,4 @@
-//! A member of the group docker becomes root without sudo.
+//! Tests running commands as root through membership in the `docker` group, without sudo.
 
 use std::io::{BufRead, BufReader};
 use std::time::Duration;
@@ -6,10 +6,10 @@ use std::time::Duration;
 use duct::{Expression, cmd};
 
 crate::tests! {
-    the_program_can_mount_and_its_status_comes_back, needs Docker;
-    a_program_may_end_at_once, needs Docker;
-    the_program_ends_when_quorate_is_killed, needs Docker;
-    the_program_gets_the_proxy_and_no_other_variable, needs Docker;
+    as_root_can_mount_and_returns_exit_status, needs Docker;
+    as_root_handles_immediate_exit, needs Docker;
+    as_root_stops_command_when_caller_is_killed, needs Docker;
+    as_root_forwards_only_proxy_variables, needs Docker;
 }
 
 const SCRIPT: &str = concat!(
@@ -17,18 +17,18 @@ const SCRIPT: &str = concat!(
     include_str!("../../../harness/providers/src/root/as-root.sh")
 );
 
-/// Runs Bash commands as root, for a user who has no other privilege than that group.
+/// Runs Bash commands as root, starting from a user whose only privilege is the `docker` group.
 fn as_root(commands: &str) -> Expression {
     through_docker(&["bash", "-c", commands])
 }
 
 fn through_docker(command: &[&str]) -> Expression {
-    let mut words = vec!["setpriv"];
+    let mut args = vec!["setpriv"];
     if rustix::process::geteuid().is_root() {
-        words.extend(["--reuid=nobody", "--regid=docker", "--clear-groups"]);
+        args.extend(["--reuid=nobody", "--regid=docker", "--clear-groups"]);
     }
-    // sudo does not work with this option.
-    words.extend([
+    // `--no-new-privs` rules out sudo.
+    args.extend([
         "--no-new-privs",
         "bash",
         "-c",
@@ -36,13 +36,13 @@ fn through_docker(command: &[&str]) -> Expression {
         "as-root",
         "https_proxy",
     ]);
-    words.extend(command);
-    cmd(words[0], &words[1..])
+    args.extend(command);
+    cmd(args[0], &args[1..])
         .dir("/")
         .env("HOME", "/nonexistent")
 }
 
-fn the_program_can_mount_and_its_status_comes_back() {
+fn as_root_can_mount_and_returns_exit_status() {
     let commands = "id --user; unshare --mount true && exit 3";
     let output = as_root(commands)
         .stdout_capture()
@@ -53,13 +53,13 @@ fn the_program_can_mount_and_its_status_comes_back() {
     assert_eq!(output.stdout, b"0\n");
 }
 
-fn a_program_may_end_at_once() {
+fn as_root_handles_immediate_exit() {
     for _ in 0..3 {
         through_docker(&["true"]).run().unwrap();
     }
 }
 
-fn the_program_ends_when_quorate_is_killed() {
+fn as_root_stops_command_when_caller_is_killed() {
     let directory = tempfile::tempdir().unwrap();
     let file = std::fs::File::create(directory.path().join("lock")).unwrap();
     let commands = format!(
@@ -79,7 +79,7 @@ fn the_program_ends_when_quorate_is_killed() {
     assert!(has_ended);
 }
 
-fn the_program_gets_the_proxy_and_no_other_variable() {
+fn as_root_forwards_only_proxy_variables() {
     let echo = as_root("echo $https_proxy $OTHER")
         .env("https_proxy", "http://127.0.0.1:1")
         .env("OTHER", "1");

@@ -1,4 +1,5 @@
-//! Checks the Vagrantfiles of the shipped topologies on every provider. No machine starts.
+//! Checks the Vagrantfiles of the built-in topologies for every provider, without starting
+//! machines.
 
 use std::path::{Path, PathBuf};
 
@@ -14,12 +15,12 @@ use quorate_syntax::Rendering;
 use tokio_util::sync::CancellationToken;
 
 crate::tests! {
-    vagrant_accepts_the_file_of_every_provider, needs Vagrant;
+    vagrantfile_validates_for_every_provider, needs Vagrant;
     vagrantfiles_match_their_snapshots;
     small_vms_get_enough_memory_to_boot_a_custom_box;
 }
 
-/// All pairs of a topology and a provider.
+/// Returns every combination of a built-in topology and a provider.
 fn combinations() -> Vec<(Cluster, Box<dyn Provider>)> {
     let directory = workspace().join("scenarios/topologies");
     let mut files: Vec<PathBuf> = std::fs::read_dir(directory)
@@ -87,9 +88,9 @@ async fn assert_valid(cluster: &Cluster, provider: &dyn Provider) {
     }
 }
 
-/// One topology is enough: the template treats all machines the same, whatever their roles.
+/// One topology is enough, because the template does not distinguish machine roles.
 #[tokio::main]
-async fn vagrant_accepts_the_file_of_every_provider() {
+async fn vagrantfile_validates_for_every_provider() {
     let cluster = load_topology(None, &LoadOptions::default()).unwrap();
     for provider in providers::all() {
         assert_valid(&cluster, provider.as_ref()).await;

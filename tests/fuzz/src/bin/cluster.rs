@@ -1,4 +1,4 @@
-//! Cluster files, with a scenario that fits every cluster.
+//! Fuzzes cluster files, using a scenario that is valid for any cluster.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! HAProxy files, with and without tags.
+//! Fuzzes HAProxy configuration templates.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Scenarios and topologies.
+//! Fuzzes scenario and topology files.
 
 #![no_main]
 
