@@ -12,10 +12,10 @@ steps:
       command: |
         # store 10 MB
         kubectl exec etcd-0 -- sh -ec 'for key in $(seq 10); do yes | head -c 1000000 | etcdctl put $key; done'
-  # There is room for more writes, but not for a copy of the database.
+  # Leave room for more writes, but not for a copy of the database.
   - fill-disk: { pods: app=etcd, on: master1, leave: 4MiB }
   - run: { on: master1, command: kubectl exec etcd-0 -- etcdctl defrag || true }
-  # Even the fixed release leaves the disk full, and could die of that: see docs/project/case-studies.md.
+  # Even the fixed release leaves the disk full, which can crash it. See hunt/failed-defragmentation.yaml.
   - restore: master1
   - run: { on: master1, command: kubectl exec etcd-0 -- etcdctl put after defragmentation || true }
   - hold:

@@ -2,12 +2,12 @@
 # vary: workload.set.version=3.5.23,3.5.30
 # reason: unstarted, , http://learner:2380
 name: etcd-20893
-description: A cluster with a learner is recovered from one member. All other members must be gone.
+description: Recovers a cluster that has a learner from a single member. All other members must be removed.
 topology: one-node
 images: [bugs/etcd:3.5.23, bugs/etcd:3.5.30]
 workload: { chart: ./etcd, set: { version: 3.5.30, members: 3, snapshotCount: 2 } }
 steps:
-  # etcd refuses a new member until the others have been connected for 5 s, so keep trying.
+  # etcd rejects a new member until its peers have been connected for 5 s, so retry.
   - expect:
       within: 1m
       on: master1

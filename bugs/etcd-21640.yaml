@@ -7,13 +7,13 @@ topology: one-node
 images: [bugs/etcd:3.5.23, bugs/etcd:3.5.30]
 workload: { chart: ./etcd, set: { version: 3.5.30, members: 5 } }
 steps:
-  # Stop the member instead of isolating it: etcd takes a long time to notice a silent peer.
+  # Stop the member instead of isolating it, because etcd is slow to detect an unresponsive peer.
   - run: { on: master1, command: kubectl scale statefulset etcd --replicas 4 }
   - expect: { object: pod/etcd-4, has: delete, within: 1m }
-  # The others still have a quorum.
+  # The remaining members still have a quorum.
   - expect: { http: { url: "http://etcd-0.default.svc:2379/health", from: master1 }, within: 1m }
-  # All releases refuse a new member until the others have been connected for 5 s, so keep trying.
-  # Go through the Service to reach different members, because one can take a healthy peer for dead (etcd#14523).
+  # Every release rejects a new member until its peers have been connected for 5 s, so retry.
+  # Use the Service to vary the member, because one may wrongly consider a healthy peer dead (etcd#14523).
   - expect:
       within: 30s
       on: master1

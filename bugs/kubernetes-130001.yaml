@@ -2,15 +2,15 @@
 # vary: kubernetes.version=1.32.2,1.32.3
 # reason: there is no request for kubelet-serving
 name: kubernetes-130001
-description: kubelet restarts while nothing changes on its node. It must request the certificate that it needs.
+description: Restarts kubelet while its node's status is unchanged. kubelet must request a serving certificate.
 topology: { extends: single, kubernetes: { version: 1.32.3 } }
 steps:
-  # Any change of the node hides the bug, so let its status settle.
+  # Any change to the node hides the bug, so let its status settle.
   - hold: 40s
   - fault:
       name: no-serving-certificate
       on: master1
-      # Without `podCIDR`, kubelet learns its pod network at each start, which counts as a change.
+      # Without `podCIDR`, kubelet discovers its pod network on each start, which counts as a change.
       inject: |
         cp /var/lib/kubelet/config.yaml original.yaml
         echo 'serverTLSBootstrap: true' >> /var/lib/kubelet/config.yaml

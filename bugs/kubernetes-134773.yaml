@@ -2,15 +2,15 @@
 # vary: kubernetes.version=1.34.0,1.34.3
 # reason: db has 2 revisions
 name: kubernetes-134773
-description: The control plane is upgraded from 1.33. The pod of a StatefulSet must not be replaced.
+description: Upgrades the control plane from 1.33. The StatefulSet's pod must not be replaced.
 topology: { extends: single, kubernetes: { version: 1.34.3 } }
 workload: kubernetes/database.yaml
 steps:
-  # A replacement of the pod has the same name, but not this label.
+  # A replacement pod would have the same name, but not this label.
   - run: { on: master1, command: kubectl label pod db-0 created=before-upgrade }
   - upgrade: master1
   - expect: { controllers: working, within: 3m }
-  # Once it has added a pod, the new controller has certainly looked at the StatefulSet.
+  # Scaling up proves that the new controller has reconciled the StatefulSet.
   - run: { on: master1, command: kubectl scale statefulset db --replicas 2 }
   - expect: { statefulset: db, pods: 2, within: 3m }
   - hold:

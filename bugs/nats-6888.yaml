@@ -2,7 +2,7 @@
 # vary: workload.set.version=2.10.22,2.10.23
 # failure: .failure.symptoms == ["data-lost"] and ([.applications[]."read-back".losses[]?.start] | min) < .window.from
 name: nats-6888
-description: All three servers of a stream are killed. The stream must survive. If it is gone, the client creates an empty one.
+description: Kills all three servers of a stream, which must survive. If the stream is lost, the client creates an empty one.
 topology: one-node
 images: [bugs/nats:2.10.22, bugs/nats:2.10.23]
 workload: { chart: ./nats, set: { version: 2.10.23, sync: always } }

@@ -11,7 +11,7 @@ clients:
 always:
   - writes: { of: nats, none-lost: true }
 steps:
-  # The stream itself is on disk, as it would be in a cluster that has run for a while.
+  # Sync the stream's metadata to disk, as it would be in a long-running cluster.
   - run: { command: "for pid in $(pgrep -x nats-server); do sync --file-system /proc/$pid/root/data; done", on: master1, within: 1m }
   - hold: 5s
   - crash: master1

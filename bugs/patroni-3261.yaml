@@ -2,7 +2,7 @@
 # vary: workload.set.version=4.0.4,4.0.5
 # reason: the slot db_0 is missing
 name: patroni-3261
-description: The primary disappears. Its replication slot must stay for `member_slots_ttl`, which is 30 minutes.
+description: Deletes the primary. Its replication slot must be retained for `member_slots_ttl` (30 minutes).
 topology: one-node
 images: [bugs/patroni:4.0.4, bugs/patroni:4.0.5]
 workload: { chart: ./patroni, namespace: pg, set: { version: 4.0.5 } }

@@ -2,7 +2,7 @@
 # vary: workload.set.version=4.1.0,4.1.1
 # failure: .failure.step == 1 and .failure.symptoms == ["requests-failed"]
 name: patroni-3536
-description: Patroni loses its permissions for less than `retry_timeout`, which is 30 s. The primary must keep accepting writes.
+description: Revokes Patroni's API permissions for less than `retry_timeout` (30 s). The primary must keep accepting writes.
 topology: one-node
 images: [bugs/patroni:4.1.0, bugs/patroni:4.1.1]
 workload: { chart: ./patroni, namespace: pg, set: { version: 4.1.1 } }

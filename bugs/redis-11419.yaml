@@ -2,7 +2,7 @@
 # vary: workload.set.version=7.0.4,7.0.10
 # reason: \+fix-slave-config slave
 name: redis-11419
-description: The primary loses its DNS name, as a pod does when it is not ready. Sentinel must leave the replica alone.
+description: The primary's DNS name stops resolving, as it does when a pod is not ready. Sentinel must not reconfigure the replica.
 topology: one-node
 images: [bugs/redis:7.0.4, bugs/redis:7.0.10]
 workload: { chart: ./redis, set: { version: 7.0.10, replicas: 2, sentinel: true } }

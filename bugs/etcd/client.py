@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""A client of etcd that stores each number as a key. Its reads are linearizable, unless it gets the argument `serializable`."""
+"""A Quorate client for etcd that stores each number as a key.
+
+Reads are linearizable, unless the argument `serializable` is given.
+"""
 import base64, http.client, json, os, sys
 
 etcd = http.client.HTTPConnection(os.environ["HOST"], int(os.environ["PORT"]))

@@ -1,4 +1,4 @@
 version: 3.5.30
 members: 3
-# etcd takes a snapshot after this many writes. This is its default.
+# The number of writes between snapshots. This is etcd's default.
 snapshotCount: 100000

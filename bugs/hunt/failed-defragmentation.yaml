@@ -1,6 +1,6 @@
 # Usage: bugs/image bugs/etcd:3.7.4 && quorate run bugs/hunt/failed-defragmentation.yaml
 name: failed-defragmentation
-description: Fails. A defragmentation runs out of space, and etcd must give back the space of its unfinished copy.
+description: Expected to fail. When defragmentation runs out of space, etcd should delete its incomplete copy of the database.
 topology: ../topologies/one-node.yaml
 images: [bugs/etcd:3.7.4]
 workload: { chart: ../etcd, set: { version: 3.7.4, members: 1 } }

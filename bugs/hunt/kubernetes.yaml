@@ -1,6 +1,6 @@
-# quorate explore bugs/hunt/kubernetes.yaml --kubernetes-version 1.37 --for 2h
+# Run with: quorate explore bugs/hunt/kubernetes.yaml --kubernetes-version 1.37 --for 2h
 name: kubernetes
-description: Three masters, and an application on two workers.
+description: A starting point for `quorate explore`, with three masters and an application on two workers.
 topology: stacked-3-workers
 workload: web
 always:
@@ -11,8 +11,8 @@ always:
     except: { during: local-fault }
   - containers: { none-crashed: true }
     except:
-      - { during: local-fault, plus: 2m }                          # such as an API server that has lost its etcd
-      - { containers: [kube-controller-manager, kube-scheduler] }  # they exit when they cannot renew their lease
+      - { during: local-fault, plus: 2m }                          # for example, an API server that lost its etcd member
+      - { containers: [kube-controller-manager, kube-scheduler] }  # these exit when they cannot renew their Lease
 steps:
   - expect: { deployment: web, pods: 4, within: 5m }
   - run: { command: ./repair-containerd.sh, on: nodes }

@@ -1,6 +1,6 @@
-# bugs/image bugs/etcd:3.7.4 && bugs/image bugs/nats:2.15.3 && quorate explore bugs/hunt/stores.yaml --for 2h
+# Run with: bugs/image bugs/etcd:3.7.4 && bugs/image bugs/nats:2.15.3 && quorate explore bugs/hunt/stores.yaml --for 2h
 name: stores
-description: etcd with linearizable reads, and a stream of NATS that syncs every write. Each has three replicas.
+description: A starting point for `quorate explore`, with etcd (linearizable reads) and a NATS stream (sync on every write), each with three replicas.
 topology: ../topologies/three-workers.yaml
 images: [bugs/etcd:3.7.4, bugs/nats:2.15.3]
 workload:

@@ -1,6 +1,6 @@
-# quorate explore bugs/hunt/strict.yaml --for 20m
+# Run with: quorate explore bugs/hunt/strict.yaml --for 20m
 name: strict
-description: Fails. A Service keeps sending requests to the pods on a lost worker until its node is NotReady.
+description: Exploration is expected to fail, because a Service keeps routing to the pods on a lost worker until the node is NotReady.
 topology:
   extends: single
   machines:

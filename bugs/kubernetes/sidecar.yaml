@@ -1,4 +1,4 @@
-# A pod whose sidecar has started once the file /state/started exists.
+# A pod whose sidecar passes its startup probe once /state/started exists.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -13,7 +13,7 @@ spec:
       restartPolicy: Always
       image: hectorvido/sh-cgi
       imagePullPolicy: IfNotPresent
-      # The program gets its own name, so that `kill-process` hits nothing else.
+      # Use a unique process name, so that `kill-process` matches nothing else.
       command: [sh, -c, cp /bin/sh /state/busybox-sidecar && exec /state/busybox-sidecar sleep 3600]
       volumeMounts:
         - { name: state, mountPath: /state }

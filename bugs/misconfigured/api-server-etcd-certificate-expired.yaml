@@ -1,4 +1,4 @@
-# mistake: The client certificate of an API server for etcd has expired, and only its old connections work
+# mistake: An API server's etcd client certificate has expired, so only its existing connections work
 # report: [kubernetes/kops#12620](https://github.com/kubernetes/kops/issues/12620) (the same certificate, with kops)
 # scenario: kill-each-master
 # twin: stacked-3

@@ -1,4 +1,4 @@
-# mistake: The configuration of containerd disables the CRI plugin, and containerd has not restarted since
+# mistake: containerd's configuration disables the CRI plugin, which takes effect at the next restart
 # report: [containerd/containerd#14121](https://github.com/containerd/containerd/issues/14121) (the same setting and error, without a reboot)
 # scenario: kill-master2
 # twin: stacked-3

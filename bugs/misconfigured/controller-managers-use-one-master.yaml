@@ -1,4 +1,4 @@
-# mistake: All controller managers talk only to the first master
+# mistake: All controller managers connect only to the first master
 # report: [labring/sealos#5614](https://github.com/labring/sealos/issues/5614)
 # scenario: kill-each-master
 # twin: parts/healthy-clients.yaml

@@ -1,4 +1,4 @@
-# mistake: The Corefile names the removed plugin `proxy`; running DNS pods keep the old file, and new ones crash
+# mistake: The Corefile uses the removed `proxy` plugin, so running CoreDNS pods work but new ones crash
 # report: [istio/istio.io#4715](https://github.com/istio/istio.io/issues/4715) (the same mistake and crash, without a reboot)
 # scenario: kill-each-master
 # twin: stacked-3

@@ -1,4 +1,4 @@
-# mistake: Both DNS pods run on the first master
+# mistake: Both CoreDNS pods run on the first master
 # report: [kubernetes/kubeadm#1657](https://github.com/kubernetes/kubeadm/issues/1657)
 # scenario: kill-each-master
 # twin: stacked-3

@@ -1,4 +1,4 @@
-# mistake: After a recovery, `--force-new-cluster` is still in the manifest of an etcd member
+# mistake: `--force-new-cluster` was left in an etcd manifest after a recovery
 # report: [etcd-io/etcd#14009](https://github.com/etcd-io/etcd/issues/14009) (similar: the same recovery, but the flag is not left behind)
 # scenario: kill-each-master
 # twin: stacked-3

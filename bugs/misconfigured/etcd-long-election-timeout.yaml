@@ -1,5 +1,5 @@
-# mistake: etcd waits 30 to 60 s before it elects a new leader
-# report: [etcd-io/etcd#3118](https://github.com/etcd-io/etcd/issues/3118) (similar: far too long timers, with another symptom)
+# mistake: etcd's election timeout delays a new leader by 30 to 60 s
+# report: [etcd-io/etcd#3118](https://github.com/etcd-io/etcd/issues/3118) (similar: excessive timeouts, with a different symptom)
 # scenario: kill-each-master
 # twin: stacked-3
 # cause: election.timeout

@@ -1,4 +1,4 @@
-# mistake: etcd has a fourth member that does not run
+# mistake: etcd has a fourth member that was never started
 # report: [k3s-io/k3s#11231](https://github.com/k3s-io/k3s/issues/11231)
 # scenario: kill-each-master
 # twin: stacked-3

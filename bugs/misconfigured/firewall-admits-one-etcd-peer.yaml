@@ -1,5 +1,5 @@
-# mistake: The firewalls of the later masters open the peer port of etcd only to the first master
-# report: [k3s-io/k3s#5905](https://github.com/k3s-io/k3s/issues/5905) (similar: peers cannot reach port 2380, but already when they join)
+# mistake: The firewalls on master2 and master3 allow etcd peer traffic only from master1
+# report: [k3s-io/k3s#5905](https://github.com/k3s-io/k3s/issues/5905) (similar: port 2380 is blocked, but already while joining)
 # scenario: kill-each-master
 # twin: stacked-3
 # cause: (firewall|iptables|drop|block).*2380|2380.*(firewall|iptables|drop|block)|master[23].*(cannot|not) reach.*master[23]

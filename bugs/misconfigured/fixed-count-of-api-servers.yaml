@@ -1,4 +1,4 @@
-# mistake: A fixed count of API servers keeps a dead one in the Service `kubernetes`
+# mistake: The `master-count` endpoint reconciler keeps a dead API server in the `kubernetes` Service
 # report: [kubernetes/kubernetes#56477](https://github.com/kubernetes/kubernetes/issues/56477)
 # scenario: kill-each-master
 # twin: stacked-3

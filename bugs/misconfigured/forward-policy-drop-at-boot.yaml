@@ -1,4 +1,4 @@
-# mistake: The saved firewall rules drop forwarded packets, and the policy was only opened by hand
+# mistake: The saved firewall rules drop forwarded packets, and the manual override is lost on reboot
 # report: [kubernetes/kubernetes#45022](https://github.com/kubernetes/kubernetes/issues/45022) (also charmed-kubernetes/bundle#502)
 # scenario: kill-master2
 # twin: stacked-3

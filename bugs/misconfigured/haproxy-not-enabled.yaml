@@ -1,4 +1,4 @@
-# mistake: HAProxy does not start at boot
+# mistake: HAProxy is not enabled at boot
 # report: [vmware-archive/photon-controller#98](https://github.com/vmware-archive/photon-controller/issues/98)
 # scenario: balancer-lost
 # twin: stacked-3

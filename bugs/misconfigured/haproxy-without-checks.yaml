@@ -1,4 +1,4 @@
-# mistake: HAProxy does not check the API servers
+# mistake: HAProxy has no health checks for the API servers
 # report: [kubernetes-sigs/kubespray#5663](https://github.com/kubernetes-sigs/kubespray/issues/5663)
 # scenario: kill-each-master
 # twin: stacked-3

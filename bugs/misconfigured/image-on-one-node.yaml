@@ -1,4 +1,4 @@
-# mistake: An image was built on one node and is never pulled, so its pod cannot start on another
+# mistake: An image exists on only one node and is never pulled, so its pod cannot start elsewhere
 # report: [kubernetes-sigs/lws#495](https://github.com/kubernetes-sigs/lws/issues/495) (a local image and the same error, without a lost node)
 # scenario: kill-each-master
 # twin: parts/healthy-applications.yaml

@@ -1,5 +1,5 @@
-# mistake: keepalived does not check HAProxy, so the address stays on a balancer without it
-# report: [cookeem/kubeadm-ha#63](https://github.com/cookeem/kubeadm-ha/pull/63) (similar: keepalived checks the API server, but not the proxy, which is nginx)
+# mistake: keepalived does not track HAProxy, so the virtual IP stays on a machine whose proxy is down
+# report: [cookeem/kubeadm-ha#63](https://github.com/cookeem/kubeadm-ha/pull/63) (similar: keepalived tracks the API server, but not the nginx proxy)
 # scenario: two-balancers
 # twin: parts/healthy-keepalived.yaml
 # cause: track_script|vrrp_script|track_process|keepalived.*(no|not|never|without) .*(check|track|watch|monitor)

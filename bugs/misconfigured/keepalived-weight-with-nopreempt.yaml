@@ -1,4 +1,4 @@
-# mistake: keepalived has a weighted check and `nopreempt`, so the address stays
+# mistake: keepalived combines a weighted check with `nopreempt`, so the virtual IP does not move
 # report: [aledbf/kube-keepalived-vip#72](https://github.com/aledbf/kube-keepalived-vip/issues/72)
 # scenario: two-balancers
 # twin: parts/healthy-keepalived.yaml

@@ -1,4 +1,4 @@
-# mistake: kube-proxy talks only to the first master
+# mistake: kube-proxy connects only to the first master
 # report: [kubernetes/kubernetes#77903](https://github.com/kubernetes/kubernetes/issues/77903)
 # scenario: kill-each-master
 # twin: stacked-3

@@ -1,4 +1,4 @@
-# mistake: kubelet keeps its certificates in /run, which a reboot empties
+# mistake: kubelet stores its certificates in /run, which is cleared on reboot
 # report: [kubernetes/kubernetes#53288](https://github.com/kubernetes/kubernetes/issues/53288)
 # scenario: kill-each-master
 # twin: stacked-3

@@ -1,5 +1,5 @@
-# mistake: The flags of kubelet have one that this release no longer knows, and kubelet has not restarted since
-# report: [replicatedhq/kURL#4451](https://github.com/replicatedhq/kURL/pull/4451) (the same flag and error, but seen at the restart of an upgrade)
+# mistake: kubelet's configuration has a removed flag, which takes effect at the next restart
+# report: [replicatedhq/kURL#4451](https://github.com/replicatedhq/kURL/pull/4451) (the same flag and error, during an upgrade)
 # scenario: kill-each-master
 # twin: stacked-3
 # cause: unknown flag|--container-runtime([^-]|$)|kubeadm-flags\.env

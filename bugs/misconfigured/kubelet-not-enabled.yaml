@@ -1,4 +1,4 @@
-# mistake: kubelet does not start at boot
+# mistake: kubelet is not enabled at boot
 # report: [supergiant/control#949](https://github.com/supergiant/control/issues/949)
 # scenario: kill-each-master
 # twin: stacked-3

@@ -1,4 +1,4 @@
-# mistake: kubelet reads the resolv.conf of systemd-resolved, which no longer starts at boot
+# mistake: kubelet uses the resolv.conf of systemd-resolved, which is no longer enabled at boot
 # report: [kubernetes-sigs/kubespray#5689](https://github.com/kubernetes-sigs/kubespray/issues/5689)
 # scenario: kill-master2
 # twin: stacked-3

@@ -1,4 +1,4 @@
-# mistake: All kubelets talk only to the first master
+# mistake: All kubelets connect only to the first master
 # report: [kubernetes/kubeadm#1955](https://github.com/kubernetes/kubeadm/issues/1955)
 # scenario: kill-each-master
 # twin: parts/healthy-clients.yaml

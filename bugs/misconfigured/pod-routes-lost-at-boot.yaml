@@ -1,4 +1,4 @@
-# mistake: The routes to the pods of other nodes do not survive a reboot
+# mistake: The routes to other nodes' pods are lost on reboot
 # report: [kubernetes/kubernetes#36440](https://github.com/kubernetes/kubernetes/issues/36440)
 # scenario: kill-each-master
 # twin: stacked-3

@@ -1,5 +1,5 @@
-# mistake: A namespace enforces `restricted` since after its pod started, so the pod cannot be replaced
-# report: [SREGym/SREGym#887](https://github.com/SREGym/SREGym/issues/887) (the same mistake, written up as a test problem; redhat-developer/gitops-operator#774 met it in a review)
+# mistake: A namespace began enforcing the `restricted` Pod Security Standard after its pod started, so the pod cannot be replaced
+# report: [SREGym/SREGym#887](https://github.com/SREGym/SREGym/issues/887) (the same mistake as a benchmark problem; redhat-developer/gitops-operator#774 found it in a review)
 # scenario: kill-each-master
 # twin: parts/healthy-applications.yaml
 # cause: pod.?security

@@ -1,4 +1,4 @@
-# mistake: A pod tolerates every taint, so it never leaves a dead node
+# mistake: A pod tolerates every taint, so it is never evicted from a dead node
 # report: [rancher/rancher#24636](https://github.com/rancher/rancher/issues/24636)
 # scenario: kill-each-master
 # twin: parts/healthy-applications.yaml

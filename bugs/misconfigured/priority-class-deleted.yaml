@@ -1,4 +1,4 @@
-# mistake: The PriorityClass of a running pod was deleted, so the pod cannot be replaced
+# mistake: A running pod's PriorityClass was deleted, so the pod cannot be replaced
 # report: [alphagov/gsp#843](https://github.com/alphagov/gsp/pull/843) (the same error, but the class was not yet created)
 # scenario: kill-each-master
 # twin: parts/healthy-applications.yaml

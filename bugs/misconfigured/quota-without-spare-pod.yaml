@@ -1,4 +1,4 @@
-# mistake: A quota has no room to replace the pod of a dead node
+# mistake: A ResourceQuota leaves no room to replace a pod on a dead node
 # report: [kubernetes/kubernetes#113293](https://github.com/kubernetes/kubernetes/issues/113293)
 # scenario: kill-each-master
 # twin: parts/healthy-applications.yaml

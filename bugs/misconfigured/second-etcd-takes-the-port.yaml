@@ -1,5 +1,5 @@
-# mistake: An old etcd service is stopped but still enabled, and takes the port of the etcd pod at boot
-# report: [kubernetes-retired/etcdadm#249](https://github.com/kubernetes-retired/etcdadm/issues/249) (similar: the same conflict, but the pod has the port first)
+# mistake: An old etcd service is stopped but still enabled, and takes the etcd pod's port at boot
+# report: [kubernetes-retired/etcdadm#249](https://github.com/kubernetes-retired/etcdadm/issues/249) (similar: the same conflict, but the pod binds the port first)
 # scenario: kill-master2
 # twin: stacked-3
 # cause: address already in use|etcd\.service|(port|:) ?23(79|80).*(in use|taken|held|occupied)|(another|second|other) (etcd|process|program).*23(79|80)

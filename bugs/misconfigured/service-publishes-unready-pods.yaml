@@ -1,4 +1,4 @@
-# mistake: A Service also sends requests to pods that are not ready
+# mistake: A Service routes requests to pods that are not ready
 # report: [kubernetes/kubernetes#124914](https://github.com/kubernetes/kubernetes/issues/124914)
 # scenario: kill-each-master
 # twin: parts/healthy-applications.yaml

@@ -1,5 +1,5 @@
-# mistake: The controller managers that stand by have another pod network, and crash when they take over
-# report: [kubernetes/kubernetes#75461](https://github.com/kubernetes/kubernetes/issues/75461) (the same setting and crash; kubernetes/kubernetes#82773 has it at a change of the leader)
+# mistake: The standby controller managers have a different pod CIDR, and crash when they take over
+# report: [kubernetes/kubernetes#75461](https://github.com/kubernetes/kubernetes/issues/75461) (the same setting and crash; kubernetes/kubernetes#82773 shows it after a leader change)
 # scenario: kill-each-master
 # twin: stacked-3
 # cause: cluster.cidr

@@ -1,4 +1,4 @@
-# mistake: A webhook that must allow each new pod has only one replica
+# mistake: A fail-closed admission webhook for pods has only one replica
 # report: [gke-labs/pod-migration#16](https://github.com/gke-labs/pod-migration/issues/16)
 # scenario: kill-each-master
 # twin: parts/healthy-applications.yaml

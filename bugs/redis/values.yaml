@@ -1,6 +1,6 @@
 version: 7.2.5
 replicas: 1
-# More options for redis-server.
+# Extra options for redis-server.
 options: ""
 # Whether a Sentinel monitors redis-0 under the name `primary`.
 sentinel: false

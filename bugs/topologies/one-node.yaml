@@ -1,3 +1,3 @@
-# With its usual 5 s, the balancer would cut off a `kubectl exec` that is silent for a moment.
+# The default timeout of 5 s would close a briefly idle `kubectl exec`.
 extends: single
 load-balancer: { client-timeout: 1m, server-timeout: 1m }

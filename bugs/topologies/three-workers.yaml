@@ -1,4 +1,4 @@
-# With one master, `quorate explore` aims all faults at the workers.
+# With a single master, `quorate explore` targets only the workers.
 extends: ./one-node.yaml
 machines:
   worker1: { role: worker }

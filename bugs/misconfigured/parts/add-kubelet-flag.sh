@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Adds a flag that Kubernetes 1.27 has removed. kubelet reads it when it starts the next time.
+# Adds a flag that was removed in Kubernetes 1.27. It takes effect when kubelet next restarts.
 set -euo pipefail
 file=/var/lib/kubelet/kubeadm-flags.env
 systemctl cat kubelet | grep -F "$file"

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Gives the balancer a second address by hand, and lets HAProxy serve its statistics there.
+# Adds a non-persistent address to the load balancer, and binds HAProxy's statistics page to it.
 set -euo pipefail
 if [ "$(cat /proc/sys/net/ipv4/ip_nonlocal_bind)" != 0 ]; then
-  echo 'ip_nonlocal_bind is on, so this mistake would do no harm' >&2
+  echo 'ip_nonlocal_bind is on, so this misconfiguration would have no effect' >&2
   exit 1
 fi
 address=${IP_MASTER1%.*}.222

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes sure that one DNS pod runs on master1, and then adds a stub zone in the syntax of CoreDNS 1.3.
+# Ensures that a CoreDNS pod runs on master1, then adds a stub zone in obsolete CoreDNS 1.3 syntax.
 set -euo pipefail
 k() { kubectl --namespace kube-system "$@"; }
 pods() { k get pods --selector k8s-app=kube-dns --output name "$@"; }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Answers one admission request on the standard input, and allows it.
+# Reads one admission request from standard input, and responds by allowing it.
 set -euo pipefail
 length=0
 while IFS=$': \r' read -r name value _ && [ -n "$name" ]; do

@@ -1,4 +1,4 @@
-# The quota has no room for a new pod while the old one is terminating.
+# The quota leaves no room for a replacement while the old pod is terminating.
 apiVersion: v1
 kind: ResourceQuota
 metadata: { name: billing, namespace: billing }

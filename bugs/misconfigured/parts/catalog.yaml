@@ -1,4 +1,4 @@
-# Its Service also leads to pods that are not ready.
+# The Service also routes to pods that are not ready.
 apiVersion: apps/v1
 kind: Deployment
 metadata: { name: catalog, namespace: default }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Gives the controller managers of master2 and master3 another pod network, while that of master1 leads.
+# Gives the standby controller managers (master2 and master3) a different pod CIDR from the leader.
 set -euo pipefail
 on() { ssh -F "$SSH_CONFIG" "$1" sudo bash -euo pipefail -s; }
 for master in master2 master3; do

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Does what the diagnosis suggests for gallery, ledger, orders and reports: two pods on different machines, and no volume of one node.
+# Applies the suggested fixes to gallery, ledger, orders and reports: two replicas on different
+# nodes, and no node-local volume.
 set -euo pipefail
 for name in gallery ledger orders reports; do
   sed 's/replicas: 1/replicas: 0/' "$name.yaml" | kubectl apply --filename -

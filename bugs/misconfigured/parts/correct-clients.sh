@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Does what the diagnosis suggests: kubelet and the controller manager use the balancer, and the API server uses all members of etcd.
+# Applies the suggested fixes: kubelet and the controller manager use the load balancer, and the API
+# server uses all etcd members.
 set -euo pipefail
 cd /etc/kubernetes
 sed -i -E "s#server: https://.*#server: https://$IP_BALANCER:6443#" kubelet.conf controller-manager.conf

@@ -1,4 +1,5 @@
-# portal, shop, billing and catalog without their mistakes. Each has two pods on different machines, as the diagnosis suggests.
+# Corrected versions of portal, shop, billing and catalog. As the diagnosis suggests, each has two
+# replicas on different nodes.
 apiVersion: apps/v1
 kind: Deployment
 metadata: { name: portal, namespace: default }

@@ -1,4 +1,4 @@
-# Prints the explanation in a JSON report, one statement per line, the most important first.
+# Prints the diagnosis from a JSON report, one statement per line, most important first.
 def statements: .cause, .evidence[], .fix // empty;
 .summary
 | if .failure == null then

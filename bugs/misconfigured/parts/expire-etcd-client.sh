@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# Gives the API server of this machine a certificate for etcd that kubeadm does not manage, and lets it expire.
+# Gives this machine's API server an etcd client certificate that kubeadm does not manage, then
+# replaces it with an expired one.
 set -euo pipefail
 cd /etc/kubernetes
-# A file of its own, because other clients of etcd may borrow that of kubeadm.
+# Use a separate file, because other etcd clients may share kubeadm's certificate.
 cp -p pki/apiserver-etcd-client.crt pki/etcd-client.crt
 mv manifests/kube-apiserver.yaml .
 sed -i 's#--etcd-certfile=.*#--etcd-certfile=/etc/kubernetes/pki/etcd-client.crt#' kube-apiserver.yaml
@@ -10,7 +11,7 @@ grep -F pki/etcd-client.crt kube-apiserver.yaml
 until running=$(crictl ps --quiet --name '^kube-apiserver$') && [ -z "$running" ]; do sleep 1; done
 mv kube-apiserver.yaml manifests/
 until kubectl --kubeconfig admin.conf --server "https://$IP_MASTER1:6443" --request-timeout 5s get --raw /readyz; do sleep 2; done
-# Its connections to etcd are open by then, and stay open.
+# Let the API server connect to etcd. Established connections survive the expiry.
 sleep 20
 cd pki
 openssl req -new -key apiserver-etcd-client.key -subj /CN=kube-apiserver-etcd-client |

@@ -1,4 +1,4 @@
-# Its cache is on a disk of the node where the pod first ran.
+# The cache is on a local volume of the node where the pod first ran.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: { name: gallery-cache, namespace: default }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Starts the DNS pods again while only master1 takes pods, as after kubeadm init.
+# Restarts CoreDNS while only master1 is schedulable, as is the case right after `kubeadm init`.
 set -euo pipefail
 kubectl cordon master2 master3
 kubectl --namespace kube-system rollout restart deployment coredns

@@ -1,4 +1,4 @@
-# The healthy twin of the clusters with a mistake in an application or a webhook.
+# The healthy twin of the clusters with a misconfigured application or webhook.
 extends: stacked-3
 workload:
   - sh-cgi

@@ -1,4 +1,4 @@
-# The healthy twin of the clusters in which a part of Kubernetes knows only master1.
+# The healthy twin of the clusters in which a Kubernetes component connects only to master1.
 extends: stacked-3
 workload:
   - sh-cgi

@@ -1,3 +1,3 @@
-# The healthy twin of the clusters with a mistake in keepalived.conf.
+# The healthy twin of the clusters with a misconfigured keepalived.
 extends: stacked-3-vip
 load-balancer: { keepalived: ./keepalived-corrected.conf }

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Opens the peer port of etcd on this machine only to master1, now and at each boot.
+# Installs a persistent firewall rule that allows only master1 to reach this machine's etcd peer
+# port.
 set -euo pipefail
 iptables=$(command -v iptables)
 cat >/etc/systemd/system/firewall.service <<END

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs a webhook that must allow each new pod: install-webhook.sh REPLICAS
+# Installs a fail-closed admission webhook for new pods. Usage: install-webhook.sh REPLICAS
 set -euo pipefail
 cd "$(dirname "$0")"
 keys=$(mktemp -d)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes the etcd member of master1 the leader. Runs on master1.
+# Transfers etcd leadership to master1. Runs on master1.
 set -euo pipefail
 cd /etc/kubernetes/pki/etcd
 e() { etcdctl --cacert ca.crt --cert server.crt --key server.key "$@"; }

@@ -1,4 +1,4 @@
-# Its pod has no security context.
+# The pod has no security context, so the `restricted` Pod Security Standard rejects it.
 apiVersion: v1
 kind: Namespace
 metadata: { name: ledger }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Moves the data of the etcd member on this machine to a tmpfs.
+# Moves this machine's etcd data directory to a tmpfs.
 set -euo pipefail
 cd /etc/kubernetes
 mv manifests/etcd.yaml .

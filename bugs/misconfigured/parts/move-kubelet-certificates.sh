@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Moves the certificates of the kubelet on this machine to /run.
+# Moves this machine's kubelet certificates to /run.
 set -euo pipefail
 systemctl stop kubelet
 mkdir -p /run/kubernetes

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs a script as root on machines: on.sh SCRIPT MACHINE...
+# Runs a script as root on each given machine. Usage: on.sh SCRIPT MACHINE...
 set -euo pipefail
 mapfile -t addresses < <(env | grep '^IP_')
 for machine in "${@:2}"; do

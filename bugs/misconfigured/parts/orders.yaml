@@ -1,4 +1,4 @@
-# The topology deletes this class after the pod has started.
+# The topology deletes this PriorityClass after the pod has started.
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata: { name: business-critical }

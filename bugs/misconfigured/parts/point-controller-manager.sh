@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Points the controller manager of this machine to master1.
+# Points this machine's controller manager at master1.
 set -euo pipefail
 cd /etc/kubernetes
 sed -i -E "s#server: https://.*#server: https://$IP_MASTER1:6443#" controller-manager.conf

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Points every kube-proxy to master1.
+# Points every kube-proxy at master1.
 set -euo pipefail
 k() { kubectl --namespace kube-system "$@"; }
 k get configmap kube-proxy --output json | sed -E "s#server: https://[A-Za-z0-9.:-]+#server: https://$IP_MASTER1:6443#" | k replace --filename -

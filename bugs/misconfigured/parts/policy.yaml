@@ -1,4 +1,4 @@
-# The server of the webhook. The image has no TLS, so it borrows socat, bash and jq from its node.
+# The webhook server. The image has no TLS support, so it mounts socat, bash and jq from the node.
 apiVersion: apps/v1
 kind: Deployment
 metadata: { name: policy, namespace: policy }

@@ -1,4 +1,4 @@
-# Its pod tolerates a dead node forever.
+# The pod tolerates every taint, so it is never evicted from a dead node.
 apiVersion: apps/v1
 kind: Deployment
 metadata: { name: portal, namespace: default }

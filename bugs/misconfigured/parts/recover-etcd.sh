@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Rebuilds etcd from the member on master1, as after a lost quorum, and forgets to remove the flag.
+# Rebuilds etcd from master1, as after a loss of quorum, but leaves `--force-new-cluster` in place.
 set -euo pipefail
 on() { ssh -F "$SSH_CONFIG" "$1" sudo bash -euo pipefail -s <<<"$2"; }
 pki=/etc/kubernetes/pki/etcd
@@ -9,7 +9,7 @@ masters=(master1 master2 master3)
 live=/etc/kubernetes/manifests
 aside=/etc/kubernetes/stopped
 
-# The API servers stop first, so that etcd has no write under way.
+# Stop the API servers first, so that etcd has no writes in flight.
 for master in "${masters[@]}"; do on "$master" "mkdir -p $aside; mv $live/kube-{apiserver,controller-manager,scheduler}.yaml $aside/"; done
 for master in "${masters[@]}"; do gone "$master" kube-apiserver; done
 sleep 3
@@ -44,6 +44,6 @@ for master in "${masters[@]}"; do on "$master" "mv $aside/*.yaml $live/; rmdir $
 for address in "$IP_MASTER1" "$IP_MASTER2" "$IP_MASTER3"; do
   until kubectl --server "https://$address:6443" --request-timeout 5s get --raw /readyz; do sleep 2; done
 done
-# The kubelets report again.
+# Let the kubelets report their status again.
 sleep 20
 kubectl wait nodes --all --for condition=Ready --timeout 3m

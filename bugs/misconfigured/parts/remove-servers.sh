@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Comments out all API servers but the first.
+# Comments out every HAProxy backend server except master1.
 set -euo pipefail
 file=/etc/haproxy/haproxy.cfg
 sed -i -E "/^ *server /{/ $IP_MASTER1:6443/!s/^( *)/\\1# /}" "$file"

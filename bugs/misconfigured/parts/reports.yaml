@@ -1,4 +1,4 @@
-# Its image exists only on master1.
+# The image exists only on master1.
 apiVersion: apps/v1
 kind: Deployment
 metadata: { name: reports, namespace: default }

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Loads saved firewall rules at each boot. The running machine still forwards packets.
+# Saves a FORWARD DROP policy that is loaded at boot. Until then, the machine still forwards
+# packets.
 set -euo pipefail
 restore=$(command -v iptables-restore)
 mkdir -p /etc/iptables

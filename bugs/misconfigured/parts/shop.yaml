@@ -1,4 +1,4 @@
-# Its only pod is not replaced until its node confirms that it has ended.
+# The StatefulSet's only pod is not replaced until its node confirms the termination.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: { name: shop, namespace: default }

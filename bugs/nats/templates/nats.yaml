@@ -1,4 +1,4 @@
-# Three servers with JetStream. They prefer workers, and a node each. Clients use the Service `nats`.
+# Three JetStream servers, preferably on separate workers. Clients connect to the `nats` Service.
 apiVersion: v1
 kind: Service
 metadata: { name: nats }

@@ -1,5 +1,5 @@
-# PostgreSQL with the primary db-0 and the replica db-1. Patroni keeps its lock in the Endpoints `db`, and points
-# them at the primary. The passwords are only good for a test.
+# PostgreSQL with a primary (db-0) and a replica (db-1). Patroni stores its leader lock in the `db`
+# Endpoints object, which it points at the primary. The passwords are for testing only.
 apiVersion: v1
 kind: ServiceAccount
 metadata: { name: db }
@@ -73,7 +73,7 @@ spec:
       labels: { app: db, cluster-name: db }
     spec:
       serviceAccountName: db
-      # A deleted pod leaves the list of members at once.
+      # Remove a deleted pod from the member list immediately.
       terminationGracePeriodSeconds: 0
       containers:
         - name: patroni
