@@ -1,4 +1,4 @@
-# An optional addition to role.yaml, which lets `quorate check` find pods that could not be recreated.
+# An optional addition to role.yaml that lets `quorate check` find pods that could not be recreated.
 #
 # RBAC has no verb for dry runs, so this grants `create` on pods, which is as powerful as cluster-admin.
 # The admission policy limits the ServiceAccount to dry runs. It needs Kubernetes 1.30 or later.

@@ -4,7 +4,7 @@ metadata: { name: db }
 spec:
   instances: 2
   storage: { size: 1Gi }
-  # With these two lines, no commit is lost:
+  # Uncomment to enable synchronous replication, which loses no commits:
   # postgresql:
   #   synchronous: { method: any, number: 1 }
   affinity:

@@ -1,8 +1,8 @@
 # yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: lost-commits
 description: |
-  The node of PostgreSQL's primary is cut off for 150 s, with a client on each worker.
-  A failure means that the database has acknowledged commits and then lost them.
+  Partitions the node of the PostgreSQL primary for 150 s, while a client on each worker keeps
+  writing. A failure means that the database lost commits that it had acknowledged.
 topology:
   extends: stacked-3-workers
   workload: operator

@@ -1,4 +1,4 @@
-//! Does the operator go on working when the node of its leader loses power?
+//! Tests that the operator keeps reconciling when its leader's node loses power.
 
 use std::time::Duration;
 
@@ -9,15 +9,19 @@ use quorate::{Check, Cluster, Fault, Target};
 use serde_json::json;
 
 /// This directory, relative to the package.
-const HERE: &str = "../examples/operator";
+const EXAMPLE_DIR: &str = "../examples/operator";
 const LEASE: &str = "operators/greeter";
 const MINUTE: Duration = Duration::from_secs(60);
 
 #[tokio::test]
-async fn another_replica_takes_over_when_the_leader_loses_power() -> quorate::Result {
-    duct::cmd!(format!("{HERE}/image.sh"), env!("CARGO_BIN_EXE_greeter")).run()?;
-    quorate::test(&format!("{HERE}/topology.yaml"))
-        .workload(&format!("{HERE}/greeter.yaml"))
+async fn standby_takes_over_when_leader_loses_power() -> quorate::Result {
+    duct::cmd!(
+        format!("{EXAMPLE_DIR}/image.sh"),
+        env!("CARGO_BIN_EXE_greeter")
+    )
+    .run()?;
+    quorate::test(&format!("{EXAMPLE_DIR}/topology.yaml"))
+        .workload(&format!("{EXAMPLE_DIR}/greeter.yaml"))
         .run(async |cluster| {
             let old_leader = greeting(&cluster, "before").await?;
 
@@ -31,14 +35,14 @@ async fn another_replica_takes_over_when_the_leader_loses_power() -> quorate::Re
             fault.revert().await?;
             let both = Check::deployment_ready("operators/greeter", 2);
             cluster.expect(both, 2 * MINUTE).await?;
-            // The old leader is back, and must not take over again.
+            // The restarted replica must not take the Lease back.
             assert_eq!(greeting(&cluster, "after").await?, new_leader);
             Ok(())
         })
         .await
 }
 
-/// Gives the operator a piece of work, and returns the pod that has done it.
+/// Creates a ConfigMap for the operator to reconcile, and returns the name of the pod that did so.
 async fn greeting(cluster: &Cluster, name: &str) -> quorate::Result<String> {
     let maps: Api<ConfigMap> = Api::default_namespaced(cluster.client());
     let map = Patch::Apply(json!({
@@ -49,7 +53,9 @@ async fn greeting(cluster: &Cluster, name: &str) -> quorate::Result<String> {
     let greeted = async || {
         let map = maps.patch(name, &PatchParams::apply("test"), &map).await?;
         let pod = map.annotations().get("greeted-by");
-        Ok(pod.ok_or("nobody has greeted it")?.clone())
+        Ok(pod
+            .ok_or("the ConfigMap has no `greeted-by` annotation yet")?
+            .clone())
     };
     let title = format!("the ConfigMap `{name}` is greeted");
     cluster.eventually(&title, MINUTE, greeted).await

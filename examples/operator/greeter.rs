@@ -1,5 +1,5 @@
-//! A tiny operator with leader election. The replica that holds the Lease writes its name into each
-//! ConfigMap with the label `greet`.
+//! A minimal operator with leader election. The replica that holds the Lease adds its pod name as
+//! an annotation to each ConfigMap labeled `greet`.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -18,13 +18,13 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 const LEASE: &str = "greeter";
-// The three times are the defaults of Kubernetes' own controllers.
+// These three durations match the defaults of the Kubernetes controller manager.
 /// How long the Lease must stay unchanged before another replica takes it.
-const EXPIRY: Duration = Duration::from_secs(15);
-/// How long the leader tries to renew it. It gives up before another replica may take over.
-const DEADLINE: Duration = Duration::from_secs(10);
-/// The pause between two attempts.
-const RETRY: Duration = Duration::from_secs(2);
+const LEASE_DURATION: Duration = Duration::from_secs(15);
+/// How long the leader retries a renewal. The leader must give up before the Lease expires.
+const RENEW_DEADLINE: Duration = Duration::from_secs(10);
+/// The interval between attempts to acquire or renew the Lease.
+const RETRY_PERIOD: Duration = Duration::from_secs(2);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -36,11 +36,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
         version: None,
         changed: Instant::now(),
     };
-    // Each round gives up a request that hangs.
-    while timeout(DEADLINE, candidate.win()).await.is_err() {}
+    // The timeout abandons a request that hangs.
+    while timeout(RENEW_DEADLINE, candidate.acquire()).await.is_err() {}
     let lead = async {
-        while timeout(DEADLINE, candidate.win()).await.is_ok() {
-            sleep(RETRY).await;
+        while timeout(RENEW_DEADLINE, candidate.acquire()).await.is_ok() {
+            sleep(RETRY_PERIOD).await;
         }
     };
     tokio::select! {
@@ -49,25 +49,26 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
 }
 
-/// A replica in the election.
+/// One replica's state in the leader election.
 struct Candidate {
     leases: Api<Lease>,
     pod: String,
-    /// The latest version of the Lease that it has seen.
+    /// The last observed resource version of the Lease.
     version: Option<String>,
-    /// When it first saw that version. The clocks of other nodes do not matter.
+    /// When that version was first observed. Using the local clock avoids any dependence on clock
+    /// skew.
     changed: Instant,
 }
 
 impl Candidate {
-    /// Waits until it has taken or renewed the Lease.
-    async fn win(&mut self) {
-        while !matches!(self.try_to_win().await, Ok(true)) {
-            sleep(RETRY).await;
+    /// Waits until this replica has acquired or renewed the Lease.
+    async fn acquire(&mut self) {
+        while !matches!(self.try_acquire().await, Ok(true)) {
+            sleep(RETRY_PERIOD).await;
         }
     }
 
-    async fn try_to_win(&mut self) -> kube::Result<bool> {
+    async fn try_acquire(&mut self) -> kube::Result<bool> {
         let mut lease = self.leases.get(LEASE).await?;
         if lease.resource_version() != self.version {
             self.version = lease.resource_version();
@@ -75,11 +76,13 @@ impl Candidate {
         }
         let spec = lease.spec.get_or_insert_default();
         let holder = spec.holder_identity.replace(self.pod.clone());
-        if holder.is_some_and(|holder| holder != self.pod) && self.changed.elapsed() < EXPIRY {
+        if holder.is_some_and(|holder| holder != self.pod)
+            && self.changed.elapsed() < LEASE_DURATION
+        {
             return Ok(false);
         }
         spec.renew_time = Some(MicroTime(Timestamp::now()));
-        // The API refuses this if another replica was faster.
+        // The update fails with a conflict if another replica got there first.
         let options = PostParams::default();
         self.leases.replace(LEASE, &options, &lease).await?;
         Ok(true)
@@ -94,7 +97,11 @@ struct Greeter {
 async fn work(greeter: Greeter) {
     let labeled = watcher::Config::default().labels("greet");
     Controller::new(Api::all(greeter.client.clone()), labeled)
-        .run(greet, |_, _, _| Action::requeue(RETRY), Arc::new(greeter))
+        .run(
+            greet,
+            |_, _, _| Action::requeue(RETRY_PERIOD),
+            Arc::new(greeter),
+        )
         .for_each(async |_| {})
         .await;
 }

@@ -43,7 +43,7 @@ spec:
             nodeSelectorTerms:
               - matchExpressions:
                   - { key: node-role.kubernetes.io/control-plane, operator: DoesNotExist }
-        # Without this, one node could take both replicas with it.
+        # Keep the replicas on different nodes, so that one node failure cannot stop both.
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: patroni-asynchronous
-description: The replica falls behind, and the primary loses power. By default, Patroni then loses commits.
+description: Partitions the replica, then powers off the primary. With its default asynchronous replication, Patroni loses commits.
 topology: ./topology.yaml
 workload: { apply: db.yaml, namespace: pg }
 clients:

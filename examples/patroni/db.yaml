@@ -1,5 +1,5 @@
-# PostgreSQL with a primary and a replica. Patroni keeps its lock in the Endpoints `db`, and points
-# them at the primary. The passwords are only good for a test.
+# PostgreSQL with a primary and a replica. Patroni stores its leader lock in the `db` Endpoints
+# object, which it points at the primary. The passwords are for testing only.
 apiVersion: v1
 kind: ServiceAccount
 metadata: { name: db }
@@ -43,7 +43,7 @@ data:
     restapi: { listen: "0.0.0.0:8008" }
     bootstrap:
       dcs:
-        # The shortest lock that Patroni allows. The defaults are 30, 10 and 10.
+        # The shortest TTL that Patroni allows. The defaults for these three are 30, 10 and 10.
         ttl: 20
         loop_wait: 2
         retry_timeout: 9

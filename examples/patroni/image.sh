@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds the image `patroni:debian` in Docker, from Debian's packages and without any registry.
-# Does nothing if this version of the script has built it before.
+# Builds the Docker image `patroni:debian` from Debian packages, without an image registry. Does
+# nothing if this version of the script has already built the image.
 set -euo pipefail
 image=patroni:debian
 version=$(sha256sum < "$0" | cut -c 1-16)
@@ -9,11 +9,11 @@ if [[ $built == "$version" ]]; then exit 0; fi
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-# The proxy and other download settings of this host.
+# Reuse this host's APT proxy and download settings.
 apt-config dump | sed -n '/^Acquire::.*;$/p' > "$work/apt.conf"
 
-# Unpacking is much faster than installing, and all that these programs need is a user.
-# Half of the files are for compiling queries and for Debian's scripts in Perl.
+# Extracting the packages is much faster than installing them, and they only need a user account.
+# Removing the JIT compiler, Perl and documentation halves the size.
 # shellcheck disable=SC2016 # mmdebstrap sets $1
 mmdebstrap --mode=chrootless --variant=extract --aptopt="$work/apt.conf" --include=patroni,postgresql-17,dash \
   --extract-hook='cd "$1"

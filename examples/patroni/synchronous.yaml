@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: patroni-synchronous
-description: The replica falls behind, and the primary loses power. With `synchronous_mode`, no commit is lost.
+description: Partitions the replica, then powers off the primary. With `synchronous_mode`, no commits are lost.
 topology: ./topology.yaml
 workload: { apply: db.yaml, namespace: pg }
 clients:

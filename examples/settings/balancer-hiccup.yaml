@@ -1,5 +1,5 @@
 name: balancer-hiccup
-description: The balancer loses its network for a moment. It should not give up on masters that are healthy.
+description: Disconnects the load balancer for 4 s. Its health checks should not mark healthy masters as down.
 topology: stacked-3-readyz
 steps:
   - isolate: balancer

@@ -1,4 +1,4 @@
-# The same, but kubelet ends its pods before the machine shuts down.
+# workers.yaml with graceful node shutdown, so that kubelet terminates its pods first.
 extends: workers.yaml
 kubernetes:
   kubeadm:

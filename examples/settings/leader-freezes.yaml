@@ -1,5 +1,5 @@
 name: leader-freezes
-description: The etcd leader freezes. Nobody can write until the other members have elected a new one.
+description: Pauses the etcd leader. Writes fail until the other members elect a new one.
 topology: stacked-3-readyz
 steps:
   - pause: etcd-leader

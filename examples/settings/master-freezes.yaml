@@ -1,5 +1,5 @@
 name: master-freezes
-description: A master freezes behind a TCP check. Only the timeouts of the balancer end the connections to it.
+description: Pauses a master behind a TCP health check. Its open connections hang until the load balancer times them out.
 topology: stacked-3
 steps:
   - pause: not-etcd-leader

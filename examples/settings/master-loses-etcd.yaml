@@ -1,5 +1,5 @@
 name: master-loses-etcd
-description: A master keeps running without its etcd. The balancer has to notice that.
+description: Stops etcd on one master. The load balancer should stop routing to that master's API server.
 topology: stacked-3
 steps:
   - stop-service: { service: etcd, on: not-etcd-leader }

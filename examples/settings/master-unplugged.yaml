@@ -1,5 +1,5 @@
 name: master-unplugged
-description: A master stops answering. Requests to it fail until the balancer gives up on it.
+description: Isolates a master. Requests routed to it fail until the load balancer marks it as down.
 topology: stacked-3-readyz
 steps:
   - isolate: not-etcd-leader

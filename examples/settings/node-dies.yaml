@@ -1,5 +1,5 @@
 name: node-dies
-description: A master loses power. Kubernetes keeps sending traffic to its pods until the node is NotReady.
+description: Powers off a master. Kubernetes keeps routing traffic to its pods until the node is NotReady.
 topology: stacked-3
 steps:
   - kill: one-master

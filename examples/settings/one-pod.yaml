@@ -1,4 +1,4 @@
-# One pod on a worker. Clients reach it at port 30082 of every node.
+# One pod on a worker, exposed on node port 30082.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

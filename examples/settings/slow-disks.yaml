@@ -1,5 +1,5 @@
 name: slow-disks
-description: All disks of etcd are slow. If all masters fail the balancer's check, nobody gets an answer.
+description: Throttles every etcd disk. If all masters fail the load balancer's health check, the API is unreachable.
 topology: stacked-3
 steps:
   - slow-disk: { on: masters, rate: 48KiB }

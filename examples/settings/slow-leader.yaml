@@ -1,5 +1,5 @@
 name: slow-leader
-description: The disk of the etcd leader is slow. A leader that waits for its disk too long is replaced.
+description: Throttles the etcd leader's disk. A leader that stalls for longer than the election timeout is replaced.
 topology: stacked-3-readyz
 steps:
   - slow-disk: { on: etcd-leader, rate: 16KiB }

@@ -1,5 +1,5 @@
 name: worker-dies
-description: The worker with the only pod of an application loses power. It is down until Kubernetes replaces the pod.
+description: Powers off the worker that runs an application's only pod. The application is down until the pod is replaced.
 topology: workers.yaml
 workload: one-pod.yaml
 always:

@@ -1,5 +1,5 @@
 name: worker-hiccup
-description: A worker loses its network for half a minute. Kubernetes should not give up on it.
+description: Isolates a worker for 30 s. Kubernetes should not mark the node NotReady.
 topology: workers.yaml
 steps:
   - isolate: one-worker

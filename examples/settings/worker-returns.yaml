@@ -1,5 +1,5 @@
 name: worker-returns
-description: A worker is unplugged for a minute and a half. The run fails if its pod has moved away by then.
+description: Isolates a worker for 90 s. The run fails if its pod has been evicted by then.
 topology: workers.yaml
 workload: one-pod.yaml
 steps:

@@ -1,5 +1,5 @@
 name: worker-shuts-down
-description: The worker with the only pod of an application is shut down without a drain.
+description: Shuts down the worker that runs an application's only pod, without draining it first.
 topology: workers.yaml
 workload: one-pod.yaml
 always:

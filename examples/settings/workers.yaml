@@ -1,4 +1,4 @@
-# One master and two workers. Pods leave a lost worker after 30 s.
+# One master and two workers. Pods are evicted from an unreachable worker after 30 s.
 extends: single
 machines:
   worker1: { role: worker, ip: 172.27.11.60, memory: 1GiB, cpus: 1 }

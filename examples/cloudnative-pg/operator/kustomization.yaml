@@ -1,4 +1,5 @@
-# The operator as its project ships it, but on a master: it cannot promote a standby while its own node is cut off.
+# The upstream operator, pinned to a master because it cannot promote a standby while its own node
+# is partitioned.
 resources:
   - https://github.com/cloudnative-pg/cloudnative-pg/releases/download/v1.30.0/cnpg-1.30.0.yaml
 patches:

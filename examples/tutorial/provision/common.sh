@@ -24,7 +24,7 @@ if ! command -v kubeadm > /dev/null; then
   apt-mark hold kubelet kubeadm kubectl
 fi
 
-# The first interface of every machine is Vagrant's own: kubelet must not use its address.
+# The first interface is Vagrant's management network, whose address kubelet must not use.
 options="--node-ip=$ADDRESS"
 if [ -e /.dockerenv ]; then
   # A container shares swap and disk with its host.
@@ -37,8 +37,8 @@ else
 fi
 echo "KUBELET_EXTRA_ARGS=$options" > /etc/default/kubelet
 
-# The pod network: a bridge on each master, and routes to the bridges of the others. The pods of master1 get addresses from
-# 10.244.10.0/24, those of master2 from 10.244.20.0/24, those of master3 from 10.244.30.0/24.
+# The pod network is a bridge on each master, with static routes to the other masters. The pod
+# subnets are 10.244.10.0/24 (master1), 10.244.20.0/24 (master2) and 10.244.30.0/24 (master3).
 number=${ADDRESS##*.}
 mkdir -p /etc/cni/net.d
 cat > /etc/cni/net.d/10-pods.conflist << CONFIG
@@ -55,7 +55,7 @@ cat > /etc/cni/net.d/10-pods.conflist << CONFIG
 }
 CONFIG
 
-# The routes are set again and again, because they vanish when Vagrant configures the interface at a restart.
+# Reapply the routes in a loop, because Vagrant drops them when it reconfigures the interface.
 cat > /usr/local/sbin/pod-routes << 'SCRIPT'
 #!/bin/sh
 while sleep 2; do

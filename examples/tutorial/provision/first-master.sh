@@ -3,10 +3,10 @@
 set -euo pipefail
 
 options=() etcd=''
-# The kernel of a container is the host's.
+# Preflight checks fail in a container, which shares the host's kernel.
 if [ -e /.dockerenv ]; then options+=(--ignore-preflight-errors=all); fi
 
-# A machine that comes with its images may not have the CoreDNS and the etcd that kubeadm prefers.
+# A machine with preloaded images may lack the CoreDNS and etcd versions that kubeadm expects.
 tag=$(ctr --namespace k8s.io images ls --quiet | sed -n 's#.*/etcd:##p' | head -n 1)
 if [ -n "$tag" ]; then
   options+=(--skip-phases=addon/coredns)
@@ -42,7 +42,7 @@ if [ -e /.dockerenv ]; then
   kubectl --namespace kube-system rollout restart daemonset kube-proxy
 fi
 
-# Memory is scarce, so masters run pods as well.
+# The cluster has no workers, so allow pods on the masters.
 kubectl patch node "$HOSTNAME" --type merge --patch '{"spec": {"taints": null}}'
 
 kubectl apply -f - << MANIFEST

@@ -20,9 +20,9 @@ retry() {
   return 1
 }
 
-# The balancer sends requests to the new API server before it can answer them.
+# The load balancer routes requests to the new API server before it is ready.
 retry curl --silent --fail --insecure --output /dev/null "https://$ADDRESS:6443/readyz"
-# kubeadm gives up if one request of this phase fails.
+# kubeadm aborts this phase after a single failed request.
 retry kubeadm join phase control-plane-join mark-control-plane --control-plane
 retry kubectl patch node "$HOSTNAME" --type merge --patch '{"spec": {"taints": null}}'
 
