@@ -21,6 +21,7 @@ mod restore;
 mod service;
 mod skew_clock;
 mod slow;
+mod stress_cpu;
 mod stress_memory;
 mod wipe;
 
@@ -71,6 +72,7 @@ pub static KEYS: &[&Key] = &[
     &slow::KEY,
     &disk::FILL,
     &disk::SLOW,
+    &stress_cpu::KEY,
     &stress_memory::KEY,
     &fill_etcd::KEY,
     &wipe::KEY,

@@ -1,0 +1,179 @@
+//! `stress-cpu`: keeps a machine's CPUs busy with worker processes.
+
+use quorate_model::FaultAction;
+use quorate_syntax::Problems;
+use quorate_syntax::table::{Field, number, number_schema};
+use serde_json::json;
+
+use super::definition::{FaultSpec, Script, args};
+use super::key::{FaultYaml, Key, ON, Shape};
+use crate::constructors;
+
+/// Keeps a typo from starting thousands of processes.
+const MAX_WORKERS: u32 = 256;
+
+pub(super) static KEY: Key = Key {
+    field: Field::required(
+        "stress-cpu: master2",
+        "Keep the CPUs of machines busy",
+        || KEY.short_schema(),
+    ),
+    doc: "\
+        Each worker is a process that runs a busy loop, and can saturate one CPU. The workers run \
+        at normal priority in one systemd unit, so pods and other services still get their share \
+        of CPU time. Quorate verifies that every worker uses CPU time, and reports the total.\n\n\
+        If the machines are containers, they share the host's CPUs, so the load also affects the \
+        other machines and Quorate itself. A container usually sees all of the host's CPUs, \
+        regardless of `cpus` in the topology. To limit the load, set `workers`, for example \
+        `stress-cpu: { on: master2, workers: 1 }`.",
+    what: "`stress-cpu`",
+    fields: &[
+        ON,
+        Field::optional(
+            "workers: 1",
+            "Number of busy processes on each machine. Default: the machine's number of CPUs",
+            || number_schema(1, MAX_WORKERS),
+        ),
+    ],
+    value: Shape::Short("on", decode),
+    spec: |fault| fault.parameter("workers").map(spec),
+};
+
+fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let workers: Option<u32> = yaml.fields.read("workers", problems, |node, problems| {
+        number(node, 1, MAX_WORKERS, problems)
+    });
+    Some(yaml.fault(json!({ "workers": workers })))
+}
+
+fn spec(workers: Option<u32>) -> FaultSpec {
+    FaultSpec {
+        details: match workers {
+            None => String::new(),
+            Some(1) => "with 1 worker".to_owned(),
+            Some(count) => format!("with {count} workers"),
+        },
+        script: Some(Box::new(move |_, _| Script {
+            text: include_str!("stress-cpu.sh"),
+            inject: match workers {
+                Some(count) => args(&[&"start", &count]),
+                None => args(&[&"start"]),
+            },
+            undo: args(&[&"stop"]),
+        })),
+        ..FaultSpec::on_machine("runs busy loops in the systemd unit `quorate-stress-cpu`")
+    }
+}
+
+impl constructors::Fault {
+    /// Keeps the CPUs of machines busy, with one worker process per CPU. On containers, the load
+    /// also affects the other machines. [`restore`](Self::restore) stops the workers.
+    ///
+    /// YAML: `stress-cpu: { on: master2 }`
+    pub fn stress_cpu(on: impl Into<constructors::Target>) -> Self {
+        Self(json!({ "stress-cpu": { "on": on.into() } }))
+    }
+
+    /// Like [`stress_cpu`](Self::stress_cpu), but with 1 to 256 `workers` on each machine.
+    ///
+    /// YAML: `stress-cpu: { on: master2, workers: 1 }`
+    pub fn stress_cpu_with_workers(on: impl Into<constructors::Target>, workers: u32) -> Self {
+        Self(json!({ "stress-cpu": { "on": on.into(), "workers": workers } }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use quorate_remote::process::{Command, ProcessError};
+    use tempfile::TempDir;
+    use tokio_util::sync::CancellationToken;
+
+    const FAILED: i32 = 1;
+    const GONE: i32 = 3;
+    const REFUSED: i32 = 4;
+    const PARTLY_GONE: i32 = 6;
+
+    /// Returns the output of the script, or its exit code if it fails.
+    fn run(machine: &TempDir, args: &[&str]) -> Result<String, i32> {
+        let script = [
+            include_str!("common.sh"),
+            include_str!("fake-cpu.sh"),
+            include_str!("stress-cpu.sh"),
+        ]
+        .concat();
+        let command = Command::new("bash")
+            .args(["-c", &script, "bash"])
+            .args(args)
+            .env("FAKE_ROOT", machine.path());
+        match command.run(&CancellationToken::new()) {
+            Ok(output) => Ok(output.stdout.trim().to_owned()),
+            Err(ProcessError::Status { status, .. }) => Err(status.code().unwrap()),
+            Err(error) => panic!("{error}"),
+        }
+    }
+
+    fn assert_nothing_is_left(machine: &TempDir) {
+        assert!(!machine.path().join("proc").exists());
+        let state = fs::read_dir(machine.path().join("run/quorate")).unwrap();
+        assert_eq!(state.count(), 0);
+    }
+
+    #[test]
+    fn script_starts_and_stops_workers() {
+        for (start, workers) in [(&["start"][..], 2), (&["start", "3"][..], 3)] {
+            let machine = tempfile::tempdir().unwrap();
+            let proof = run(&machine, start).unwrap();
+            assert!(proof.contains(&format!(" {} ms", workers * 500)), "{proof}");
+            assert_eq!(run(&machine, start), Err(REFUSED));
+            run(&machine, &["stop"]).unwrap();
+            assert_nothing_is_left(&machine);
+            assert_eq!(run(&machine, &["stop"]), Err(GONE));
+        }
+    }
+
+    #[test]
+    fn script_fails_if_workers_use_no_cpu_time() {
+        let machine = tempfile::tempdir().unwrap();
+        fs::write(machine.path().join("starved"), "").unwrap();
+        assert_eq!(run(&machine, &["start"]), Err(FAILED));
+        run(&machine, &["stop"]).unwrap();
+        assert_nothing_is_left(&machine);
+    }
+
+    #[test]
+    fn revert_reports_workers_that_ended_early() {
+        for (ended, code) in [("proc/1", PARTLY_GONE), ("proc", GONE)] {
+            let machine = tempfile::tempdir().unwrap();
+            run(&machine, &["start"]).unwrap();
+            fs::remove_dir_all(machine.path().join(ended)).unwrap();
+            assert_eq!(run(&machine, &["stop"]), Err(code));
+            assert_nothing_is_left(&machine);
+        }
+    }
+
+    #[test]
+    fn revert_fails_until_the_workers_have_stopped() {
+        let machine = tempfile::tempdir().unwrap();
+        let stuck = machine.path().join("stuck");
+        run(&machine, &["start"]).unwrap();
+        fs::write(&stuck, "").unwrap();
+        assert_eq!(run(&machine, &["stop"]), Err(FAILED));
+        fs::remove_file(&stuck).unwrap();
+        run(&machine, &["stop"]).unwrap();
+        assert_nothing_is_left(&machine);
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        use crate::constructors::Fault;
+        use crate::constructors::tests::assert_documented;
+
+        let values = [
+            Fault::stress_cpu("master2"),
+            Fault::stress_cpu_with_workers("master2", 1),
+        ];
+        assert_documented(include_str!("stress_cpu.rs"), &values);
+    }
+}
