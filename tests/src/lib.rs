@@ -52,6 +52,8 @@ const POLL: Duration = Duration::from_millis(50);
 const UP_RECORD: &str = "credentials/up.json";
 /// The saved output of `quorate up`, relative to the state directory.
 const UP_OUTPUT: &str = "up.log";
+/// The output of `quorate runs --machines` if nothing is left on the host.
+const NO_MACHINES: &str = "no run has machines";
 
 /// The root of the repository.
 pub fn workspace() -> PathBuf {
@@ -235,7 +237,7 @@ impl Bench {
         let label = label(&self.persistent_cluster().unwrap());
         self.succeed(&["down"]);
         self.wait_for_processes(Duration::from_secs(10));
-        assert!(self.ls().starts_with("nothing"), "{}", self.ls());
+        assert!(self.ls().starts_with(NO_MACHINES), "{}", self.ls());
         assert_eq!(host::containers_and_networks(&label), [""; 0]);
     }
 
@@ -721,7 +723,7 @@ impl Finished {
             !listed.contains("active fault")
         } else {
             self.assert_no_processes(bench);
-            listed.starts_with("nothing")
+            listed.starts_with(NO_MACHINES)
         };
         assert!(
             is_clean,

@@ -372,7 +372,11 @@ fn tutorial_cluster_is_restored_after_passed_killed_and_interrupted_runs(bench: 
     }
     let cleaned = bench.quorate(&["clean"]);
     assert!(cleaned.status.success(), "{}", text(&cleaned));
-    assert!(bench.ls().starts_with("nothing"), "{}", bench.ls());
+    assert!(
+        bench.ls().starts_with("no run has machines"),
+        "{}",
+        bench.ls()
+    );
 
     // An interrupted run cleans up without removing the machines.
     let mut interrupted = bench.run_on(&fixture("portable-balanced.yaml"), &file);
@@ -755,7 +759,11 @@ fn faults_expire_when_host_loses_network(bench: Bench) {
     drop(unplugged);
     run.signal(Signal::INT);
     run.finish();
-    assert!(bench.ls().starts_with("nothing"), "{}", bench.ls());
+    assert!(
+        bench.ls().starts_with("no run has machines"),
+        "{}",
+        bench.ls()
+    );
     assert_eq!(on_masters(&tutorial, "master-state.sh"), before);
 }
 
@@ -893,7 +901,11 @@ fn clean_restores_cluster_after_run_is_killed_at_random(bench: Bench) {
         );
         println!("{context}");
     }
-    assert!(bench.ls().starts_with("nothing"), "{}", bench.ls());
+    assert!(
+        bench.ls().starts_with("no run has machines"),
+        "{}",
+        bench.ls()
+    );
 }
 
 fn rust_tests_restore_cluster_after_panic_and_sigkill(bench: Bench) {

@@ -209,5 +209,9 @@ fn full_host_disk_is_an_error_and_machines_are_removed(bench: Bench) {
     // The run could not record the removal on a full disk, so it stays orphaned until `clean`.
     assert!(bench.quorate(&["clean"]).status.success());
     bench.wait_for_processes(Duration::from_secs(10));
-    assert!(bench.ls().starts_with("nothing"), "{}", bench.ls());
+    assert!(
+        bench.ls().starts_with("no run has machines"),
+        "{}",
+        bench.ls()
+    );
 }

@@ -45,7 +45,11 @@ fn unknown_provider_error_lists_known_providers() {
     for text in ["unknown provider `dokcer`", "fix:", "docker"] {
         assert!(errors.contains(text), "{errors}");
     }
-    assert!(bench.ls().starts_with("nothing"), "{}", bench.ls());
+    assert!(
+        bench.ls().starts_with("no run has machines"),
+        "{}",
+        bench.ls()
+    );
 }
 
 fn leak_check_counts_vms_but_not_virtualbox_services() {
