@@ -251,14 +251,14 @@ impl Connector {
     /// fails.
     pub async fn connect(&self) -> Result<HttpConnection, RequestError> {
         let Some(tls) = &self.tls else {
-            return self.over(self.stream().await?, Vec::new()).await;
+            return self.http1_handshake(self.stream().await?, Vec::new()).await;
         };
-        let stream = self.open(tls, &tls.http1).await?;
+        let stream = self.connect_tls(tls, &tls.http1).await?;
         let certificate = server_certificate(&stream);
-        self.over(stream, certificate).await
+        self.http1_handshake(stream, certificate).await
     }
 
-    async fn over(
+    async fn http1_handshake(
         &self,
         stream: impl Stream + 'static,
         certificate: Vec<u8>,
@@ -281,7 +281,7 @@ impl Connector {
     /// Fails if the connection fails, or if the certificate is invalid for another reason.
     pub async fn certificate_expiry(&self) -> Result<u64, RequestError> {
         let tls = self.tls.as_ref().ok_or(RequestError::NoCertificate)?;
-        match self.open(tls, &tls.http1).await {
+        match self.connect_tls(tls, &tls.http1).await {
             Ok(stream) => expiry(&server_certificate(&stream)).ok_or(RequestError::NoCertificate),
             // rustls does not expose a rejected certificate, but the error contains its expiry
             // time.
@@ -301,7 +301,7 @@ impl Connector {
             .tls
             .as_ref()
             .ok_or_else(|| RequestError::Grpc("TLS is required".to_owned()))?;
-        let stream = TokioIo::new(self.open(tls, &tls.http2).await?);
+        let stream = TokioIo::new(self.connect_tls(tls, &tls.http2).await?);
         let (mut sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
         let response = async {
             let (head, body) = sender.send_request(request).await?.into_parts();
@@ -316,7 +316,7 @@ impl Connector {
     /// Opens a long-lived HTTP/2 connection.
     async fn http2(&self) -> Result<Http2Connection, RequestError> {
         let tls = self.tls.as_ref().ok_or(RequestError::NoCertificate)?;
-        let stream = self.open(tls, &tls.http2).await?;
+        let stream = self.connect_tls(tls, &tls.http2).await?;
         let certificate = server_certificate(&stream);
         let mut builder = http2::Builder::new(TokioExecutor::new());
         builder
@@ -341,7 +341,7 @@ impl Connector {
         format!("{}:{}", self.host, self.port)
     }
 
-    async fn open(
+    async fn connect_tls(
         &self,
         tls: &Tls,
         connector: &TlsConnector,
@@ -397,7 +397,8 @@ impl HttpConnection {
         path: &str,
         headers: &HeaderMap,
     ) -> Result<ResponseHead, RequestError> {
-        self.begin(Request::get(path), headers, Bytes::new()).await
+        self.start_request(Request::get(path), headers, Bytes::new())
+            .await
     }
 
     /// Returns true if the connection can carry another request.
@@ -410,13 +411,13 @@ impl HttpConnection {
         request: Builder,
         body: Bytes,
     ) -> Result<(StatusCode, Bytes), RequestError> {
-        self.begin(request, &HeaderMap::new(), body)
+        self.start_request(request, &HeaderMap::new(), body)
             .await?
             .finish()
             .await
     }
 
-    async fn begin(
+    async fn start_request(
         &mut self,
         request: Builder,
         headers: &HeaderMap,
@@ -453,11 +454,11 @@ impl ReusedConnection {
 
     /// Sends a GET request, and returns the status. Concurrent calls share the connection.
     pub async fn get(&self, path: &str) -> Result<StatusCode, RequestError> {
-        let mut sender = match self.open() {
-            Some(open) => open.sender,
+        let mut sender = match self.live_connection() {
+            Some(connection) => connection.sender,
             None => {
                 let new = self.connector.http2().await?;
-                *self.current() = Some(new.clone());
+                *self.lock_connection() = Some(new.clone());
                 new.sender
             }
         };
@@ -470,20 +471,20 @@ impl ReusedConnection {
 
     /// Returns the server's certificate in DER format, or `None` if no connection is open.
     pub fn certificate(&self) -> Option<Vec<u8>> {
-        self.open().map(|open| open.certificate)
+        self.live_connection().map(|live| live.certificate)
     }
 
     /// Sends later requests over the connection of `other`. Requests in flight are not affected.
     pub fn replace_with(&self, other: &Self) {
-        *self.current() = other.open();
+        *self.lock_connection() = other.live_connection();
     }
 
-    fn open(&self) -> Option<Http2Connection> {
-        let current = self.current().clone();
+    fn live_connection(&self) -> Option<Http2Connection> {
+        let current = self.lock_connection().clone();
         current.filter(|connection| !connection.sender.is_closed())
     }
 
-    fn current(&self) -> MutexGuard<'_, Option<Http2Connection>> {
+    fn lock_connection(&self) -> MutexGuard<'_, Option<Http2Connection>> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

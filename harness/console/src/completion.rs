@@ -52,7 +52,7 @@ impl Completer {
     /// Returns the text to append to `line` (the candidates' common prefix), and all candidates.
     pub(crate) fn complete(&self, line: &str) -> (String, Vec<String>) {
         let position = Position::after(line);
-        let mut words = self.words(&position);
+        let mut words = self.candidates_at(&position);
         words.retain(|word| word.starts_with(position.word));
         let (Some(first), Some(last)) = (words.first(), words.last()) else {
             return Default::default();
@@ -73,7 +73,7 @@ impl Completer {
         )
     }
 
-    fn words(&self, position: &Position<'_>) -> BTreeSet<String> {
+    fn candidates_at(&self, position: &Position<'_>) -> BTreeSet<String> {
         let mut schemas = alternatives(&self.schema);
         for (depth, keys) in position.mappings.iter().enumerate() {
             schemas.retain(|schema| {
@@ -100,11 +100,11 @@ impl Completer {
         }
         schemas
             .into_iter()
-            .flat_map(|schema| self.values(schema))
+            .flat_map(|schema| self.schema_values(schema))
             .collect()
     }
 
-    fn values(&self, schema: &Json) -> Vec<String> {
+    fn schema_values(&self, schema: &Json) -> Vec<String> {
         if [target::schema(), target::peers_schema()]
             .iter()
             .any(|target_schema| target_schema["oneOf"][0] == *schema)

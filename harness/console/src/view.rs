@@ -54,8 +54,8 @@ impl View {
                 whole_seconds(history.now - fault.begun)
             )
         });
-        let own = [App::API, App::ApiWriter];
-        let clients = own.iter().chain(history.apps.keys());
+        let default_clients = [App::API, App::ApiWriter];
+        let clients = default_clients.iter().chain(history.apps.keys());
         Self {
             machines: cluster
                 .machines
@@ -152,7 +152,7 @@ fn sanitize(text: &str) -> String {
     output::safe(&secret::mask(text))
 }
 
-fn painted(text: String, is_healthy: bool) -> Span<'static> {
+fn color_by_health(text: String, is_healthy: bool) -> Span<'static> {
     if is_healthy { text.into() } else { text.red() }
 }
 
@@ -219,7 +219,9 @@ impl MachineRow {
     fn line(&self, names: usize) -> Line<'static> {
         let cells = self.0.iter().zip([names, 9, 11, 11, 12, 0]);
         cells
-            .map(|((text, is_healthy), width)| painted(format!("{text:width$}"), *is_healthy))
+            .map(|((text, is_healthy), width)| {
+                color_by_health(format!("{text:width$}"), *is_healthy)
+            })
             .collect()
     }
 }
@@ -248,7 +250,7 @@ impl Lane {
         Self {
             name: sanitize(&short_name(client)),
             marks,
-            state: state(client, requests, &outages, history),
+            state: client_status(client, requests, &outages, history),
         }
     }
 
@@ -262,12 +264,17 @@ impl Lane {
                 Color::Red
             });
         }
-        line + painted(format!(" {}", self.state.0), self.state.1)
+        line + color_by_health(format!(" {}", self.state.0), self.state.1)
     }
 }
 
 /// Describes a client's current outage, or else its longest recent one.
-fn state(client: &App, requests: &[Request], outages: &[Outage], history: &History) -> Cell {
+fn client_status(
+    client: &App,
+    requests: &[Request],
+    outages: &[Outage],
+    history: &History,
+) -> Cell {
     if history.client_off(client).is_ongoing() {
         return ("machine is off".to_owned(), true);
     }

@@ -89,8 +89,8 @@ pub trait ClusterBackend {
     /// or given up.
     async fn stop_writing(&self) -> Result<()>;
 
-    /// Reads back the writes to the application `of`, or to the API if `None`, and records losses.
-    async fn audit(&self, of: Option<&str>) -> Result<(), Unknown>;
+    /// Reads back the writes to the named application, or to the API if `None`, and records losses.
+    async fn audit(&self, application: Option<&str>) -> Result<(), Unknown>;
 }
 
 /// A part of the health check that queries the cluster directly instead of using the observers.

@@ -38,8 +38,8 @@ pub(super) async fn check(engine: &Engine<'_>, phase: Phase) -> Result<()> {
         .await
         .into_iter()
         .partition(|inspection| *inspection == Inspection::Clocks);
-    let basics = health.basics(clocks);
-    let details = health.details(inspections);
+    let basics = health.check_basics(clocks);
+    let details = health.check_details(inspections);
     if phase == Phase::Scenario {
         basics.await?;
         details.await?;
@@ -61,7 +61,7 @@ struct HealthCheck<'a> {
 }
 
 impl HealthCheck<'_> {
-    async fn basics(&self, clocks: Vec<Inspection>) -> Result<()> {
+    async fn check_basics(&self, clocks: Vec<Inspection>) -> Result<()> {
         let members = self.engine.scenario.cluster.members().count();
         let checks = [
             ("check etcd", Check::new(EtcdIs::Healthy { members })),
@@ -83,14 +83,14 @@ impl HealthCheck<'_> {
         clocks.into_iter().chain(checks).collect()
     }
 
-    async fn details(&self, inspections: Vec<Inspection>) -> Result<()> {
+    async fn check_details(&self, inspections: Vec<Inspection>) -> Result<()> {
         let cluster = &self.engine.scenario.cluster;
         let network = quorate_steps::check::network_checks(cluster).into_iter();
         let mut checks: Vec<_> = network
             .map(|check| ("check the network plugin", check))
             .collect();
         checks.extend(
-            self.api_servers()
+            self.api_servers_check()
                 .map(|check| ("check the API servers", check)),
         );
         // In an existing cluster, a machine that is not in the cluster file may hold the virtual
@@ -117,7 +117,7 @@ impl HealthCheck<'_> {
     /// Returns a check that every API server is ready. Node status is not enough: a node stays
     /// Ready while its API server shuts down. In an existing cluster, servers that Quorate has
     /// never reached are skipped.
-    fn api_servers(&self) -> Option<Check> {
+    fn api_servers_check(&self) -> Option<Check> {
         let cluster = &self.engine.scenario.cluster;
         let known = &self.engine.monitor.history().known_servers;
         let masters = cluster.masters().map(|master| master.name.clone());
@@ -134,7 +134,7 @@ impl HealthCheck<'_> {
         self.engine.recorder.span(self.phase, title)
     }
 
-    fn end(&self, span: &Span, result: Result<()>) -> Result<()> {
+    fn end_span(&self, span: &Span, result: Result<()>) -> Result<()> {
         let result = result.map_err(|failure| match (self.phase, failure) {
             (Phase::Scenario, failure) => {
                 failure.map(|reason| format!("after the last step: {reason}"))
@@ -147,7 +147,7 @@ impl HealthCheck<'_> {
         end(span, result)
     }
 
-    fn limit(&self) -> Duration {
+    fn timeout(&self) -> Duration {
         let is_existing = self.phase == Phase::BringUp && !self.engine.scenario.cluster.disposable;
         if is_existing {
             TIMEOUT_EXISTING
@@ -158,8 +158,8 @@ impl HealthCheck<'_> {
 
     async fn expect(&self, title: &str, check: &Check) -> Result<()> {
         let span = self.span(title);
-        let result = self.engine.expect(check, self.limit(), &span).await;
-        self.end(
+        let result = self.engine.expect(check, self.timeout(), &span).await;
+        self.end_span(
             &span,
             result.map_err(|failure| failure.map(|reason| format!("expected {check}: {reason}"))),
         )
@@ -168,7 +168,7 @@ impl HealthCheck<'_> {
     async fn inspect_once(&self, inspection: Inspection) -> Result<()> {
         let span = self.span(inspection.title());
         let result = self.engine.backend.inspect(inspection).await;
-        self.end(
+        self.end_span(
             &span,
             result.map_err(|failure| failure.with(inspection.symptom())),
         )
@@ -179,17 +179,17 @@ impl HealthCheck<'_> {
     async fn inspect(&self, inspection: Inspection) -> Result<()> {
         let limit = match (self.phase, inspection) {
             (Phase::Scenario, Inspection::Dns | Inspection::Workload) => TIMEOUT_PODS,
-            _ => self.limit(),
+            _ => self.timeout(),
         };
         let limit = limit * slowness();
         let span = self.span(inspection.title());
-        let mut last = run_error("no response");
+        let mut last_failure = run_error("no response");
         let attempts = async {
             while let Err(failure) = self.engine.backend.inspect(inspection).await {
-                if failure != last {
+                if failure != last_failure {
                     span.progress(failure.reason());
                 }
-                last = failure;
+                last_failure = failure;
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
         };
@@ -200,11 +200,11 @@ impl HealthCheck<'_> {
             .await
         {
             Some(Ok(())) => Ok(()),
-            Some(Err(_)) => Err(last
+            Some(Err(_)) => Err(last_failure
                 .with(inspection.symptom())
                 .map(|reason| format!("still failing after {}: {reason}", format_duration(limit)))),
             None => Err(Failure::Interrupted),
         };
-        self.end(&span, result)
+        self.end_span(&span, result)
     }
 }

@@ -168,11 +168,11 @@ impl Engine<'_> {
                 .iter()
                 .filter(|watched| filter(watched.always));
             problem = matching.find_map(|watched| {
-                let worked = self.all_clients_succeeded(watched, history);
+                let evaluation = self.all_clients_succeeded(watched, history);
                 Some(format!(
                     "cannot monitor `{}`: {}",
                     watched.always,
-                    worked.reason()?
+                    evaluation.reason()?
                 ))
             });
             problem.is_none().then_some(())
@@ -281,7 +281,7 @@ impl Engine<'_> {
         }
         let threshold = self.threshold(watched, history, self.window_so_far(history));
         // More requests may complete with the current timestamp, so recheck it next time.
-        let checked = watched.checked.replace(history.now.just_before());
-        threshold.violation_since(checked).map(Breach::False)
+        let last_checked = watched.checked.replace(history.now.just_before());
+        threshold.violation_since(last_checked).map(Breach::False)
     }
 }

@@ -151,8 +151,8 @@ pub fn record_plan(scenario: &Scenario, recorder: &Recorder) {
             invariant: always.to_string(),
             line: always.line,
         });
-        let of = ScenarioPart::Invariant(index);
-        record_known_failure(of, always.known_failure.as_deref(), recorder);
+        let part = ScenarioPart::Invariant(index);
+        record_known_failure(part, always.known_failure.as_deref(), recorder);
     }
 }
 
@@ -163,7 +163,7 @@ fn record_known_failure(of: ScenarioPart, link: Option<&str>, recorder: &Recorde
 }
 
 /// Builds the event that marks the start of an injection or revert on the machines `on`.
-fn injection_began(verb: &FaultAction, on: &[MachineName]) -> EventKind {
+fn injection_began(action: &FaultAction, on: &[MachineName]) -> EventKind {
     let machine_names_if = |is_hit: bool| {
         on.iter()
             .filter(|_| is_hit)
@@ -171,9 +171,9 @@ fn injection_began(verb: &FaultAction, on: &[MachineName]) -> EventKind {
             .collect()
     };
     EventKind::InjectionBegan {
-        machines: machine_names_if(!verb.hits_only_pods() && !verb.reverts()),
-        pods_on: machine_names_if(verb.hits_only_pods() && verb.lasts()),
-        halts: verb.halts() || verb.powers_off(),
+        machines: machine_names_if(!action.hits_only_pods() && !action.reverts()),
+        pods_on: machine_names_if(action.hits_only_pods() && action.lasts()),
+        halts: action.halts() || action.powers_off(),
     }
 }
 
@@ -243,27 +243,30 @@ impl<'a> Engine<'a> {
             self.steps_began.set(Some(self.recorder.now()));
             steps.await?;
             self.check_health_again().await?;
-            let checked = checks.iter().flat_map(|check| check.spec().apps);
-            self.await_requests(self.scenario.apps_with_thresholds().chain(checked), true)
-                .await?;
+            let checked_apps = checks.iter().flat_map(|check| check.spec().apps);
+            self.await_requests(
+                self.scenario.apps_with_thresholds().chain(checked_apps),
+                true,
+            )
+            .await?;
             self.await_start_up().await
         };
-        let watched = async {
+        let monitored_steps = async {
             // A `run` command keeps running after a violation, so record violations concurrently to
             // give them accurate timestamps.
-            let recording = self.monitor.find(|history| {
+            let breach_recorder = self.monitor.find(|history| {
                 self.record_breaches(history);
                 None
             });
-            let ended = tokio::select! {
+            let outcome = tokio::select! {
                 biased;
-                ended = work => ended,
-                never = recording => never,
+                outcome = work => outcome,
+                never = breach_recorder => never,
             };
-            self.close(ended).await
+            self.close(outcome).await
         };
-        let evaluated = async {
-            let final_state = Box::pin(self.with_on_demand_tests(&checks, watched)).await;
+        let run_to_verdict = async {
+            let final_state = Box::pin(self.with_on_demand_tests(&checks, monitored_steps)).await;
             if self.has_unexpected_failure(&final_state.ended) {
                 self.open_console_on_failure(&final_state.ended).await;
             }
@@ -274,12 +277,12 @@ impl<'a> Engine<'a> {
             }
             verdict
         };
-        self.monitor.follow(evaluated).await
+        self.monitor.follow(run_to_verdict).await
     }
 
     /// Opens the console after a failure, unless it was opened before or the run was interrupted.
-    async fn open_console_on_failure(&self, ended: &Result<()>) {
-        if let (Some(console), Err(failure)) = (self.console, ended)
+    async fn open_console_on_failure(&self, outcome: &Result<()>) {
+        if let (Some(console), Err(failure)) = (self.console, outcome)
             && !self.is_interactive.get()
             && !self.cancel.is_cancelled()
         {
@@ -292,14 +295,14 @@ impl<'a> Engine<'a> {
     /// Other clients start with their step. If a client looked up a Service before the Service
     /// existed, the cluster DNS would cache the negative response for 30 s.
     fn start_clients(&self, invariants: &[&Check]) -> Result<()> {
-        let always = invariants.iter().flat_map(|check| check.spec().apps);
-        let reused = self
+        let invariant_apps = invariants.iter().flat_map(|check| check.spec().apps);
+        let reused_apps = self
             .scenario
             .apps()
             .into_iter()
             .filter(|app| app.is_reused());
-        always
-            .chain(reused)
+        invariant_apps
+            .chain(reused_apps)
             .try_for_each(|app| self.backend.use_app(app))
     }
 
@@ -355,12 +358,12 @@ impl<'a> Engine<'a> {
         let span = self
             .recorder
             .span_about(Phase::Scenario, title, SpanOf::Step(label.index));
-        let ended = end(&span, work(&span).await);
-        if let Err(Failure::Failed(_)) = ended {
+        let outcome = end(&span, work(&span).await);
+        if let Err(Failure::Failed(_)) = outcome {
             self.step_failed_as_known
                 .get_or_init(|| label.is_known_to_fail);
         }
-        ended.map_err(|failure| {
+        outcome.map_err(|failure| {
             failure
                 .with(ScenarioPart::Step(label.index))
                 .map(|reason| format!("{label}: {reason}"))
@@ -467,7 +470,7 @@ impl<'a> Engine<'a> {
 
     /// Waits until every tracker has seen `check` pass. Fails on a breach or a timeout.
     async fn await_trackers(&self, check: &Check, trackers: &[&Tracked]) -> Result<()> {
-        let answered = self.wait(2 * self.tolerance(check), |_| {
+        let outcome = self.wait(2 * self.tolerance(check), |_| {
             match trackers
                 .iter()
                 .find_map(|tracked| self.check_breach(check, tracked))
@@ -479,9 +482,9 @@ impl<'a> Engine<'a> {
                     .then_some(Ok(())),
             }
         });
-        answered
-            .await?
-            .unwrap_or_else(|| Err(self.unmet(check, &trackers[trackers.len() - 1].borrow())))
+        outcome.await?.unwrap_or_else(|| {
+            Err(self.timeout_failure(check, &trackers[trackers.len() - 1].borrow()))
+        })
     }
 
     /// Waits until the check of every running `hold` step has passed once. A `hold` could miss a
@@ -507,11 +510,11 @@ impl<'a> Engine<'a> {
 
     /// Returns how long the result of a `hold` or `always` check may remain unknown.
     fn tolerance(&self, check: &Check) -> Duration {
-        let for_writes = match check.spec().awaits_writes {
+        let write_timeout = match check.spec().awaits_writes {
             true => PENDING_REQUESTS_TIMEOUT + self.scenario.next_write_timeout(),
             false => Duration::ZERO,
         };
-        TOLERANCE.max(for_writes) * slowness()
+        TOLERANCE.max(write_timeout) * slowness()
     }
 
     /// Waits up to `within` for `check` to pass, and reports why it has not as progress on `span`.
@@ -531,17 +534,17 @@ impl<'a> Engine<'a> {
             }
             tracker.first_true
         };
-        let seen = self.wait(within, is_true).await?;
-        if seen.is_some_and(|at| at <= deadline) {
+        let passed_at = self.wait(within, is_true).await?;
+        if passed_at.is_some_and(|at| at <= deadline) {
             return Ok(());
         }
         self.require_no_stall(deadline, within)?;
-        if seen.is_some() {
+        if passed_at.is_some() {
             return Ok(());
         }
         // Hung requests may still be in flight. Wait for their outcome: if they fail, the cluster
         // is at fault, and the result must not be a "timeout too short" error.
-        let unmet = self.unmet(check, &tracked.borrow());
+        let failure_at_deadline = self.timeout_failure(check, &tracked.borrow());
         let is_early = || {
             matches!(
                 tracked.borrow().latest,
@@ -556,9 +559,9 @@ impl<'a> Engine<'a> {
             .await?;
         let tracker = tracked.borrow();
         Err(if tracker.first_true.is_some() {
-            unmet
+            failure_at_deadline
         } else {
-            self.unmet(check, &tracker)
+            self.timeout_failure(check, &tracker)
         })
     }
 
@@ -566,8 +569,8 @@ impl<'a> Engine<'a> {
     /// the timeout `within`. The timeout then says nothing about the cluster.
     fn require_no_stall(&self, deadline: Moment, within: Duration) -> Result<()> {
         let history = self.monitor.history();
-        let stalled = history.stalled(deadline - within, deadline);
-        if history.has_stalled(deadline, deadline) || stalled > within / 4 {
+        let stall_time = history.stalled(deadline - within, deadline);
+        if history.has_stalled(deadline, deadline) || stall_time > within / 4 {
             return Err(run_error(
                 "Quorate was stalled on the host for part of this step",
             ));
@@ -576,7 +579,7 @@ impl<'a> Engine<'a> {
     }
 
     /// Builds the failure for a check that did not pass before its timeout.
-    fn unmet(&self, check: &Check, tracker: &CheckTracker) -> Failure {
+    fn timeout_failure(&self, check: &Check, tracker: &CheckTracker) -> Failure {
         let since = self.monitor.evaluated().clock.show(tracker.latest_since);
         match &tracker.latest {
             Evaluation::Unknown(unknown) if unknown.obstacle == Obstacle::TooEarly => {
@@ -663,7 +666,7 @@ impl<'a> Engine<'a> {
                     Some(selection) => self.faults_of_other_selections(selection, &on),
                     None => Vec::new(),
                 };
-                self.expect_repaired(&on, &spared).await
+                self.verify_repaired(&on, &spared).await
             }
             None => Ok(()),
         }
@@ -679,19 +682,19 @@ impl<'a> Engine<'a> {
     ) -> Result<()> {
         let stop = self.stop.borrow().child_token();
         let mut work = pin!(self.backend.run(step, procedure, on, &stop));
-        let ended = tokio::select! {
-            ended = &mut work => ended,
+        let outcome = tokio::select! {
+            outcome = &mut work => outcome,
             _ = self.breach(), if procedure.upgrade.is_some() => {
                 stop.cancel();
                 work.await
             }
         };
-        self.require_no_breach(&self.monitor.history()).and(ended)
+        self.require_no_breach(&self.monitor.history()).and(outcome)
     }
 
     /// Verifies that a `run` step with `repairs` ended all faults on `on` except the `spared` ones.
     /// Any that remain are reverted, and the step fails.
-    async fn expect_repaired(&self, on: &[MachineName], spared: &[FaultAction]) -> Result<()> {
+    async fn verify_repaired(&self, on: &[MachineName], spared: &[FaultAction]) -> Result<()> {
         let RevertedFaults {
             reverted,
             missed,

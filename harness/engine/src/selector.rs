@@ -83,21 +83,21 @@ impl Engine<'_> {
             _ => return self.machines(step, on, span).await,
         };
         // Resolve a random selector second, so that it can avoid the machines of the other side.
-        let own = match matches!(peers, Target::Selector { .. }) && !on.is_random() {
+        let on_selection = match matches!(peers, Target::Selector { .. }) && !on.is_random() {
             true => Some(self.select(&[], step, on, span).await?),
             false => None,
         };
-        let avoided = own
+        let avoided = on_selection
             .as_ref()
             .map_or(&[][..], |selection| &selection.machines);
         let peers = self.machines_avoiding(avoided, step, &peers, span).await?;
-        let own = match own {
-            Some(own) => own,
+        let on_selection = match on_selection {
+            Some(on_selection) => on_selection,
             None => self.select(&peers, step, on, span).await?,
         };
         *from = Peers::Machines(peers);
         // Record `on` last, so that `chosen` in later steps refers to the machines with the fault.
-        Ok(self.record_selection(step, on, own, span))
+        Ok(self.record_selection(step, on, on_selection, span))
     }
 
     /// Like [`Self::machines`], but a random selector picks from `avoided` only as a last resort.
@@ -143,7 +143,7 @@ impl Engine<'_> {
     ) -> Result<Selection> {
         let (rule, of) = match target {
             Target::Selector { rule, of, .. } => (*rule, of),
-            Target::Except(except) => return others(self, step, except, span).await,
+            Target::Except(except) => return resolve_except(self, step, except, span).await,
             Target::Machines(_) | Target::Chosen(_) => {
                 let known = known(target, &self.scenario.cluster, &self.monitor.history());
                 return Ok(Selection::new(
@@ -160,25 +160,25 @@ impl Engine<'_> {
         match of {
             None => by_rule(self, step, rule, avoided, span).await,
             Some(SelectorArgument::Workload(workload)) => {
-                search(self, target, span, async || {
+                retry_selection(self, target, span, async || {
                     most_pods(self, rule, workload, &nodes_running(self, workload).await?)
                 })
                 .await
             }
             Some(SelectorArgument::Pods(selector)) => {
-                search(self, target, span, async || {
+                retry_selection(self, target, span, async || {
                     nodes_of(self, selector, &serving_pods(self, selector).await?)
                 })
                 .await
             }
             Some(SelectorArgument::PodsOfFault(selector)) => {
-                search(self, target, span, async || {
+                retry_selection(self, target, span, async || {
                     nodes_of(self, selector, &running_pods(self, selector).await?)
                 })
                 .await
             }
             Some(SelectorArgument::OnePod(selector)) => {
-                search(self, target, span, async || {
+                retry_selection(self, target, span, async || {
                     let mut nodes = nodes_of(self, selector, &serving_pods(self, selector).await?)?;
                     nodes
                         .machines
@@ -190,10 +190,10 @@ impl Engine<'_> {
                 .await
             }
             Some(SelectorArgument::Command(command)) => {
-                search(self, target, span, async || named_by(self, command).await).await
+                retry_selection(self, target, span, async || named_by(self, command).await).await
             }
             Some(SelectorArgument::Lease(lease)) => holder_of(self, target, lease, span).await,
-            Some(SelectorArgument::Rest(except)) => others(self, step, except, span).await,
+            Some(SelectorArgument::Rest(except)) => resolve_except(self, step, except, span).await,
         }
     }
 
@@ -249,11 +249,11 @@ impl Engine<'_> {
         earlier: &Target,
         on: &[MachineName],
     ) -> Vec<FaultAction> {
-        let own = self.step_of_selection(earlier);
+        let own_step = self.step_of_selection(earlier);
         let history = self.monitor.history();
         let selecting_steps = self.selecting_steps.borrow();
         // A selection that was never used for a fault is just a list of machines: spare nothing.
-        if !selecting_steps.values().any(|step| Some(*step) == own) {
+        if !selecting_steps.values().any(|step| Some(*step) == own_step) {
             return Vec::new();
         }
         let selection_of = |fault: &FaultRecord| selecting_steps.get(&fault.step?).copied();
@@ -261,11 +261,13 @@ impl Engine<'_> {
             .iter()
             .flat_map(|machine| history.active_faults(machine.as_str()));
         let chosen = active.filter(|fault| selection_of(fault).is_some());
-        let (own, others): (Vec<_>, Vec<_>) = chosen.partition(|fault| selection_of(fault) == own);
+        let (own_faults, other_faults): (Vec<_>, Vec<_>) =
+            chosen.partition(|fault| selection_of(fault) == own_step);
         // Restoring a selection of pods spares every other selection's faults. Restoring a
         // selection of machines spares only their pod faults.
-        let is_about_pods = !own.is_empty() && own.iter().all(|fault| fault.verb.hits_only_pods());
-        let verbs = others.into_iter().map(|fault| fault.verb.clone());
+        let is_about_pods =
+            !own_faults.is_empty() && own_faults.iter().all(|fault| fault.verb.hits_only_pods());
+        let verbs = other_faults.into_iter().map(|fault| fault.verb.clone());
         verbs
             .filter(|fault| is_about_pods || fault.hits_only_pods())
             .collect()
@@ -307,14 +309,14 @@ async fn by_rule(
     Ok(match rule {
         SelectorRule::NextMaster => Selection::new(vec![next_master(engine)?], "next in rotation"),
         SelectorRule::NotEtcdLeader => {
-            let leader = leader(engine, rule, span).await?;
+            let leader = await_leader(engine, rule, span).await?;
             Selection::new(
                 pick(engine, step, rule, Some(&leader), avoided)?,
                 format!("{random}; the etcd leader is on {leader}"),
             )
         }
         SelectorRule::EtcdLeader => Selection::new(
-            vec![leader(engine, rule, span).await?],
+            vec![await_leader(engine, rule, span).await?],
             "current etcd leader",
         ),
         SelectorRule::ControllerManagerLeader => {
@@ -325,11 +327,11 @@ async fn by_rule(
             holder_of(engine, &rule, &lease_of(Service::KubeScheduler), span).await?
         }
         SelectorRule::VipHolder => Selection::new(
-            vec![leader(engine, rule, span).await?],
+            vec![await_leader(engine, rule, span).await?],
             "holds the virtual IP",
         ),
         SelectorRule::DnsMaster => {
-            search(engine, &rule, span, async || {
+            retry_selection(engine, &rule, span, async || {
                 let dns = PodSelector {
                     labels: DNS_LABEL.to_owned(),
                     namespace: None,
@@ -345,7 +347,7 @@ async fn by_rule(
 }
 
 /// Resolves `GROUP except TARGET`. Fails if no machine remains.
-async fn others(
+async fn resolve_except(
     engine: &Engine<'_>,
     step: usize,
     except: &Except,
@@ -363,7 +365,7 @@ async fn others(
 }
 
 /// Retries `attempt` until it returns a selection or [`SELECTOR_TIMEOUT`] elapses.
-async fn search(
+async fn retry_selection(
     engine: &Engine<'_>,
     target: &impl std::fmt::Display,
     span: &Span,
@@ -423,7 +425,7 @@ async fn serving_pods(
     selector: &PodSelector,
 ) -> Result<Vec<RunningPod>, Unknown> {
     let mut pods = running_pods(engine, selector).await?;
-    pods.retain(|pod| serves(engine, pod));
+    pods.retain(|pod| is_serving(engine, pod));
     if pods.is_empty() {
         return Err(Unknown::new(
             Obstacle::Cluster,
@@ -433,7 +435,7 @@ async fn serving_pods(
     Ok(pods)
 }
 
-fn serves(engine: &Engine<'_>, pod: &RunningPod) -> bool {
+fn is_serving(engine: &Engine<'_>, pod: &RunningPod) -> bool {
     let name = qualified_name(&pod.namespace, &pod.name);
     let history = engine.monitor.history();
     let liveness = history.pod_liveness(&name, &pod.machine, pod.started);
@@ -471,7 +473,7 @@ async fn named_by(engine: &Engine<'_>, command: &str) -> Result<Selection, Unkno
         if is_lost(engine, node) {
             empty_reason =
                 format!("the command's output refers to node {node}, which is down or NotReady");
-        } else if let Some(RunningPod { name, .. }) = pod.filter(|pod| !serves(engine, pod)) {
+        } else if let Some(RunningPod { name, .. }) = pod.filter(|pod| !is_serving(engine, pod)) {
             empty_reason = format!("the command printed pod {name}, which is paused or restarting");
         } else {
             nodes.push(node.clone());
@@ -508,7 +510,7 @@ async fn holder_of(
 ) -> Result<Selection> {
     let needs_renewal = engine.monitor.history().injected().next().is_some();
     let first_seen = OnceCell::new();
-    search(engine, target, span, async || {
+    retry_selection(engine, target, span, async || {
         let holder = engine.backend.holder(lease).await?;
         let why = format!("{} holds the Lease {lease}", holder.identity);
         if needs_renewal && *first_seen.get_or_init(|| holder.renewed) == holder.renewed {
@@ -597,7 +599,7 @@ fn next_master(engine: &Engine<'_>) -> Result<MachineName> {
 }
 
 /// Waits for a fresh observation of the etcd leader or the virtual IP holder.
-async fn leader(engine: &Engine<'_>, rule: SelectorRule, span: &Span) -> Result<MachineName> {
+async fn await_leader(engine: &Engine<'_>, rule: SelectorRule, span: &Span) -> Result<MachineName> {
     let since = engine.recorder.now();
     engine.backend.refresh();
     let find = |history: &History| match rule {
@@ -643,12 +645,12 @@ async fn nodes_running(engine: &Engine<'_>, workload: &str) -> Result<Vec<String
     Ok(pods.into_iter().map(|pod| pod.machine).collect())
 }
 
-/// Selects the fault-free machine that runs the most pods of the application `of`. `nodes` has one
+/// Selects the fault-free machine that runs the most pods of the application `application`. `nodes` has one
 /// entry per pod.
 fn most_pods(
     engine: &Engine<'_>,
     rule: SelectorRule,
-    of: &str,
+    application: &str,
     nodes: &[String],
 ) -> Result<Selection, Unknown> {
     let count = |machine: &MachineName| {
@@ -671,13 +673,13 @@ fn most_pods(
     {
         Some((count @ 1.., machine)) => Ok(Selection::new(
             vec![machine.clone()],
-            format!("runs {count} of {} pods of {of}", nodes.len()),
+            format!("runs {count} of {} pods of {application}", nodes.len()),
         )),
         _ => {
             let role = rule.among(cluster.roles());
             Err(Unknown::new(
                 Obstacle::Cluster,
-                format!("none of the healthy {role} runs a pod of {of}"),
+                format!("none of the healthy {role} runs a pod of {application}"),
             ))
         }
     }

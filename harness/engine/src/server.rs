@@ -111,14 +111,14 @@ impl<'a> StepServer<'a> {
 
     async fn handle(&self, request: TestRequest) -> Result<()> {
         let (passed, reply) = match request {
-            TestRequest::Take { step, reply } => (self.take(&step).await?, reply),
+            TestRequest::Take { step, reply } => (self.run_written_step(&step).await?, reply),
             TestRequest::Revert { of, at, reply } => (self.revert(of, at).await?, reply),
             TestRequest::Custom { step, reply } => (
                 self.unless_stopped(self.await_custom_step(step)).await?,
                 reply,
             ),
             TestRequest::Fail { reason, at } => {
-                let label = self.plan(
+                let label = self.record_planned_step(
                     TEST_CODE,
                     Some(format!("{TEST_CODE} to succeed")),
                     &at,
@@ -136,7 +136,7 @@ impl<'a> StepServer<'a> {
 
     /// Records the next step. Reports show only the test's main source file, so a step defined in
     /// another file gets its location appended to its title.
-    fn plan(
+    fn record_planned_step(
         &self,
         title: &str,
         expects: Option<String>,
@@ -159,7 +159,7 @@ impl<'a> StepServer<'a> {
         )
     }
 
-    async fn take(&self, written: &Written) -> Result<PassedStep> {
+    async fn run_written_step(&self, written: &Written) -> Result<PassedStep> {
         let read = next_step(
             &written.node(),
             &mut self.scope.borrow_mut(),
@@ -170,13 +170,13 @@ impl<'a> StepServer<'a> {
             Action::Expect { .. } | Action::Hold { .. } => {
                 self.unless_stopped(self.run(&step, written.at)).await
             }
-            Action::Fault(_) | Action::Run(_) => self.change(step, written.at).await,
+            Action::Fault(_) | Action::Run(_) => self.run_mutating_step(step, written.at).await,
         }
     }
 
     /// Validates a step against the preceding ones, as for a scenario file, and runs it.
     async fn run(&self, step: &Step, at: &Location<'_>) -> Result<PassedStep> {
-        let label = self.plan(
+        let label = self.record_planned_step(
             &step.to_string(),
             step.expects(),
             &at.into(),
@@ -196,7 +196,7 @@ impl<'a> StepServer<'a> {
     }
 
     /// Runs a fault or a procedure. Once started, it continues even if a concurrent step fails.
-    async fn change(&self, mut step: Step, at: &Location<'_>) -> Result<PassedStep> {
+    async fn run_mutating_step(&self, mut step: Step, at: &Location<'_>) -> Result<PassedStep> {
         let guard = async {
             let guard = self.changing.lock().await;
             self.engine.await_holds().await;
@@ -236,14 +236,14 @@ impl<'a> StepServer<'a> {
             place: place(at),
             known_failure: None,
         };
-        self.change(step, at).await
+        self.run_mutating_step(step, at).await
     }
 
     /// Waits for a custom step to finish, forwarding its progress and enforcing its timeout.
     async fn await_custom_step(&self, mut step: CustomStep) -> Result<PassedStep> {
         let engine = self.engine;
         let expects = format!("{} within {}", step.title, format_duration(step.within));
-        let label = self.plan(
+        let label = self.record_planned_step(
             &step.title,
             Some(expects),
             &step.at,

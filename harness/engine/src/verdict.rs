@@ -91,7 +91,10 @@ impl Engine<'_> {
             }
             let mut all = self.invariants.iter();
             let Some((always, unknown)) = all.find_map(|watched| {
-                Some((watched.always, self.missing(watched, history, window)?))
+                Some((
+                    watched.always,
+                    self.missing_observation(watched, history, window)?,
+                ))
             }) else {
                 return Some(Ok(()));
             };
@@ -116,7 +119,7 @@ impl Engine<'_> {
             window,
             missing: all
                 .clone()
-                .map(|watched| self.missing(watched, &history, window))
+                .map(|watched| self.missing_observation(watched, &history, window))
                 .collect(),
             trackers: all
                 .map(|watched| {
@@ -157,23 +160,23 @@ impl Engine<'_> {
         if self.has_unexpected_failure(ended) {
             return EVIDENCE_TIMEOUT_AFTER_FAILURE * slowness();
         }
-        let allowed = self.scenario.always.iter().map(|always| {
+        let allowed_times = self.scenario.always.iter().map(|always| {
             let plus = always.except.iter().map(|exception| exception.plus).max();
             always.invariant.allowed_time() + plus.unwrap_or_default()
         });
         // A hung write is not recorded until its client times out.
-        let write = self
+        let write_timeout = self
             .scenario
             .clients
             .iter()
             .map(|client| client.timeout)
             .max();
-        allowed.max().unwrap_or_default()
-            + (EVIDENCE_TIMEOUT + write.unwrap_or_default()) * slowness()
+        allowed_times.max().unwrap_or_default()
+            + (EVIDENCE_TIMEOUT + write_timeout.unwrap_or_default()) * slowness()
     }
 
     /// Returns why an invariant still lacks a final observation, or `None` if it needs no more.
-    fn missing(
+    fn missing_observation(
         &self,
         watched: &WatchedInvariant<'_>,
         history: &History,
@@ -199,17 +202,17 @@ impl Engine<'_> {
     /// Reads back the writes, records each invariant's result, and returns the result of the run.
     pub(super) async fn evaluate(&self, mut state: FinalState) -> Result<()> {
         let has_passed_so_far = state.ended.is_ok();
-        let unread = self.read_back(&state).await.unwrap_or_else(|failure| {
+        let audit_errors = self.read_back(&state).await.unwrap_or_else(|failure| {
             state.ended = state.ended.clone().and(Err(failure));
             AuditErrors::new()
         });
-        let mut reasons = Vec::new();
+        let mut failures = Vec::new();
         for (index, watched) in self.invariants.iter().enumerate() {
             let is_first =
                 state.ended.as_ref().err() == watched.failure().as_ref() && state.ended.is_err();
-            let (result, failure) = self.result(index, &state, &unread);
+            let (result, failure) = self.evaluate_invariant(index, &state, &audit_errors);
             let rank = rank(watched, &result, failure.as_ref(), is_first);
-            reasons.extend(failure.map(|failure| (rank, failure)));
+            failures.extend(failure.map(|failure| (rank, failure)));
             let invariant = watched.always.to_string();
             self.recorder.record(EventKind::Evaluated {
                 index,
@@ -224,9 +227,9 @@ impl Engine<'_> {
             } else {
                 Rank::FirstFailure
             };
-            reasons.insert(0, (rank, failure.clone()));
+            failures.insert(0, (rank, failure.clone()));
         }
-        let verdict = match reasons.into_iter().min_by_key(|(rank, _)| *rank) {
+        let verdict = match failures.into_iter().min_by_key(|(rank, _)| *rank) {
             Some((_, failure)) if has_verdict(&state.ended) => Err(self.with_services(failure)),
             _ => state.ended,
         };
@@ -281,9 +284,10 @@ impl Engine<'_> {
                 .clients
                 .iter()
                 .map(|client| Some(client.name.as_str()));
-            let each = [None].into_iter().chain(applications);
-            let audits =
-                join_all(each.map(async |of| Some((of, self.audit(of, span).await.err()?))));
+            let audit_targets = [None].into_iter().chain(applications);
+            let audits = join_all(audit_targets.map(async |application| {
+                Some((application, self.audit(application, span).await.err()?))
+            }));
             Ok(audits.await.into_iter().flatten().collect())
         };
         self.cancel
@@ -295,29 +299,33 @@ impl Engine<'_> {
     /// Waits for the API to accept a write. The watch cannot deliver the last writes before then.
     async fn await_write(&self) {
         let since = self.recorder.now();
-        let written = self.monitor.find(|history| {
+        let first_write = self.monitor.find(|history| {
             between(&history.writes, since, history.now)
                 .any(|write| write.ok)
                 .then_some(())
         });
         // Ignore a timeout: the audit reports an API that is still down.
-        let _ = timeout(API_AUDIT_TIMEOUT * slowness(), written).await;
+        let _ = timeout(API_AUDIT_TIMEOUT * slowness(), first_write).await;
     }
 
-    /// Reads back the writes to the application `of`, or to the API if `None`. Retries until a
+    /// Reads back the writes to `application`, or to the API if `None`. Retries until a
     /// timeout if an invariant depends on the result.
-    async fn audit(&self, of: Option<&str>, span: &Span) -> Result<(), Unknown> {
-        let mut all = self.scenario.always.iter();
-        let is_needed = all.any(|always| always.invariant.needs_audit(of));
-        let is_added =
-            of.is_some_and(|of| self.scenario.clients.iter().all(|client| client.name != of));
-        let limit = of.map_or(API_AUDIT_TIMEOUT, |_| APPLICATION_AUDIT_TIMEOUT);
-        let end = self.recorder.now() + limit * slowness();
+    async fn audit(&self, application: Option<&str>, span: &Span) -> Result<(), Unknown> {
+        let mut invariants = self.scenario.always.iter();
+        let is_needed = invariants.any(|always| always.invariant.needs_audit(application));
+        let is_added_client = application.is_some_and(|name| {
+            self.scenario
+                .clients
+                .iter()
+                .all(|client| client.name != name)
+        });
+        let audit_timeout = application.map_or(API_AUDIT_TIMEOUT, |_| APPLICATION_AUDIT_TIMEOUT);
+        let deadline = self.recorder.now() + audit_timeout * slowness();
         loop {
-            match self.backend.audit(of).await {
+            match self.backend.audit(application).await {
                 Err(unknown)
-                    if (is_needed || is_added && unknown.obstacle == Obstacle::Cluster)
-                        && self.recorder.now() < end =>
+                    if (is_needed || is_added_client && unknown.obstacle == Obstacle::Cluster)
+                        && self.recorder.now() < deadline =>
                 {
                     span.progress(unknown.reason);
                 }
@@ -328,11 +336,11 @@ impl Engine<'_> {
     }
 
     /// Evaluates the invariant at `index`, and returns its result and any resulting failure.
-    fn result(
+    fn evaluate_invariant(
         &self,
         index: usize,
         state: &FinalState,
-        unread: &AuditErrors<'_>,
+        audit_errors: &AuditErrors<'_>,
     ) -> (InvariantResult, Option<Failure>) {
         let watched = &self.invariants[index];
         let history = self.monitor.history();
@@ -353,11 +361,11 @@ impl Engine<'_> {
         let breach = breach.or_else(|| {
             let ended_early = (!has_verdict(&state.ended))
                 .then(|| Unknown::new(Obstacle::Quorate, "the run ended early"));
-            let unread = unread
+            let audit_error = audit_errors
                 .iter()
-                .find(|(of, _)| watched.always.invariant.needs_audit(**of));
+                .find(|(application, _)| watched.always.invariant.needs_audit(**application));
             ended_early
-                .or(unread.map(|(_, unknown)| unknown.clone()))
+                .or(audit_error.map(|(_, unknown)| unknown.clone()))
                 .or(state.missing[index].clone())
                 .or(threshold.was_observed().err())
                 .map(Breach::Unobserved)

@@ -22,7 +22,7 @@ pub enum Evaluation {
 /// The reason why a check could not be decided.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Unknown {
-    /// The category of the reason, which determines the verdict.
+    /// What prevented a decision. This determines the verdict.
     pub obstacle: Obstacle,
     /// A human-readable explanation.
     pub reason: String,
@@ -93,7 +93,7 @@ impl Evaluation {
         Unknown::new(obstacle, reason).into()
     }
 
-    /// Creates a false result with an empty symptom.
+    /// Creates a `False` result with a reason, but no [`Symptom`] for diagnosis to work from.
     pub fn fails(reason: impl Into<String>) -> Self {
         Self::False(Mismatch::new(reason))
     }
@@ -117,8 +117,8 @@ impl Evaluation {
         }
     }
 
-    /// Returns false if there is a `problem`, and true otherwise. Use this only with conclusive
-    /// observations, because it never returns unknown.
+    /// Returns `False` with `problem` as its reason, or `True` if there is no problem. Use this
+    /// only with conclusive observations, because the result is never `Unknown`.
     pub fn unless(problem: Option<String>) -> Self {
         problem.map_or(Self::True, Self::fails)
     }

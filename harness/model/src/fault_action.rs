@@ -1,7 +1,7 @@
 //! Faults as data, in the form recorded in events and in a run's ledger.
 //!
-//! Each fault is declared in `quorate_steps::fault`. The rest of Quorate identifies a fault only by
-//! its declared [`Effect`]s, and uses the name only for display.
+//! Each fault is declared in `quorate_steps::fault`. The rest of Quorate bases its decisions on a
+//! fault's declared [`Effect`]s, and does not match on particular names.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -41,8 +41,8 @@ pub struct FaultAction {
     /// The pods that the fault is confined to. If set, the rest of the machine is unaffected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pods: Option<PodSelector>,
-    /// The index of the step that injected a fault in pods. This distinguishes faults with equal
-    /// labels, which may select different pods in different steps.
+    /// For a pod fault, the index of the step that injected it. The same selector can match
+    /// different pods in different steps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub injected_by: Option<usize>,
     /// The peers that the machine is partitioned from.
@@ -252,8 +252,8 @@ impl FaultAction {
     }
 
     /// Returns the value of `only` that selects this fault in a `restore` step. This is the
-    /// subject, such as the stopped service, or the step's name for faults in pods or without a
-    /// subject.
+    /// subject, such as the stopped service. Pod faults and faults without a subject use the
+    /// step's name.
     pub fn short_name(&self) -> &str {
         let subject = self.subject.as_ref().filter(|_| !self.hits_only_pods());
         subject.unwrap_or(&self.name)

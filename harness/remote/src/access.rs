@@ -234,11 +234,14 @@ impl Access {
     /// Changes the API address in the kubeconfig of a cluster that Quorate built.
     pub fn use_server(&self, address: SocketAddr) -> Result<(), AccessError> {
         let path = self.identity();
-        let old = format!("server: {}\n", Self::server(&path)?);
-        let new = format!("server: https://{address}\n");
+        let old_line = format!("server: {}\n", Self::server(&path)?);
+        let new_line = format!("server: https://{address}\n");
         let copy = self.directory.join(Recipient::Person.file());
         for path in [path, copy].iter().filter(|path| path.exists()) {
-            std::fs::write(path, std::fs::read_to_string(path)?.replace(&old, &new))?;
+            std::fs::write(
+                path,
+                std::fs::read_to_string(path)?.replace(&old_line, &new_line),
+            )?;
         }
         Ok(())
     }

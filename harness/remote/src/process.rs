@@ -256,7 +256,7 @@ impl Command {
         cancel: CancellationToken,
     ) -> Result<Output, ProcessError> {
         let failed = |source| self.output_error(source);
-        let ended = self.follow(&mut running, &cancel).await;
+        let ended = self.wait_or_terminate(&mut running, &cancel).await;
         if ended.is_err() {
             running.group.kill();
         }
@@ -288,7 +288,7 @@ impl Command {
     }
 
     /// Waits for the process to exit, and terminates it on timeout or cancellation.
-    async fn follow(
+    async fn wait_or_terminate(
         &self,
         running: &mut Running,
         cancel: &CancellationToken,

@@ -51,7 +51,7 @@ impl Diagnostic {
 
     /// Sets the suggested fix.
     pub fn fix(&mut self, help: impl Into<String>) -> &mut Self {
-        self.help = Some(shortened(help.into()));
+        self.help = Some(truncate_message(help.into()));
         self
     }
 
@@ -69,9 +69,9 @@ impl Diagnostic {
         let is_short = |place: &&Place| {
             place.line_len() <= MAX_LINE_LENGTH && place.excerpt_len() <= MAX_EXCERPT_LENGTH
         };
-        let shown = self.place.as_ref().filter(is_short);
-        let shown = shown.filter(|place| !place.source.is_secret);
-        let message = if shown.is_some() {
+        let quoted_place = self.place.as_ref().filter(is_short);
+        let quoted_place = quoted_place.filter(|place| !place.source.is_secret);
+        let message = if quoted_place.is_some() {
             self.message.clone()
         } else {
             self.with_place()
@@ -83,7 +83,7 @@ impl Diagnostic {
         };
         let diagnostic = MietteDiagnostic::new(message).with_severity(severity);
         let diagnostic = diagnostic.with_help(self.help().unwrap_or_default());
-        match shown {
+        match quoted_place {
             Some(place) => {
                 let label = LabeledSpan::underline((place.start, place.end - place.start));
                 Report::new(diagnostic.with_label(label)).with_source_code(place.source.clone())
@@ -93,7 +93,7 @@ impl Diagnostic {
     }
 
     /// Returns the sort key: errors first, then by file and position.
-    fn order(&self) -> (bool, Option<(&Path, usize)>) {
+    fn sort_key(&self) -> (bool, Option<(&Path, usize)>) {
         (
             !self.is_error,
             self.place
@@ -141,7 +141,7 @@ impl Rendering {
 #[derive(Debug, Clone, Default)]
 pub struct Problems {
     kept: Vec<Diagnostic>,
-    /// The latest diagnostic that was dropped because the limit was reached.
+    /// The latest diagnostic over the limit, stored so that `push` can always return a reference.
     dropped: Option<Box<Diagnostic>>,
 }
 
@@ -223,9 +223,9 @@ impl Problems {
     /// Sorts the diagnostics and removes duplicates, which occur when several files refer to one
     /// bad file.
     pub fn sort(&mut self) {
-        self.kept.sort_by(|a, b| a.order().cmp(&b.order()));
+        self.kept.sort_by(|a, b| a.sort_key().cmp(&b.sort_key()));
         self.kept
-            .dedup_by(|a, b| a.order() == b.order() && a.message == b.message);
+            .dedup_by(|a, b| a.sort_key() == b.sort_key() && a.message == b.message);
     }
 
     /// Adds an error at a position in a file.
@@ -256,7 +256,7 @@ impl Problems {
     ) -> &mut Diagnostic {
         let problem = Diagnostic {
             is_error,
-            message: shortened(message.into()),
+            message: truncate_message(message.into()),
             help: None,
             place: place.cloned(),
         };
@@ -291,16 +291,16 @@ impl fmt::Display for Problems {
         let counts = counts.into_iter().filter(|(count, _)| *count > 0);
         let counts = counts
             .map(|(count, noun)| format!("{count} {noun}{}", if count == 1 { "" } else { "s" }));
-        let more = self
+        let overflow_note = self
             .is_incomplete()
             .then(|| "and more that are not shown".to_owned());
-        f.write_str(&counts.chain(more).collect::<Vec<_>>().join(", "))
+        f.write_str(&counts.chain(overflow_note).collect::<Vec<_>>().join(", "))
     }
 }
 
 impl std::error::Error for Problems {}
 
-fn shortened(text: String) -> String {
+fn truncate_message(text: String) -> String {
     match text.char_indices().nth(MAX_MESSAGE_LENGTH) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,

@@ -333,7 +333,7 @@ impl Reader<'_> {
                     place = entries.first().map_or(place, |first| first.place.clone());
                     (Value::Map(entries), anchor)
                 }
-                Event::Alias(anchor) => return self.alias(anchor, span).map(Some),
+                Event::Alias(anchor) => return self.expand_alias(anchor, span).map(Some),
                 Event::SequenceEnd | Event::MappingEnd => return Ok(None),
                 _ => continue,
             };
@@ -355,7 +355,7 @@ impl Reader<'_> {
     }
 
     /// Expands an alias into a copy of its anchored value.
-    fn alias(&mut self, anchor: usize, span: Span) -> Result<Node, ScanError> {
+    fn expand_alias(&mut self, anchor: usize, span: Span) -> Result<Node, ScanError> {
         let Some((node, size)) = self.anchors.get(&anchor) else {
             return Err(ScanError::new(span.start, "this alias is recursive"));
         };

@@ -93,7 +93,7 @@ pub(crate) fn write(
 fn text(path: &Path, scenario: &Scenario, typed: &[TypedStep], history: &History) -> String {
     let written = scenario.written.get("always").and_then(Node::items);
     let mut always = thresholds::propose(scenario, typed, history);
-    always.extend(written.unwrap_or_default().iter().map(item));
+    always.extend(written.unwrap_or_default().iter().map(format_item));
     let invariants = scenario.invariants();
     if !invariants
         .iter()
@@ -104,8 +104,8 @@ fn text(path: &Path, scenario: &Scenario, typed: &[TypedStep], history: &History
     format!(
         "name: {}\ndescription: {}\n{}{}\nalways:\n  {}\nsteps:\n  {}\n",
         name(path),
-        flow::scalar(&description(typed)),
-        settings(scenario),
+        flow::scalar(&format_description(typed)),
+        format_settings(scenario),
         thresholds::COMMENT,
         always.join("\n  "),
         steps(typed, history).join("\n  "),
@@ -113,7 +113,7 @@ fn text(path: &Path, scenario: &Scenario, typed: &[TypedStep], history: &History
 }
 
 /// Formats the keys copied from the session's scenario, with command-line overrides applied.
-fn settings(scenario: &Scenario) -> String {
+fn format_settings(scenario: &Scenario) -> String {
     let mut text = String::new();
     for key in [
         "topology", "workload", "images", "clients", "load", "finally",
@@ -131,7 +131,7 @@ fn settings(scenario: &Scenario) -> String {
     text
 }
 
-fn item(node: &Node) -> String {
+fn format_item(node: &Node) -> String {
     format!("- {}", flow::item(node))
 }
 
@@ -148,12 +148,12 @@ fn steps(typed: &[TypedStep], history: &History) -> Vec<String> {
         if !step.has_passed {
             lines.push(format!(
                 "# did not pass in the console: {}",
-                item(&step.node)
+                format_item(&step.node)
             ));
             continue;
         }
         lines.extend(hold(idle_since, step.period.start));
-        lines.push(item(&step.node));
+        lines.push(format_item(&step.node));
         if idle_since.is_some() || step.is_change() {
             idle_since = Some(step.period.end);
         }
@@ -192,7 +192,7 @@ fn name(path: &Path) -> String {
         .unwrap_or("saved".to_owned())
 }
 
-fn description(typed: &[TypedStep]) -> String {
+fn format_description(typed: &[TypedStep]) -> String {
     let reverts = |step: &Step| step.fault().is_some_and(|fault| fault.verb.reverts());
     let changes = typed
         .iter()

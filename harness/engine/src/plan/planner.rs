@@ -50,7 +50,7 @@ struct PlannedSelection {
 
 impl PlannedTarget {
     /// Returns the machines that this target may resolve to.
-    fn among(&self) -> &[MachineName] {
+    fn candidates(&self) -> &[MachineName] {
         match self {
             Self::Machine(name) => std::slice::from_ref(name),
             Self::Chosen(selection) => &selection.among,
@@ -130,13 +130,13 @@ impl<'a> Planner<'a> {
     pub(super) fn step(&mut self, step: &Step) -> Result<(), Problem> {
         match &step.action {
             Action::Hold { check: None, .. } => Ok(()),
-            Action::Run(procedure) => self.run(procedure, step.line()),
+            Action::Run(procedure) => self.simulate_procedure(procedure, step.line()),
             Action::Expect { check, .. }
             | Action::Hold {
                 check: Some(check), ..
             } => {
                 if self.rejected.is_empty() {
-                    self.check(check)
+                    self.validate_check(check)
                 } else {
                     Ok(())
                 }
@@ -148,19 +148,20 @@ impl<'a> Planner<'a> {
                     }
                     _ => true,
                 };
-                let is_known = !self.rejected.iter().any(may_share);
-                let result = self.act(fault, step.line());
+                // If a rejected step may have targeted these machines, their state is unknown.
+                let is_state_known = !self.rejected.iter().any(may_share);
+                let result = self.simulate_fault(fault, step.line());
                 if result.is_err() {
                     self.rejected.push(on.clone());
                 }
-                if is_known { result } else { Ok(()) }
+                if is_state_known { result } else { Ok(()) }
             }
         }
     }
 
-    fn run(&mut self, procedure: &Procedure, line: u32) -> Result<(), Problem> {
+    fn simulate_procedure(&mut self, procedure: &Procedure, line: u32) -> Result<(), Problem> {
         if procedure.upgrade.is_some() {
-            self.can_upgrade(procedure.on.as_ref())?;
+            self.require_upgradable(procedure.on.as_ref())?;
         }
         match procedure.snapshot {
             Some(Snapshot::Saved) => self.any_snapshot = true,
@@ -174,10 +175,10 @@ impl<'a> Planner<'a> {
             _ => {}
         }
         if let Some(on) = &procedure.on {
-            self.choose(on, line)?;
+            self.resolve_target(on, line)?;
         }
         if let Some(on) = &procedure.repairs {
-            let repaired = self.subjects(&fault::restore(), on, line)?;
+            let repaired = self.resolve_subjects(&fault::restore(), on, line)?;
             self.active
                 .0
                 .retain(|(subject, _)| !repaired.contains(subject));
@@ -186,7 +187,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Fails if Quorate cannot upgrade Kubernetes on these machines.
-    fn can_upgrade(&self, on: Option<&Target>) -> Result<(), Problem> {
+    fn require_upgradable(&self, on: Option<&Target>) -> Result<(), Problem> {
         if !self.cluster.disposable {
             let fix = "run your own upgrade procedure in a `run` step";
             return invalid("`upgrade` is not supported on existing clusters", fix);
@@ -210,25 +211,25 @@ impl<'a> Planner<'a> {
     fn includes(subjects: &[PlannedTarget], subject: &PlannedTarget) -> bool {
         let is_named =
             |name: &MachineName| subjects.contains(&PlannedTarget::Machine(name.clone()));
-        subjects.contains(subject) || subject.among().iter().all(is_named)
+        subjects.contains(subject) || subject.candidates().iter().all(is_named)
     }
 
-    fn check(&self, check: &Check) -> Result<(), Problem> {
+    fn validate_check(&self, check: &Check) -> Result<(), Problem> {
         if let CheckSpec {
             on: Some(Target::Chosen(name)),
             roles,
             ..
         } = check.spec()
         {
-            let what = if roles.contains(&Role::Worker) {
+            let component = if roles.contains(&Role::Worker) {
                 "Kubernetes node"
             } else {
                 "API server"
             };
-            self.require_role(self.chosen(name.as_ref())?, roles, what)?;
+            self.require_role(self.find_selection(name.as_ref())?, roles, component)?;
         }
         if let Some(Target::Except(except)) = check.spec().on {
-            self.rest(except)?;
+            self.resolve_except(except)?;
         }
         match check.spec().requires {
             Some(Requirement::EarlierFault(lease)) if self.injected.is_empty() => invalid(
@@ -279,30 +280,30 @@ impl<'a> Planner<'a> {
     pub fn machines(&mut self, step: &Step) -> Vec<MachineName> {
         let fault = step
             .fault()
-            .map(|Fault { verb, on, .. }| self.subjects(verb, on, step.line()));
+            .map(|Fault { verb, on, .. }| self.resolve_subjects(verb, on, step.line()));
         if let Action::Run(Procedure { on: Some(on), .. }) = &step.action {
             // Register the selection, because later steps may refer to it.
-            _ = self.choose(on, step.line());
+            _ = self.resolve_target(on, step.line());
         }
         let subjects = fault.and_then(Result::ok).unwrap_or_default();
         let is_candidate = |name: &&MachineName| {
             subjects
                 .iter()
-                .any(|subject| subject.among().contains(name))
+                .any(|subject| subject.candidates().contains(name))
         };
         let machines = self.cluster.machines.keys();
         machines.filter(is_candidate).cloned().collect()
     }
 
     /// Simulates injecting or reverting a fault.
-    fn act(&mut self, fault: &Fault, line: u32) -> Result<(), Problem> {
+    fn simulate_fault(&mut self, fault: &Fault, line: u32) -> Result<(), Problem> {
         let Fault { verb, on, .. } = fault;
-        let subjects = self.subjects(verb, on, line)?;
+        let subjects = self.resolve_subjects(verb, on, line)?;
         if fault::spec(verb).acts_on.is_some_and(Service::is_balancer) {
             self.require_proxy()?;
         }
         if verb.is_restore() {
-            return self.restore(&subjects, fault);
+            return self.simulate_restore(&subjects, fault);
         }
         if verb.has(&Effect::EtcdDataLost) {
             self.require_quorum(&subjects)?;
@@ -315,7 +316,7 @@ impl<'a> Planner<'a> {
         }
         subjects
             .iter()
-            .try_for_each(|subject| self.allows(verb, subject))?;
+            .try_for_each(|subject| self.require_no_conflict(verb, subject))?;
         for subject in &subjects {
             self.active.revert(subject, verb);
             self.active.add(subject.clone(), verb);
@@ -327,7 +328,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Resolves and validates the targets of a fault or a revert.
-    fn subjects(
+    fn resolve_subjects(
         &mut self,
         verb: &FaultAction,
         on: &Target,
@@ -347,12 +348,12 @@ impl<'a> Planner<'a> {
                     "name the earlier selection with `as NAME`, and write `on: NAME`",
                 );
             }
-            self.choose(from, line)?;
+            self.resolve_target(from, line)?;
         }
-        let subjects = self.choose(on, line)?;
+        let subjects = self.resolve_target(on, line)?;
         if let (Target::Chosen(name), Some(service)) = (on, fault::spec(verb).acts_on) {
             self.require_role(
-                self.chosen(name.as_ref())?,
+                self.find_selection(name.as_ref())?,
                 service.roles(self.cluster.roles()),
                 service.as_str(),
             )?;
@@ -361,7 +362,11 @@ impl<'a> Planner<'a> {
     }
 
     /// Resolves `target`. A new selection is stored so that later steps can refer to it.
-    fn choose(&mut self, target: &Target, line: u32) -> Result<Vec<PlannedTarget>, Problem> {
+    fn resolve_target(
+        &mut self,
+        target: &Target,
+        line: u32,
+    ) -> Result<Vec<PlannedTarget>, Problem> {
         let selection = match target {
             Target::Machines(machines) => {
                 return Ok(machines
@@ -370,14 +375,16 @@ impl<'a> Planner<'a> {
                     .map(PlannedTarget::Machine)
                     .collect());
             }
-            Target::Chosen(name) => self.chosen(name.as_ref())?.clone(),
-            Target::Except(except) => self.rest(except)?,
+            Target::Chosen(name) => self.find_selection(name.as_ref())?.clone(),
+            Target::Except(except) => self.resolve_except(except)?,
             Target::Selector { rule, of, name } => {
                 let among = target.candidates(self.cluster).unwrap_or_default();
                 let size = match of {
                     Some(SelectorArgument::Rest(except)) => {
-                        match self.choose(&except.without, line)?.as_slice() {
-                            [PlannedTarget::Chosen(without)] => Self::left(except, without)?,
+                        match self.resolve_target(&except.without, line)?.as_slice() {
+                            [PlannedTarget::Chosen(excluded)] => {
+                                Self::count_remaining(except, excluded)?
+                            }
                             _ => among.len(),
                         }
                     }
@@ -389,7 +396,9 @@ impl<'a> Planner<'a> {
                         | SelectorArgument::Command(_)
                         | SelectorArgument::Lease(_),
                     ) => 1,
-                    Some(SelectorArgument::Workload(_)) | None => self.size(*rule, among.len())?,
+                    Some(SelectorArgument::Workload(_)) | None => {
+                        self.selection_size(*rule, among.len())?
+                    }
                 };
                 let selection = PlannedSelection {
                     rule: *rule,
@@ -405,16 +414,16 @@ impl<'a> Planner<'a> {
         Ok(vec![PlannedTarget::Chosen(selection)])
     }
 
-    /// Returns how many machines `rule` selects from `of` candidates. Fails if there are too few.
-    fn size(&self, rule: SelectorRule, of: usize) -> Result<usize, Problem> {
+    /// Returns how many machines `rule` selects from `total` candidates. Fails if there are too few.
+    fn selection_size(&self, rule: SelectorRule, total: usize) -> Result<usize, Problem> {
         if rule == SelectorRule::VipHolder {
             self.require_virtual_ip()?;
         }
-        let what = rule.among(self.cluster.roles());
-        if rule.size(of) == 0 {
-            let fix = format!("use a topology with more {what}, or another target");
+        let noun = rule.among(self.cluster.roles());
+        if rule.size(total) == 0 {
+            let fix = format!("use a topology with more {noun}, or another target");
             return invalid(
-                format!("`{rule}` selects no machine out of {of} {what}"),
+                format!("`{rule}` selects no machine out of {total} {noun}"),
                 fix,
             );
         }
@@ -422,47 +431,50 @@ impl<'a> Planner<'a> {
         let mut active: Vec<_> = self.active.0.iter().collect();
         active.retain(|(_, fault)| !(follows_pods && fault.hits_only_pods()));
         let roles = rule.roles(self.cluster.roles());
-        let faulty: usize = roles.iter().map(|role| self.at_least(*role, &active)).sum();
-        if of.saturating_sub(faulty) < rule.size(of) {
+        let faulty: usize = roles
+            .iter()
+            .map(|role| self.min_affected(*role, &active))
+            .sum();
+        if total.saturating_sub(faulty) < rule.size(total) {
             let problem =
-                format!("cannot select `{rule}`: {faulty} of {of} {what} have an active fault");
+                format!("cannot select `{rule}`: {faulty} of {total} {noun} have an active fault");
             return invalid(problem, "revert some of these faults before this step");
         }
-        Ok(rule.size(of))
+        Ok(rule.size(total))
     }
 
     /// Resolves `GROUP except SELECTION`. Every step with the same target gets an equal value.
-    fn rest(&self, except: &Except) -> Result<PlannedSelection, Problem> {
-        let without = match &*except.without {
-            Target::Chosen(name) => self.chosen(name.as_ref())?,
-            _ => self.chosen(None)?,
+    fn resolve_except(&self, except: &Except) -> Result<PlannedSelection, Problem> {
+        let excluded = match &*except.without {
+            Target::Chosen(name) => self.find_selection(name.as_ref())?,
+            _ => self.find_selection(None)?,
         };
-        let name = without.name.as_deref().unwrap_or("chosen");
+        let name = excluded.name.as_deref().unwrap_or("chosen");
         Ok(PlannedSelection {
             rule: SelectorRule::Except,
-            line: without.line,
+            line: excluded.line,
             name: Some(format!("{} except {name}", except.group)),
             among: except.machines.clone(),
-            size: Self::left(except, without)?,
+            size: Self::count_remaining(except, excluded)?,
         })
     }
 
-    /// Returns how many machines of a group remain after `without`. Fails if none can remain.
-    fn left(except: &Except, without: &PlannedSelection) -> Result<usize, Problem> {
+    /// Returns how many machines of a group remain after `excluded`. Fails if none can remain.
+    fn count_remaining(except: &Except, excluded: &PlannedSelection) -> Result<usize, Problem> {
         let group = &except.machines;
-        let shared = without
+        let overlap = excluded
             .among
             .iter()
             .filter(|name| group.contains(name))
             .count();
-        if without.size == without.among.len() && shared == group.len() {
+        if excluded.size == excluded.among.len() && overlap == group.len() {
             let problem = format!("`{except}` matches no machines");
             return invalid(
                 problem,
                 "use a larger group, or a topology with more machines",
             );
         }
-        Ok(group.len() - shared.min(without.size))
+        Ok(group.len() - overlap.min(excluded.size))
     }
 
     fn role(&self, machine: &MachineName) -> Role {
@@ -470,7 +482,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns the selection called `name`, or the latest selection if `name` is `None`.
-    fn chosen(&self, name: Option<&String>) -> Result<&PlannedSelection, Problem> {
+    fn find_selection(&self, name: Option<&String>) -> Result<&PlannedSelection, Problem> {
         let matches_name =
             |selection: &&PlannedSelection| name.is_none() || selection.name.as_ref() == name;
         match (self.selections.iter().rfind(matches_name), name) {
@@ -486,13 +498,13 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Fails if no candidate of `selection` has one of `roles`. `what` names the required component
+    /// Fails if no candidate of `selection` has one of `roles`. `component` names the required component
     /// in the error message.
     fn require_role(
         &self,
         selection: &PlannedSelection,
         roles: &[Role],
-        what: &str,
+        component: &str,
     ) -> Result<(), Problem> {
         let PlannedSelection {
             rule, line, among, ..
@@ -500,18 +512,18 @@ impl<'a> Planner<'a> {
         if among.iter().any(|name| roles.contains(&self.role(name))) {
             return Ok(());
         }
-        let of = among
+        let role_name = among
             .first()
             .map_or("machines", |name| self.role(name).plural());
         let problem = format!(
-            "`chosen` refers to one of the {of} (`{rule}` on line {line}), which has no {what}"
+            "`chosen` refers to one of the {role_name} (`{rule}` on line {line}), which has no {component}"
         );
         invalid(problem, "list the machines by name")
     }
 
     /// Counts the machines with `role` among `subjects`, as `(named, selected)`. The two groups may
     /// overlap at run time.
-    fn count<'s>(
+    fn count_machines<'s>(
         &self,
         role: Role,
         subjects: impl Iterator<Item = &'s PlannedTarget>,
@@ -536,8 +548,8 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns a lower bound on the number of machines with `role` that `faults` affect.
-    fn at_least(&self, role: Role, faults: &[&PlannedFault]) -> usize {
-        let (named, chosen) = self.count(role, faults.iter().map(|(subject, _)| subject));
+    fn min_affected(&self, role: Role, faults: &[&PlannedFault]) -> usize {
+        let (named, chosen) = self.count_machines(role, faults.iter().map(|(subject, _)| subject));
         named.max(chosen)
     }
 
@@ -549,7 +561,8 @@ impl<'a> Planner<'a> {
             .iter()
             .filter(|(_, verb)| verb.takes_etcd())
             .map(|(subject, _)| subject);
-        let (named, chosen) = self.count(self.cluster.roles().etcd, wiped.iter().chain(lost));
+        let (named, chosen) =
+            self.count_machines(self.cluster.roles().etcd, wiped.iter().chain(lost));
         let count = named + chosen;
         let members = self.cluster.members().count();
         if count <= SelectorRule::Minority.size(members) {
@@ -564,7 +577,11 @@ impl<'a> Planner<'a> {
     }
 
     /// Fails if the state of `subject` or one of its active faults conflicts with `verb`.
-    fn allows(&self, verb: &FaultAction, subject: &PlannedTarget) -> Result<(), Problem> {
+    fn require_no_conflict(
+        &self,
+        verb: &FaultAction,
+        subject: &PlannedTarget,
+    ) -> Result<(), Problem> {
         if !verb.has(&Effect::PoweredOn) {
             self.require_running(subject)?;
         }
@@ -574,12 +591,12 @@ impl<'a> Planner<'a> {
             .find(|(_, active)| fault::conflict(active, verb))
         {
             let step = verb.describe(subject);
-            let since = self.since(other);
+            let since = self.since_suffix(other);
             let problem = format!(
                 "cannot `{step}` while `{}` is active on that machine{since}",
                 other.1
             );
-            return invalid(problem, self.revert_first(other));
+            return invalid(problem, self.suggest_revert(other));
         }
         if verb.reverts() && !active.any(|(_, active)| active.has(&Effect::PoweredOff)) {
             let problem = format!("{subject} is not off");
@@ -606,15 +623,19 @@ impl<'a> Planner<'a> {
         } else {
             "off"
         };
-        let problem = match self.line(fault) {
+        let problem = match self.injection_line(fault) {
             NO_LINE => format!("{subject} is {state}"),
             line => format!("{subject} has been {state} since line {line}"),
         };
-        invalid(problem, self.revert_first(fault))
+        invalid(problem, self.suggest_revert(fault))
     }
 
     /// Simulates a `restore` step. At least one of `subjects` must have a matching fault.
-    fn restore(&mut self, subjects: &[PlannedTarget], step: &Fault) -> Result<(), Problem> {
+    fn simulate_restore(
+        &mut self,
+        subjects: &[PlannedTarget],
+        step: &Fault,
+    ) -> Result<(), Problem> {
         let only = step.only.as_deref();
         let faulty = self.active.0.iter().map(|(subject, _)| subject.clone());
         let faulty: Vec<_> = faulty
@@ -634,13 +655,18 @@ impl<'a> Planner<'a> {
             );
         }
         for (fault, on) in &faults {
-            on.iter().try_for_each(|subject| self.end(fault, subject))?;
+            on.iter()
+                .try_for_each(|subject| self.revert_fault(fault, subject))?;
         }
         Ok(())
     }
 
     /// Reverts one fault, unless a boot has already cleared it. Fails if another fault blocks that.
-    fn end(&mut self, fault: &FaultAction, subject: &PlannedTarget) -> Result<(), Problem> {
+    fn revert_fault(
+        &mut self,
+        fault: &FaultAction,
+        subject: &PlannedTarget,
+    ) -> Result<(), Problem> {
         if !self.active.has(subject, fault) {
             return Ok(());
         }
@@ -662,16 +688,16 @@ impl<'a> Planner<'a> {
             let problem = format!(
                 "`restore` cannot revert `{fault}` while `{}` is active{}",
                 other.1.describe(subject),
-                self.since(other)
+                self.since_suffix(other)
             );
-            return invalid(problem, self.revert_first(other));
+            return invalid(problem, self.suggest_revert(other));
         }
         self.active.remove(subject, fault);
         Ok(())
     }
 
     /// Returns the line of the step that injected an active fault.
-    fn line(&self, active: &PlannedFault) -> u32 {
+    fn injection_line(&self, active: &PlannedFault) -> u32 {
         self.injected
             .iter()
             .rfind(|(fault, _)| fault == active)
@@ -679,8 +705,8 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns the suffix `, since line N`, or an empty string if the line is unknown.
-    fn since(&self, active: &PlannedFault) -> String {
-        match self.line(active) {
+    fn since_suffix(&self, active: &PlannedFault) -> String {
+        match self.injection_line(active) {
             NO_LINE => String::new(),
             line => format!(", since line {line}"),
         }
@@ -689,13 +715,16 @@ impl<'a> Planner<'a> {
     /// Suggests a fix for a step that has nothing to revert: the correct revert for the fault on
     /// `subjects`, or else the same step on the machines that do have a matching fault.
     fn suggest_alternative(&self, verb: &FaultAction, subjects: &[PlannedTarget]) -> String {
-        let here: Vec<_> = self
+        let on_subjects: Vec<_> = self
             .active
             .0
             .iter()
             .filter(|(subject, _)| subjects.contains(subject))
             .collect();
-        let fault = here.iter().find(|(_, verb)| verb.halts()).or(here.last());
+        let fault = on_subjects
+            .iter()
+            .find(|(_, verb)| verb.halts())
+            .or(on_subjects.last());
         let elsewhere = self
             .active
             .0
@@ -706,18 +735,21 @@ impl<'a> Planner<'a> {
             .as_slice()
         {
             [] => "remove this step".to_owned(),
-            faults => format!("write {} instead", self.undo(faults)),
+            faults => format!("write {} instead", self.format_revert_steps(faults)),
         }
     }
 
     /// Suggests reverting `fault` before the current step.
-    fn revert_first(&self, fault: &PlannedFault) -> String {
-        format!("write {} before this step", self.undo(&[fault]))
+    fn suggest_revert(&self, fault: &PlannedFault) -> String {
+        format!(
+            "write {} before this step",
+            self.format_revert_steps(&[fault])
+        )
     }
 
     /// Formats the YAML steps that revert `faults`. If an earlier selection has no name, the text
     /// also shows how to name it.
-    fn undo(&self, faults: &[&PlannedFault]) -> String {
+    fn format_revert_steps(&self, faults: &[&PlannedFault]) -> String {
         let undo = |(subject, verb): &&PlannedFault| {
             let mut naming = String::new();
             let on: &str = match subject {

@@ -220,11 +220,11 @@ pub fn decode_scenario(
     fields.read("description", problems, text);
     let mut scope = Scope::default();
     let cluster = resolver.resolve_scenario(&node, &mut scope, problems);
-    let own = fields.read("workload", problems, |node, problems| {
+    let own_workload = fields.read("workload", problems, |node, problems| {
         workload::decode_own(node, problems)
     });
-    match (&mut scope.workload, &own) {
-        (Some(all), Some(own)) => all.parts.extend(own.parts.iter().cloned()),
+    match (&mut scope.workload, &own_workload) {
+        (Some(all), Some(added)) => all.parts.extend(added.parts.iter().cloned()),
         (_, None) if fields.get("workload").is_some() => scope.workload = None,
         _ => {}
     }
@@ -234,7 +234,7 @@ pub fn decode_scenario(
         .unwrap_or_default();
     scope.selections = steps.iter().flat_map(target::selections).collect();
     scope.runs = steps_from != StepSource::File || steps.iter().any(has_commands);
-    let own = own.unwrap_or_default();
+    let own_workload = own_workload.unwrap_or_default();
     let clients = fields.read("clients", problems, |node, problems| {
         clients::decode(node, &mut scope, problems)
     });
@@ -258,7 +258,7 @@ pub fn decode_scenario(
         path: shipped::as_written(&source.path),
         text: source.text.clone(),
         cluster: cluster?,
-        workload: own,
+        workload: own_workload,
         clients: clients.unwrap_or_default(),
         load: load.unwrap_or_default(),
         always: always.unwrap_or_default(),

@@ -29,7 +29,7 @@ static NON_FAULT_STEPS: [Field; 4] = [
     Field::required(
         "expect: { nodes: ready, within: 2m }",
         "Wait until a check passes",
-        || check::EXPECTED.schema(),
+        || check::EXPECT_SYNTAX.schema(),
     ),
     Field::required(
         "hold: 30s",
@@ -50,7 +50,7 @@ static FINALLY_STEP: Table = Table {
 };
 
 static STEPS: LazyLock<TableUnion> = LazyLock::new(|| {
-    let own = NON_FAULT_STEPS.iter().map(|key| Table {
+    let non_faults = NON_FAULT_STEPS.iter().map(|key| Table {
         what: "a step",
         fields: std::slice::from_ref(key),
     });
@@ -58,7 +58,7 @@ static STEPS: LazyLock<TableUnion> = LazyLock::new(|| {
     TableUnion {
         what: "a step",
         example: "- kill: master2",
-        tables: own.chain(faults).collect(),
+        tables: non_faults.chain(faults).collect(),
     }
 });
 
@@ -158,11 +158,12 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Ste
     let action = match key {
         "expect" => {
             let (check, within) =
-                check::decode_timed(&check::EXPECTED, "within", value, scope, problems)?;
+                check::decode_timed(&check::EXPECT_SYNTAX, "within", value, scope, problems)?;
             Action::Expect { check, within }
         }
         "hold" if value.entries().is_some() => {
-            let (check, time) = check::decode_timed(&check::HELD, "for", value, scope, problems)?;
+            let (check, time) =
+                check::decode_timed(&check::HOLD_SYNTAX, "for", value, scope, problems)?;
             Action::Hold {
                 check: Some(check),
                 time,
@@ -192,7 +193,7 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Ste
 }
 
 fn hold_schema() -> Json {
-    json!({ "anyOf": [duration::schema(), check::HELD.schema()] })
+    json!({ "anyOf": [duration::schema(), check::HOLD_SYNTAX.schema()] })
 }
 
 pub(super) fn schema() -> Json {

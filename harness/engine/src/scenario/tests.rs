@@ -159,7 +159,7 @@ fn value(key: &str, schema: &Json) -> String {
         ("oneOf", target::schema(), "[target](scenario.md#targets)"),
         (
             "oneOf",
-            check::EXPECTED.schema(),
+            check::EXPECT_SYNTAX.schema(),
             "[check](checks.md) with `within`",
         ),
         ("pattern", duration::schema(), "duration"),

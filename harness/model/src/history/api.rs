@@ -15,8 +15,8 @@ use crate::slowness::slowness;
 /// so a shorter gap is a single failed or slow request.
 pub const MIN_OUTAGE: Duration = Duration::from_millis(500);
 
-/// Returns the longest time that a client can plausibly have no request in flight, at any `rate`. A
-/// longer idle period ends an outage, and is shown as a gap in reports.
+/// Returns the longest normal delay between a client's requests, even at the lowest rate.
+/// A longer idle period ends an outage, and is shown as a gap in reports.
 pub fn longest_break() -> Duration {
     Duration::from_secs(2) * slowness()
 }
@@ -38,7 +38,7 @@ pub struct Request {
 
 impl Request {
     /// Extracts the request from `event`. Returns `None` for other kinds of event, and for a failed
-    /// request that overlaps one of `stalls`.
+    /// request that overlaps one of `stalls`, the periods in which Quorate itself was suspended.
     pub(super) fn of(event: &Event, stalls: &[(Moment, Moment)]) -> Option<Self> {
         let (ok, latency_ms, server, error) = match &event.what {
             EventKind::ApiSample {
@@ -90,13 +90,13 @@ impl Request {
         };
         stalls
             .iter()
-            .all(|(from, to)| request.survives(*from, *to))
+            .all(|(from, to)| request.adjust_for_stall(*from, *to))
             .then_some(request)
     }
 
-    /// Adjusts the request for a stall during `from..to`, and returns whether to keep it. If they
-    /// overlap, a failure is dropped, and a success is kept with its latency set to zero.
-    pub(super) fn survives(&mut self, from: Moment, to: Moment) -> bool {
+    /// Adjusts the request for a stall during `from..to`, and returns whether to keep it. A
+    /// failure that overlaps the stall is dropped, and a success is kept with zero latency.
+    pub(super) fn adjust_for_stall(&mut self, from: Moment, to: Moment) -> bool {
         if self.sent >= to || self.done <= from {
             return true;
         }
@@ -159,20 +159,22 @@ impl Outage {
     ///
     /// All checks and reports get their outages from this function.
     pub fn across(off: &Periods, requests: &[Request], from: Moment, to: Moment) -> Vec<Self> {
-        let answers = answers(requests, from, to);
+        let successes = success_times(requests, from, to);
         let mut outages: Vec<Self> = Vec::new();
-        let mut awaited = None;
-        for request in by_start(requests, from, to) {
-            let own = request.ok.then_some(request.done);
-            let answer = first_after(&answers, request.sent)
+        let mut previous_next_success = None;
+        for request in sorted_by_send_time(requests, from, to) {
+            // Consecutive requests belong to one outage if the same success ends their wait, and
+            // the client was not idle for too long between them.
+            let own_success = request.ok.then_some(request.done);
+            let next_success = first_after(&successes, request.sent)
                 .into_iter()
-                .chain(own)
+                .chain(own_success)
                 .reduce(Moment::min);
-            let end = answer.map_or(request.done, |answer| answer.min(request.done));
+            let end = next_success.map_or(request.done, |at| at.min(request.done));
             let failed = usize::from(!request.ok);
             match outages.last_mut() {
                 Some(outage)
-                    if answer == awaited
+                    if next_success == previous_next_success
                         && request.sent - outage.end
                             <= longest_break() + off.duration_within(outage.end..request.sent) =>
                 {
@@ -183,11 +185,11 @@ impl Outage {
                     start: request.sent.max(from),
                     end,
                     failed,
-                    open: answer.is_none(),
+                    open: next_success.is_none(),
                     off: Duration::ZERO,
                 }),
             }
-            awaited = answer;
+            previous_next_success = next_success;
         }
         for outage in &mut outages {
             outage.off = off.duration_within(outage.start..outage.end);
@@ -201,7 +203,7 @@ impl Outage {
 pub fn idle(requests: &[Request], from: Moment, to: Moment) -> Vec<Range<Moment>> {
     let mut idle = Vec::new();
     let mut start = from;
-    for request in by_start(requests, from, Moment::NEVER) {
+    for request in sorted_by_send_time(requests, from, Moment::NEVER) {
         idle.push(start..request.sent.min(to));
         start = start.max(request.done);
     }
@@ -211,7 +213,7 @@ pub fn idle(requests: &[Request], from: Moment, to: Moment) -> Vec<Range<Moment>
 }
 
 /// Returns the completion times of the successful requests within `from..to`, in order.
-fn answers(requests: &[Request], from: Moment, to: Moment) -> Vec<Moment> {
+fn success_times(requests: &[Request], from: Moment, to: Moment) -> Vec<Moment> {
     ended_since(requests, from)
         .iter()
         .filter(|request| request.ok && request.done <= to)
@@ -228,7 +230,7 @@ fn first_after(times: &[Moment], at: Moment) -> Option<Moment> {
 
 /// Returns the requests that completed within `from..to`, sorted by send time. This differs from
 /// completion order when a request hangs.
-fn by_start(requests: &[Request], from: Moment, to: Moment) -> Vec<&Request> {
+fn sorted_by_send_time(requests: &[Request], from: Moment, to: Moment) -> Vec<&Request> {
     let ended = ended_since(requests, from).iter();
     let mut requests: Vec<&Request> = ended.filter(|request| request.done <= to).collect();
     requests.sort_by(|one, other| one.sent.total_cmp(&other.sent));

@@ -78,7 +78,7 @@ pub fn confirms_pod(
 
 /// Returns when the kubelet on `machine` last renewed its Lease, but no earlier than the run start.
 pub fn last_renewal(machine: &str, history: &History) -> Moment {
-    latest(renewals(machine, history))
+    latest_renewal_time(renewals(machine, history))
 }
 
 /// Fails if the Lease has expired, the node is NotReady, or the container runtime is down.
@@ -91,9 +91,9 @@ fn is_working(machine: &str, cluster: &Cluster, history: &History) -> Result<(),
         });
     }
     let renewed = last_renewal(machine, history);
-    let has_expired = history.is_older(renewed, EXPIRED * period(cluster));
+    let has_expired = history.is_older(renewed, EXPIRED * renewal_interval(cluster));
     if has_expired || renewals(machine, history).is_empty() {
-        return Err(silence(renewed, machine, cluster, history));
+        return Err(explain_silence(renewed, machine, cluster, history));
     }
     Ok(())
 }
@@ -133,13 +133,23 @@ fn has_renewed_for(
     let (before, after) = all.split_at(all.partition_point(|(_, renewed)| *renewed <= step));
     match after.first().zip(after.last()) {
         Some(((_, first), (_, last))) if *last >= *first + span => Ok(()),
-        _ => Err(silence(latest(before), machine, cluster, history)),
+        _ => Err(explain_silence(
+            latest_renewal_time(before),
+            machine,
+            cluster,
+            history,
+        )),
     }
 }
 
 /// Builds the error, attributing it to the cluster if a fault blocks the next renewal or the
 /// renewal is overdue.
-fn silence(since: Moment, machine: &str, cluster: &Cluster, history: &History) -> KubeletSilence {
+fn explain_silence(
+    since: Moment,
+    machine: &str,
+    cluster: &Cluster,
+    history: &History,
+) -> KubeletSilence {
     let alive = last_renewal(machine, history);
     let is_stopped = history
         .active_faults(machine)
@@ -149,7 +159,7 @@ fn silence(since: Moment, machine: &str, cluster: &Cluster, history: &History) -
         .listed
         .get(LEASES)
         .and_then(|watch| watch.error.as_ref().map(|error| error.at).or(watch.at));
-    let limit = period(cluster).mul_f64(OVERDUE) * slowness();
+    let limit = renewal_interval(cluster).mul_f64(OVERDUE) * slowness();
     let is_overdue = observed.is_some_and(|at| at - alive > limit);
     let obstacle = if is_stopped || is_overdue {
         Obstacle::Cluster
@@ -164,7 +174,7 @@ fn silence(since: Moment, machine: &str, cluster: &Cluster, history: &History) -
 }
 
 /// Returns the renewal interval, which the user's kubelet settings can lengthen.
-fn period(cluster: &Cluster) -> Duration {
+fn renewal_interval(cluster: &Cluster) -> Duration {
     cluster.lease_period.max(PERIOD)
 }
 
@@ -173,7 +183,7 @@ fn renewals<'a>(machine: &str, history: &'a History) -> &'a [(Moment, Timestamp)
     node.map_or(&[], |node| node.renewals.as_slice())
 }
 
-fn latest(renewals: &[(Moment, Timestamp)]) -> Moment {
+fn latest_renewal_time(renewals: &[(Moment, Timestamp)]) -> Moment {
     renewals
         .last()
         .map_or(Moment::START, |(at, _)| at.max(Moment::START))

@@ -415,24 +415,30 @@ impl History {
     /// Returns the periods within `from..to` in which the long-lived watch was not known to
     /// deliver.
     pub fn watch_gaps(&self, from: Moment, to: Moment) -> Periods {
-        let open = self
+        let ongoing_gap = self
             .stream
             .gap_since
             .filter(|_| self.stream.begun)
             .map(|start| (start, to));
-        let mut all: Vec<_> = self.stream.gaps.iter().copied().chain(open).collect();
+        let mut gaps: Vec<_> = self
+            .stream
+            .gaps
+            .iter()
+            .copied()
+            .chain(ongoing_gap)
+            .collect();
         // During an API outage there are no writes to deliver, so the watch cannot detect a gap
         // itself. Count the parts of each outage in which no write succeeded.
         for outage in Outage::among(&self.requests, from, to) {
-            let written = api::ended_since(&self.writes, outage.start).iter();
-            let written = written
+            let write_times = api::ended_since(&self.writes, outage.start).iter();
+            let write_times = write_times
                 .take_while(|write| write.done <= outage.end)
                 .filter_map(|write| write.ok.then_some(write.done));
-            let starts = [outage.start].into_iter().chain(written.clone());
-            let parts = starts.zip(written.chain([outage.end]));
-            all.extend(parts.filter(|(start, end)| *end - *start >= MIN_OUTAGE));
+            let starts = [outage.start].into_iter().chain(write_times.clone());
+            let parts = starts.zip(write_times.chain([outage.end]));
+            gaps.extend(parts.filter(|(start, end)| *end - *start >= MIN_OUTAGE));
         }
-        all.into_iter()
+        gaps.into_iter()
             .map(|(start, end)| start.max(from)..end.min(to))
             .collect()
     }
@@ -460,8 +466,8 @@ impl History {
                 ready,
                 reason,
                 ..
-            } => self.node(event.at, node, *ready, reason),
-            EventKind::NodeLease { node, renewed } => self.lease(event, node, *renewed),
+            } => self.apply_node(event.at, node, *ready, reason),
+            EventKind::NodeLease { node, renewed } => self.apply_lease(event, node, *renewed),
             EventKind::Pod(pod) => self.pod(event.at, pod),
             EventKind::Scale { owner, replicas } => {
                 self.replicas.insert(owner.clone(), *replicas);
@@ -470,7 +476,7 @@ impl History {
                 self.forced_deletions
                     .push(LastSeen::new(event.at, deletion));
             }
-            EventKind::Exit(exit) => self.exit(event, exit),
+            EventKind::Exit(exit) => self.apply_exit(event, exit),
             EventKind::DaemonSet {
                 name, exists: true, ..
             } => _ = self.daemon_sets.insert(name.clone()),
@@ -481,7 +487,7 @@ impl History {
             } => _ = self.daemon_sets.remove(name),
             EventKind::ComponentLease {
                 component, machine, ..
-            } => self.leader(event.wall, component, machine.as_deref()),
+            } => self.apply_leader(event.wall, component, machine.as_deref()),
             EventKind::Lease { lease, holder } => {
                 let holders = self.holders.entry(lease.clone()).or_default();
                 let holder = holder.clone().map(|identity| LeaseHolder {
@@ -517,9 +523,9 @@ impl History {
                 of,
                 connected,
                 error,
-            } => self.watch(event.at, of, *connected, error.as_ref()),
+            } => self.apply_watch(event.at, of, *connected, error.as_ref()),
             EventKind::ApiSample { .. } => self.requests.extend(Request::of(event, &self.stalls)),
-            EventKind::AppSample { app, .. } => self.app_request(event, app),
+            EventKind::AppSample { app, .. } => self.apply_app_request(event, app),
             EventKind::Unsent { client, unknown } => {
                 self.unsent
                     .entry(client.clone())
@@ -527,7 +533,7 @@ impl History {
                     .push(LastSeen::new(event.at, unknown));
             }
             EventKind::Stall { from, to } => self.stall(*from, *to),
-            EventKind::Etcd(etcd) => self.etcd(event.at, etcd),
+            EventKind::Etcd(etcd) => self.apply_etcd(event.at, etcd),
             EventKind::EtcdHash(hash) => self.hash = Some(LastSeen::new(event.at, hash)),
             EventKind::Readyz(server) => {
                 if server.ready || server.status == Some(500) {
@@ -538,7 +544,7 @@ impl History {
             EventKind::Write { .. } => self.writes.extend(Request::of(event, &self.stalls)),
             EventKind::ClientWrite { of, from, .. } => {
                 let client = App::Client(of.clone(), from.clone());
-                self.app_request(event, &client);
+                self.apply_app_request(event, &client);
                 self.clients.entry(of.clone()).or_default().insert(client);
             }
             EventKind::FirstWrite { of, .. } => {
@@ -581,15 +587,17 @@ impl History {
                     fault.pods.clone_from(pods);
                 }
             }
-            EventKind::Runtime { machine, responds } => self.runtime(event.at, machine, *responds),
+            EventKind::Runtime { machine, responds } => {
+                self.apply_runtime(event.at, machine, *responds)
+            }
             EventKind::StaleRead(read) => self.stale_reads.push(LastSeen::new(event.at, read)),
             EventKind::WritesAudit(audit) => {
                 self.audits
                     .insert(audit.of.clone(), LastSeen::new(event.at, audit));
             }
-            EventKind::Stream { .. } => self.stream(event.at, &event.what),
+            EventKind::Stream { .. } => self.apply_stream(event.at, &event.what),
             EventKind::Test(test) if !self.has_stalled(test.began, event.at) => {
-                self.test(event.at, test);
+                self.apply_test(event.at, test);
             }
             EventKind::Machine { machine, state, .. } => {
                 self.machines.insert(machine.clone(), *state);
@@ -623,17 +631,17 @@ impl History {
             .into_iter()
             .chain(self.apps.values_mut())
         {
-            requests.retain_mut(|request| request.survives(from, to));
+            requests.retain_mut(|request| request.adjust_for_stall(from, to));
         }
     }
 
-    fn test(&mut self, at: Moment, test: &Test) {
+    fn apply_test(&mut self, at: Moment, test: &Test) {
         let is_evidence = !matches!(test.evaluation, Evaluation::Unknown(_));
         LastSeen::after(self.tests.get(&test.id), at, test, is_evidence)
             .replace(&test.id, &mut self.tests);
     }
 
-    fn runtime(&mut self, at: Moment, machine: &str, responds: bool) {
+    fn apply_runtime(&mut self, at: Moment, machine: &str, responds: bool) {
         let outages = self.runtime_outages.entry(machine.to_owned()).or_default();
         match outages.last_mut().filter(|last| last.end == Moment::NEVER) {
             Some(ongoing) if responds => ongoing.end = at,
@@ -642,7 +650,7 @@ impl History {
         }
     }
 
-    fn leader(&mut self, wall: Timestamp, component: &str, machine: Option<&str>) {
+    fn apply_leader(&mut self, wall: Timestamp, component: &str, machine: Option<&str>) {
         match machine {
             Some(machine) => self
                 .leaders
@@ -655,8 +663,8 @@ impl History {
         }
     }
 
-    fn watch(&mut self, at: Moment, of: &str, connected: bool, error: Option<&String>) {
-        let listing = self.listed.entry(of.to_owned()).or_default();
+    fn apply_watch(&mut self, at: Moment, resource: &str, connected: bool, error: Option<&String>) {
+        let listing = self.listed.entry(resource.to_owned()).or_default();
         if connected {
             *listing = WatchState {
                 at: Some(at),
@@ -672,7 +680,7 @@ impl History {
         listing.error = error.map(|error| LastSeen::new(at, error));
     }
 
-    fn app_request(&mut self, event: &Event, app: &App) {
+    fn apply_app_request(&mut self, event: &Event, app: &App) {
         // A client cannot measure anything while its machine is off or paused.
         let off = self.client_off(app);
         let off = off.iter().map(|period| (period.start, period.end));
@@ -692,14 +700,14 @@ impl History {
             {
                 requests.retain_mut(|request| {
                     off.iter()
-                        .all(|period| request.survives(period.start, period.end))
+                        .all(|period| request.adjust_for_stall(period.start, period.end))
                 });
             }
         }
     }
 
-    fn exit(&mut self, event: &Event, exit: &Exit) {
-        let in_run = |time| event.at - self.age(event, &exit.node, time);
+    fn apply_exit(&mut self, event: &Event, exit: &Exit) {
+        let in_run = |time| event.at - self.timestamp_age(event, &exit.node, time);
         self.exits.push(ContainerExit {
             started: exit.started.map(in_run),
             ended: exit.ended.map_or(event.at, in_run),
@@ -708,7 +716,7 @@ impl History {
         });
     }
 
-    fn node(&mut self, at: Moment, name: &str, ready: Ready, reason: &str) {
+    fn apply_node(&mut self, at: Moment, name: &str, ready: Ready, reason: &str) {
         let node = self.nodes.entry(name.to_owned()).or_default();
         if node.turns.last().is_none_or(|(_, before)| *before != ready) {
             node.turns.push((at, ready));
@@ -718,7 +726,7 @@ impl History {
     }
 
     /// Returns the age of a timestamp from `node` as of `event`, corrected for injected clock skew.
-    fn age(&self, event: &Event, node: &str, time: Timestamp) -> SignedDuration {
+    fn timestamp_age(&self, event: &Event, node: &str, time: Timestamp) -> SignedDuration {
         let mut effects = self
             .active_faults(node)
             .flat_map(|fault| &fault.verb.effects);
@@ -732,8 +740,8 @@ impl History {
             .max(SignedDuration::ZERO)
     }
 
-    fn lease(&mut self, event: &Event, node: &str, renewed: Timestamp) {
-        let ago = self.age(event, node, renewed);
+    fn apply_lease(&mut self, event: &Event, node: &str, renewed: Timestamp) {
+        let ago = self.timestamp_age(event, node, renewed);
         let renewed = event.wall.checked_sub(ago).unwrap_or(event.wall);
         let node = self.nodes.entry(node.to_owned()).or_default();
         // An API server can deliver an old renewal again.
@@ -780,7 +788,7 @@ impl History {
         }
     }
 
-    fn etcd(&mut self, at: Moment, etcd: &Etcd) {
+    fn apply_etcd(&mut self, at: Moment, etcd: &Etcd) {
         self.etcd_size = etcd.members.or(self.etcd_size);
         self.members.extend(
             etcd.member
@@ -811,7 +819,7 @@ impl History {
         self.etcd.insert(etcd.machine.clone(), seen);
     }
 
-    fn stream(&mut self, at: Moment, what: &EventKind) {
+    fn apply_stream(&mut self, at: Moment, what: &EventKind) {
         let EventKind::Stream {
             state,
             gap,

@@ -69,7 +69,7 @@ impl History {
         let writes = self.all_writes(application, from, to);
         // Zero latency marks a write that overlapped a stall or a pause, so its send time is
         // unknown.
-        let terms = terms(
+        let terms = group_into_terms(
             writes
                 .filter(|write| write.ok && !write.latency().is_zero())
                 .collect(),
@@ -96,7 +96,7 @@ impl History {
 }
 
 /// Groups writes into the terms of their servers, sorted by start time.
-fn terms(mut writes: Vec<&Request>) -> Vec<Term<'_>> {
+fn group_into_terms(mut writes: Vec<&Request>) -> Vec<Term<'_>> {
     writes.sort_by(|one, other| {
         one.server
             .cmp(&other.server)
@@ -132,7 +132,7 @@ mod tests {
             server: Some("a".to_owned()),
             error: None,
         }));
-        terms(writes.iter().collect()).len()
+        group_into_terms(writes.iter().collect()).len()
     }
 
     #[test]

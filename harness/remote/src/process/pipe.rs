@@ -19,8 +19,8 @@ pub(super) struct Pipe {
     text: Vec<u8>,
     /// The number of bytes of `text` that have been forwarded.
     forwarded: usize,
-    /// The previous line, kept because it can mark the next line as a secret.
-    previous: String,
+    /// Kept for masking, because a secret's key and its value can be on consecutive lines.
+    previous_line: String,
     pub(super) log: Option<File>,
     pub(super) on_line: Option<OnLine>,
 }
@@ -56,10 +56,10 @@ impl Pipe {
         let line = String::from_utf8_lossy(&self.text[self.forwarded..]);
         self.forwarded = self.text.len();
         if let Some(log) = &mut self.log {
-            let both = secret::mask(&format!("{}\n{}", self.previous, line.trim_end()));
+            let both = secret::mask(&format!("{}\n{}", self.previous_line, line.trim_end()));
             let (_, masked) = both.split_once('\n').unwrap_or_default();
             writeln!(log, "{:.3} {masked}", Timestamp::now())?;
-            line.trim_end().clone_into(&mut self.previous);
+            line.trim_end().clone_into(&mut self.previous_line);
         }
         if let Some(on_line) = &self.on_line {
             on_line(line.trim_end());

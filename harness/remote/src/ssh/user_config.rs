@@ -44,7 +44,7 @@ async fn resolve(ssh: Command, destination: &str) -> Result<String, ProcessError
     let kept = printed
         .lines()
         .filter_map(|line| match line.split_once(' ')? {
-            ("proxyjump", hosts) => Some(jump(hosts)),
+            ("proxyjump", hosts) => Some(to_proxy_command(hosts)),
             (option, _) if LOGIN.contains(&option) => Some(line.to_owned()),
             // Omit defaults, because stating one explicitly can change behavior: `ssh` would stop
             // preferring the type of the host key that it already knows.
@@ -61,7 +61,7 @@ async fn resolve(ssh: Command, destination: &str) -> Result<String, ProcessError
 
 /// Converts `ProxyJump` to a `ProxyCommand`. Otherwise, the jump hosts would be reached with
 /// Quorate's configuration instead of the user's.
-fn jump(hosts: &str) -> String {
+fn to_proxy_command(hosts: &str) -> String {
     let (before, last) = match hosts.rsplit_once(',') {
         Some((before, last)) => (format!("-J '{before}' "), last),
         None => (String::new(), hosts),

@@ -149,10 +149,10 @@ pub fn decode(
     let explicit = entries
         .iter()
         .filter_map(|entry| entry.value.get("ip")?.scalar()?.parse().ok());
-    let taken: Vec<Ipv4Addr> = explicit.chain(virtual_ip).collect();
+    let used_ips: Vec<Ipv4Addr> = explicit.chain(virtual_ip).collect();
     // The first address is reserved for the host.
     let hosts = net.iter().flat_map(Ipv4Net::hosts).skip(1);
-    let mut free = hosts.filter(|ip| !taken.contains(ip));
+    let mut free = hosts.filter(|ip| !used_ips.contains(ip));
     for MapEntry { key, place, value } in entries {
         if target::is_reserved(key) {
             let problem = format!(

@@ -100,8 +100,8 @@ fn collect(text: &str, items: &[&Node], namespace: Option<&str>) -> Manifest {
         if runs && !object.is_custom() {
             add_containers(item, &mut manifest);
         }
-        manifest.ports.extend(ports(item, &object));
-        manifest.companions.extend(claims(item, &object));
+        manifest.ports.extend(service_ports(item, &object));
+        manifest.companions.extend(volume_claims(item, &object));
         if hook.is_some() || is_for_windows {
             manifest.companions.push(object);
         } else {
@@ -125,7 +125,7 @@ fn object(item: &Node, namespace: Option<&str>) -> Option<Object> {
 }
 
 /// Returns the ports of a Service, unless it is headless.
-fn ports(item: &Node, object: &Object) -> Vec<(Object, u16)> {
+fn service_ports(item: &Node, object: &Object) -> Vec<(Object, u16)> {
     if object.kind != "Service" || text_at(item, &["spec", "clusterIP"]) == Some("None") {
         return Vec::new();
     }
@@ -195,7 +195,7 @@ fn claim_templates(item: &Node) -> &[Node] {
 }
 
 /// Returns the PersistentVolumeClaims that a StatefulSet creates, which outlive its deletion.
-fn claims(item: &Node, object: &Object) -> Vec<Object> {
+fn volume_claims(item: &Node, object: &Object) -> Vec<Object> {
     if object.kind != "StatefulSet" {
         return Vec::new();
     }

@@ -170,7 +170,7 @@ pub fn decode(node: &Node, problems: &mut Problems) -> Option<Workload> {
     let mut reader = Reader { text: 0 };
     let parts: Vec<_> = items
         .iter()
-        .map(|item| reader.part(item, problems))
+        .map(|item| reader.decode_part(item, problems))
         .collect();
     Some(Workload {
         parts: parts.into_iter().collect::<Option<_>>()?,
@@ -188,7 +188,7 @@ struct Reader {
 }
 
 impl Reader {
-    fn part(&mut self, node: &Node, problems: &mut Problems) -> Option<WorkloadPart> {
+    fn decode_part(&mut self, node: &Node, problems: &mut Problems) -> Option<WorkloadPart> {
         if node.entries().is_none() {
             return Some(WorkloadPart {
                 source: self.locate(node, None, problems)?,
@@ -237,7 +237,8 @@ impl Reader {
         let directory = place.source.directory().join(written);
         if !directory.is_dir() {
             let source = WORKLOADS.find(written, place, problems)?;
-            let manifest = self.manifest(&[Arc::clone(&source)], namespace, place, problems)?;
+            let manifest =
+                self.combine_manifests(&[Arc::clone(&source)], namespace, place, problems)?;
             return Some(if source.path.is_file() {
                 WorkloadSource::Manifest(manifest)
             } else {
@@ -258,13 +259,15 @@ impl Reader {
             DirectoryKind::Plain => {
                 let paths = directory::manifests(&directory, node, problems)?;
                 let files = read_manifests(paths, place, problems)?;
-                WorkloadSource::Manifest(self.manifest(&files, namespace, place, problems)?)
+                WorkloadSource::Manifest(
+                    self.combine_manifests(&files, namespace, place, problems)?,
+                )
             }
         })
     }
 
     /// Combines `files` into one manifest. Errors about the whole set are reported at `by`.
-    fn manifest(
+    fn combine_manifests(
         &mut self,
         files: &[Arc<Source>],
         namespace: Option<&str>,
