@@ -118,7 +118,7 @@ pub async fn with_cluster_file(
     let attachment = cluster.attachment().ok_or("expected a cluster file")?;
     let temp = tempfile::tempdir()?;
     let machines = ExistingMachines::new(attachment, cluster.network)?;
-    let fleet = attach::visited(machines, cluster, temp.path())?;
+    let fleet = attach::read_only_fleet(machines, cluster, temp.path())?;
     let snapshot = read_fleet(&fleet, attachment, credentials).await;
     fleet.close().await;
     snapshot

@@ -15,9 +15,9 @@ use crate::cluster::software;
 use crate::options::Options;
 
 /// The upper bound of the default. More cores do not help, because all etcd members share a disk.
-const MAX_DEFAULT: usize = 4;
+const MAX_DEFAULT_JOBS: usize = 4;
 /// The stack size in bytes, matching a main thread. A run's futures overflow a smaller stack.
-const STACK: usize = 8 << 20;
+const STACK_SIZE: usize = 8 << 20;
 
 /// Returns the maximum number of concurrent runs: `requested`, or a default based on the host's
 /// cores and free memory.
@@ -56,7 +56,7 @@ pub fn limit(
 fn default_limit(cluster: &Cluster, cores: usize, free_memory: u64) -> usize {
     let by_cores = cores / cluster.machines.len().max(2);
     let by_memory = (free_memory / cluster.memory().max(1)).saturating_sub(1);
-    by_cores.min(by_memory as usize).clamp(1, MAX_DEFAULT)
+    by_cores.min(by_memory as usize).clamp(1, MAX_DEFAULT_JOBS)
 }
 
 /// Starts `work` on a new thread with its own runtime, so that blocking code elsewhere cannot delay
@@ -69,7 +69,7 @@ pub fn spawn<T: Send + 'static>(
         .build()?;
     std::thread::Builder::new()
         .name("quorate".to_owned())
-        .stack_size(STACK)
+        .stack_size(STACK_SIZE)
         .spawn(move || runtime.block_on(work()))
 }
 
@@ -97,7 +97,7 @@ mod tests {
             ("kill-master2", 8, 64, 2),
             ("kill-master2", 16, 16, 1),
             ("kill-master2", 16, 26, 3),
-            ("kill-master2", 128, 512, MAX_DEFAULT),
+            ("kill-master2", 128, 512, MAX_DEFAULT_JOBS),
         ] {
             let cluster = scenario(name, &LoadOptions::default()).cluster;
             let jobs = default_limit(&cluster, cores, gibibytes << 30);

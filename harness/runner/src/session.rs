@@ -66,12 +66,12 @@ impl Session {
 
     /// Runs the scenario to completion. A canceled run still collects logs and cleans up.
     ///
-    /// `left` is the cluster left by an earlier run. It is reused if it is healthy and identical to
+    /// `inherited` is the cluster left by an earlier run. It is reused if it is healthy and identical to
     /// the one this run would build, and removed otherwise. Returns the cluster that the next run
     /// may reuse.
-    pub async fn run(mut self, left: Option<ReusableCluster>) -> Option<ReusableCluster> {
+    pub async fn run(mut self, inherited: Option<ReusableCluster>) -> Option<ReusableCluster> {
         self.record_start();
-        let outcome = AssertUnwindSafe(cluster::run(&mut self.context, left)).catch_unwind();
+        let outcome = AssertUnwindSafe(cluster::run(&mut self.context, inherited)).catch_unwind();
         let outcome = outcome
             .await
             .unwrap_or_else(|panic| Err(bug(panic.as_ref())));

@@ -65,7 +65,7 @@ pub async fn unsupported(
             .filter(|service| service.is_balancer() || *service == Service::Containerd);
         needed.extend(optional.map(Service::as_str));
         needed.extend(spec.milder_in_containers.map(|_| DEDICATED_KERNEL));
-        let (who, lacks) = match (&existing, provider, spec.requires) {
+        let (platform, lacks) = match (&existing, provider, spec.requires) {
             (_, _, None) | (None, None, _) => ("", None),
             (None, Some(provider), Some(capability)) => {
                 (provider.name(), provider.lacks(capability).await)
@@ -99,7 +99,7 @@ pub async fn unsupported(
             problems
                 .error(
                     &step.place,
-                    format!("{who} cannot `{}`: {reason}", verb.name),
+                    format!("{platform} cannot `{}`: {reason}", verb.name),
                 )
                 .fix(fix);
             reported.push(reason);

@@ -65,7 +65,7 @@ impl Rig {
     ) -> Result<Self, String> {
         let real_provider = named(provider);
         let (run, alive) = RunDirectory::create().map_err(message)?;
-        run.enter(&Entry::Machines {
+        run.record(&Entry::Machines {
             provider: provider.to_owned(),
         })
         .map_err(message)?;

@@ -17,7 +17,7 @@ use super::lines::{directives, without_comment, words};
 const MAX_ERRORS: usize = 20;
 
 /// Checks an HAProxy or nginx template. `masters` is the number of masters in the cluster.
-pub(super) fn in_proxy(template: &Arc<Source>, masters: usize) -> Vec<TemplateError> {
+pub(super) fn check_proxy(template: &Arc<Source>, masters: usize) -> Vec<TemplateError> {
     let mut api_servers = 0;
     let errors = directives(&template.text).filter_map(|(index, line)| {
         let is_api_server = matches!(words(line)[..], ["server" | "proxy_pass", ..])
@@ -39,7 +39,7 @@ pub(super) fn in_proxy(template: &Arc<Source>, masters: usize) -> Vec<TemplateEr
 }
 
 /// Checks a keepalived template, in which the interface name also counts as an address.
-pub(super) fn in_keepalived(template: &Arc<Source>) -> Vec<TemplateError> {
+pub(super) fn check_keepalived(template: &Arc<Source>) -> Vec<TemplateError> {
     // The variable for addresses in the current block.
     let mut block = None;
     let errors = directives(&template.text).filter_map(|(index, line)| {
@@ -68,7 +68,7 @@ pub(super) fn in_keepalived(template: &Arc<Source>) -> Vec<TemplateError> {
 }
 
 /// Checks a script that keepalived runs.
-pub(super) fn in_script(template: &Arc<Source>) -> Vec<TemplateError> {
+pub(super) fn check_script(template: &Arc<Source>) -> Vec<TemplateError> {
     let lines = template.text.lines().map(without_comment).enumerate();
     let errors = lines.filter_map(|(index, line)| {
         let literal = ip_addresses(line).next()?;

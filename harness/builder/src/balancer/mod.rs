@@ -121,11 +121,11 @@ pub(crate) fn validate(cluster: &Cluster, settings: &LoadBalancer) -> Vec<Templa
     }
     let mut errors = Vec::new();
     if let Some(file) = &settings.file {
-        errors.extend(literals::in_proxy(file, cluster.masters().count()));
+        errors.extend(literals::check_proxy(file, cluster.masters().count()));
     }
     for custom in &settings.keepalived {
-        errors.extend(literals::in_keepalived(&custom.file));
-        errors.extend(custom.scripts.iter().flat_map(literals::in_script));
+        errors.extend(literals::check_keepalived(&custom.file));
+        errors.extend(custom.scripts.iter().flat_map(literals::check_script));
     }
     if errors.is_empty() {
         errors.extend(Balancer::of(cluster, settings).err());

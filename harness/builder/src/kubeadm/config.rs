@@ -65,7 +65,7 @@ pub(crate) fn init(provisioner: &Provisioner, machine: &Machine, driver: &str) -
     };
     let generated = render(
         include_str!("kubeadm-init.yaml"),
-        context! { ..values, ..common(provisioner, machine) },
+        context! { ..values, ..common_values(provisioner, machine) },
     )?;
     complete(provisioner, &generated, machine.role)
 }
@@ -79,7 +79,7 @@ pub(super) fn etcd(provisioner: &Provisioner, machine: &Machine) -> Result<Strin
     let values = context! { initial_cluster => members.collect::<Vec<_>>().join(",") };
     let generated = render(
         include_str!("kubeadm-etcd.yaml"),
-        context! { ..values, ..common(provisioner, machine) },
+        context! { ..values, ..common_values(provisioner, machine) },
     )?;
     complete(provisioner, &generated, machine.role)
 }
@@ -115,12 +115,12 @@ pub(super) fn join(provisioner: &Provisioner, machine: &Machine, ca_hash: &str) 
     let values = context! { ca_hash, control_plane => machine.role == Role::Master };
     let generated = render(
         include_str!("kubeadm-join.yaml"),
-        context! { ..values, ..common(provisioner, machine) },
+        context! { ..values, ..common_values(provisioner, machine) },
     )?;
     complete(provisioner, &generated, machine.role)
 }
 
-fn common(provisioner: &Provisioner, machine: &Machine) -> Value {
+fn common_values(provisioner: &Provisioner, machine: &Machine) -> Value {
     context! {
         version => provisioner.image.software.kubernetes.binaries.version.to_string(),
         etcd_tag => provisioner.image.software.etcd.version.to_string(),

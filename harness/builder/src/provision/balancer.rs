@@ -56,7 +56,7 @@ async fn start_on(provisioner: &Provisioner, machine: &Machine, files: &[ConfigF
     }
     let proxy = provisioner.balancer.process.map(Service::as_str);
     if let Some(process) = proxy {
-        confine(provisioner, machine, process).await?;
+        confine_unit(provisioner, machine, process).await?;
         let args = [process, &provisioner.balancer.port.to_string()];
         provisioner
             .script(machine, "balancer", include_str!("balancer.sh"), &args)
@@ -65,15 +65,15 @@ async fn start_on(provisioner: &Provisioner, machine: &Machine, files: &[ConfigF
     if provisioner.cluster.virtual_ip.is_none() {
         return Ok(());
     }
-    confine(provisioner, machine, "keepalived").await?;
+    confine_unit(provisioner, machine, "keepalived").await?;
     if has_custom_keepalived(provisioner) {
-        keepalived(provisioner, machine, "check-confinement").await?;
+        control_keepalived(provisioner, machine, "check-confinement").await?;
     }
     if proxy.is_none() {
-        return keepalived(provisioner, machine, "check").await;
+        return control_keepalived(provisioner, machine, "check").await;
     }
-    keepalived(provisioner, machine, "start").await?;
-    keepalived(provisioner, machine, "await-proxy").await
+    control_keepalived(provisioner, machine, "start").await?;
+    control_keepalived(provisioner, machine, "await-proxy").await
 }
 
 /// Fails unless the user's proxy forwards connections to every master.
@@ -134,12 +134,13 @@ fn has_custom_keepalived(provisioner: &Provisioner) -> bool {
 
 /// Fails unless the user's keepalived check scripts succeed on at least one load balancer. Scripts
 /// that fail on a healthy cluster would prevent failover, and the test would blame the fault.
-pub(super) async fn test_check_scripts(provisioner: &Provisioner) -> Result {
+pub(super) async fn verify_keepalived_scripts(provisioner: &Provisioner) -> Result {
     if !has_custom_keepalived(provisioner) {
         return Ok(());
     }
     let balancers = provisioner.cluster.balancers();
-    let tasks = balancers.map(|machine| Box::pin(keepalived(provisioner, machine, "try-scripts")));
+    let tasks =
+        balancers.map(|machine| Box::pin(control_keepalived(provisioner, machine, "try-scripts")));
     provisioner
         .step("test the keepalived check scripts", None, TIMEOUT, |_| {
             select_ok(tasks)
@@ -148,7 +149,7 @@ pub(super) async fn test_check_scripts(provisioner: &Provisioner) -> Result {
         .map(drop)
 }
 
-async fn keepalived(provisioner: &Provisioner, machine: &Machine, verb: &str) -> Result {
+async fn control_keepalived(provisioner: &Provisioner, machine: &Machine, verb: &str) -> Result {
     let prefix = provisioner.cluster.network.prefix_len();
     let address = format!("{}/{prefix}", provisioner.api_address().ip());
     let port = provisioner.api_address().port().to_string();
@@ -176,7 +177,7 @@ pub(super) async fn pin_virtual_ip(provisioner: &Provisioner) -> Result {
         return Ok(());
     }
     let master = provisioner.first_master();
-    let work = |_| keepalived(provisioner, master, "hold");
+    let work = |_| control_keepalived(provisioner, master, "hold");
     provisioner
         .step("assign the virtual IP", Some(master), TIMEOUT, work)
         .await
@@ -196,7 +197,7 @@ pub(super) async fn unpin_virtual_ip(provisioner: &Provisioner) -> Result {
         ),
     ] {
         let tasks = provisioner.cluster.masters().map(|master| {
-            let work = move |_| keepalived(provisioner, master, verb);
+            let work = move |_| control_keepalived(provisioner, master, verb);
             provisioner.step(title, Some(master), TIMEOUT, work)
         });
         try_join_all(tasks).await?;
@@ -217,7 +218,7 @@ async fn interface(provisioner: &Provisioner, machine: &Machine) -> Result<Strin
 }
 
 /// Installs a systemd drop-in that restricts the unit's traffic to the cluster's networks.
-async fn confine(provisioner: &Provisioner, machine: &Machine, unit: &str) -> Result {
+async fn confine_unit(provisioner: &Provisioner, machine: &Machine, unit: &str) -> Result {
     let port = provisioner.balancer.port;
     let values = context! {
         unit,
@@ -250,7 +251,7 @@ async fn detour(provisioner: &Provisioner, verb: &str, title: &str) -> Result {
 
 /// Finishes the setup of the joined masters, which now run an API server: starts kube-vip on them,
 /// or removes their redirect.
-pub(super) async fn finish_masters(provisioner: &Provisioner) -> Result {
+pub(super) async fn configure_joined_masters(provisioner: &Provisioner) -> Result {
     let Some(binary) = &provisioner.recipe.load_balancer.kube_vip else {
         return detour(
             provisioner,

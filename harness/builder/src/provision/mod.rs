@@ -24,26 +24,26 @@ impl Provisioner {
     pub async fn run(&self) -> Result {
         software::install(self).await?;
         firewall::enable(self).await?;
-        let (driver, ..) = try_join3(
+        let (cgroup_driver, ..) = try_join3(
             node::prepare(self),
             balancer::start(self),
             etcd_disk::create(self),
         )
         .await?;
-        validate::validate(self, &driver).await?;
-        etcd::start(self, &driver).await?;
+        validate::validate(self, &cgroup_driver).await?;
+        etcd::start(self, &cgroup_driver).await?;
         balancer::pin_virtual_ip(self).await?;
-        let ca_hash = init::init(self, &driver).await?;
+        let ca_hash = init::init(self, &cgroup_driver).await?;
         cluster_info::presign(self).await;
         let join = async {
             join::join(self, &ca_hash).await?;
-            try_join(balancer::finish_masters(self), dns::start(self)).await
+            try_join(balancer::configure_joined_masters(self), dns::start(self)).await
         };
         try_join(network::connect(self), join).await?;
         labels::apply(self).await?;
         balancer::unpin_virtual_ip(self).await?;
-        balancer::test_check_scripts(self).await?;
+        balancer::verify_keepalived_scripts(self).await?;
         balancer::verify_backends(self).await?;
-        software::stage(self).await
+        software::stage_upgrade(self).await
     }
 }

@@ -14,7 +14,7 @@ use crate::registry;
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// containerd's default registry configuration, which applies to all images.
-const HOSTS: &str = "/etc/containerd/certs.d/_default/hosts.toml";
+const REGISTRY_HOSTS_FILE: &str = "/etc/containerd/certs.d/_default/hosts.toml";
 
 /// Prepares all nodes and etcd machines. Returns the cgroup driver, which is the same on all
 /// machines.
@@ -33,7 +33,9 @@ async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<Str
             include_str!("hosts.toml"),
             context! { port => registry::PORT },
         )?;
-        provisioner.upload(machine, HOSTS, "644", &hosts).await?;
+        provisioner
+            .upload(machine, REGISTRY_HOSTS_FILE, "644", &hosts)
+            .await?;
         install_patch_dependencies(provisioner, machine).await?;
         let address = machine.ip.to_string();
         let slowness = slowness().to_string();

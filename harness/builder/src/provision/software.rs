@@ -43,7 +43,7 @@ pub(super) async fn install(provisioner: &Provisioner) -> Result {
 }
 
 /// Copies the target version of an upgrade to all nodes, so that the upgrade needs no downloads.
-pub(super) async fn stage(provisioner: &Provisioner) -> Result {
+pub(super) async fn stage_upgrade(provisioner: &Provisioner) -> Result {
     let Some(bundle) = &provisioner.image.next else {
         return Ok(());
     };

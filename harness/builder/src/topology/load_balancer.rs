@@ -299,19 +299,19 @@ fn find_conflict(
     cluster: &Cluster,
     settings: &LoadBalancer,
 ) -> Option<(&'static str, String, &'static str)> {
-    const LOCAL: &str = "extend `stacked-3-local-balancers`, or remove `on`";
+    const LOCAL_BALANCER_FIX: &str = "extend `stacked-3-local-balancers`, or remove `on`";
     let has = |role| cluster.of_role(role).next().is_some();
     let has_address = cluster.virtual_ip.is_some();
     let files = settings.keepalived.len();
     let balancers = cluster.balancers().count();
     if settings.on_workers && (has_address || has(Role::Balancer)) {
         let problem = "`on: workers` cannot be combined with a balancer machine or a virtual IP";
-        Some(("on", problem.to_owned(), LOCAL))
+        Some(("on", problem.to_owned(), LOCAL_BALANCER_FIX))
     } else if settings.on_workers && !has(Role::Worker) {
         Some((
             "on",
             "`on: workers` requires at least one worker".to_owned(),
-            LOCAL,
+            LOCAL_BALANCER_FIX,
         ))
     } else if files > 0 && !has_address {
         let problem = "keepalived requires a `virtual-ip`, but the topology has none";

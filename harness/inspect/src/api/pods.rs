@@ -20,8 +20,8 @@ const EPHEMERAL_VOLUMES: [&str; 7] = [
     "projected",
     "secret",
 ];
-const HOSTNAME: &str = "kubernetes.io/hostname";
-const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
+const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
+const UNREACHABLE_TAINT: &str = "node.kubernetes.io/unreachable";
 
 /// Returns one snapshot for each pod, in the same order.
 pub(super) fn pods(objects: &Objects, visible: &BTreeSet<&str>) -> Vec<PodSnapshot> {
@@ -71,7 +71,7 @@ fn pod(
         address: text(&status["podIP"]),
         ready: condition(&status, "Ready")["status"] == "True",
         terminating: pod.metadata.deletion_timestamp.is_some(),
-        toleration_seconds: toleration(&spec, UNREACHABLE, "", "NoExecute")
+        toleration_seconds: toleration(&spec, UNREACHABLE_TAINT, "", "NoExecute")
             .map_or(Some(0), |toleration| {
                 toleration["tolerationSeconds"].as_i64()
             }),
@@ -135,7 +135,7 @@ fn node_constraint(
         &spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
     if let Some(claim) = mounted_claim(pod, spec, local_claims) {
         Some(NodeConstraint::Claim(claim))
-    } else if spec["nodeSelector"].get(HOSTNAME).is_some() {
+    } else if spec["nodeSelector"].get(HOSTNAME_LABEL).is_some() {
         Some(NodeConstraint::Field("nodeSelector".to_owned()))
     } else {
         selects_one_node(required).then(|| NodeConstraint::Field("nodeAffinity".to_owned()))
@@ -144,7 +144,7 @@ fn node_constraint(
 
 fn selects_one_node(selector: &Value) -> bool {
     let names_one = |expression: &Value| {
-        expression["key"] == HOSTNAME
+        expression["key"] == HOSTNAME_LABEL
             && expression["operator"] == "In"
             && items(&expression["values"]).count() == 1
     };

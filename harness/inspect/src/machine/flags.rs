@@ -7,7 +7,7 @@ use quorate_model::Role;
 use quorate_model::snapshot::Difference;
 
 /// Flags that normally differ, because they depend on the order in which etcd members joined.
-const EXPECTED: [&str; 2] = ["--initial-cluster", "--initial-cluster-state"];
+const EXPECTED_TO_DIFFER: [&str; 2] = ["--initial-cluster", "--initial-cluster-state"];
 
 /// One machine's flag values, keyed by program and then by flag name.
 pub(crate) type Flags = BTreeMap<String, BTreeMap<String, String>>;
@@ -32,7 +32,7 @@ pub(crate) fn differences(machines: &[MachineFlags]) -> Vec<Difference> {
     let mut differences = Vec::new();
     for ((_, program), peers) in peers {
         let mut names = BTreeSet::from_iter(peers.iter().flat_map(|(_, flags)| flags.keys()));
-        names.retain(|flag| !EXPECTED.contains(&flag.as_str()));
+        names.retain(|flag| !EXPECTED_TO_DIFFER.contains(&flag.as_str()));
         for flag in names {
             let values = peers
                 .iter()

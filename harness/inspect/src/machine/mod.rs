@@ -23,11 +23,11 @@ use tokio_util::sync::CancellationToken;
 use self::flags::MachineFlags;
 use self::records::Reading;
 
-const SETTINGS: &str = include_str!("settings.sh");
-const PROGRAMS: &str = include_str!("programs.sh");
-const BOOT: &str = include_str!("boot.sh");
-const CALLS: &str = include_str!("calls.sh");
-const LOGS: &str = include_str!("logs.sh");
+const SETTINGS_SCRIPT: &str = include_str!("settings.sh");
+const PROGRAMS_SCRIPT: &str = include_str!("programs.sh");
+const BOOT_SCRIPT: &str = include_str!("boot.sh");
+const CALLS_SCRIPT: &str = include_str!("calls.sh");
+const LOGS_SCRIPT: &str = include_str!("logs.sh");
 
 /// The number of machines to read concurrently. Each one needs about twenty file descriptors.
 const CONCURRENCY: usize = 32;
@@ -106,9 +106,9 @@ pub(crate) async fn read(machines: &Machines<'_>) -> Snapshot {
 async fn read_machine(machines: &Machines<'_>, ssh: &Ssh) -> Option<Reading> {
     let activity = machines.activity.as_ref();
     let (settings, programs, boot, observed) = join4(
-        run(machines, ssh, SETTINGS, &[machines.layout.manifests]),
-        run(machines, ssh, PROGRAMS, &[]),
-        run(machines, ssh, BOOT, &[]),
+        run(machines, ssh, SETTINGS_SCRIPT, &[machines.layout.manifests]),
+        run(machines, ssh, PROGRAMS_SCRIPT, &[]),
+        run(machines, ssh, BOOT_SCRIPT, &[]),
         OptionFuture::from(activity.map(|activity| observe(machines, ssh, activity))),
     )
     .await;
@@ -146,8 +146,8 @@ async fn observe(
     log_args.extend(activity.namespaces.iter().copied());
     let call_args = [if activity.is_active { WATCH_CALLS } else { "0" }];
     join(
-        run(machines, ssh, CALLS, &call_args),
-        run(machines, ssh, LOGS, &log_args),
+        run(machines, ssh, CALLS_SCRIPT, &call_args),
+        run(machines, ssh, LOGS_SCRIPT, &log_args),
     )
     .await
 }

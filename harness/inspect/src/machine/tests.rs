@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_model::snapshot::{BootChangeKind, MachineSnapshot, ProgramFile};
 
 use super::records::{Reading, errors};
-use super::{BOOT, LOGS, PROGRAMS, SETTINGS};
+use super::{BOOT_SCRIPT, LOGS_SCRIPT, PROGRAMS_SCRIPT, SETTINGS_SCRIPT};
 
 /// Applies the shell commands in `change` to a healthy fake machine, then runs `scripts` on it.
 fn output(change: &str, scripts: &[&str], args: &[&str]) -> Vec<String> {
@@ -32,7 +32,7 @@ fn read(change: &str, scripts: &[&str]) -> Reading {
 }
 
 fn programs(change: &str) -> MachineSnapshot {
-    read(change, &[PROGRAMS]).machine
+    read(change, &[PROGRAMS_SCRIPT]).machine
 }
 
 fn paths(files: &[ProgramFile]) -> Vec<&str> {
@@ -43,7 +43,7 @@ fn paths(files: &[ProgramFile]) -> Vec<&str> {
 
 #[test]
 fn healthy_machine_reports_no_hazards_or_secrets() {
-    let reading = read("", &[SETTINGS, PROGRAMS, BOOT]);
+    let reading = read("", &[SETTINGS_SCRIPT, PROGRAMS_SCRIPT, BOOT_SCRIPT]);
     let machine = reading.machine;
     assert!(reading.unknown.is_empty());
     assert!(reading.flags["etcd"].contains_key("--initial-cluster-token"));
@@ -66,13 +66,22 @@ fn healthy_machine_reports_no_hazards_or_secrets() {
 
 #[test]
 fn programs_script_never_prints_private_keys() {
-    assert!(!output("", &[PROGRAMS], &[]).concat().contains("hunter2"));
+    assert!(
+        !output("", &[PROGRAMS_SCRIPT], &[])
+            .concat()
+            .contains("hunter2")
+    );
 }
 
 #[test]
 fn scripts_report_missing_tools_as_unknown() {
     let change = "systemctl() { false; }; iptables-save() { false; }; curl() { false; }";
-    assert_eq!(read(change, &[SETTINGS, PROGRAMS]).unknown.len(), 3);
+    assert_eq!(
+        read(change, &[SETTINGS_SCRIPT, PROGRAMS_SCRIPT])
+            .unknown
+            .len(),
+        3
+    );
 }
 
 #[test]
@@ -172,7 +181,9 @@ fn scripts_report_differences_from_boot_configuration() {
             Some(Kind::NewUnit),
         ),
     ] {
-        let changes = read(change, &[SETTINGS, BOOT]).machine.boot_changes;
+        let changes = read(change, &[SETTINGS_SCRIPT, BOOT_SCRIPT])
+            .machine
+            .boot_changes;
         let kinds = Vec::from_iter(changes.iter().map(|change| change.kind));
         assert_eq!(kinds, Vec::from_iter(expected), "{change}");
     }
@@ -183,7 +194,7 @@ fn logs_script_reads_only_the_end_of_a_large_log() {
     let flood = r#"line="$(date +%FT%T%:z) stderr F E0101 00:00:00 1 a.go:1] cannot start $(printf %01000d 0)"
         mkdir -p var/log/pods/shop_web_1/web
         yes "$line" | head -n 5000 > var/log/pods/shop_web_1/web/0.log"#;
-    let lines = output(flood, &[LOGS], &["60", "shop"]);
+    let lines = output(flood, &[LOGS_SCRIPT], &["60", "shop"]);
     let found = errors(&lines, Duration::from_secs(60));
     assert_eq!(found.len(), 1);
     assert_eq!(found[0].program, "web");

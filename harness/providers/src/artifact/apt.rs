@@ -11,7 +11,7 @@ use super::error::{ArtifactError, Result};
 /// The Debian release that machines run.
 pub(super) const MACHINES: &str = "trixie";
 /// The environment variable that overrides the host's mirrors.
-const MIRROR: &str = "QUORATE_DEBIAN_MIRROR";
+const MIRROR_VARIABLE: &str = "QUORATE_DEBIAN_MIRROR";
 
 /// Paths of the generated apt configuration.
 #[derive(Debug, Clone)]
@@ -28,7 +28,7 @@ impl Apt {
     /// sources or `QUORATE_DEBIAN_MIRROR`.
     pub(super) fn derive(cache: &Cache, suite: &str) -> Result<Self> {
         let directory = cache.directory("apt").join(suite);
-        let sources = match std::env::var(MIRROR) {
+        let sources = match std::env::var(MIRROR_VARIABLE) {
             Ok(url) if !url.is_empty() => vec![mirror_source(&url, suite, &directory)?],
             _ => debian_sources(&host_sources(), suite, host_codename().as_deref()),
         };
@@ -44,7 +44,7 @@ fn mirror_source(url: &str, suite: &str, directory: &Path) -> Result<String> {
         .is_ok_and(|uri| uri.scheme().is_some())
     {
         return Err(ArtifactError::new(
-            format!("{MIRROR} is not a URL"),
+            format!("{MIRROR_VARIABLE} is not a URL"),
             "set it to the directory that contains `dists`, such as \
              https://mirror.example.com/debian",
         ));

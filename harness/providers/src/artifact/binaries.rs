@@ -20,7 +20,7 @@ use super::source::{
 use super::{cache, conda, download, or_default, parse_version};
 
 /// The disk space needed to download and unpack a release, in bytes.
-const SPACE: u64 = 1 << 28;
+const REQUIRED_SPACE: u64 = 1 << 28;
 
 /// Describes a project's binaries and where to download them.
 pub(super) struct Project {
@@ -305,7 +305,7 @@ impl Project {
             component: self.name,
             url,
             version,
-            space: SPACE,
+            space: REQUIRED_SPACE,
         };
         let fill = async |part: &Path| {
             let directory = format!("{url}/v{version}");

@@ -23,8 +23,8 @@ use super::parse_version;
 const LOCK_RETRY: Duration = Duration::from_millis(200);
 /// Owner-only, because the cache holds the boxes' ssh key, a setuid `sudo`, mirror credentials and
 /// private images.
-const PRIVATE: u32 = 0o700;
-const ORIGIN: &str = "origin";
+const OWNER_ONLY_MODE: u32 = 0o700;
+const ORIGIN_FILE: &str = "origin";
 /// A log larger than this many bytes is deleted before its next use.
 const LOG_SIZE: u64 = 4 << 20;
 /// The subdirectories that hold releases.
@@ -64,7 +64,7 @@ impl Cache {
     pub(crate) fn create(self) -> Result<Self> {
         let created = DirBuilder::new()
             .recursive(true)
-            .mode(PRIVATE)
+            .mode(OWNER_ONLY_MODE)
             .create(&self.root);
         created.map_err(ArtifactError::file("create", &self.root))?;
         // Restrict the subdirectories instead of the root, which may contain the user's other
@@ -72,7 +72,7 @@ impl Cache {
         for name in RELEASES.iter().chain(&[NODE, IMAGES, "apt", "log"]) {
             let directory = self.directory(name);
             create_directory(&directory)?;
-            std::fs::set_permissions(&directory, Permissions::from_mode(PRIVATE))
+            std::fs::set_permissions(&directory, Permissions::from_mode(OWNER_ONLY_MODE))
                 .map_err(ArtifactError::file("protect", &directory))?;
         }
         Ok(self)
@@ -157,7 +157,8 @@ pub(super) fn releases(directory: &Path, origin: &str) -> Vec<(Version, PathBuf)
     let release = |path: PathBuf| {
         let (name, version) = path.file_name()?.to_str()?.split_once("-v")?;
         let version = parse_version(version)?;
-        (name.starts_with(origin) && path.join(ORIGIN).is_file()).then(|| (version, path.clone()))
+        (name.starts_with(origin) && path.join(ORIGIN_FILE).is_file())
+            .then(|| (version, path.clone()))
     };
     let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
     let mut releases: Vec<_> = entries.filter_map(|entry| release(entry.path())).collect();
@@ -183,13 +184,14 @@ pub(super) async fn memoize<T: Serialize + DeserializeOwned>(
 
 /// Returns the source of a cached release, as shown in reports.
 pub(super) fn origin(release: &Path) -> Result<String> {
-    let path = release.join(ORIGIN);
+    let path = release.join(ORIGIN_FILE);
     std::fs::read_to_string(&path).map_err(ArtifactError::file("read", &path))
 }
 
 /// Records the origin of a completed download, and atomically renames `part` to `release`.
 pub(super) fn commit_release(part: &Path, release: &Path, origin: &str) -> Result<()> {
-    std::fs::write(part.join(ORIGIN), origin).map_err(ArtifactError::file("write to", part))?;
+    std::fs::write(part.join(ORIGIN_FILE), origin)
+        .map_err(ArtifactError::file("write to", part))?;
     std::fs::rename(part, release).map_err(ArtifactError::file("rename", part))
 }
 
@@ -249,7 +251,7 @@ mod tests {
             "mirror-b-v1.32.0.part",
         ] {
             create_directory(&directory.join(name)).unwrap();
-            std::fs::write(directory.join(name).join(ORIGIN), "test").unwrap();
+            std::fs::write(directory.join(name).join(ORIGIN_FILE), "test").unwrap();
         }
         create_directory(&directory.join("mirror-b-v1.33.0")).unwrap();
         let found = |origin| -> Vec<_> {

@@ -30,7 +30,7 @@ const IMAGES: &str = "images";
 const CHECKSUM: &str = "sha256";
 
 /// The disk space needed to download and unpack a release, in bytes.
-const SPACE: u64 = 4 << 30;
+const REQUIRED_SPACE: u64 = 4 << 30;
 
 /// A Calico release that is available on this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,7 +88,7 @@ impl Component for CalicoRelease {
             component: self.name(),
             url,
             version: &version,
-            space: SPACE,
+            space: REQUIRED_SPACE,
         };
         let download = async |part: &Path| download(url, self, part, context).await;
         let directory = release
@@ -236,7 +236,10 @@ fn contents(directory: &Path, version: &str) -> Result<(PathBuf, Vec<CalicoImage
     let saved = saved_images(&directory.join(IMAGES));
     let mut images = Vec::new();
     for name in names {
-        let Some((tag, archive)) = saved.iter().find(|(tag, _)| short(tag) == short(&name)) else {
+        let Some((tag, archive)) = saved
+            .iter()
+            .find(|(tag, _)| short_name(tag) == short_name(&name))
+        else {
             return unavailable(format!("is missing the image {name} in {IMAGES}/"));
         };
         images.push(CalicoImage {
@@ -272,7 +275,7 @@ fn images_in(manifest: &str) -> Vec<String> {
 }
 
 /// Returns the last path component of an image name, such as `node:v3.32.1`.
-fn short(name: &str) -> &str {
+fn short_name(name: &str) -> &str {
     name.rsplit('/').next().unwrap_or(name)
 }
 

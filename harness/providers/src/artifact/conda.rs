@@ -15,7 +15,7 @@ use super::error::{ArtifactError, Result};
 pub(super) const CHANNEL: &str = "conda-forge";
 /// The supported clients, in order of preference. All accept the same options.
 const CLIENTS: [&str; 3] = ["micromamba", "mamba", "conda"];
-const DEADLINE: Duration = Duration::from_secs(900);
+const TIMEOUT: Duration = Duration::from_secs(900);
 
 /// Returns the first supported client on the PATH.
 pub(super) fn client() -> Result<&'static str> {
@@ -84,7 +84,7 @@ impl Download<'_> {
             .arg(&environment)
             .args(self.packages)
             .env("CONDA_PKGS_DIRS", self.work.join("packages"))
-            .deadline(DEADLINE);
+            .deadline(TIMEOUT);
         self.run("download", create).await?;
         self.copy(binaries, &environment.join("bin"), to).await?;
         // Unregister the environment from the client's global list.

@@ -18,7 +18,7 @@ use ureq::http::header::{CONTENT_RANGE, RANGE};
 use super::context::Context;
 use super::error::{ArtifactError, Result};
 
-const CHUNK: usize = 256 << 10;
+const CHUNK_SIZE: usize = 256 << 10;
 /// The maximum size of a downloaded text file, in bytes.
 const MAX_TEXT_SIZE: u64 = 64 << 10;
 
@@ -218,7 +218,7 @@ fn receive(url: &str, part: &Path, context: &Context) -> Result<(), Attempt> {
     let total = response.body().content_length().map(|rest| size + rest);
     let mut reader = response.body_mut().with_config().limit(u64::MAX).reader();
     let message = format!("downloading {}", url.rsplit('/').next().unwrap_or_default());
-    let mut buffer = vec![0; CHUNK];
+    let mut buffer = vec![0; CHUNK_SIZE];
     let mut shown = None;
     loop {
         if context.cancel.is_cancelled() {

@@ -11,22 +11,22 @@ use super::error::{ArtifactError, Result};
 use crate::root;
 
 /// Timeout for a build script, generous enough for slow hosts.
-const DEADLINE: Duration = Duration::from_secs(60 * 60);
+const TIMEOUT: Duration = Duration::from_secs(60 * 60);
 /// Marks a line of script output as a progress message.
-const PROGRESS: &str = "@say ";
+const PROGRESS_PREFIX: &str = "@say ";
 
 /// Runs a script and displays its progress. `what` completes the error message "failed to ...", and
 /// `log` names the log file.
 pub(super) async fn run(what: &str, script: Command, log: &str, context: &Context) -> Result<()> {
     // Start the span now, because some scripts take a while to report progress.
     context.span();
-    let shown = context.clone();
+    let progress_context = context.clone();
     let script = script
-        .deadline(DEADLINE)
+        .deadline(TIMEOUT)
         .log(context.cache.log(log))
         .on_line(move |line| {
-            if let Some(message) = line.strip_prefix(PROGRESS) {
-                shown.span().progress(message);
+            if let Some(message) = line.strip_prefix(PROGRESS_PREFIX) {
+                progress_context.span().progress(message);
             }
         });
     let result = script
@@ -37,7 +37,7 @@ pub(super) async fn run(what: &str, script: Command, log: &str, context: &Contex
 }
 
 /// `unshare` options that make the kernel kill all of a process's descendants when it exits.
-const NAMESPACE: [&str; 5] = [
+const NAMESPACE_ARGS: [&str; 5] = [
     "--mount",
     "--pid",
     "--fork",
@@ -55,7 +55,7 @@ pub(super) async fn as_root(
     let apt = format!("APT_CONFIG={}", apt.display());
     check_root(cancel).await?;
     Ok(root::command("unshare")
-        .args(NAMESPACE)
+        .args(NAMESPACE_ARGS)
         .args(["env", &apt, "bash"])
         .arg(script)
         .label(name(script)))
@@ -82,7 +82,7 @@ fn name(script: &Path) -> String {
 /// Removes progress messages from the output that an error displays.
 fn without_progress(mut error: ProcessError) -> ProcessError {
     if let ProcessError::Status { tail, .. } = &mut error {
-        tail.retain(|line| !line.starts_with(PROGRESS));
+        tail.retain(|line| !line.starts_with(PROGRESS_PREFIX));
     }
     error
 }

@@ -26,11 +26,11 @@ const fn tool(name: &'static str, package: &'static str, purpose: &'static str) 
     }
 }
 
-const BUILD: &str = "build the node image";
+const FOR_BUILD: &str = "build the node image";
 const BUILD_VM: &str = "build virtual machine images";
 const BUILD_PLUGIN: &str = "build the vagrant-libvirt plugin";
-const CONTAINERS: &str = "run machines as containers";
-const VMS: &str = "run virtual machines";
+const FOR_CONTAINERS: &str = "run machines as containers";
+const FOR_VMS: &str = "run virtual machines";
 
 pub(crate) const VAGRANT: Tool = tool("vagrant", "vagrant", "create machines");
 /// Required by every provider.
@@ -51,14 +51,14 @@ pub(crate) const MACHINES: &[Tool] = &[
 ];
 /// Required to build the Debian tree.
 pub(crate) const TREE: &[Tool] = &[
-    tool("mmdebstrap", "mmdebstrap", BUILD),
-    tool("unshare", "util-linux", BUILD),
+    tool("mmdebstrap", "mmdebstrap", FOR_BUILD),
+    tool("unshare", "util-linux", FOR_BUILD),
 ];
 /// Required to build the node image.
 pub(crate) const IMAGE: &[Tool] = &[
-    tool("jq", "jq", BUILD),
-    tool("unshare", "util-linux", BUILD),
-    tool("tar", "tar", BUILD),
+    tool("jq", "jq", FOR_BUILD),
+    tool("unshare", "util-linux", FOR_BUILD),
+    tool("tar", "tar", FOR_BUILD),
 ];
 /// Required to build a Vagrant box, in addition to [`IMAGE`].
 pub(crate) const BOX: &[Tool] = &[
@@ -75,22 +75,22 @@ pub(super) const BUNDLE: &[Tool] = &[
 /// Required for pod images that the node image does not include.
 pub(crate) const SKOPEO: Tool = tool("skopeo", "skopeo", "download container images");
 
-pub(crate) const DOCKER: Tool = tool("docker", "docker.io", CONTAINERS);
+pub(crate) const DOCKER: Tool = tool("docker", "docker.io", FOR_CONTAINERS);
 /// Required only if no Docker daemon is responding.
-pub(crate) const DOCKER_DAEMON: Tool = tool("dockerd", "docker.io", CONTAINERS);
+pub(crate) const DOCKER_DAEMON: Tool = tool("dockerd", "docker.io", FOR_CONTAINERS);
 pub(crate) const NFT: Tool = tool("nft", "nftables", "set up the egress firewall");
 /// Required for the kernel settings that the Docker provider changes.
 pub(crate) const SYSCTL: Tool = tool("sysctl", "procps", "raise and restore the inotify limit");
 
 /// Required by the libvirt provider.
 pub(crate) const LIBVIRT: &[Tool] = &[
-    tool("libvirtd", "libvirt-daemon-system", VMS),
-    tool("virsh", "libvirt-clients", VMS),
-    tool("qemu-system-x86_64", "qemu-system-x86", VMS),
-    tool("dnsmasq", "dnsmasq-base", VMS),
+    tool("libvirtd", "libvirt-daemon-system", FOR_VMS),
+    tool("virsh", "libvirt-clients", FOR_VMS),
+    tool("qemu-system-x86_64", "qemu-system-x86", FOR_VMS),
+    tool("dnsmasq", "dnsmasq-base", FOR_VMS),
 ];
 /// Vagrant's libvirt plugin. Detected with `vagrant plugin list` rather than on the PATH.
-pub(crate) const PLUGIN: Tool = tool("vagrant-libvirt", "vagrant-libvirt", VMS);
+pub(crate) const PLUGIN: Tool = tool("vagrant-libvirt", "vagrant-libvirt", FOR_VMS);
 /// Required to compile the plugin on distributions that do not package it.
 pub(crate) const PLUGIN_BUILD: &[Tool] = &[
     tool("gcc", "gcc", BUILD_PLUGIN),

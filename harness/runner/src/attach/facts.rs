@@ -11,21 +11,23 @@ use quorate_remote::fleet::Fleet;
 use tokio_util::sync::CancellationToken;
 
 /// The address of the NAT interface, which is the same on every VirtualBox machine.
-pub(super) const NAT: Ipv4Addr = Ipv4Addr::new(10, 0, 2, 15);
+pub(super) const NAT_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 0, 2, 15);
 
 /// The timeout for logging in to a machine.
-pub(super) const LOGIN: Duration = Duration::from_secs(10);
+pub(super) const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The output of `look.sh` for one machine: one `KEY VALUE` pair per line.
 #[derive(Debug)]
 pub(super) struct MachineInfo(pub(super) String);
 
 /// Runs `look.sh` on every machine. Fails if any machine is unreachable.
-pub(super) async fn of_all(fleet: &Fleet) -> Result<IndexMap<MachineName, MachineInfo>, Error> {
+pub(super) async fn collect_all(
+    fleet: &Fleet,
+) -> Result<IndexMap<MachineName, MachineInfo>, Error> {
     let kubeconfigs = Layout::ALL.map(|layout| layout.kubeconfig);
     let each = fleet.machines().map(async |machine| {
         let session = fleet
-            .connect_to(&machine.name, LOGIN, &CancellationToken::new())
+            .connect_to(&machine.name, LOGIN_TIMEOUT, &CancellationToken::new())
             .await?;
         let output = session
             .script(include_str!("look.sh"), &kubeconfigs)
@@ -43,7 +45,7 @@ pub(super) async fn of_all(fleet: &Fleet) -> Result<IndexMap<MachineName, Machin
 
 /// Returns the networks that all machines share. A /32 is usually a virtual IP or a Service address
 /// on a dummy interface, so it is returned only if there is no other network.
-pub(super) fn shared(machines: &IndexMap<MachineName, MachineInfo>) -> Vec<Ipv4Net> {
+pub(super) fn shared_networks(machines: &IndexMap<MachineName, MachineInfo>) -> Vec<Ipv4Net> {
     let of_first = machines
         .values()
         .take(1)
@@ -59,13 +61,13 @@ pub(super) fn shared(machines: &IndexMap<MachineName, MachineInfo>) -> Vec<Ipv4N
 }
 
 /// Returns each machine that has a non-NAT address on a shared network, with that address.
-pub(super) fn reachable(
+pub(super) fn reachable_machines(
     machines: &IndexMap<MachineName, MachineInfo>,
 ) -> impl Iterator<Item = (Ipv4Addr, &MachineInfo)> {
-    let shared = shared(machines);
+    let shared = shared_networks(machines);
     machines.values().filter_map(move |facts| {
         let is_reachable =
-            |address: &Ipv4Net| address.addr() != NAT && shared.contains(&address.trunc());
+            |address: &Ipv4Net| address.addr() != NAT_ADDRESS && shared.contains(&address.trunc());
         Some((facts.addresses().find(is_reachable)?.addr(), facts))
     })
 }

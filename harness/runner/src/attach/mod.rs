@@ -11,7 +11,7 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 pub(crate) use access::{api, credentials, read};
-use facts::{MachineInfo, NAT};
+use facts::{MachineInfo, NAT_ADDRESS};
 pub(crate) use file::{DiscoveredCluster, FoundMachine};
 use indexmap::IndexMap;
 use ipnet::Ipv4Net;
@@ -41,7 +41,7 @@ pub async fn look(
     let temp = tempfile::tempdir()?;
     let fleet = fleet(directory, ssh, temp.path())?;
     let discover = async {
-        let machines = facts::of_all(&fleet).await?;
+        let machines = facts::collect_all(&fleet).await?;
         let layout = layout(&machines)?;
         let api_port = machines
             .values()
@@ -157,12 +157,12 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
     let existing = ExistingMachines::new(&attachment, Ipv4Net::default())?;
     let origin = Origin::Existing(attachment);
     let cluster = Cluster::new(String::new(), Ipv4Net::default(), machines, origin);
-    Ok(visited(existing, &cluster, temp)?)
+    Ok(read_only_fleet(existing, &cluster, temp)?)
 }
 
 /// Creates a fleet for read-only access outside a run. `temp` is an empty directory for its ssh
 /// configuration and sockets.
-pub(crate) fn visited(
+pub(crate) fn read_only_fleet(
     existing: ExistingMachines,
     cluster: &Cluster,
     temp: &Path,
@@ -225,7 +225,7 @@ async fn nodes(
             .iter()
             .any(|host| server.contains(host));
         let reachable =
-            || facts::reachable(machines).find(|(_, facts)| facts.has(layout.kubeconfig));
+            || facts::reachable_machines(machines).find(|(_, facts)| facts.has(layout.kubeconfig));
         let client = match is_local.then(reachable).flatten() {
             Some((master, _)) => access.directly(master).await?,
             None => access.through_balancer().await?,
@@ -261,11 +261,11 @@ fn network(
     machines: &IndexMap<MachineName, MachineInfo>,
     nodes: &[Node],
 ) -> Result<Ipv4Net, Problem> {
-    let shared: Vec<Ipv4Net> = facts::shared(machines);
+    let shared: Vec<Ipv4Net> = facts::shared_networks(machines);
     let internal: Vec<Ipv4Addr> = nodes
         .iter()
         .filter_map(internal_ip)
-        .filter(|ip| *ip != NAT)
+        .filter(|ip| *ip != NAT_ADDRESS)
         .collect();
     let count = |network: &&Ipv4Net| internal.iter().filter(|ip| network.contains(*ip)).count();
     shared.iter().max_by_key(count).copied().ok_or_else(|| {
@@ -295,7 +295,7 @@ async fn describe(
     network: Ipv4Net,
 ) -> Option<FoundMachine> {
     let matches_machine = |node: &&Node| {
-        let ip = internal_ip(node).filter(|ip| *ip != NAT);
+        let ip = internal_ip(node).filter(|ip| *ip != NAT_ADDRESS);
         probe::machine(&node.name_any()) == probe::machine(facts.host())
             || ip.is_some_and(|ip| facts.addresses().any(|address| address.addr() == ip))
     };

@@ -11,8 +11,8 @@ use quorate_remote::access::Access;
 use tokio_util::sync::CancellationToken;
 
 use super::access::credentials;
-use super::facts::LOGIN;
-use super::visited;
+use super::facts::LOGIN_TIMEOUT;
+use super::read_only_fleet;
 
 /// A scenario's requirements on an existing cluster.
 #[derive(Debug, Default)]
@@ -42,7 +42,7 @@ pub(crate) async fn lacks(
         return Ok(lacks);
     };
     let temp = tempfile::tempdir()?;
-    let fleet = visited(
+    let fleet = read_only_fleet(
         ExistingMachines::new(attachment, cluster.network)?,
         cluster,
         temp.path(),
@@ -53,7 +53,7 @@ pub(crate) async fn lacks(
                 .into_iter()
                 .chain(needs.iter().copied())
                 .collect();
-            let session = fleet.connect_to(machine, LOGIN, cancel).await?;
+            let session = fleet.connect_to(machine, LOGIN_TIMEOUT, cancel).await?;
             let output = session
                 .script(include_str!("lacks.sh"), &args)
                 .output()
@@ -68,7 +68,9 @@ pub(crate) async fn lacks(
         }
         if !needs.workloads.is_empty() {
             for machine in cluster.masters().chain(cluster.members()) {
-                fleet.connect_to(&machine.name, LOGIN, cancel).await?;
+                fleet
+                    .connect_to(&machine.name, LOGIN_TIMEOUT, cancel)
+                    .await?;
             }
             let access = Access::new(temp.path().to_owned(), cluster.api_port);
             credentials(&fleet, &access, cluster, attachment).await?;

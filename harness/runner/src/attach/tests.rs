@@ -48,7 +48,7 @@ fn discovery_prefers_subnets_to_host_addresses() {
     let machines = IndexMap::from([(MachineName("m1".into()), info)]);
     let subnet: Ipv4Net = "10.5.0.0/24".parse().unwrap();
     assert_eq!(network(&machines, &[]).unwrap(), subnet);
-    let (address, _) = facts::reachable(&machines).next().unwrap();
+    let (address, _) = facts::reachable_machines(&machines).next().unwrap();
     assert_eq!(address, Ipv4Addr::new(10, 5, 0, 1));
 }
 

@@ -11,7 +11,7 @@ use crate::testbed::Testbed;
 
 /// Starts keepalived if the user supplied its configuration. Many health check scripts stop
 /// keepalived when the proxy is down, so an earlier run may have left it stopped.
-pub(super) async fn revive(testbed: &Testbed) -> Result<()> {
+pub(super) async fn start_keepalived(testbed: &Testbed) -> Result<()> {
     let Testbed { fleet, cancel, .. } = testbed;
     let cluster = &testbed.scenario.cluster;
     let has_user_config =
@@ -31,7 +31,7 @@ pub(super) async fn revive(testbed: &Testbed) -> Result<()> {
 }
 
 /// If only the workers run load balancers, starts one on this host for Quorate's own clients.
-pub(super) async fn use_all_masters(testbed: &Testbed) -> Result<()> {
+pub(super) async fn start_host_balancer(testbed: &Testbed) -> Result<()> {
     let Some(servers) = servers(testbed) else {
         return Ok(());
     };
@@ -39,8 +39,8 @@ pub(super) async fn use_all_masters(testbed: &Testbed) -> Result<()> {
     testbed.access.use_server(address).map_err(run_error)
 }
 
-/// Undoes [`use_all_masters`], so that the kubeconfig still works after this process exits.
-pub(super) fn use_first_master(testbed: &Testbed) -> Result<()> {
+/// Undoes [`start_host_balancer`], so that the kubeconfig still works after this process exits.
+pub(super) fn restore_kubeconfig_server(testbed: &Testbed) -> Result<()> {
     match servers(testbed).filter(|_| testbed.access.identity().exists()) {
         Some(servers) => testbed.access.use_server(servers[0]).map_err(run_error),
         None => Ok(()),

@@ -35,7 +35,7 @@ pub(super) async fn run(
     let _reservation =
         network::reserve(&Host::here(), provider, &mut context.scenario.cluster).await;
     let network = context.scenario.cluster.network;
-    context.own.network = network;
+    context.own_cluster.network = network;
     if network != before {
         context.recorder.notice(format!(
             "using the network {network} because {before} is not available"
@@ -81,7 +81,7 @@ fn prepare(testbed: &Testbed, machines: &BuiltMachines) -> Result<()> {
     let entry = Entry::Machines {
         provider: provider.name().to_owned(),
     };
-    directory.enter(&entry).map_err(run_error)?;
+    directory.record(&entry).map_err(run_error)?;
     let vagrantfile = vagrant::render(cluster, site, provider.name()).map_err(run_error)?;
     recorder.config_file("vagrant/Vagrantfile", None, &vagrantfile);
     let path = directory.path().join("vagrant/Vagrantfile");

@@ -9,16 +9,16 @@ use quorate_providers::machine::provider::Provider;
 /// The polling interval for free space.
 const SPACE_INTERVAL: Duration = Duration::from_millis(200);
 /// The minimum free space in bytes. Below this, the disk may have filled up between two polls.
-const RESERVE: u64 = 256 << 20;
+const MIN_FREE_BYTES: u64 = 256 << 20;
 
 /// Waits until the host runs out of space, and returns the error message. Machines on a full host
 /// get I/O errors even though their own disks have room.
-pub(super) async fn exhausted(provider: &dyn Provider) -> String {
+pub(super) async fn wait_until_full(provider: &dyn Provider) -> String {
     let Some(directory) = provider.storage().await else {
         return std::future::pending().await;
     };
     loop {
-        if let Some(problem) = low_space_error(&directory, RESERVE) {
+        if let Some(problem) = low_space_error(&directory, MIN_FREE_BYTES) {
             return problem.into();
         }
         tokio::time::sleep(SPACE_INTERVAL).await;

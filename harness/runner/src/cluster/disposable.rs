@@ -86,16 +86,16 @@ impl<'a> DisposableCluster<'a> {
             let brought_up = bring_up.await;
             secrets::learn(testbed).await;
             brought_up?;
-            balancer::revive(testbed).await?;
-            balancer::use_all_masters(testbed).await?;
-            let host_full = disk_space::exhausted(self.machines.provider.as_ref());
+            balancer::start_keepalived(testbed).await?;
+            balancer::start_host_balancer(testbed).await?;
+            let host_full = disk_space::wait_until_full(self.machines.provider.as_ref());
             execution.run(&self.context.input, host_full).await
         };
         let ended = tokio::select! {
             ended = work.boxed_local() => ended,
             never = Box::pin(volumes.provide()), if needs_volumes => match never {},
         };
-        let ended = images::blame(ended, registry.problem().or(volumes.problem()));
+        let ended = images::attribute_failure(ended, registry.problem().or(volumes.problem()));
 
         if self.is_replaceable && self.startup_failure(&ended).is_some() {
             // No fault has been injected yet. Marking faults as reverted also skips the diagnosis,
@@ -108,7 +108,7 @@ impl<'a> DisposableCluster<'a> {
         registry.stop().await;
         let cleaned_up = reverted
             .and(finished)
-            .and(balancer::use_first_master(testbed));
+            .and(balancer::restore_kubeconfig_server(testbed));
         let is_intact = cleaned_up.is_ok()
             && self.is_kept(&ended)
             && workload::remove_scenario_workload(testbed).await;
@@ -135,7 +135,7 @@ impl<'a> DisposableCluster<'a> {
     /// Returns whether later runs will use the cluster, assuming that all faults were reverted.
     fn is_kept(&self, ended: &Result<()>) -> bool {
         let is_unchanged = match self.testbed.condition.get() {
-            ClusterCondition::Blameless => true,
+            ClusterCondition::TestCodeFailed => true,
             ClusterCondition::Healthy => !matches!(
                 ended,
                 Err(Failure::Unhealthy(_) | Failure::Error(_) | Failure::Interrupted)

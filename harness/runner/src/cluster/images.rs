@@ -13,7 +13,7 @@ use crate::state::{RunDirectory, StoreError};
 use crate::testbed::Testbed;
 
 /// The file in the run directory that maps the cluster's image names to digests.
-const USED: &str = "images.json";
+const DIGESTS_FILE: &str = "images.json";
 
 /// Starts the registry for the cluster created by the run in `directory`.
 pub(super) fn serve(images: &Images, testbed: &Testbed, directory: &RunDirectory) -> Registry {
@@ -30,7 +30,7 @@ pub(super) fn serve(images: &Images, testbed: &Testbed, directory: &RunDirectory
 
 /// Turns a failure into an error if Quorate itself could not provide an image or a volume, as
 /// described by `problem`. The cluster is not at fault in that case.
-pub(super) fn blame(ended: Result<()>, problem: Option<String>) -> Result<()> {
+pub(super) fn attribute_failure(ended: Result<()>, problem: Option<String>) -> Result<()> {
     match (ended, problem) {
         (Err(failure @ (Failure::Failed(_) | Failure::Violated(_))), Some(problem)) => {
             Err(Failure::Error(format!("{}\n{problem}", failure.reason())))
@@ -48,19 +48,19 @@ pub(super) fn save(images: &Images, directory: &RunDirectory) -> Result<(), Stor
 /// Like [`save`], but keeps the digests of known names, because the nodes still have those images.
 pub(super) fn add(images: &Images, directory: &RunDirectory) -> Result<(), StoreError> {
     let mut digests = images.digests();
-    digests.extend(used(directory)?);
+    digests.extend(recorded_digests(directory)?);
     write(&digests, directory)
 }
 
 fn write(digests: &Digests, directory: &RunDirectory) -> Result<(), StoreError> {
-    let path = directory.path().join(USED);
+    let path = directory.path().join(DIGESTS_FILE);
     let json = serde_json::json!(digests).to_string();
     std::fs::write(&path, json).map_err(StoreError::file(&path))
 }
 
 /// Returns the image digests recorded for the cluster created by the run in `directory`.
-pub(super) fn used(directory: &RunDirectory) -> Result<Digests, StoreError> {
-    let path = directory.path().join(USED);
+pub(super) fn recorded_digests(directory: &RunDirectory) -> Result<Digests, StoreError> {
+    let path = directory.path().join(DIGESTS_FILE);
     match std::fs::read(&path).and_then(|json| Ok(serde_json::from_slice(&json)?)) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Digests::new()),
         used => used.map_err(StoreError::file(&path)),
@@ -75,7 +75,7 @@ pub(super) async fn are_current(
     recorder: &Recorder,
     cancel: &CancellationToken,
 ) -> bool {
-    let Ok(used) = used(directory) else {
+    let Ok(used) = recorded_digests(directory) else {
         return false;
     };
     let names = used.keys().filter_map(|name| ImageName::parse(name));
@@ -107,11 +107,11 @@ mod tests {
             Failure::Violated(no_pod()),
             Failure::Error("no pod".into()),
         ] {
-            let blamed = blame(Err(failure), problem());
+            let blamed = attribute_failure(Err(failure), problem());
             assert!(matches!(blamed, Err(Failure::Error(reason)) if reason == "no pod\nno image"));
         }
-        let failed = blame(Err(Failure::Failed(no_pod())), None);
+        let failed = attribute_failure(Err(Failure::Failed(no_pod())), None);
         assert!(matches!(failed, Err(Failure::Failed(_))));
-        assert!(blame(Ok(()), problem()).is_ok());
+        assert!(attribute_failure(Ok(()), problem()).is_ok());
     }
 }

@@ -54,9 +54,12 @@ use crate::state::{RunDirectory, RunLock};
 use crate::testbed::{PersistentClusterState, Testbed};
 use crate::{Ending, Options};
 
-/// Acquires a cluster and runs the scenario on it. `left` is the cluster left by the previous run.
-pub(crate) async fn run(context: &mut Context, left: Option<ReusableCluster>) -> Result<Outcome> {
-    context.left = left;
+/// Acquires a cluster and runs the scenario on it. `inherited` is the cluster left by the previous run.
+pub(crate) async fn run(
+    context: &mut Context,
+    inherited: Option<ReusableCluster>,
+) -> Result<Outcome> {
+    context.inherited_cluster = inherited;
     // Box each stage, or the callers' futures would exceed the compiler's recursion limit.
     if let Some(attachment) = context.scenario.cluster.attachment().cloned() {
         return existing::run(context, &attachment).boxed_local().await;
@@ -103,9 +106,9 @@ pub(crate) struct Context {
     /// The workloads to install. Empty until they are rendered.
     workloads: Workloads,
     /// The cluster that this run builds if it cannot use another. Also holds the run's lock.
-    own: ReusableCluster,
+    own_cluster: ReusableCluster,
     /// The cluster that an earlier run left, until it is removed.
-    left: Option<ReusableCluster>,
+    inherited_cluster: Option<ReusableCluster>,
     /// The persistent cluster, if this run has borrowed it.
     borrowed: Option<BorrowedCluster>,
 }
@@ -144,13 +147,13 @@ impl Context {
             input: StepInput::default(),
             images: Images::new(&recorder),
             workloads: Workloads::default(),
-            own: ReusableCluster {
+            own_cluster: ReusableCluster {
                 directory,
                 fingerprint: String::new(),
                 network: scenario.cluster.network,
                 _alive: alive,
             },
-            left: None,
+            inherited_cluster: None,
             borrowed: None,
             scenario,
             options,
@@ -161,15 +164,15 @@ impl Context {
 
     /// Returns this run's directory.
     pub(crate) fn directory(&self) -> &RunDirectory {
-        &self.own.directory
+        &self.own_cluster.directory
     }
 
     /// Releases the run's lock and returns the cluster for the next run. `ending` is the value
     /// returned by [`release`].
     pub(crate) fn into_next_cluster(self, ending: Ending) -> Option<ReusableCluster> {
         match ending {
-            Ending::Leave => Some(self.left.unwrap_or(self.own)),
-            Ending::Persist => self.left,
+            Ending::Leave => Some(self.inherited_cluster.unwrap_or(self.own_cluster)),
+            Ending::Persist => self.inherited_cluster,
             Ending::Remove | Ending::Restore => None,
         }
     }
@@ -201,7 +204,7 @@ impl Context {
         Testbed {
             persistent,
             scenario: self.scenario.clone(),
-            directory: self.own.directory.clone(),
+            directory: self.own_cluster.directory.clone(),
             access: Access::new(owner.credentials(), cluster.api_port),
             active,
             fleet: Arc::new(fleet),

@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use crate::testbed::Testbed;
 
-const DEADLINE: Duration = Duration::from_secs(10);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An entry of the `refused` set in `firewall.nft`.
 #[derive(Debug, Deserialize)]
@@ -72,13 +72,13 @@ pub(super) async fn report(testbed: &Testbed, in_containers: bool) {
     }
     let pods = testbed.list::<Pod>("").await.unwrap_or_default();
     // Ignore Service addresses: clients often call a new Service before its rules exist.
-    refused.retain(|(_, connection)| !is_for_services(testbed, connection.to));
+    refused.retain(|(_, connection)| !is_service_address(testbed, connection.to));
     let refused = refused.into_iter().map(|(machine, connection)| {
         let sender = pod_at(&pods, &connection.from)
             .unwrap_or_else(|| format!("{machine} ({})", connection.from));
         (sender, connection.destination())
     });
-    for (sender, destinations) in by_sender(refused) {
+    for (sender, destinations) in group_by_sender(refused) {
         caveat(format!(
             "the egress firewall refused connections from {sender} to {destinations}. To permit \
              them, add `allow-egress` to the topology"
@@ -87,7 +87,7 @@ pub(super) async fn report(testbed: &Testbed, in_containers: bool) {
     let lookups = lookups
         .into_iter()
         .map(|(from, name)| (pod_at(&pods, &from).unwrap_or(from), name));
-    for (sender, names) in by_sender(lookups) {
+    for (sender, names) in group_by_sender(lookups) {
         caveat(format!(
             "{sender} looked up {names}, but the cluster cannot resolve external names"
         ));
@@ -95,7 +95,7 @@ pub(super) async fn report(testbed: &Testbed, in_containers: bool) {
 }
 
 /// Returns whether `address` is in the Service subnet. The firewall drops such packets silently.
-fn is_for_services(testbed: &Testbed, address: Ipv4Addr) -> bool {
+fn is_service_address(testbed: &Testbed, address: Ipv4Addr) -> bool {
     let recipe = Recipe::of(&testbed.scenario.cluster);
     recipe.is_some_and(|recipe| {
         recipe
@@ -107,7 +107,7 @@ fn is_for_services(testbed: &Testbed, address: Ipv4Addr) -> bool {
 }
 
 /// Groups attempts by sender, joining each sender's destinations with commas.
-fn by_sender(
+fn group_by_sender(
     attempts: impl Iterator<Item = (String, String)>,
 ) -> impl Iterator<Item = (String, String)> {
     let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
@@ -123,18 +123,20 @@ async fn query_firewall(testbed: &Testbed, machine: &MachineName) -> Option<Fire
     let age = testbed.recorder.now().since_start().ceil().to_string();
     let ssh = testbed.fleet.ssh(machine).ok()?;
     let script = ssh.script(include_str!("refused.sh"), &[&age]);
-    let output = script.deadline(testbed.fleet.timeout(DEADLINE)).output();
+    let output = script
+        .deadline(testbed.fleet.timeout(QUERY_TIMEOUT))
+        .output();
     let stdout = output.await.ok()?.stdout;
     let mut lines = stdout.lines();
     Some(FirewallReport {
         connections: lines.next().and_then(parse),
-        lookups: lines.filter_map(outside_lookup).collect(),
+        lookups: lines.filter_map(parse_external_lookup).collect(),
     })
 }
 
 /// Parses a lookup, ignoring Service names. Those also leave the cluster if the Service does not
 /// exist yet.
-fn outside_lookup(line: &str) -> Option<(String, String)> {
+fn parse_external_lookup(line: &str) -> Option<(String, String)> {
     let (pod, name) = line.trim_end_matches('.').split_once(' ')?;
     (name.contains('.') && !name.ends_with(".svc")).then(|| (pod.to_owned(), name.to_owned()))
 }

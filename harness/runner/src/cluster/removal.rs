@@ -77,7 +77,7 @@ impl RunDirectory {
         remove_directory(&self.credentials())?;
         remove_directory(&self.path().join("ssh"))?;
         if !ledger.is_empty() {
-            self.enter(&Entry::Removed)?;
+            self.record(&Entry::Removed)?;
         }
         Ok(notes)
     }
@@ -89,10 +89,13 @@ impl RunDirectory {
             Err(error) => Err(error),
         };
         let lines = match restored {
-            Ok(RestorationNotes { notes, remains }) if remains.is_empty() => return Ok(notes),
-            Ok(RestorationNotes { mut notes, remains }) => {
+            Ok(RestorationNotes { notes, leftovers }) if leftovers.is_empty() => return Ok(notes),
+            Ok(RestorationNotes {
+                mut notes,
+                leftovers,
+            }) => {
                 notes.extend(
-                    remains
+                    leftovers
                         .iter()
                         .map(|leftover| format!("not removed: {leftover}")),
                 );

@@ -43,16 +43,16 @@ impl ReusableCluster {
         network: Option<Ipv4Net>,
     ) -> Result<Option<Self>, StoreError> {
         // Skip unreadable ledgers. `quorate runs --machines` reports them.
-        let left = |directory: &RunDirectory| match directory.ledger().ok()?.pop()? {
+        let offered_cluster = |directory: &RunDirectory| match directory.ledger().ok()?.pop()? {
             Entry::Left {
                 fingerprint,
                 network: actual,
             } if network.is_none_or(|required| required == actual) => Some((fingerprint, actual)),
             _ => None,
         };
-        directories.retain(|directory| left(directory).is_some());
+        directories.retain(|directory| offered_cluster(directory).is_some());
         directories.sort_by_cached_key(|directory| {
-            left(directory).is_none_or(|(fingerprint, _)| fingerprint != wanted)
+            offered_cluster(directory).is_none_or(|(fingerprint, _)| fingerprint != wanted)
         });
         for directory in directories {
             for _ in 0..ATTEMPTS {
@@ -61,10 +61,10 @@ impl ReusableCluster {
                     continue;
                 };
                 // Check again: another run may have taken the cluster before the lock was acquired.
-                let Some((fingerprint, network)) = left(&directory) else {
+                let Some((fingerprint, network)) = offered_cluster(&directory) else {
                     break;
                 };
-                directory.enter(&Entry::Taken)?;
+                directory.record(&Entry::Taken)?;
                 return Ok(Some(Self {
                     directory,
                     fingerprint,
@@ -78,7 +78,7 @@ impl ReusableCluster {
 
     /// Marks the cluster as available to later tests, and releases its lock.
     pub fn leave(self) -> Result<(), StoreError> {
-        self.directory.enter(&Entry::Left {
+        self.directory.record(&Entry::Left {
             fingerprint: self.fingerprint,
             network: self.network,
         })
@@ -154,13 +154,13 @@ mod tests {
         });
         for directory in &directories {
             directory
-                .enter(&Entry::Machines {
+                .record(&Entry::Machines {
                     provider: "docker".into(),
                 })
                 .unwrap();
             let network = network(directory.run().parse().unwrap());
             directory
-                .enter(&Entry::Left {
+                .record(&Entry::Left {
                     fingerprint: format!("as {}", directory.run()),
                     network,
                 })

@@ -26,7 +26,7 @@ pub(super) async fn run(
     provider: &dyn Provider,
     image: &NodeImage,
 ) -> Result<Option<Outcome>> {
-    context.own.fingerprint = fingerprint(
+    context.own_cluster.fingerprint = fingerprint(
         &context.scenario,
         provider,
         &image.reference,
@@ -36,19 +36,26 @@ pub(super) async fn run(
     let cluster = &context.scenario.cluster;
     let required_network = (!cluster.any_network).then_some(cluster.network);
     let options = &context.options;
-    if context.left.is_none() && options.test.is_some() && options.ending == Ending::Leave {
+    if context.inherited_cluster.is_none()
+        && options.test.is_some()
+        && options.ending == Ending::Leave
+    {
         let mut directories = RunDirectory::all().map_err(run_error)?;
         directories.retain(RunDirectory::is_test);
-        let found =
-            ReusableCluster::find(directories, &context.own.fingerprint, required_network).await;
-        context.left = found.map_err(run_error)?;
+        let found = ReusableCluster::find(
+            directories,
+            &context.own_cluster.fingerprint,
+            required_network,
+        )
+        .await;
+        context.inherited_cluster = found.map_err(run_error)?;
     }
-    let Some(left) = &context.left else {
+    let Some(inherited) = &context.inherited_cluster else {
         return Ok(None);
     };
-    let owner = left.directory.clone();
-    let network = left.network;
-    if is_suitable(context, left, required_network).await {
+    let owner = inherited.directory.clone();
+    let network = inherited.network;
+    if is_suitable(context, inherited, required_network).await {
         let as_written = context.scenario.cluster.clone();
         context.scenario.cluster.move_to(network);
         if let Some(outcome) = attempt(context, &owner, provider, image).await? {
@@ -57,16 +64,20 @@ pub(super) async fn run(
         context.scenario.cluster = as_written;
     }
     teardown::remove(context, &owner, Phase::Prepare, "remove the machines").await?;
-    context.left = None;
+    context.inherited_cluster = None;
     Ok(None)
 }
 
-async fn is_suitable(context: &Context, left: &ReusableCluster, network: Option<Ipv4Net>) -> bool {
-    left.fingerprint == context.own.fingerprint
-        && network.is_none_or(|network| network == left.network)
+async fn is_suitable(
+    context: &Context,
+    inherited: &ReusableCluster,
+    network: Option<Ipv4Net>,
+) -> bool {
+    inherited.fingerprint == context.own_cluster.fingerprint
+        && network.is_none_or(|network| network == inherited.network)
         && images::are_current(
             &context.images,
-            &left.directory,
+            &inherited.directory,
             &context.recorder,
             &context.cancel,
         )

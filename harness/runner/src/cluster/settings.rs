@@ -77,7 +77,7 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
             }
         }
     }
-    for (name, value) in of_kubeadm(kubeadm) {
+    for (name, value) in kubeadm_settings(kubeadm) {
         set(&name, value);
     }
     if !allowed_egress.is_empty() {
@@ -106,7 +106,7 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
 
 /// Returns the values in the user's kubeadm patches, keyed by dotted path, and a hash of each file
 /// that the patches refer to.
-fn of_kubeadm(kubeadm: &Kubeadm) -> BTreeMap<String, String> {
+fn kubeadm_settings(kubeadm: &Kubeadm) -> BTreeMap<String, String> {
     let mut settings = BTreeMap::new();
     for (kind, patch) in kubeadm.documents() {
         flatten(&format!("kubeadm.{kind}"), patch, &mut settings);
@@ -172,7 +172,7 @@ mod tests {
             ..Kubeadm::default()
         };
         assert_eq!(
-            json!(of_kubeadm(&kubeadm)),
+            json!(kubeadm_settings(&kubeadm)),
             json!({
                 "kubeadm.ClusterConfiguration.scheduler.extraArgs.v": "2",
                 "kubeadm.KubeletConfiguration.maxPods": "50",

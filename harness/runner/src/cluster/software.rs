@@ -30,6 +30,6 @@ pub fn request_for_new_cluster(scenario: &Scenario, options: &Options) -> Option
     let uses_persistent = options.uses_persistent
         && persistent
             .and_then(|cluster| cluster.record())
-            .is_some_and(|record| record.other_topology(scenario, options).is_none());
+            .is_some_and(|record| record.topology_mismatch(scenario, options).is_none());
     (!uses_persistent).then(|| request(scenario, &recipe.kubernetes, &options.sources))
 }

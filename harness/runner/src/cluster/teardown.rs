@@ -1,4 +1,4 @@
-//! Releases a run's cluster according to its [`Ending`].
+//! Removes, keeps or restores a cluster when its run ends.
 
 use futures::FutureExt;
 use quorate_engine::failure::{Result, end, run_error};
@@ -8,8 +8,8 @@ use super::{BorrowedCluster, Context, images};
 use crate::Ending;
 use crate::state::{Entry, RunDirectory};
 
-/// Removes, keeps or restores the cluster of a run, even if the run was interrupted. Returns the
-/// ending that applied, and whether it succeeded.
+/// Releases the cluster, even after an interrupt. `is_intact` is [`super::Outcome::is_intact`].
+/// Returns the action taken, and whether it succeeded.
 pub(crate) async fn release(context: &mut Context, is_intact: bool) -> (Ending, Result<()>) {
     if let Some(borrowed) = context.borrowed.take() {
         return (
@@ -20,6 +20,7 @@ pub(crate) async fn release(context: &mut Context, is_intact: bool) -> (Ending, 
     let is_cancelled = context.cancel.is_cancelled();
     let is_reusable =
         is_intact && !context.scenario.upgrades() && context.recorder.failure().is_none();
+    // Keep only a usable cluster. Without ssh logins, this run started no machines of its own.
     let ending = match context.options.ending {
         Ending::Persist if is_cancelled || context.directory().logins().is_empty() => {
             Ending::Remove
@@ -31,19 +32,23 @@ pub(crate) async fn release(context: &mut Context, is_intact: bool) -> (Ending, 
 }
 
 /// Removes this run's leftovers from the persistent cluster and releases it.
-async fn return_cluster(context: &Context, taken: BorrowedCluster, is_intact: bool) -> Result<()> {
-    images::add(&context.images, taken.directory()).map_err(run_error)?;
+async fn return_cluster(
+    context: &Context,
+    borrowed: BorrowedCluster,
+    is_intact: bool,
+) -> Result<()> {
+    images::add(&context.images, borrowed.directory()).map_err(run_error)?;
     let span = context
         .recorder
         .span(Phase::CleanUp, "release the persistent cluster");
-    let returned = taken.return_cluster(is_intact).boxed_local().await;
-    // A cleanup error does not change the verdict. The next command retries.
+    let returned = borrowed.return_cluster(is_intact).boxed_local().await;
+    // A cleanup error does not change the verdict. The cluster's daemon retries the cleanup.
     span.end(
         Verdict::Passed,
         returned.err().map(|error| error.to_string()),
     );
     context
-        .own
+        .own_cluster
         .directory
         .remove()
         .await
@@ -53,7 +58,11 @@ async fn return_cluster(context: &Context, taken: BorrowedCluster, is_intact: bo
 
 /// Applies `ending` to the cluster that this run built, reused or attached to.
 async fn clean_up(context: &Context, ending: Ending) -> Result<()> {
-    let directory = &context.left.as_ref().unwrap_or(&context.own).directory;
+    let directory = &context
+        .inherited_cluster
+        .as_ref()
+        .unwrap_or(&context.own_cluster)
+        .directory;
     match ending {
         Ending::Leave => images::save(&context.images, directory).map_err(run_error),
         Ending::Remove => remove(context, directory, Phase::CleanUp, "remove the machines").await,
@@ -64,7 +73,7 @@ async fn clean_up(context: &Context, ending: Ending) -> Result<()> {
         Ending::Restore => remove(context, directory, Phase::CleanUp, "restore the cluster").await,
         Ending::Persist => {
             images::save(&context.images, directory).map_err(run_error)?;
-            directory.enter(&Entry::Up).map_err(run_error)
+            directory.record(&Entry::Up).map_err(run_error)
         }
     }
 }

@@ -30,9 +30,9 @@ use crate::state::RunDirectory;
 /// The provisioner's name in the StorageClass.
 const PROVISIONER: &str = "quorate/disk";
 /// The claim annotation that names the provisioner. All Kubernetes releases set this beta form.
-const WANTED_PROVISIONER: &str = "volume.beta.kubernetes.io/storage-provisioner";
+const PROVISIONER_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-provisioner";
 /// The annotation in which the scheduler records a claim's node. It is copied to the volume.
-const NODE: &str = "volume.kubernetes.io/selected-node";
+const NODE_ANNOTATION: &str = "volume.kubernetes.io/selected-node";
 /// The polling interval for new claims.
 const CLAIM_INTERVAL: Duration = Duration::from_secs(1);
 /// The polling interval for released volumes.
@@ -42,7 +42,7 @@ const API_TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout for adding or removing a disk.
 const DISK_TIMEOUT: Duration = Duration::from_secs(15);
 /// ssh's exit code for a connection failure.
-const UNREACHABLE: i32 = 255;
+const SSH_UNREACHABLE: i32 = 255;
 
 /// Creates and deletes volumes in a cluster that Quorate built.
 pub(super) struct Volumes {
@@ -107,7 +107,7 @@ impl Volumes {
         let claims = call_api(claims.list(&ListParams::default())).await?;
         let waiting: Vec<String> = claims
             .iter()
-            .filter(|claim| waiting_on(claim).is_some())
+            .filter(|claim| pending_claim_node(claim).is_some())
             .map(claim_key)
             .collect();
         self.problems
@@ -115,7 +115,7 @@ impl Volumes {
             .retain(|claim, _| waiting.contains(claim));
         let each = claims
             .iter()
-            .filter_map(|claim| Some(self.create(client, claim, waiting_on(claim)?)));
+            .filter_map(|claim| Some(self.create(client, claim, pending_claim_node(claim)?)));
         join_all(each).await.into_iter().collect()
     }
 
@@ -162,7 +162,7 @@ impl Volumes {
         let ours = ListParams::default().labels("app.kubernetes.io/managed-by=quorate");
         for volume in call_api(volumes.list(&ours)).await? {
             let name = volume.name_any();
-            if let Some(node) = released_on(&volume)
+            if let Some(node) = released_volume_node(&volume)
                 && try_on_machine(Disk::of_volume(&name).remove(&self.ssh(node))).await?
             {
                 call_api(volumes.delete(&name, &DeleteParams::default())).await?;
@@ -194,7 +194,7 @@ async fn call_api<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T
 async fn try_on_machine(command: Command) -> Result<bool, ProcessError> {
     match timeout(DISK_TIMEOUT * slowness(), command.output()).await {
         Err(_) => Ok(false),
-        Ok(Err(ProcessError::Status { status, .. })) if status.code() == Some(UNREACHABLE) => {
+        Ok(Err(ProcessError::Status { status, .. })) if status.code() == Some(SSH_UNREACHABLE) => {
             Ok(false)
         }
         Ok(ended) => ended.map(|_| true),
@@ -202,20 +202,20 @@ async fn try_on_machine(command: Command) -> Result<bool, ProcessError> {
 }
 
 /// Returns the selected node of a claim that is waiting for this provisioner.
-fn waiting_on(claim: &PersistentVolumeClaim) -> Option<&str> {
+fn pending_claim_node(claim: &PersistentVolumeClaim) -> Option<&str> {
     let annotations = claim.annotations();
-    let is_waiting = annotations.get(WANTED_PROVISIONER)? == PROVISIONER
+    let is_waiting = annotations.get(PROVISIONER_ANNOTATION)? == PROVISIONER
         && claim.spec.as_ref()?.volume_name.is_none()
         && claim.metadata.deletion_timestamp.is_none();
-    is_waiting.then_some(annotations.get(NODE)?)
+    is_waiting.then_some(annotations.get(NODE_ANNOTATION)?)
 }
 
 /// Returns the node of a released volume whose reclaim policy is `Delete`.
-fn released_on(volume: &PersistentVolume) -> Option<&str> {
+fn released_volume_node(volume: &PersistentVolume) -> Option<&str> {
     let policy = &volume.spec.as_ref()?.persistent_volume_reclaim_policy;
     let phase = &volume.status.as_ref()?.phase;
     let is_released = phase.as_deref()? == "Released" && policy.as_deref()? == "Delete";
-    is_released.then_some(volume.annotations().get(NODE)?)
+    is_released.then_some(volume.annotations().get(NODE_ANNOTATION)?)
 }
 
 /// Returns the requested size in bytes. Fails unless an empty disk on one node satisfies the claim.
@@ -275,14 +275,17 @@ mod tests {
 
     #[test]
     fn waiting_on_selects_unbound_claims_with_a_node() {
-        let ours = json!({ WANTED_PROVISIONER: PROVISIONER, NODE: "a" });
-        assert_eq!(waiting_on(&claim(&ours, &json!({}))), Some("a"));
+        let ours = json!({ PROVISIONER_ANNOTATION: PROVISIONER, NODE_ANNOTATION: "a" });
+        assert_eq!(pending_claim_node(&claim(&ours, &json!({}))), Some("a"));
         for (annotations, spec) in [
             (ours, json!({ "volumeName": "bound" })),
-            (json!({ WANTED_PROVISIONER: PROVISIONER }), json!({})),
-            (json!({ WANTED_PROVISIONER: "other", NODE: "a" }), json!({})),
+            (json!({ PROVISIONER_ANNOTATION: PROVISIONER }), json!({})),
+            (
+                json!({ PROVISIONER_ANNOTATION: "other", NODE_ANNOTATION: "a" }),
+                json!({}),
+            ),
         ] {
-            assert_eq!(waiting_on(&claim(&annotations, &spec)), None);
+            assert_eq!(pending_claim_node(&claim(&annotations, &spec)), None);
         }
     }
 

@@ -37,7 +37,7 @@ pub(super) struct RealBackend<'a> {
     pub(super) applications: &'a Applications,
     /// The number of acknowledged writes just before and just after the latest etcd snapshot was
     /// saved.
-    pub(super) saved: Cell<(usize, usize)>,
+    pub(super) writes_at_snapshot: Cell<(usize, usize)>,
     /// The workloads' objects and pods before the first step.
     pub(super) inventory: OnceCell<Inventory>,
     /// The steps that arrived during the run, from a Rust test or the console.
@@ -153,9 +153,11 @@ impl ClusterBackend for RealBackend<'_> {
         let reached = nodes.filter(|node| on.is_none_or(|on| on.contains(node)));
         join_all(reached.map(|node| faults.check_runtime(node))).await;
         match procedure.snapshot {
-            Some(Snapshot::Saved) => self.saved.set(acknowledged),
+            Some(Snapshot::Saved) => self.writes_at_snapshot.set(acknowledged),
             Some(Snapshot::Restored) => {
-                let is_provable = self.observers.restored(self.saved.get(), acknowledged);
+                let is_provable = self
+                    .observers
+                    .restored(self.writes_at_snapshot.get(), acknowledged);
                 if !is_provable {
                     return Err(run_error(Problem::new(
                         "cannot verify the restore, because nothing was written between the \

@@ -34,14 +34,14 @@ pub(super) struct Applications {
     /// Includes applications whose clients failed to start, so that they are cleaned up too.
     all: RefCell<Vec<Rc<Application>>>,
     /// The next value to write.
-    next: Arc<AtomicU64>,
+    next_value: Arc<AtomicU64>,
 }
 
 impl Applications {
     pub(super) fn new() -> Self {
         Self {
             all: RefCell::default(),
-            next: Arc::new(AtomicU64::new(1)),
+            next_value: Arc::new(AtomicU64::new(1)),
         }
     }
 
@@ -68,10 +68,10 @@ pub(super) async fn start(testbed: &Testbed, api: &Client, started: &Application
                     application: spec.name.clone(),
                     advice: spec.leftover(testbed.directory.run()),
                 };
-                testbed.directory.enter(&entry).map_err(run_error)?;
+                testbed.directory.record(&entry).map_err(run_error)?;
             }
             applications.push(Rc::new(
-                Application::new(&spec.name, writers, &started.next, &testbed.recorder)
+                Application::new(&spec.name, writers, &started.next_value, &testbed.recorder)
                     .read_by(readers)
                     .with_new_clients(must_have_one_primary(testbed, spec)),
             ));
@@ -132,7 +132,7 @@ pub(super) async fn clean_up(testbed: &Testbed, applications: Applications) {
         // A cleanup failure appears in the report, but does not change the verdict.
         let _ = end(
             &span,
-            deleted.and_then(|()| testbed.directory.enter(&entry).map_err(run_error)),
+            deleted.and_then(|()| testbed.directory.record(&entry).map_err(run_error)),
         );
     }
 }

@@ -188,13 +188,13 @@ async fn run(
 
 /// Returns the names of the services that a machine runs as static pods.
 fn static_pods(cluster: &Cluster, machine: &Machine) -> Vec<&'static str> {
-    let here = |(_, service): &&(&str, Service)| {
+    let is_static_pod_here = |(_, service): &&(&str, Service)| {
         cluster.layout.supervisor(*service) == Supervisor::StaticPod
             && service.roles(cluster.roles()).contains(&machine.role)
     };
     Service::KEYWORDS
         .iter()
-        .filter(here)
+        .filter(is_static_pod_here)
         .map(|(name, _)| *name)
         .collect()
 }

@@ -77,7 +77,7 @@ impl<'a> Execution<'a> {
             testbed,
             observers: &observers,
             applications: &self.applications,
-            saved: Cell::default(),
+            writes_at_snapshot: Cell::default(),
             inventory: OnceCell::new(),
             late_steps: RefCell::default(),
         };
@@ -142,7 +142,7 @@ async fn set_up(backend: &RealBackend<'_>) -> Result<()> {
         // Compare a reused cluster a second time, because pods can move while it recovers.
         versions::save_or_compare(testbed, api).await?;
         testbed.condition.set(ClusterCondition::Healthy);
-        workload::complete(testbed, api).await
+        workload::finish_setup(testbed, api).await
     });
     let inventory = testbed.monitor.follow(install).await?;
     backend.inventory.get_or_init(|| inventory);

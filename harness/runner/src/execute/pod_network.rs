@@ -20,28 +20,31 @@ struct PodPath {
 /// Injects a fault, and fails if pods that it should separate still reach each other.
 pub(super) async fn verify(
     testbed: &Testbed,
-    verb: &FaultAction,
+    action: &FaultAction,
     on: &[MachineName],
     inject: impl Future<Output = Result<()>>,
 ) -> Result<()> {
     let has_user_plugin = testbed.scenario.cluster.network_plugin == Some(NetworkPlugin::Workload);
     let paths = if has_user_plugin {
-        affected(testbed, verb, on)
+        affected_paths(testbed, action, on)
     } else {
         Vec::new()
     };
     let Some(machine) = on.first().filter(|_| !paths.is_empty()) else {
         return inject.await;
     };
-    let before = open_paths(testbed, verb, paths).await?;
+    let before = open_paths(testbed, action, paths).await?;
     inject.await?;
-    let fault = verb.describe(machine);
+    let fault = action.describe(machine);
     if before.is_empty() {
         let notice =
             format!("cannot verify `{fault}` between pods: they were already disconnected");
         testbed.recorder.notice(notice);
     }
-    let Some(PodPath { from, to }) = open_paths(testbed, verb, before).await?.into_iter().next()
+    let Some(PodPath { from, to }) = open_paths(testbed, action, before)
+        .await?
+        .into_iter()
+        .next()
     else {
         return Ok(());
     };
@@ -55,7 +58,7 @@ pub(super) async fn verify(
 }
 
 /// Returns the paths that a fault should cut.
-fn affected(testbed: &Testbed, verb: &FaultAction, on: &[MachineName]) -> Vec<PodPath> {
+fn affected_paths(testbed: &Testbed, action: &FaultAction, on: &[MachineName]) -> Vec<PodPath> {
     let cluster = &testbed.scenario.cluster;
     let history = testbed.monitor.history();
     let pods = history.pods.values();
@@ -75,10 +78,10 @@ fn affected(testbed: &Testbed, verb: &FaultAction, on: &[MachineName]) -> Vec<Po
     for inside in pods.iter().filter(|pod| on.contains(&pod.machine)) {
         for outside in pods.iter().filter(|pod| !on.contains(&pod.machine)) {
             let role = cluster.machines[&outside.machine].role;
-            let peers = verb.partitioned_from();
-            let is_cut = verb.has(&Effect::Unplugged)
+            let peers = action.partitioned_from();
+            let is_cut = action.has(&Effect::Unplugged)
                 || peers.is_some_and(|peers| peers.include(&outside.machine, role));
-            let (from, to) = match verb.blocked_ports() {
+            let (from, to) = match action.blocked_ports() {
                 Some((_, Direction::In)) => (outside, inside),
                 Some(_) => (inside, outside),
                 None if is_cut => (inside, outside),
@@ -96,10 +99,10 @@ fn affected(testbed: &Testbed, verb: &FaultAction, on: &[MachineName]) -> Vec<Po
 /// Returns the subset of `paths` on which packets still arrive.
 async fn open_paths(
     testbed: &Testbed,
-    verb: &FaultAction,
+    action: &FaultAction,
     paths: Vec<PodPath>,
 ) -> Result<Vec<PodPath>> {
-    let blocked = verb
+    let blocked = action
         .blocked_ports()
         .and_then(|(ports, _)| ports.first().copied());
     let port = blocked.unwrap_or(reach::PORT);

@@ -55,7 +55,7 @@ pub(super) async fn run(
     });
     let ended = ended.await;
     if server.has_test_code_failed() {
-        testbed.condition.set(ClusterCondition::Blameless);
+        testbed.condition.set(ClusterCondition::TestCodeFailed);
     }
     ended
 }

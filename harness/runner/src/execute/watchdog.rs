@@ -22,10 +22,10 @@ pub(super) async fn guard(
     host_failure: impl Future<Output = String>,
     work: impl Future<Output = Result<()>>,
 ) -> Result<()> {
-    let mut known = LastChecked::new();
+    let mut last_checked = LastChecked::new();
     let watched = async {
         loop {
-            if let Some(change) = unexpected_change(testbed, &mut known).await {
+            if let Some(change) = unexpected_change(testbed, &mut last_checked).await {
                 return change;
             }
             tokio::time::sleep(INTERVAL).await;
@@ -42,7 +42,7 @@ pub(super) async fn guard(
     // Check once more: neither a pass nor a failure is valid if a machine has just changed.
     match ended {
         Ok(()) | Err(Failure::Failed(_) | Failure::Violated(_)) => {
-            unexpected_change(testbed, &mut known)
+            unexpected_change(testbed, &mut last_checked)
                 .await
                 .map_or(ended, |change| Err(Failure::Error(change)))
         }
@@ -53,7 +53,7 @@ pub(super) async fn guard(
 /// Checks all machines, and describes the first change since the last check that no step caused.
 async fn unexpected_change<'a>(
     testbed: &'a Testbed,
-    known: &mut LastChecked<'a>,
+    last_checked: &mut LastChecked<'a>,
 ) -> Option<String> {
     let Testbed {
         fleet,
@@ -68,7 +68,7 @@ async fn unexpected_change<'a>(
     });
     // Skip states that cannot be read. The next check tries again.
     for (name, observed) in join_all(states).await.into_iter().flatten() {
-        let before = known.insert(name, (now, observed.proof.clone()));
+        let before = last_checked.insert(name, (now, observed.proof.clone()));
         let is_explained = before.as_ref().is_some_and(|(at, proof)| {
             *proof == observed.proof || active.touched(name, at.elapsed())
         });

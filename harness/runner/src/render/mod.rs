@@ -52,8 +52,8 @@ impl Workloads {
     ) -> Result<Self, Error> {
         let renderer = Renderer { kubernetes, cancel };
         Ok(Self {
-            shared: renderer.all(&scenario.cluster.workload).await?,
-            own: renderer.all(&scenario.workload).await?,
+            shared: renderer.render_workload(&scenario.cluster.workload).await?,
+            own: renderer.render_workload(&scenario.workload).await?,
             binaries: kubernetes.and_then(|binaries| binaries.directory.clone()),
         })
     }
@@ -134,17 +134,17 @@ struct Renderer<'a> {
 }
 
 impl Renderer<'_> {
-    async fn all(&self, workload: &Workload) -> Result<Vec<RenderedPart>, Error> {
+    async fn render_workload(&self, workload: &Workload) -> Result<Vec<RenderedPart>, Error> {
         let mut all = Vec::new();
         for part in &workload.parts {
-            let rendered = self.one(part).await;
+            let rendered = self.render_part(part).await;
             let explain = |error| format!("{}: cannot render {}: {error}", part.place, part.name);
             all.push(rendered.map_err(explain)?);
         }
         Ok(all)
     }
 
-    async fn one(&self, part: &WorkloadPart) -> Result<RenderedPart, Error> {
+    async fn render_part(&self, part: &WorkloadPart) -> Result<RenderedPart, Error> {
         let read = |text: &str| manifest::rendered(text, part.namespace.as_deref());
         let manifest = match &part.source {
             WorkloadSource::Shipped(parsed) | WorkloadSource::Manifest(parsed) => parsed.clone(),

@@ -30,9 +30,9 @@ use serde::{Deserialize, Serialize};
 pub(crate) const LEDGER: &str = "ledger.jsonl";
 const LOCK: &str = "lock";
 /// The marker file that identifies a run as a Rust test.
-const TEST: &str = "test";
+const TEST_MARKER: &str = "test";
 /// The format of the UTC start time with which each run ID begins.
-const STARTED: &str = "%Y%m%d-%H%M%S";
+const RUN_ID_TIME_FORMAT: &str = "%Y%m%d-%H%M%S";
 
 /// A ledger entry: a resource that a run creates outside its directory, or a change in its state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,7 +139,7 @@ impl RunDirectory {
         };
         create(&runs(), true).map_err(StoreError::file(&runs()))?;
         let directory = loop {
-            let started = Timestamp::now().strftime(STARTED);
+            let started = Timestamp::now().strftime(RUN_ID_TIME_FORMAT);
             let run = format!("{started}-{:04x}", rand::random::<u16>());
             let path = runs().join(&run);
             match create(&path, false) {
@@ -230,7 +230,7 @@ impl RunDirectory {
     /// Records the socket directory in the ledger, then creates it.
     pub(crate) fn create_sockets(&self) -> Result<(), StoreError> {
         let path = self.sockets();
-        self.enter(&Entry::Sockets)?;
+        self.record(&Entry::Sockets)?;
         let created = std::fs::DirBuilder::new().mode(0o700).create(&path);
         created.map_err(StoreError::file(&path))
     }
@@ -251,7 +251,7 @@ impl RunDirectory {
     pub fn started(&self) -> Option<Timestamp> {
         let (started, _) = self.run.rsplit_once('-')?;
         TimeZone::UTC
-            .to_timestamp(DateTime::strptime(STARTED, started).ok()?)
+            .to_timestamp(DateTime::strptime(RUN_ID_TIME_FORMAT, started).ok()?)
             .ok()
     }
 
@@ -265,16 +265,16 @@ impl RunDirectory {
 
     /// Returns whether the run is a Rust test.
     pub fn is_test(&self) -> bool {
-        self.path.join(TEST).exists()
+        self.path.join(TEST_MARKER).exists()
     }
 
     pub(crate) fn mark_as_test(&self) -> Result<(), StoreError> {
-        let path = self.path.join(TEST);
+        let path = self.path.join(TEST_MARKER);
         std::fs::write(&path, "").map_err(StoreError::file(&path))
     }
 
     /// Appends an entry to the ledger and syncs it to disk.
-    pub fn enter(&self, entry: &Entry) -> Result<(), StoreError> {
+    pub fn record(&self, entry: &Entry) -> Result<(), StoreError> {
         let path = self.path.join(LEDGER);
         let write = || {
             let mut file = File::options()
@@ -285,7 +285,7 @@ impl RunDirectory {
             // Drop an incomplete last line, such as one left by a full disk, before appending.
             let mut bytes = Vec::new();
             file.read_to_end(&mut bytes)?;
-            file.set_len(complete_lines(&bytes) as u64)?;
+            file.set_len(complete_lines_len(&bytes) as u64)?;
             let mut line = serde_json::to_vec(entry)?;
             line.push(b'\n');
             file.write_all(&line)?;
@@ -300,8 +300,8 @@ impl RunDirectory {
         let directory = self.clone();
         FaultTracker::saved(faults, move |faults| {
             let active = faults.to_vec();
-            let entered = directory.enter(&Entry::Faults { active });
-            entered.map_err(|error| error.to_string())
+            let recorded = directory.record(&Entry::Faults { active });
+            recorded.map_err(|error| error.to_string())
         })
     }
 
@@ -316,7 +316,7 @@ impl RunDirectory {
         };
         let mut entries = Vec::new();
         for line in
-            serde_json::Deserializer::from_slice(&bytes[..complete_lines(&bytes)]).into_iter()
+            serde_json::Deserializer::from_slice(&bytes[..complete_lines_len(&bytes)]).into_iter()
         {
             let entry: Entry = line.map_err(|error| {
                 let path = path.display();
@@ -461,7 +461,7 @@ impl RunDirectory {
 }
 
 /// Returns the length in bytes up to and including the last newline.
-fn complete_lines(bytes: &[u8]) -> usize {
+fn complete_lines_len(bytes: &[u8]) -> usize {
     bytes
         .iter()
         .rposition(|byte| *byte == b'\n')
@@ -587,12 +587,12 @@ mod tests {
         let (_temp, directory) = directory();
         assert_eq!(directory.ledger().unwrap(), []);
         for entry in [&Entry::Sockets, &machines()] {
-            directory.enter(entry).unwrap();
+            directory.record(entry).unwrap();
         }
         assert_eq!(directory.ledger().unwrap(), [Entry::Sockets, machines()]);
-        directory.enter(&Entry::Removed).unwrap();
+        directory.record(&Entry::Removed).unwrap();
         assert_eq!(directory.ledger().unwrap(), []);
-        directory.enter(&machines()).unwrap();
+        directory.record(&machines()).unwrap();
         assert_eq!(directory.ledger().unwrap(), [machines()]);
     }
 
@@ -607,17 +607,17 @@ mod tests {
     #[test]
     fn ledger_ignores_and_overwrites_an_incomplete_last_line() {
         let (_temp, directory) = directory();
-        directory.enter(&machines()).unwrap();
+        directory.record(&machines()).unwrap();
         append(&directory, r#"{"kind":"rem"#);
         assert_eq!(directory.ledger().unwrap(), [machines()]);
-        directory.enter(&Entry::Removed).unwrap();
+        directory.record(&Entry::Removed).unwrap();
         assert_eq!(directory.ledger().unwrap(), []);
     }
 
     #[test]
     fn ledger_reports_the_location_of_a_damaged_line() {
         let (_temp, directory) = directory();
-        directory.enter(&machines()).unwrap();
+        directory.record(&machines()).unwrap();
         append(&directory, "{\"kind\":\"spaceship\"}\n");
         for error in [
             directory.ledger().unwrap_err(),
@@ -634,7 +634,7 @@ mod tests {
     #[test]
     fn owner_is_alive_while_the_run_is_locked() {
         let (_temp, directory) = directory();
-        directory.enter(&machines()).unwrap();
+        directory.record(&machines()).unwrap();
         let alive = directory.hold().unwrap().unwrap();
         assert_eq!(directory.owner().unwrap(), Owner::Alive);
         drop(alive);
@@ -662,7 +662,7 @@ mod tests {
         for (entry, expected) in states {
             entry
                 .iter()
-                .for_each(|entry| directory.enter(entry).unwrap());
+                .for_each(|entry| directory.record(entry).unwrap());
             assert_eq!(directory.owner().unwrap(), expected, "after {entry:?}");
         }
     }
@@ -679,7 +679,7 @@ mod tests {
                 .into_iter()
                 .map(|verb| (MachineName("master1".into()), verb))
                 .collect();
-            directory.enter(&Entry::Faults { active }).unwrap();
+            directory.record(&Entry::Faults { active }).unwrap();
         }
         assert_eq!(
             directory.remains().await.unwrap(),
@@ -692,7 +692,7 @@ mod tests {
         let (_temp, directory) = directory();
         let sockets = directory.sockets();
         std::fs::create_dir(&sockets).unwrap();
-        directory.enter(&Entry::Sockets).unwrap();
+        directory.record(&Entry::Sockets).unwrap();
         let alive = directory.hold().unwrap();
         assert!(
             directory
@@ -729,7 +729,7 @@ mod tests {
     #[tokio::test]
     async fn run_directory_rejects_paths_writable_by_others() {
         let (temp, directory) = directory();
-        directory.enter(&machines()).unwrap();
+        directory.record(&machines()).unwrap();
         let ledger = directory.path().join(LEDGER);
         let mode = |path: &Path, mode| {
             std::fs::set_permissions(path, Permissions::from_mode(mode)).unwrap();

@@ -12,9 +12,9 @@ use quorate_syntax::size::parse_size;
 use super::{RunDirectory, StoreError, runs};
 
 /// The default maximum age of a run, in the syntax of [`age`].
-const AGE: &str = "90d";
+const DEFAULT_MAX_AGE: &str = "90d";
 /// The default maximum total size of all runs, in the syntax of [`size`].
-const SIZE: &str = "4GiB";
+const DEFAULT_MAX_SIZE: &str = "4GiB";
 
 /// The retention policy for run directories.
 #[derive(Debug, Clone, Copy)]
@@ -32,8 +32,8 @@ impl Retention {
     /// Fails if a variable has an invalid value.
     pub fn from_environment() -> Result<Self, String> {
         Ok(Self {
-            age: limit("QUORATE_RETENTION_AGE", AGE, age)?,
-            size: limit("QUORATE_RETENTION_SIZE", SIZE, size)?,
+            age: env_or_default("QUORATE_RETENTION_AGE", DEFAULT_MAX_AGE, age)?,
+            size: env_or_default("QUORATE_RETENTION_SIZE", DEFAULT_MAX_SIZE, size)?,
         })
     }
 
@@ -44,7 +44,7 @@ impl Retention {
 }
 
 /// Parses an environment variable, or `default` if the variable is empty or not set.
-fn limit<T, E: Display>(
+fn env_or_default<T, E: Display>(
     variable: &str,
     default: &str,
     parse: fn(&str) -> Result<T, E>,
@@ -78,14 +78,14 @@ fn size(text: &str) -> Result<u64, String> {
 
 fn prune_in(
     runs: &Path,
-    age: Duration,
-    size: u64,
+    max_age: Duration,
+    max_size: u64,
     needed: &[PathBuf],
     now: Timestamp,
 ) -> Result<Vec<String>, StoreError> {
     let mut directories = RunDirectory::all_in(runs)?;
     let mut total = size_of(runs);
-    directories.pop();
+    directories.pop(); // Always keep the newest run.
     directories.retain(|directory| !needed.iter().any(|path| path == directory.path()));
     let mut deleted = Vec::new();
     for directory in directories {
@@ -94,8 +94,8 @@ fn prune_in(
             continue;
         };
         let reason = match Duration::try_from(now.duration_since(started)) {
-            Ok(old) if old > age => "too old",
-            _ if total > size => "over the size limit",
+            Ok(age) if age > max_age => "too old",
+            _ if total > max_size => "over the size limit",
             _ => continue,
         };
         let run_size = size_of(directory.path());

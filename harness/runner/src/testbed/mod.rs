@@ -68,7 +68,7 @@ pub(crate) enum ClusterCondition {
     /// A user command has started. If the run ends early, its changes may never be undone.
     Changed,
     /// The run failed only because of a Rust test's own code.
-    Blameless,
+    TestCodeFailed,
 }
 
 /// Additional state for a run on the persistent cluster.

@@ -13,48 +13,52 @@ use kube::{Api, Client, Discovery, ResourceExt};
 use quorate_model::Object;
 use tokio::time::{Instant, sleep};
 
-use super::PAUSE;
+use super::POLL_INTERVAL;
 use crate::state::OwnedObjects;
 
 /// How long to retry API errors, which occur for example just after a master has started.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Identifies the objects that belong to a run.
-pub(super) struct Footprint<'a> {
+pub(super) struct RunOwnership<'a> {
     /// The objects in the run's ledger.
     pub(super) owned: &'a OwnedObjects,
     /// The end of the run, by the cluster's clock.
     pub(super) ended: Timestamp,
 }
 
-impl Footprint<'_> {
-    /// Returns why `holder` must be kept, if it may contain objects that the run did not create.
-    pub(super) async fn objection(&self, client: &Client, holder: &Object) -> Option<String> {
+impl RunOwnership<'_> {
+    /// Returns why `parent` must be kept, if it may contain objects that the run did not create.
+    pub(super) async fn reason_to_keep(&self, client: &Client, parent: &Object) -> Option<String> {
         let deadline = Instant::now() + TIMEOUT;
         loop {
-            match self.foreign_in(client, holder).await {
+            match self.find_foreign_object(client, parent).await {
                 Ok(foreign) => {
                     return foreign.map(|object| format!("{object} is not part of the workload"));
                 }
-                Err(_) if Instant::now() < deadline => sleep(2 * PAUSE).await,
+                Err(_) if Instant::now() < deadline => sleep(2 * POLL_INTERVAL).await,
                 Err(error) => return Some(format!("Quorate cannot list its contents: {error}")),
             }
         }
     }
 
-    /// Returns an object that would be deleted along with `holder`, but does not belong to the run.
-    async fn foreign_in(&self, client: &Client, holder: &Object) -> kube::Result<Option<Object>> {
-        for (kind, api) in contents(client, holder).await? {
+    /// Returns an object that would be deleted along with `parent`, but does not belong to the run.
+    async fn find_foreign_object(
+        &self,
+        client: &Client,
+        parent: &Object,
+    ) -> kube::Result<Option<Object>> {
+        for (kind, api) in contents(client, parent).await? {
             for found in api.list_metadata(&ListParams::default()).await? {
                 let namespace = found
                     .namespace()
-                    .unwrap_or_else(|| holder.namespace.clone());
+                    .unwrap_or_else(|| parent.namespace.clone());
                 let object = Object {
                     api_version: kind.api_version.clone(),
                     ..Object::core(&kind.kind, &namespace, &found.name_any())
                 };
                 let may_be_deleted = self.includes(&object, &found.metadata)
-                    || holder.kind == "Namespace" && is_derived(&object, &found.metadata);
+                    || parent.kind == "Namespace" && is_derived(&object, &found.metadata);
                 if !may_be_deleted {
                     return Ok(Some(object));
                 }
@@ -117,10 +121,10 @@ pub(super) fn kept_note(object: &Object, why: &str) -> String {
 /// to list it.
 async fn contents(
     client: &Client,
-    holder: &Object,
+    parent: &Object,
 ) -> kube::Result<Vec<(ApiResource, Api<DynamicObject>)>> {
     let all = Discovery::new(client.clone());
-    let discovery = match (holder.kind.as_str(), holder.name.split_once('.')) {
+    let discovery = match (parent.kind.as_str(), parent.name.split_once('.')) {
         ("Namespace", _) => all.run().await?,
         ("CustomResourceDefinition", Some((_, group))) => all.filter(&[group]).run().await?,
         _ => return Ok(Vec::new()),
@@ -134,9 +138,9 @@ async fn contents(
             .iter()
             .all(|verb| capabilities.supports_operation(verb));
         let api =
-            if holder.kind == "Namespace" && capabilities.scope == Scope::Namespaced && is_stored {
-                Api::namespaced_with(client.clone(), &holder.name, &kind)
-            } else if holder.name == format!("{}.{}", kind.plural, kind.group) {
+            if parent.kind == "Namespace" && capabilities.scope == Scope::Namespaced && is_stored {
+                Api::namespaced_with(client.clone(), &parent.name, &kind)
+            } else if parent.name == format!("{}.{}", kind.plural, kind.group) {
                 Api::all_with(client.clone(), &kind)
             } else {
                 continue;
@@ -165,7 +169,7 @@ mod tests {
 
     #[test]
     fn footprint_includes_only_objects_created_by_the_run_or_kubernetes() {
-        let footprint = Footprint {
+        let footprint = RunOwnership {
             owned: &OwnedObjects {
                 objects: vec![Object::core("Secret", "shop", "ours")],
                 ..OwnedObjects::default()

@@ -19,13 +19,13 @@ use quorate_syntax::workload::manifest;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ready::Pods;
-use super::{CHANGE_TIMEOUT, PAUSE, ready};
+use super::{CHANGE_TIMEOUT, POLL_INTERVAL, ready};
 use crate::render;
 use crate::render::{RenderedPart, chart_arguments, explain};
 use crate::testbed::{Testbed, procedure, secrets};
 
 /// How long all pods must stay ready if an operator or a command may start more of them.
-const SETTLE: Duration = Duration::from_secs(10);
+const SETTLE_TIME: Duration = Duration::from_secs(10);
 /// The timeout for collecting details about a part that did not become ready.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(15);
 /// How many times to try a manifest with an unknown kind, whose CRD may be in the same manifest.
@@ -65,7 +65,7 @@ impl<'a> Installer<'a> {
                         return Ok((master, client));
                     }
                 }
-                sleep(PAUSE).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         let found = timeout(testbed.fleet.timeout(CHANGE_TIMEOUT), find);
@@ -139,7 +139,7 @@ impl<'a> Installer<'a> {
         for namespace in missing_namespaces(rendered) {
             while let Err(error) = self.create_namespace(namespace).await {
                 span.progress(format!("cannot create the namespace {namespace}: {error}"));
-                sleep(PAUSE).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
         let command = match &part.source {
@@ -260,7 +260,7 @@ impl<'a> Installer<'a> {
                 return Err(stopped(&explain(error), cancel));
             }
             report(&error);
-            sleep(2 * PAUSE).await;
+            sleep(2 * POLL_INTERVAL).await;
         }
     }
 
@@ -322,23 +322,25 @@ impl<'a> Installer<'a> {
         let pods = Pods::of(self.testbed, rendered);
         let settle = match pods {
             Pods::OfObjects => Duration::ZERO,
-            Pods::All | Pods::New(_) => self.testbed.fleet.timeout(SETTLE),
+            Pods::All | Pods::New(_) => self.testbed.fleet.timeout(SETTLE_TIME),
         };
         let mut ready_since = None;
         loop {
-            match ready::lack(&self.client, rendered, pods, false).await {
+            match ready::not_ready_reason(&self.client, rendered, pods, false).await {
                 Ok(None) if ready_since.get_or_insert_with(Instant::now).elapsed() >= settle => {
                     return Ok(());
                 }
                 Ok(None) => {}
-                Ok(Some(lack)) if lack.is_final => return Err(run_error(lack.mismatch.reason)),
-                Ok(Some(lack)) => {
+                Ok(Some(problem)) if problem.is_final => {
+                    return Err(run_error(problem.mismatch.reason));
+                }
+                Ok(Some(problem)) => {
                     ready_since = None;
-                    span.progress(lack.mismatch.reason);
+                    span.progress(problem.mismatch.reason);
                 }
                 Err(error) => span.progress(error.to_string()),
             }
-            sleep(2 * PAUSE).await;
+            sleep(2 * POLL_INTERVAL).await;
         }
     }
 }

@@ -49,7 +49,7 @@ impl Inventory {
     async fn add_pods(&mut self, client: &Client, pods: &[Pod]) -> kube::Result<()> {
         for pod in pods {
             let Some(object) = objects::controller(pod) else {
-                self.objects.push(objects::of_pod(pod));
+                self.objects.push(objects::pod_reference(pod));
                 continue;
             };
             if self.controllers.iter().all(|known| known.object != object)
@@ -66,7 +66,7 @@ impl Inventory {
     }
 
     /// Returns the first missing object or pod, if any.
-    pub(super) async fn lack(&self, client: &Client) -> kube::Result<Option<Mismatch>> {
+    pub(super) async fn shortfall(&self, client: &Client) -> kube::Result<Option<Mismatch>> {
         for object in &self.objects {
             if objects::get(client, object).await?.is_none() {
                 return Ok(Some(
@@ -81,10 +81,10 @@ impl Inventory {
         let pods = permanent_pods(client).await?;
         for controller in &self.controllers {
             if let Some(found) = objects::get(client, &controller.object).await?
-                && let Some(lack) = controller.lack(found.metadata.generation, &pods)
+                && let Some(shortfall) = controller.shortfall(found.metadata.generation, &pods)
             {
                 return Ok(Some(
-                    Mismatch::new(lack).with(ready::subject(&controller.object)),
+                    Mismatch::new(shortfall).with(ready::subject(&controller.object)),
                 ));
             }
         }
@@ -95,7 +95,7 @@ impl Inventory {
 impl Controller {
     /// Describes any shortfall in pods. A new generation is exempt, since it may ask for fewer
     /// pods.
-    fn lack(&self, generation: Option<i64>, pods: &[Pod]) -> Option<String> {
+    fn shortfall(&self, generation: Option<i64>, pods: &[Pod]) -> Option<String> {
         let found = count(pods, &self.object);
         (generation == self.generation && found < self.pods)
             .then(|| format!("{} has {found} of its {} pods", self.object, self.pods))
@@ -132,8 +132,8 @@ mod tests {
             generation: Some(1),
             pods: 1,
         };
-        assert_eq!(controller.lack(Some(1), &[pod]), None);
-        assert!(controller.lack(Some(1), &[Pod::default()]).is_some());
-        assert_eq!(controller.lack(Some(2), &[]), None);
+        assert_eq!(controller.shortfall(Some(1), &[pod]), None);
+        assert!(controller.shortfall(Some(1), &[Pod::default()]).is_some());
+        assert_eq!(controller.shortfall(Some(2), &[]), None);
     }
 }

@@ -33,7 +33,7 @@ use ready::Pods;
 use crate::testbed::Testbed;
 
 /// The API polling interval.
-pub(crate) const PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long to wait for all nodes before installing a part. The health check reports late nodes.
 const NODES_TIMEOUT: Duration = Duration::from_secs(40);
 /// The timeout for a small change, such as creating the StorageClass.
@@ -70,7 +70,7 @@ pub(crate) async fn prepare_reuse(testbed: &Testbed) -> Result<()> {
 
 /// Installs the scenario's workload on a healthy cluster, and returns the inventory for the final
 /// health check.
-pub(crate) async fn complete(testbed: &Testbed, client: &Client) -> Result<Inventory> {
+pub(crate) async fn finish_setup(testbed: &Testbed, client: &Client) -> Result<Inventory> {
     install_scenario_workload(testbed).await?;
     read_with_retry(testbed, async || Inventory::take(testbed, client).await).await
 }
@@ -114,7 +114,7 @@ pub(crate) async fn remove_scenario_workload(testbed: &Testbed) -> bool {
              a new cluster",
         ))
     };
-    let limit = testbed.fleet.timeout(owned::LIMIT);
+    let limit = testbed.fleet.timeout(owned::REMOVAL_TIMEOUT);
     let failure = within(limit, &span, &testbed.cancel, work).await.err();
     // This does not change the verdict: the next run builds a new cluster.
     span.end(Verdict::Passed, failure.as_ref().map(Failure::reason));
@@ -127,9 +127,9 @@ pub(crate) async fn inspect(
     client: &Client,
     inventory: Option<&Inventory>,
 ) -> Result<()> {
-    match lack(testbed, client, inventory).await {
+    match find_problem(testbed, client, inventory).await {
         Ok(None) => Ok(()),
-        Ok(Some(lack)) => Err(Failure::Failed(lack)),
+        Ok(Some(problem)) => Err(Failure::Failed(problem)),
         Err(error) => Err(failed(
             SymptomKind::ApiUnavailable,
             format!("cannot get the workload: {error}"),
@@ -137,23 +137,23 @@ pub(crate) async fn inspect(
     }
 }
 
-async fn lack(
+async fn find_problem(
     testbed: &Testbed,
     client: &Client,
     inventory: Option<&Inventory>,
 ) -> kube::Result<Option<Mismatch>> {
     // Check the inventory first, so that a pod created in between must also be ready.
     if let Some(inventory) = inventory
-        && let Some(lack) = inventory.lack(client).await?
+        && let Some(problem) = inventory.shortfall(client).await?
     {
-        return Ok(Some(lack));
+        return Ok(Some(problem));
     }
     let has_begun = inventory.is_some();
     let own = testbed.workloads.own.iter().filter(|_| has_begun);
     for rendered in testbed.workloads.shared.iter().chain(own) {
         let pods = Pods::of(testbed, rendered);
-        if let Some(lack) = ready::lack(client, rendered, pods, has_begun).await? {
-            return Ok(Some(lack.mismatch));
+        if let Some(problem) = ready::not_ready_reason(client, rendered, pods, has_begun).await? {
+            return Ok(Some(problem.mismatch));
         }
     }
     Ok(None)
@@ -177,7 +177,7 @@ async fn await_nodes(installer: &Installer<'_>) {
             .await
             .is_ok_and(|list| list.iter().all(is_ready))
         {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
     let Testbed { fleet, cancel, .. } = installer.testbed;
@@ -212,7 +212,7 @@ async fn read_with_retry<T>(
                 Ok(response) => return response,
                 Err(error) => reason = error.to_string(),
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     });
     let response = tokio::time::timeout(testbed.fleet.timeout(CHANGE_TIMEOUT), attempts);

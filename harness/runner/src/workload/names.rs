@@ -23,14 +23,14 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The workloads that checks refer to, and the workloads that the observers have seen.
 #[derive(Debug, Default)]
-struct Names {
+struct WorkloadNames {
     /// The referenced workloads, each with the line number of its check.
-    named: Vec<(u32, Object)>,
+    referenced: Vec<(u32, Object)>,
     /// The observed workloads, in the format that events use for a pod's owner.
     seen: BTreeSet<String>,
 }
 
-impl Names {
+impl WorkloadNames {
     /// Adds the workload that a step refers to. Called when the step starts.
     fn add_step(&mut self, step: &Step) {
         self.add(step.line(), step.check());
@@ -45,7 +45,7 @@ impl Names {
             api_version: "apps/v1".to_owned(),
             ..Object::core(kind, namespace, name)
         };
-        self.named.push((line, object));
+        self.referenced.push((line, object));
     }
 
     fn observe(&mut self, what: EventKind, steps: &[Step]) {
@@ -60,7 +60,7 @@ impl Names {
     }
 
     fn unseen(&self) -> impl Iterator<Item = &(u32, Object)> {
-        self.named
+        self.referenced
             .iter()
             .filter(|(_, object)| !self.seen.contains(&owner(object)))
     }
@@ -84,7 +84,7 @@ pub(crate) async fn guard(
     late_steps: &RefCell<Vec<Step>>,
     steps: impl Future<Output = Result<()>>,
 ) -> Result<()> {
-    let mut names = Names::default();
+    let mut names = WorkloadNames::default();
     let ended = observe_during(testbed, &mut names, steps).await;
     if matches!(ended, Err(Failure::Error(_) | Failure::Interrupted)) {
         return ended;
@@ -117,7 +117,7 @@ pub(crate) async fn guard(
 
 async fn observe_during<T>(
     testbed: &Testbed,
-    names: &mut Names,
+    names: &mut WorkloadNames,
     work: impl Future<Output = T>,
 ) -> T {
     let Testbed {
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn unseen_lists_a_name_until_its_workload_appears() {
-        let mut names = Names::default();
+        let mut names = WorkloadNames::default();
         let check = Check::new(PodsConnected {
             of: "shop/web".into(),
             port: PORT,

@@ -35,7 +35,7 @@ pub(crate) async fn get(client: &Client, object: &Object) -> kube::Result<Option
 }
 
 /// Returns a reference to `pod`.
-pub(super) fn of_pod(pod: &Pod) -> Object {
+pub(super) fn pod_reference(pod: &Pod) -> Object {
     Object::core("Pod", &pod.namespace().unwrap_or_default(), &pod.name_any())
 }
 

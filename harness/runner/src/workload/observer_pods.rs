@@ -20,7 +20,7 @@ use quorate_remote::template::render;
 use quorate_steps::check::Requirement;
 use serde_json::Value as Json;
 
-use super::{CHANGE_TIMEOUT, PAUSE, ready};
+use super::{CHANGE_TIMEOUT, POLL_INTERVAL, ready};
 use crate::testbed::Testbed;
 
 const NAME: &str = "quorate-observer";
@@ -109,7 +109,7 @@ async fn retry(
     let work = async {
         while let Err(error) = attempt().await {
             span.progress(error.to_string());
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     };
@@ -179,7 +179,7 @@ async fn check_ready(testbed: &Testbed, client: &Client) -> Result<(), Error> {
     let selector = ListParams::default().labels(&format!("name={NAME}"));
     let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
     let pods = pods.list(&selector).await?.items;
-    if let Some(trouble) = pods.iter().find_map(ready::trouble) {
+    if let Some(trouble) = pods.iter().find_map(ready::pod_problem) {
         return Err(trouble.into());
     }
     let found = pods.len();

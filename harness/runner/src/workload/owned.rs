@@ -13,17 +13,17 @@ use quorate_model::{DEFAULT_NAMESPACE, Manifest, Object, WorkloadPart, WorkloadS
 use quorate_observers::probe::{ANSWER_TIMEOUT, within};
 use quorate_syntax::workload::manifest;
 
-use super::foreign::{Footprint, kept_note};
+use super::foreign::{RunOwnership, kept_note};
 use super::install::{Installer, missing_namespaces};
-use super::{PAUSE, objects};
+use super::{POLL_INTERVAL, objects};
 use crate::render::RenderedPart;
 use crate::state::{Entry, OwnedObjects};
 use crate::testbed::Testbed;
 
 /// The timeout for removing the workload. Databases can be slow to shut down.
-pub(crate) const LIMIT: Duration = Duration::from_secs(360);
+pub(crate) const REMOVAL_TIMEOUT: Duration = Duration::from_secs(360);
 /// How long after a run's last event an in-flight request may still create an object.
-const IN_FLIGHT: Duration = Duration::from_secs(30);
+const IN_FLIGHT_GRACE: Duration = Duration::from_secs(30);
 
 /// The number of concurrent reads.
 const PARALLEL: usize = 16;
@@ -149,7 +149,7 @@ pub(super) async fn claim_release(installer: &Installer<'_>, part: &WorkloadPart
 }
 
 /// Adds the UIDs of the owned objects that now exist.
-async fn identify(client: &Client, owned: &mut OwnedObjects) {
+async fn fetch_uids(client: &Client, owned: &mut OwnedObjects) {
     let unknown = owned
         .objects
         .iter()
@@ -166,14 +166,16 @@ async fn identify(client: &Client, owned: &mut OwnedObjects) {
 pub(super) async fn record_uids(installer: &Installer<'_>) -> Result<()> {
     let testbed = installer.testbed;
     let mut owned = testbed.owned.borrow().clone();
-    identify(&installer.client, &mut owned).boxed_local().await;
+    fetch_uids(&installer.client, &mut owned)
+        .boxed_local()
+        .await;
     let entry = Entry::Created {
         uids: owned.uids.clone(),
     };
     testbed.owned.replace(owned);
     testbed
         .ledger()
-        .map_or(Ok(()), |ledger| ledger.enter(&entry).map_err(run_error))
+        .map_or(Ok(()), |ledger| ledger.record(&entry).map_err(run_error))
 }
 
 /// Returns the Secret in which Helm stores a chart's first revision.
@@ -186,7 +188,7 @@ fn release_secret(part: &WorkloadPart) -> Option<Object> {
 }
 
 fn record(testbed: &Testbed, mut objects: Vec<Object>) -> Result<()> {
-    objects.sort_by_key(rank);
+    objects.sort_by_key(removal_priority);
     testbed
         .owned
         .borrow_mut()
@@ -195,12 +197,14 @@ fn record(testbed: &Testbed, mut objects: Vec<Object>) -> Result<()> {
     let Some(ledger) = testbed.ledger() else {
         return Ok(());
     };
-    ledger.enter(&Entry::Objects { objects }).map_err(run_error)
+    ledger
+        .record(&Entry::Objects { objects })
+        .map_err(run_error)
 }
 
 /// Returns an object's removal priority, highest first. For example, custom resources go before
 /// their operator, and pods go before the claims that they mount.
-fn rank(object: &Object) -> u8 {
+fn removal_priority(object: &Object) -> u8 {
     match object.kind.as_str() {
         "Namespace" => 0,
         _ if object.is_custom() => 5,
@@ -222,14 +226,14 @@ pub(crate) async fn remove(
     ended: Option<Timestamp>,
     report: impl Fn(String),
 ) -> Vec<String> {
-    let footprint = Footprint {
+    let ownership = RunOwnership {
         owned,
         ended: ended.unwrap_or(Timestamp::MAX),
     };
     let mut kept = Vec::new();
     for object in owned.objects.iter().rev() {
         loop {
-            match delete(client, object, &footprint).boxed_local().await {
+            match delete(client, object, &ownership).boxed_local().await {
                 Ok(Deletion::Done) => break,
                 Ok(Deletion::Refused(why)) => {
                     kept.push(kept_note(object, &why));
@@ -238,7 +242,7 @@ pub(crate) async fn remove(
                 Ok(Deletion::InProgress) => report(format!("{object} still exists")),
                 Err(error) => report(format!("cannot delete {object}: {error}")),
             }
-            tokio::time::sleep(PAUSE / 2).await;
+            tokio::time::sleep(POLL_INTERVAL / 2).await;
         }
     }
     kept
@@ -255,7 +259,7 @@ enum Deletion {
 async fn delete(
     client: &Client,
     object: &Object,
-    footprint: &Footprint<'_>,
+    ownership: &RunOwnership<'_>,
 ) -> kube::Result<Deletion> {
     let Some(api) = objects::api(client, object).await? else {
         return Ok(Deletion::Done);
@@ -266,18 +270,18 @@ async fn delete(
     if found.metadata.deletion_timestamp.is_some() {
         return Ok(Deletion::InProgress);
     }
-    if is_newer_than_run(&found, footprint) {
+    if is_newer_than_run(&found, ownership) {
         return Ok(Deletion::Refused("it was created after the run".to_owned()));
     }
-    if !footprint.has_created(object, &found.metadata) {
+    if !ownership.has_created(object, &found.metadata) {
         return Ok(Deletion::Refused(
             "it has replaced the object that Quorate created".to_owned(),
         ));
     }
-    if let Some(reason) = footprint.objection(client, object).await {
+    if let Some(reason) = ownership.reason_to_keep(client, object).await {
         return Ok(Deletion::Refused(reason));
     }
-    delete_later_revisions(&api, &found, footprint).await?;
+    delete_later_revisions(&api, &found, ownership).await?;
     // With foreground deletion, the object remains until its pods have terminated.
     let parameters = if object.has_pods() || object.is_custom() {
         DeleteParams::foreground()
@@ -286,8 +290,8 @@ async fn delete(
     };
     api.delete(&object.name, &with_uid_precondition(&found, parameters))
         .await?;
-    let left = api.get_opt(&object.name).await?;
-    Ok(left.map_or(Deletion::Done, |_| Deletion::InProgress))
+    let remaining = api.get_opt(&object.name).await?;
+    Ok(remaining.map_or(Deletion::Done, |_| Deletion::InProgress))
 }
 
 /// If `first` is a Helm release's first revision, deletes the later revisions created during the
@@ -295,7 +299,7 @@ async fn delete(
 async fn delete_later_revisions(
     api: &Api<DynamicObject>,
     first: &DynamicObject,
-    footprint: &Footprint<'_>,
+    ownership: &RunOwnership<'_>,
 ) -> kube::Result<()> {
     let name = first.name_any();
     let rest = name.strip_prefix(RELEASE_PREFIX);
@@ -305,7 +309,7 @@ async fn delete_later_revisions(
     let later = ListParams::default().labels(&format!("owner=helm,name={release},version!=1"));
     for revision in api.list_metadata(&later).await? {
         if revision.creation_timestamp() >= first.creation_timestamp()
-            && !is_newer_than_run(&revision, footprint)
+            && !is_newer_than_run(&revision, ownership)
         {
             let parameters = with_uid_precondition(&revision, DeleteParams::background());
             api.delete(&revision.name_any(), &parameters).await?;
@@ -314,8 +318,8 @@ async fn delete_later_revisions(
     Ok(())
 }
 
-fn is_newer_than_run(object: &impl ResourceExt, footprint: &Footprint<'_>) -> bool {
-    let latest = footprint.ended.checked_add(IN_FLIGHT);
+fn is_newer_than_run(object: &impl ResourceExt, ownership: &RunOwnership<'_>) -> bool {
+    let latest = ownership.ended.checked_add(IN_FLIGHT_GRACE);
     let latest = latest.unwrap_or(Timestamp::MAX);
     object
         .creation_timestamp()
@@ -342,8 +346,11 @@ mod tests {
             ("CustomResourceDefinition", "Deployment"),
             ("ValidatingWebhookConfiguration", "Deployment"),
         ] {
-            let rank = |kind| rank(&Object::core(kind, "shop", "a"));
-            assert!(rank(first) > rank(later), "{first}, {later}");
+            let removal_priority = |kind| removal_priority(&Object::core(kind, "shop", "a"));
+            assert!(
+                removal_priority(first) > removal_priority(later),
+                "{first}, {later}"
+            );
         }
     }
 }

@@ -81,7 +81,7 @@ pub(super) fn subject(object: &Object) -> Subject {
 
 /// Returns why a part is not ready, or `None` if it is. If `may_be_gone` is true, missing objects
 /// are ignored, because the caller checks for them.
-pub(super) async fn lack(
+pub(super) async fn not_ready_reason(
     client: &Client,
     rendered: &RenderedPart,
     pods: Pods,
@@ -92,20 +92,26 @@ pub(super) async fn lack(
     let objects = rendered.manifest.objects.iter();
     for object in objects.filter(|object| object.has_pods() || object.is_custom()) {
         let found = objects::get(client, object).await?;
-        let lacking = match &found {
+        let problem = match &found {
             Some(found) if object.is_custom() => unmet_condition(&found.data),
-            Some(found) => lacks(&object.kind, found.metadata.generation, &found.data),
+            Some(found) => status_problem(&object.kind, found.metadata.generation, &found.data),
             // Jobs can delete themselves.
-            None if object.kind == "Job" && !may_be_gone => failure_of_job(client, object).await?,
+            None if object.kind == "Job" && !may_be_gone => {
+                deleted_job_failure(client, object).await?
+            }
             None if may_be_gone || is_chart => None,
             None => Some("does not exist".to_owned()),
         };
-        let Some(lacking) = lacking else { continue };
-        let troubled = unhealthy_pods(client, |pod| belongs_to(pod, object)).await?;
-        let troubles: String = troubled.iter().map(|(_, why)| format!("; {why}")).collect();
+        let Some(problem) = problem else { continue };
+        let unhealthy = unhealthy_pods(client, |pod| belongs_to(pod, object)).await?;
+        let pod_problems: String = unhealthy
+            .iter()
+            .map(|(_, why)| format!("; {why}"))
+            .collect();
         let has_failed = found.is_none_or(|live| has_condition(&live.data["status"], "Failed"));
         return Ok(Some(NotReadyReason {
-            mismatch: Mismatch::new(format!("{object} {lacking}{troubles}")).with(subject(object)),
+            mismatch: Mismatch::new(format!("{object} {problem}{pod_problems}"))
+                .with(subject(object)),
             is_final: object.kind == "Job" && has_failed,
         }));
     }
@@ -113,12 +119,13 @@ pub(super) async fn lack(
         return Ok(None);
     }
     let is_relevant = |pod: &Pod| pods.include(pod, rendered) && !has_ended(pod);
-    let troubled = unhealthy_pods(client, is_relevant).await?;
-    Ok(troubled
+    let unhealthy = unhealthy_pods(client, is_relevant).await?;
+    Ok(unhealthy
         .into_iter()
         .next()
         .map(|(pod, why)| NotReadyReason {
-            mismatch: Mismatch::new(format!("the pod {why}")).with(subject(&objects::of_pod(&pod))),
+            mismatch: Mismatch::new(format!("the pod {why}"))
+                .with(subject(&objects::pod_reference(&pod))),
             is_final: false,
         }))
 }
@@ -142,7 +149,7 @@ pub(super) async fn details(
         .await
         .unwrap_or_default()
     {
-        symptom = symptom.with(Subject::Pod(objects::of_pod(&pod).qualified_name()));
+        symptom = symptom.with(Subject::Pod(objects::pod_reference(&pod).qualified_name()));
         let name = pod.name_any();
         for warning in warnings(client, &pod).await.unwrap_or_default() {
             let _ = write!(details, "\n  event for {name}: {warning}");
@@ -163,8 +170,8 @@ async fn unhealthy_pods(
     let unfinished = ListParams::default().fields("status.phase!=Succeeded");
     let pods = Api::<Pod>::all(client.clone()).list(&unfinished).await?;
     let relevant = pods.into_iter().filter(is_relevant);
-    let troubled = relevant.filter_map(|pod| trouble(&pod).map(|why| (pod, why)));
-    Ok(troubled.take(MAX_PODS).collect())
+    let unhealthy = relevant.filter_map(|pod| pod_problem(&pod).map(|why| (pod, why)));
+    Ok(unhealthy.take(MAX_PODS).collect())
 }
 
 fn belongs_to(pod: &Pod, object: &Object) -> bool {
@@ -202,7 +209,7 @@ async fn warnings(client: &Client, pod: &Pod) -> kube::Result<Vec<String>> {
 }
 
 /// Returns the failure of a deleted Job, according to its events.
-async fn failure_of_job(client: &Client, job: &Object) -> kube::Result<Option<String>> {
+async fn deleted_job_failure(client: &Client, job: &Object) -> kube::Result<Option<String>> {
     let events: Api<Event> = Api::namespaced(client.clone(), &job.namespace);
     let fields = format!("involvedObject.kind=Job,involvedObject.name={}", job.name);
     let events = events.list(&ListParams::default().fields(&fields)).await?;
@@ -246,7 +253,7 @@ fn unmet_condition(object: &Json) -> Option<String> {
 }
 
 /// Returns why a built-in workload is not ready, according to its status.
-fn lacks(kind: &str, generation: Option<i64>, object: &Json) -> Option<String> {
+fn status_problem(kind: &str, generation: Option<i64>, object: &Json) -> Option<String> {
     let status = &object["status"];
     let count = |key: &str| status[key].as_i64().unwrap_or_default();
     let (ready, wanted) = match kind {
@@ -310,7 +317,7 @@ fn has_condition(status: &Json, condition: &str) -> bool {
 }
 
 /// Returns why a pod is not ready, or `None` if it is.
-pub(super) fn trouble(pod: &Pod) -> Option<String> {
+pub(super) fn pod_problem(pod: &Pod) -> Option<String> {
     let status = serde_json::to_value(&pod.status)
         .ok()
         .filter(|status| !is_ready(status))?;
@@ -410,7 +417,7 @@ mod tests {
         ] {
             let object = json!({ "spec": { "replicas": 2 }, "status": status });
             assert_eq!(
-                lacks(kind, Some(2), &object).as_deref(),
+                status_problem(kind, Some(2), &object).as_deref(),
                 expected,
                 "{kind} {object}"
             );
@@ -432,8 +439,8 @@ mod tests {
 
     #[test]
     fn trouble_reports_why_a_pod_is_not_ready() {
-        let trouble = |status: Json| {
-            trouble(
+        let pod_problem = |status: Json| {
+            pod_problem(
                 &serde_json::from_value(
                     json!({ "metadata": { "name": "shop-1" }, "status": status }),
                 )
@@ -443,11 +450,11 @@ mod tests {
         let unscheduled = json!({ "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no memory" });
         let expected = "shop-1 is Pending and not ready (Unschedulable: no memory)";
         assert_eq!(
-            trouble(json!({ "phase": "Pending", "conditions": [unscheduled] })).as_deref(),
+            pod_problem(json!({ "phase": "Pending", "conditions": [unscheduled] })).as_deref(),
             Some(expected)
         );
         assert_eq!(
-            trouble(
+            pod_problem(
                 json!({ "phase": "Running", "conditions": [{ "type": "Ready", "status": "True" }] })
             ),
             None

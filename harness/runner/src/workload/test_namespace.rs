@@ -68,7 +68,7 @@ fn namespace(testbed: &Testbed) -> String {
     format!("{LABEL}-{}", testbed.directory.run())
 }
 
-pub(super) fn is_namespace_of_test(name: &str) -> bool {
+pub(super) fn is_test_namespace(name: &str) -> bool {
     name.starts_with(&format!("{LABEL}-"))
 }
 
@@ -81,7 +81,7 @@ pub(super) async fn leftover_namespaces(api: &Client) -> kube::Result<Vec<String
         .await?
         .into_iter()
         .map(|namespace| namespace.name_any());
-    Ok(names.filter(|name| is_namespace_of_test(name)).collect())
+    Ok(names.filter(|name| is_test_namespace(name)).collect())
 }
 
 /// Deletes an earlier test's namespace and waits until its pods have stopped. Otherwise, an

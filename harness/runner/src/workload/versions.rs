@@ -207,7 +207,7 @@ impl Versions {
         let node = spec.node_name.as_deref().unwrap_or("no node");
         let description = match objects::controller(pod) {
             Some(controller) => format!("a pod of {controller} on {node}"),
-            None => format!("{} on {node}", objects::of_pod(pod)),
+            None => format!("{} on {node}", objects::pod_reference(pod)),
         };
         let images: Vec<_> = spec
             .containers
@@ -294,7 +294,7 @@ async fn list(client: &Client, kind: &ApiResource) -> kube::Result<Vec<DynamicOb
 /// Returns whether an object is in a namespace that Quorate clears between runs.
 fn belongs_to_run(object: &impl ResourceExt) -> bool {
     let namespace = object.namespace().unwrap_or_default();
-    namespace == probe::NAMESPACE || test_namespace::is_namespace_of_test(&namespace)
+    namespace == probe::NAMESPACE || test_namespace::is_test_namespace(&namespace)
 }
 
 fn is_volatile(kind: &str, object: &DynamicObject) -> bool {

@@ -115,7 +115,7 @@ impl Reader<'_> {
     fn value(&mut self, kind: &str, prefix: &str, node: &Node) -> Json {
         match &node.value {
             Value::Null => Json::Null,
-            Value::Scalar(text) => typed(text, node.place.text() == text),
+            Value::Scalar(text) => typed_scalar(text, node.place.text() == text),
             Value::List(items) => items
                 .iter()
                 .map(|item| self.value(kind, prefix, item))
@@ -235,7 +235,7 @@ impl Reader<'_> {
 }
 
 /// Converts a scalar to the type that kubeadm's YAML 1.1 parser would infer.
-fn typed(text: &str, is_unquoted: bool) -> Json {
+fn typed_scalar(text: &str, is_unquoted: bool) -> Json {
     if !is_unquoted {
         return text.into();
     }

@@ -6,7 +6,7 @@ use quorate_syntax::{MapEntry, Problems, Value};
 /// A dotted field path, and the value that a patch may still set because Quorate uses it too.
 type Reserved = (&'static str, Option<&'static str>);
 
-const CLUSTER: &[Reserved] = &[
+const CLUSTER_FIELDS: &[Reserved] = &[
     ("certificatesDir", Some("/etc/kubernetes/pki")),
     ("controlPlaneEndpoint", None),
     ("dns.disabled", Some("false")),
@@ -20,7 +20,7 @@ const CLUSTER: &[Reserved] = &[
 ];
 
 /// The fields of an InitConfiguration or a JoinConfiguration.
-const NODE: &[Reserved] = &[
+const NODE_FIELDS: &[Reserved] = &[
     ("bootstrapTokens", None),
     ("certificateKey", None),
     ("controlPlane", None),
@@ -33,18 +33,18 @@ const NODE: &[Reserved] = &[
 ];
 
 /// The cgroup driver must match containerd's, which depends on the host.
-const KUBELET: &[Reserved] = &[("cgroupDriver", None)];
+const KUBELET_FIELDS: &[Reserved] = &[("cgroupDriver", None)];
 
 /// Quorate's kube-proxy image only contains the tools for iptables mode.
-const PROXY: &[Reserved] = &[("mode", Some("iptables"))];
+const PROXY_FIELDS: &[Reserved] = &[("mode", Some("iptables"))];
 
 /// Returns whether the field at `path` is reserved, and reports an error if the patch changes it.
 pub(super) fn check(kind: &str, path: &str, field: &MapEntry, problems: &mut Problems) -> bool {
     let reserved = match kind {
-        "ClusterConfiguration" => CLUSTER,
-        "KubeletConfiguration" => KUBELET,
-        "KubeProxyConfiguration" => PROXY,
-        _ => NODE,
+        "ClusterConfiguration" => CLUSTER_FIELDS,
+        "KubeletConfiguration" => KUBELET_FIELDS,
+        "KubeProxyConfiguration" => PROXY_FIELDS,
+        _ => NODE_FIELDS,
     };
     let Some((_, accepted)) = reserved.iter().find(|(name, _)| *name == path) else {
         return false;

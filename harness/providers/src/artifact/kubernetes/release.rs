@@ -17,7 +17,7 @@ use crate::artifact::release::RemoteRelease;
 use crate::artifact::{download, parse_version};
 
 /// The disk space needed for a release, in bytes.
-const SPACE: u64 = 1 << 30;
+const REQUIRED_SPACE: u64 = 1 << 30;
 
 /// Downloads the requested release, and returns its cache directory.
 pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> Result<PathBuf> {
@@ -53,7 +53,7 @@ pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> R
         component: "Kubernetes",
         url,
         version: &version,
-        space: SPACE,
+        space: REQUIRED_SPACE,
     };
     release
         .get(

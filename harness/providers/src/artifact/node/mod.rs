@@ -34,7 +34,7 @@ const REPOSITORY: &str = "quorate/node:";
 /// The name prefix of boxes.
 const BOX: &str = "quorate-node-";
 /// The number of hash digits in a name.
-const KEY: usize = 16;
+const KEY_LENGTH: usize = 16;
 
 /// The inputs of the Debian tree, which is the base system for all formats.
 const TREE_FILES: &[(&str, &str)] = &[
@@ -106,7 +106,7 @@ fn key<'a>(parts: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
         digest.update(name);
         digest.update(content);
     }
-    format!("{:.KEY$x}", digest.finalize())
+    format!("{:.KEY_LENGTH$x}", digest.finalize())
 }
 
 /// Returns the name of the Debian tree in the cache.
@@ -435,7 +435,7 @@ mod tests {
     fn reference_depends_only_on_content() {
         let name = ImageFormat::Image.reference(&software(|_| {}));
         assert!(
-            name.starts_with("quorate/node:") && name.len() == "quorate/node:".len() + KEY,
+            name.starts_with("quorate/node:") && name.len() == "quorate/node:".len() + KEY_LENGTH,
             "{name}"
         );
         let elsewhere = software(|software| {

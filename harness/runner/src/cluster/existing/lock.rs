@@ -30,7 +30,7 @@ pub(super) struct Lock {
 impl Lock {
     /// Connects to the reachable machines. The others are skipped, because a run may have powered
     /// them off or isolated them.
-    pub(super) async fn of(run: &str, fleet: &Fleet, cancel: &CancellationToken) -> Self {
+    pub(super) async fn connect(run: &str, fleet: &Fleet, cancel: &CancellationToken) -> Self {
         let mut machines: Vec<&Machine> = fleet.machines().collect();
         machines.sort_by_key(|machine| machine.ip);
         let connect = async |machine: &Machine| {
@@ -54,7 +54,7 @@ impl Lock {
     }
 
     /// Fails if another run holds the lock. Read-only.
-    pub(super) async fn look(&self) -> Result<(), Problem> {
+    pub(super) async fn require_available(&self) -> Result<(), Problem> {
         self.run_on_all("look").await
     }
 
@@ -71,7 +71,7 @@ impl Lock {
     /// Acquires the lock to clean up after a run, even if that run still holds it. Ignores
     /// unresponsive machines, which may be shutting down.
     pub(super) async fn reacquire(&self) -> Result<(), Problem> {
-        self.look().await?;
+        self.require_available().await?;
         self.run_on_all("take").await
     }
 

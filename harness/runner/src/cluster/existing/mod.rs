@@ -67,7 +67,7 @@ pub(super) async fn run(context: &mut Context, attachment: &Attachment) -> Resul
 
 /// Checks the machines, and locks them for this run.
 async fn check_and_lock(context: &Context, attachment: &Attachment) -> Result<(Fleet, Lock)> {
-    let directory = &context.own.directory;
+    let directory = &context.own_cluster.directory;
     let machines =
         ExistingMachines::new(attachment, context.scenario.cluster.network).map_err(run_error)?;
     directory.create_sockets().map_err(run_error)?;
@@ -80,9 +80,9 @@ async fn check_and_lock(context: &Context, attachment: &Attachment) -> Result<(F
     );
     let locked = async {
         // Check the lock first, because another run's faults would explain any other problem.
-        Lock::of(directory.run(), &fleet, &context.cancel)
+        Lock::connect(directory.run(), &fleet, &context.cancel)
             .await
-            .look()
+            .require_available()
             .await
             .map_err(run_error)?;
         require_support(&context.scenario, None, &context.recorder, &context.cancel).await?;
@@ -120,14 +120,14 @@ async fn take_lock(
         .connect(cancel)
         .await
         .map_err(|error| stopped(&error, cancel))?;
-    let lock = Lock::of(directory.run(), fleet, cancel).await;
+    let lock = Lock::connect(directory.run(), fleet, cancel).await;
     let copy = directory.cluster_file();
     std::fs::write(&copy, &attachment.text)
         .and_then(|()| File::open(&copy)?.sync_all())
         .map_err(run_error)?;
     let created = vagrant::created(&attachment.vagrant).into_values();
     directory
-        .enter(&Entry::Locked {
+        .record(&Entry::Locked {
             vagrant_ids: created.map(|(_, id)| id).collect(),
             file: attachment.file.clone(),
         })
@@ -166,7 +166,7 @@ async fn connect(testbed: &Testbed, attachment: &Attachment) -> Result<()> {
         // From this point on, the run may leave something in the cluster.
         testbed
             .directory
-            .enter(&Entry::Existing {
+            .record(&Entry::Existing {
                 file: attachment.file.clone(),
             })
             .map_err(run_error)

@@ -45,7 +45,7 @@ pub(in crate::cluster) struct RestorationNotes {
     /// Actions taken, and manual steps for the user.
     pub(in crate::cluster) notes: Vec<String>,
     /// Leftovers that a retry may still remove.
-    pub(in crate::cluster) remains: Vec<String>,
+    pub(in crate::cluster) leftovers: Vec<String>,
 }
 
 impl RestorationNotes {
@@ -62,7 +62,7 @@ impl RestorationNotes {
                 .iter()
                 .map(|fault| format!("nothing to do for {fault}")),
         );
-        self.remains.extend(ended.failed);
+        self.leftovers.extend(ended.failed);
     }
 }
 
@@ -97,7 +97,7 @@ impl<'a> Restoration<'a> {
         let ledger = directory.ledger()?;
         let attachment = cluster
             .attachment()
-            .filter(|attachment| !is_gone(attachment, &ledger));
+            .filter(|attachment| !machines_were_destroyed(attachment, &ledger));
         let Some(attachment) = attachment.cloned() else {
             return Ok(None);
         };
@@ -135,7 +135,7 @@ impl<'a> Restoration<'a> {
         };
         if restored
             .as_ref()
-            .is_ok_and(|outcome| outcome.remains.is_empty())
+            .is_ok_and(|outcome| outcome.leftovers.is_empty())
         {
             self.unlock().await;
         } else {
@@ -146,18 +146,18 @@ impl<'a> Restoration<'a> {
 
     /// Returns a handle to the lock on the machines that are currently reachable.
     async fn lock(&self) -> Lock {
-        Lock::of(self.directory.run(), &self.fleet, &self.cancel).await
+        Lock::connect(self.directory.run(), &self.fleet, &self.cancel).await
     }
 
     async fn restore(&self) -> RestorationNotes {
         let mut restored = self.revert_faults().await;
         match self.remove_workload().await {
             Ok(kept) => restored.notes.extend(kept),
-            Err(error) => restored.remains.push(format!("the workload: {error}")),
+            Err(error) => restored.leftovers.push(format!("the workload: {error}")),
         }
         if let Err(error) = self.remove_namespaces().await {
             restored
-                .remains
+                .leftovers
                 .push(format!("Quorate's namespaces: {error}"));
         }
         restored.notes.extend(undeleted_writes(&self.ledger));
@@ -232,7 +232,7 @@ impl<'a> Restoration<'a> {
         let removed = owned::remove(&client, &owned, Some(ended), |message| {
             _ = last_error.replace(message);
         });
-        Ok(timeout(owned::LIMIT, removed)
+        Ok(timeout(owned::REMOVAL_TIMEOUT, removed)
             .await
             .map_err(|_| last_error.take())?)
     }
@@ -277,7 +277,7 @@ impl<'a> Restoration<'a> {
 
 /// Returns whether the user has destroyed all of the run's Vagrant machines, even if new machines
 /// with the same names exist.
-fn is_gone(attachment: &Attachment, ledger: &[Entry]) -> bool {
+fn machines_were_destroyed(attachment: &Attachment, ledger: &[Entry]) -> bool {
     let created = vagrant::created(&attachment.vagrant);
     attachment.handles.values().all(|handle| {
         let Login::Vagrant(machine) = &handle.login else {

@@ -9,7 +9,7 @@ use quorate_model::problem::Problem;
 use quorate_providers::artifact::NodeImage;
 use quorate_providers::machine::site::VmBox;
 
-use super::{BorrowedCluster, PersistentCluster, REBUILD, renewal};
+use super::{BorrowedCluster, PersistentCluster, REBUILD_HINT, renewal};
 use crate::Ending;
 use crate::cluster::disposable::DisposableCluster;
 use crate::cluster::{Context, Outcome};
@@ -26,9 +26,9 @@ pub(in crate::cluster) fn find(context: &Context) -> Result<Option<PersistentClu
     let Some(record) = found.as_ref().and_then(PersistentCluster::record) else {
         return Ok(None);
     };
-    let is_usable = fits(
+    let is_usable = accept_match(
         context,
-        record.other_topology(&context.scenario, &context.options),
+        record.topology_mismatch(&context.scenario, &context.options),
     )?;
     Ok(found.filter(|_| is_usable))
 }
@@ -74,7 +74,7 @@ pub(in crate::cluster) async fn run(
     };
     let outcome = cluster.run(bring_up.boxed_local()).await;
     if cluster.startup_failure(&outcome.result).is_some() {
-        let message = format!("if the persistent cluster does not recover, {REBUILD}");
+        let message = format!("if the persistent cluster does not recover, {REBUILD_HINT}");
         context.recorder.record(EventKind::Caveat { message });
     }
     Ok(Some(outcome))
@@ -90,34 +90,37 @@ async fn take(
     let span = context
         .recorder
         .span(Phase::Prepare, "lock the persistent cluster");
-    let held = context
+    let locked = context
         .cancel
         .run_until_cancelled(persistent.hold(|note| context.recorder.notice(note)))
         .await;
-    let held = held.ok_or(Failure::Interrupted)?.map_err(run_error)?;
-    let mismatch = match held.record() {
+    let locked = locked.ok_or(Failure::Interrupted)?.map_err(run_error)?;
+    let mismatch = match locked.record() {
         Some(record) => record
-            .other_software(image)
-            .or_else(|| record.other_workload(&context.workloads)),
+            .software_mismatch(image)
+            .or_else(|| record.workload_mismatch(&context.workloads)),
         None => Some("no longer exists".to_owned()),
     };
-    if !end(&span, fits(context, mismatch))? {
+    if !end(&span, accept_match(context, mismatch))? {
         return Ok(None);
     }
     let span = context.recorder.span(Phase::Prepare, "check the machines");
-    let taken = context
+    let borrowed = context
         .cancel
-        .run_until_cancelled(held.take().boxed_local())
+        .run_until_cancelled(locked.take().boxed_local())
         .await;
-    let (taken, notes) = end(&span, taken.ok_or(Failure::Interrupted)?.map_err(run_error))?;
+    let (borrowed, notes) = end(
+        &span,
+        borrowed.ok_or(Failure::Interrupted)?.map_err(run_error),
+    )?;
     notes.iter().for_each(|note| context.recorder.notice(note));
     context.recorder.notice("using the persistent cluster");
-    Ok(Some(taken))
+    Ok(Some(borrowed))
 }
 
 /// Returns `true` if there is no `mismatch`. A mismatch is an error for `quorate up`, and a notice
 /// for other runs, which then use a different cluster.
-fn fits(context: &Context, mismatch: Option<String>) -> Result<bool> {
+fn accept_match(context: &Context, mismatch: Option<String>) -> Result<bool> {
     let Some(mismatch) = mismatch else {
         return Ok(true);
     };

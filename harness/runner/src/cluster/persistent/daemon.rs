@@ -12,13 +12,13 @@ use quorate_remote::fleet::Fleet;
 use quorate_remote::ssh::Ssh;
 use tokio::time::sleep;
 
-use super::{ClusterRecord, PersistentCluster, SERVING, is_clean};
+use super::{ClusterRecord, PersistentCluster, SERVING_LOCK, is_clean};
 use crate::cluster::images;
 use crate::cluster::volumes::Volumes;
 use crate::state::{LEDGER, RunDirectory, StoreError};
 
 /// The lock file that the daemon holds while it runs.
-pub(super) const RUNNING: &str = "daemon.lock";
+pub(super) const DAEMON_LOCK: &str = "daemon.lock";
 /// How often the daemon checks whether a run has started or ended.
 const INTERVAL: Duration = Duration::from_millis(200);
 const TRIM_INTERVAL: Duration = Duration::from_secs(60);
@@ -26,13 +26,14 @@ const TRIM_INTERVAL: Duration = Duration::from_secs(60);
 impl PersistentCluster {
     /// Returns whether the cluster needs a daemon and none is running.
     pub fn needs_daemon(&self) -> Result<bool, StoreError> {
-        Ok(ClusterRecord::exists(&self.directory) && self.directory.try_lock(RUNNING)?.is_some())
+        Ok(ClusterRecord::exists(&self.directory)
+            && self.directory.try_lock(DAEMON_LOCK)?.is_some())
     }
 
     /// Serves images and volumes between runs, and cleans up after killed runs. Returns when the
     /// cluster is removed, or immediately if another daemon is running.
     pub async fn run_daemon(&self) -> Result<(), Error> {
-        let Some(_running) = self.directory.try_lock(RUNNING)? else {
+        let Some(_running) = self.directory.try_lock(DAEMON_LOCK)? else {
             return Ok(());
         };
         while let Some(record) = self.record() {
@@ -51,12 +52,12 @@ impl PersistentCluster {
         let directory = &self.directory;
         let before = self.ledger_size();
         // Skip serving if a run holds the cluster, since it may have written its entry already.
-        let Some(_serving) = self.try_acquire()?.and(directory.try_lock(SERVING)?) else {
+        let Some(_serving) = self.try_acquire()?.and(directory.try_lock(SERVING_LOCK)?) else {
             return Ok(());
         };
         let recorder = Recorder::unwritten();
         let images = Images::new(&recorder);
-        images.adopt(images::used(directory)?);
+        images.adopt(images::recorded_digests(directory)?);
         let cluster = record.cluster()?;
         let nodes = cluster.nodes().map(|node| node.name.as_str());
         let registry = Registry::start(

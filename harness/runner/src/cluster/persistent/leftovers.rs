@@ -82,7 +82,7 @@ async fn revert(
     if !owned.objects.is_empty() {
         let client = access.through_balancer().await?;
         let removed = timeout(
-            fleet.timeout(owned::LIMIT),
+            fleet.timeout(owned::REMOVAL_TIMEOUT),
             owned::remove(&client, &owned, None, drop),
         );
         let kept = removed

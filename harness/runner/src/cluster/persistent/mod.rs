@@ -30,13 +30,13 @@ use tokio_util::sync::CancellationToken;
 use crate::state::{Entry, RunDirectory, RunLock, StoreError};
 
 /// The fix for a persistent cluster that is no longer usable.
-const REBUILD: &str = "run `quorate down` and then `quorate up`";
+const REBUILD_HINT: &str = "run `quorate down` and then `quorate up`";
 /// The lock file held by whichever process serves images and volumes.
-const SERVING: &str = "serving.lock";
+const SERVING_LOCK: &str = "serving.lock";
 /// The polling interval for locks.
-const POLL: Duration = Duration::from_millis(100);
+const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The number of lock attempts before the user is told why the command is waiting.
-const QUIET_ATTEMPTS: u32 = 10;
+const ATTEMPTS_BEFORE_NOTICE: u32 = 10;
 
 /// A handle to the cluster created by `quorate up`. Does not hold its lock.
 #[derive(Debug)]
@@ -54,7 +54,7 @@ pub struct LockedCluster {
 /// The persistent cluster, locked and in use by a run.
 #[derive(Debug)]
 pub(super) struct BorrowedCluster {
-    held: LockedCluster,
+    locked: LockedCluster,
     pub(super) record: ClusterRecord,
     _serving: RunLock,
 }
@@ -100,17 +100,17 @@ impl PersistentCluster {
     pub async fn hold(self, notify: impl Fn(&str)) -> Result<LockedCluster, StoreError> {
         let mut attempts = 0;
         loop {
-            if let Some(held) = self.try_acquire()? {
-                return Ok(held);
+            if let Some(locked) = self.try_acquire()? {
+                return Ok(locked);
             }
             attempts += 1;
-            if attempts == QUIET_ATTEMPTS {
+            if attempts == ATTEMPTS_BEFORE_NOTICE {
                 notify(
                     "waiting for the persistent cluster: a console or run is using it, or its \
                      faults are being reverted",
                 );
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(LOCK_POLL_INTERVAL).await;
         }
     }
 
@@ -125,9 +125,9 @@ impl PersistentCluster {
     /// action.
     pub async fn clean_up(&self) -> Result<Vec<String>, Error> {
         match self.try_acquire()? {
-            Some(held) if !is_clean(&self.directory)? && held.record().is_some() => {
-                let (taken, notes) = held.take().await?;
-                taken.return_cluster(true).await.map(|()| notes)
+            Some(locked) if !is_clean(&self.directory)? && locked.record().is_some() => {
+                let (borrowed, notes) = locked.take().await?;
+                borrowed.return_cluster(true).await.map(|()| notes)
             }
             _ => Ok(Vec::new()),
         }
@@ -142,7 +142,7 @@ impl LockedCluster {
     /// Stops the daemon and removes the cluster.
     pub async fn remove(self) -> Result<(), StoreError> {
         ClusterRecord::forget(&self.directory)?;
-        lock(&self.directory, daemon::RUNNING).await?;
+        lock(&self.directory, daemon::DAEMON_LOCK).await?;
         self.directory.remove().await.map(drop)
     }
 
@@ -157,28 +157,28 @@ impl LockedCluster {
         if was_clean {
             require_running(&record.fleet(&self.directory)?).await?;
         }
-        self.directory.enter(&Entry::Taken)?;
-        let _serving = lock(&self.directory, SERVING).await?;
-        let taken = BorrowedCluster {
-            held: self,
+        self.directory.record(&Entry::Taken)?;
+        let _serving = lock(&self.directory, SERVING_LOCK).await?;
+        let borrowed = BorrowedCluster {
+            locked: self,
             record,
             _serving,
         };
         if was_clean {
-            return Ok((taken, Vec::new()));
+            return Ok((borrowed, Vec::new()));
         }
-        let notes = taken.remove_leftovers().await?;
+        let notes = borrowed.remove_leftovers().await?;
         // Reset the ledger's object list, because the user may now create objects with the same
         // names.
-        taken.directory().enter(&Entry::Up)?;
-        taken.directory().enter(&Entry::Taken)?;
-        Ok((taken, notes))
+        borrowed.directory().record(&Entry::Up)?;
+        borrowed.directory().record(&Entry::Taken)?;
+        Ok((borrowed, notes))
     }
 }
 
 impl BorrowedCluster {
     pub(super) fn directory(&self) -> &RunDirectory {
-        &self.held.directory
+        &self.locked.directory
     }
 
     /// Returns the cluster to its daemon. `is_clean` is whether the run cleaned up after itself.
@@ -189,7 +189,7 @@ impl BorrowedCluster {
             self.remove_leftovers().await?;
         }
         leftovers::clear_writes(self.directory()).await;
-        Ok(self.directory().enter(&Entry::Up)?)
+        Ok(self.directory().record(&Entry::Up)?)
     }
 
     async fn remove_leftovers(&self) -> Result<Vec<String>, Problem> {
@@ -198,7 +198,7 @@ impl BorrowedCluster {
             .map_err(|error| {
                 Problem::new(
                     format!("cannot clean up after a run on the persistent cluster: {error}"),
-                    REBUILD,
+                    REBUILD_HINT,
                 )
             })
     }
@@ -214,7 +214,7 @@ async fn require_running(fleet: &Fleet) -> Result<(), Error> {
         let state = report.state;
         if state != State::Running {
             let problem = format!("{} of the persistent cluster is {state}", machine.name);
-            return Err(Problem::new(problem, REBUILD).into());
+            return Err(Problem::new(problem, REBUILD_HINT).into());
         }
     }
     Ok(())
@@ -230,6 +230,6 @@ async fn lock(directory: &RunDirectory, name: &str) -> Result<RunLock, StoreErro
         if let Some(lock) = directory.try_lock(name)? {
             return Ok(lock);
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(LOCK_POLL_INTERVAL).await;
     }
 }

@@ -182,7 +182,7 @@ impl ClusterRecord {
 
     /// Returns why the cluster's topology does not suit a run, worded to follow "the persistent
     /// cluster", or `None` if it does.
-    pub(in crate::cluster) fn other_topology(
+    pub(in crate::cluster) fn topology_mismatch(
         &self,
         scenario: &Scenario,
         options: &Options,
@@ -207,15 +207,15 @@ impl ClusterRecord {
         Some(format!("differs in `{name}`"))
     }
 
-    /// Like [`Self::other_topology`], but compares the node image.
-    pub(in crate::cluster) fn other_software(&self, image: &NodeImage) -> Option<String> {
+    /// Like [`Self::topology_mismatch`], but compares the node image.
+    pub(in crate::cluster) fn software_mismatch(&self, image: &NodeImage) -> Option<String> {
         (self.node_image != image.reference)
             .then(|| "has a different version of Kubernetes or its tools".to_owned())
     }
 
-    /// Like [`Self::other_topology`], but compares the workload. A run can add its scenario's parts
+    /// Like [`Self::topology_mismatch`], but compares the workload. A run can add its scenario's parts
     /// unless their objects conflict with installed ones.
-    pub(in crate::cluster) fn other_workload(&self, workloads: &Workloads) -> Option<String> {
+    pub(in crate::cluster) fn workload_mismatch(&self, workloads: &Workloads) -> Option<String> {
         let clashing = workloads.own.iter().filter(|rendered| {
             owned::created_by(&rendered.part, &rendered.manifest)
                 .iter()

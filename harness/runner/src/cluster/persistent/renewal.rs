@@ -22,7 +22,7 @@ pub(super) async fn renew_images(
     images: &Images,
     directory: &RunDirectory,
 ) -> Result<()> {
-    let used = images::used(directory).map_err(run_error)?;
+    let used = images::recorded_digests(directory).map_err(run_error)?;
     let mut changed = images.digests();
     changed.retain(|name, digest| used.get(name).is_some_and(|previous| previous != digest));
     images.adopt(used.clone());
@@ -30,7 +30,7 @@ pub(super) async fn renew_images(
         let title = format!("replace the pods that use {name}");
         let span = testbed.recorder.span(Phase::BringUp, title);
         let work = Box::pin(async { renew(testbed, name).await.map_err(run_error) });
-        let limit = testbed.fleet.timeout(owned::LIMIT);
+        let limit = testbed.fleet.timeout(owned::REMOVAL_TIMEOUT);
         end(&span, within(limit, &span, &testbed.cancel, work).await)?;
         images.discard(&used[name]);
     }
@@ -94,7 +94,7 @@ async fn replace(client: &Client, pod: Pod) -> Result<(), Error> {
         .await?
         .is_some_and(|latest| latest.uid() == pod.uid())
     {
-        tokio::time::sleep(workload::PAUSE).await;
+        tokio::time::sleep(workload::POLL_INTERVAL).await;
     }
     if pod.owner_references().is_empty() {
         let metadata = ObjectMeta {

@@ -76,7 +76,7 @@ fn prune_keeps_active_runs_and_runs_with_resources() {
     std::fs::write(directories[0].path().join(LEDGER), "damaged\n").unwrap();
     let _alive = directories[1].hold().unwrap().unwrap();
     directories[2]
-        .enter(&Entry::Machines {
+        .record(&Entry::Machines {
             provider: "docker".into(),
         })
         .unwrap();
