@@ -18,23 +18,28 @@ const DEPTH: usize = 6;
 
 /// Merges the results of all batches and runs found under `directories`.
 ///
-/// If the newest batch is partitioned, only the newest batch of each part is included, because
-/// state directories may also hold older batches.
+/// With `--partition`, each part is stored as its own batch. If the newest batch is such a part,
+/// only the newest batch for each part is included, and older batches are ignored.
 ///
 /// # Errors
-/// Fails if a directory contains no run or batch, or if the batches compare different variants or
-/// explore different scenarios.
+/// Fails if a directory contains no run or batch, or if the batches differ in their kind, their
+/// variants, or the scenario that they explore.
 pub fn merge(directories: &[PathBuf]) -> Result<Results, Box<dyn Error>> {
-    let (mut ledgers, mut loose_runs) = find(directories)?;
+    let (mut ledgers, mut standalone_runs) = find_batches_and_runs(directories)?;
     let plan = ledgers.last().map(|newest| newest.plan.clone());
     let mut results = Results::new(plan.unwrap_or_else(|| Plan::new(BatchKind::List(Vec::new()))));
-    let parts = results.plan.partition.of;
-    if parts > 1 {
-        results.notes = select_parts(&mut ledgers, &std::mem::take(&mut loose_runs), parts);
+    let total_parts = results.plan.partition.of;
+    if total_parts > 1 {
+        results.notes = select_parts(
+            &mut ledgers,
+            &std::mem::take(&mut standalone_runs),
+            total_parts,
+        );
     }
-    let is_one_batch = parts > 1 || !matches!(results.plan.kind, BatchKind::List(_));
+    let must_share_configuration =
+        total_parts > 1 || !matches!(results.plan.kind, BatchKind::List(_));
     let differs = |ledger: &Ledger| ledger.plan.fingerprint != results.plan.fingerprint;
-    if is_one_batch && ledgers.iter().any(differs) {
+    if must_share_configuration && ledgers.iter().any(differs) {
         let note = "The parts used different options, files or paths. Check that they tested the same configuration.";
         results.notes.push(note.to_owned());
     }
@@ -44,9 +49,9 @@ pub fn merge(directories: &[PathBuf]) -> Result<Results, Box<dyn Error>> {
     for ledger in ledgers {
         add_batch(&mut results, ledger)?;
     }
-    // Standalone runs, such as those started by nextest, can be merged only into a list.
+    // Standalone runs, such as those started by nextest, are included only in a `BatchKind::List`.
     if let BatchKind::List(names) = &mut results.plan.kind {
-        for directory in loose_runs {
+        for directory in standalone_runs {
             let run = Finished::read(&directory)?;
             names.push(run.summary.run.scenario.clone());
             let task = Task::Listed;
@@ -59,17 +64,19 @@ pub fn merge(directories: &[PathBuf]) -> Result<Results, Box<dyn Error>> {
 }
 
 /// Finds the batches, oldest first, and the runs that belong to none of them.
-fn find(directories: &[PathBuf]) -> Result<(Vec<Ledger>, Vec<PathBuf>), Box<dyn Error>> {
+fn find_batches_and_runs(
+    directories: &[PathBuf],
+) -> Result<(Vec<Ledger>, Vec<PathBuf>), Box<dyn Error>> {
     let mut found = BTreeSet::new();
     for directory in directories {
         let path = directory.canonicalize();
         let path = path.map_err(|error| format!("{}: {error}", directory.display()))?;
-        let below = search(&path, DEPTH);
-        if below.is_empty() {
+        let nested = find_result_directories(&path, DEPTH);
+        if nested.is_empty() {
             let problem = format!("no runs or batches found in {}", directory.display());
             return Err(Problem::new(problem, "pass a state directory, or a copy of one").into());
         }
-        found.extend(below);
+        found.extend(nested);
     }
     let (batches, mut runs): (Vec<_>, Vec<_>) = found
         .into_iter()
@@ -84,19 +91,23 @@ fn find(directories: &[PathBuf]) -> Result<(Vec<Ledger>, Vec<PathBuf>), Box<dyn 
     Ok((ledgers, runs))
 }
 
-fn search(directory: &Path, depth: usize) -> Vec<PathBuf> {
+fn find_result_directories(directory: &Path, depth: usize) -> Vec<PathBuf> {
     if directory.join(LEDGER).is_file() || directory.join(EVENTS).is_file() {
         return vec![directory.to_owned()];
     }
     let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
     entries
         .filter(|entry| depth > 0 && entry.file_type().is_ok_and(|kind| kind.is_dir()))
-        .flat_map(|entry| search(&entry.path(), depth - 1))
+        .flat_map(|entry| find_result_directories(&entry.path(), depth - 1))
         .collect()
 }
 
 /// Keeps the newest batch of each part. Returns notes about what is excluded or missing.
-fn select_parts(ledgers: &mut Vec<Ledger>, loose_runs: &[PathBuf], parts: usize) -> Vec<String> {
+fn select_parts(
+    ledgers: &mut Vec<Ledger>,
+    standalone_runs: &[PathBuf],
+    parts: usize,
+) -> Vec<String> {
     let mut selected = Vec::new();
     let mut notes = Vec::new();
     for part in 1..=parts {
@@ -114,7 +125,7 @@ fn select_parts(ledgers: &mut Vec<Ledger>, loose_runs: &[PathBuf], parts: usize)
     let excluded = ledgers
         .iter()
         .map(|ledger| &ledger.directory)
-        .chain(loose_runs);
+        .chain(standalone_runs);
     let excluded = Vec::from_iter(excluded.map(|directory| id(directory))).join(", ");
     if !excluded.is_empty() {
         notes.push(format!(
@@ -126,9 +137,9 @@ fn select_parts(ledgers: &mut Vec<Ledger>, loose_runs: &[PathBuf], parts: usize)
 }
 
 fn add_batch(results: &mut Results, ledger: Ledger) -> Result<(), Problem> {
-    let done = ledger.done();
+    let done = ledger.completed_tasks();
     match (&mut results.plan.kind, ledger.plan.kind) {
-        (BatchKind::List(names), BatchKind::List(more)) => names.extend(more),
+        (BatchKind::List(names), BatchKind::List(other_names)) => names.extend(other_names),
         (kind, other) if *kind == other => {}
         _ => {
             return Err(Problem::new(
@@ -137,9 +148,9 @@ fn add_batch(results: &mut Results, ledger: Ledger) -> Result<(), Problem> {
             ));
         }
     }
-    if let without @ 1.. = ledger.runs.len() - done.len() {
+    if let missing_results @ 1.. = ledger.runs.len() - done.len() {
         results.notes.push(format!(
-            "Excluded {without} of the runs in batch {}: they ended without a result, or their logs are missing.",
+            "Excluded {missing_results} of the runs in batch {}: they ended without a result, or their logs are missing.",
             id(&ledger.directory)
         ));
     }

@@ -102,8 +102,8 @@ pub(crate) fn by_variant<'a>(
     done: &'a [CompletedTask],
 ) -> Vec<Vec<&'a Summary>> {
     let runs = |index| {
-        let own = done.iter().filter(|done| done.task == Task::Variant(index));
-        own.map(|done| &done.run.summary).collect()
+        let variant_tasks = done.iter().filter(|done| done.task == Task::Variant(index));
+        variant_tasks.map(|done| &done.run.summary).collect()
     };
     (0..variants.names.len()).map(runs).collect()
 }

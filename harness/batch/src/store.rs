@@ -47,8 +47,8 @@ impl Ledger {
         read().map_err(|error| format!("cannot read {}: {error}", path.display()))
     }
 
-    /// Returns the runs' directories. They are resolved relative to the batch, so a copy of the
-    /// state directory works too.
+    /// Returns the runs' directories, `STATE/runs/ID`. `STATE` is derived from the batch's own
+    /// directory, `STATE/batches/ID`, so a copy of the state directory works too.
     pub(crate) fn run_directories(&self) -> impl Iterator<Item = PathBuf> {
         let state = self.directory.ancestors().nth(2).unwrap_or(&self.directory);
         self.runs
@@ -58,18 +58,18 @@ impl Ledger {
 
     /// Returns the runs that have a result, omitting those that were interrupted, killed or
     /// deleted.
-    pub(crate) fn done(&self) -> Vec<CompletedTask> {
+    pub(crate) fn completed_tasks(&self) -> Vec<CompletedTask> {
         let runs = self.run_directories().zip(&self.runs);
-        let done = runs.filter_map(|(directory, (_, task))| {
+        let completed = runs.filter_map(|(directory, (_, task))| {
             let run = Finished::read(&directory).ok()?;
             let task = task.clone();
             (run.summary.verdict != Verdict::Interrupted).then_some(CompletedTask { task, run })
         });
-        done.collect()
+        completed.collect()
     }
 }
 
-/// The directory of the batch that this process is running.
+/// Writes the ledger of the running batch, and holds the batch's lock.
 pub(crate) struct Store {
     ledger: Ledger,
     /// Prevents [`remove_empty`] from deleting a running batch. The kernel releases the lock even
@@ -80,7 +80,8 @@ pub(crate) struct Store {
 impl Store {
     pub(crate) fn create(plan: &Plan) -> Result<Self, Box<dyn Error>> {
         let started = Timestamp::now().strftime("%Y%m%d-%H%M%S");
-        let directory = root().join(format!("{started}-{:04x}", rand::random::<u16>()));
+        let directory =
+            batches_directory().join(format!("{started}-{:04x}", rand::random::<u16>()));
         std::fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
@@ -128,7 +129,7 @@ fn lock(directory: &Path) -> std::io::Result<File> {
     Ok(lock)
 }
 
-fn root() -> PathBuf {
+fn batches_directory() -> PathBuf {
     paths::state().join("batches")
 }
 
@@ -143,7 +144,10 @@ pub fn id(directory: &Path) -> String {
 
 /// Returns the directories of all batches on this host, oldest first.
 pub fn all() -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(root()).into_iter().flatten().flatten();
+    let entries = std::fs::read_dir(batches_directory())
+        .into_iter()
+        .flatten()
+        .flatten();
     let mut directories: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
     directories.retain(|directory| directory.join(LEDGER).is_file());
     directories.sort();

@@ -28,9 +28,9 @@ impl Suite {
     /// # Errors
     /// Fails if an existing cluster is unreachable.
     pub async fn select(options: &LoadOptions) -> Result<Self, Box<dyn Error>> {
-        let all = || ShippedScenario::all().filter(|scenario| scenario.in_suite);
+        let suite_scenarios = || ShippedScenario::all().filter(|scenario| scenario.in_suite);
         let mut suite = Self::default();
-        for first in all() {
+        for first in suite_scenarios() {
             for scenario in [first].into_iter().chain(first.stand_in()) {
                 let Some(reason) = skip_reason(&scenario.path(), options).await? else {
                     suite.files.push(scenario.path());
@@ -42,7 +42,9 @@ impl Suite {
         }
         // If no scenario fits, select all of them so that each reports its error.
         if suite.files.is_empty() {
-            suite.files.extend(all().map(ShippedScenario::path));
+            suite
+                .files
+                .extend(suite_scenarios().map(ShippedScenario::path));
         }
         Ok(suite)
     }

@@ -260,7 +260,7 @@ fn ledger_counts_errors_but_not_interrupted_runs() {
     let logs: [&[Event]; 2] = [&recorded("error"), &recorded("interrupted")];
     host(directory.path(), "1", "1/1", &logs);
     let batch = directory.path().join("batches/1");
-    let done = Ledger::read(&batch).unwrap().done();
+    let done = Ledger::read(&batch).unwrap().completed_tasks();
     let tasks = Vec::from_iter(done.into_iter().map(|completed| completed.task));
     assert_eq!(tasks, [Task::Listed]);
 }

@@ -113,11 +113,12 @@ impl Variants {
     pub(crate) fn next(&self, runs: &[Vec<&Summary>]) -> Option<usize> {
         let counts: Vec<usize> = runs
             .iter()
-            .map(|variant| evaluated(variant).len())
+            .map(|variant| runs_with_verdict(variant).len())
             .collect();
         let rounds = *counts.iter().min()?;
-        let mut each = runs.iter().zip(&counts);
-        let has_too_many_errors = each.any(|(all, evaluated)| all.len() - evaluated >= MAX_ERRORS);
+        let mut runs_and_counts = runs.iter().zip(&counts);
+        let has_too_many_errors =
+            runs_and_counts.any(|(all, evaluated)| all.len() - evaluated >= MAX_ERRORS);
         let is_analysis =
             INTERIM_ANALYSES.contains(&rounds) && counts.iter().all(|count| *count == rounds);
         let mut all = runs.iter().flatten();
@@ -152,23 +153,26 @@ impl Variants {
 
     /// Returns each metric's difference between a variant and the first one.
     fn changes(&self, first: &[&Summary], other: &[&Summary]) -> IndexMap<String, Change> {
-        let earlier = evaluated(first).len();
-        let all = table(&[evaluated(first), evaluated(other)].concat());
-        let runs = all.runs.len();
-        let p_values = permutation::p_values(&all.metrics, runs, runs - earlier);
+        let earlier = runs_with_verdict(first).len();
+        let combined =
+            tabulate_metrics(&[runs_with_verdict(first), runs_with_verdict(other)].concat());
+        let runs = combined.runs.len();
+        let p_values = permutation::p_values(&combined.metrics, runs, runs - earlier);
         let alpha = ALPHA / (self.names.len() - 1) as f64;
         let mut changes = IndexMap::new();
-        for ((name, entry), p) in all.metrics.iter().zip(p_values) {
+        for ((name, entry), p) in combined.metrics.iter().zip(p_values) {
             let (before, after) = entry.samples.0.split_at(earlier);
             let [before, after] =
                 [before, after].map(|side| side.iter().flatten().copied().collect::<Vec<_>>());
             let scale = Scale::of(name);
-            let Some((by, typical)) = scale.change(&before, &after).zip(scale.typical(&before))
+            let Some((by, typical)) = scale
+                .change(&before, &after)
+                .zip(scale.typical_value(&before))
             else {
                 continue;
             };
             let matters = |difference: f64| difference.abs() > entry.allow.of(typical);
-            let interval = scale.interval(&before, &after);
+            let interval = scale.confidence_interval(&before, &after);
             let significance = match interval {
                 _ if p <= alpha && matters(by) => Significance::Different,
                 Some((low, high)) if !matters(low) && !matters(high) => Significance::Negligible,
@@ -188,18 +192,24 @@ impl Variants {
         let mut changes = vec![IndexMap::new()];
         changes.extend(runs[1..].iter().map(|other| self.changes(&runs[0], other)));
         let mut metrics = Vec::new();
-        for (name, entry) in table(&evaluated(&runs.concat())).metrics {
+        for (name, entry) in tabulate_metrics(&runs_with_verdict(&runs.concat())).metrics {
             let mut values = entry.samples.0.into_iter();
-            let each = self.names.iter().zip(runs).zip(&changes);
-            let samples: Vec<Sample> = each
+            let variants = self.names.iter().zip(runs).zip(&changes);
+            let samples: Vec<Sample> = variants
                 .map(|((variant, runs), changes)| {
                     let change = changes.get(&name).copied();
-                    let own = values
+                    let variant_values = values
                         .by_ref()
-                        .take(evaluated(runs).len())
+                        .take(runs_with_verdict(runs).len())
                         .flatten()
                         .collect();
-                    Sample::of(variant, own, change, Scale::of(&name), entry.unit)
+                    Sample::of(
+                        variant,
+                        variant_values,
+                        change,
+                        Scale::of(&name),
+                        entry.unit,
+                    )
                 })
                 .collect();
             let mut all = samples.iter().flat_map(|sample| &sample.values);
@@ -244,7 +254,7 @@ impl Variants {
         }
         let rounds = runs
             .iter()
-            .map(|variant| evaluated(variant).len())
+            .map(|variant| runs_with_verdict(variant).len())
             .min()
             .unwrap_or(0);
         let has_passed =
@@ -270,8 +280,11 @@ impl Variants {
     /// Lists the differences in the settings that the runs recorded. These may not match the
     /// variant definitions, because a command-line option can override a variant.
     fn differences(&self, runs: &[Vec<&Summary>]) -> Vec<String> {
-        let environment =
-            |runs: &[&Summary]| evaluated(runs).first().map(|run| Baseline::of_run(run));
+        let environment = |runs: &[&Summary]| {
+            runs_with_verdict(runs)
+                .first()
+                .map(|run| Baseline::of_run(run))
+        };
         let Some(first) = environment(&runs[0]) else {
             return Vec::new();
         };
@@ -312,7 +325,7 @@ impl Sample {
         scale: Scale,
         unit: Unit,
     ) -> Self {
-        let typical = scale.typical(&values);
+        let typical = scale.typical_value(&values);
         let signed = |number: f64| {
             let sign = if number < 0.0 { "−" } else { "+" };
             format!("{sign}{}", value(number.abs(), unit))
@@ -341,26 +354,27 @@ impl Sample {
 }
 
 /// Returns the runs that passed or failed.
-fn evaluated<'a>(runs: &[&'a Summary]) -> Vec<&'a Summary> {
+fn runs_with_verdict<'a>(runs: &[&'a Summary]) -> Vec<&'a Summary> {
     let is_evaluated = |run: &&Summary| matches!(run.verdict, Verdict::Passed | Verdict::Failed);
     runs.iter().copied().filter(is_evaluated).collect()
 }
 
 /// Tabulates the runs' metrics. A failed run ends early, so it contributes only to `failed-runs`.
-fn table(runs: &[&Summary]) -> Baseline {
+fn tabulate_metrics(runs: &[&Summary]) -> Baseline {
     let has_passed = |run: &Summary| run.verdict == Verdict::Passed;
     let is_overhead = |name: &str| OVERHEAD.iter().any(|metric| metric.as_str() == name);
     let mut all = Baseline::of_run(&Summary::default());
     all.runs.clear();
     all.metrics.clear();
     for run in runs {
-        let mut own = Baseline {
+        let mut run_metrics = Baseline {
             metrics: metric::length_independent(run),
             ..Baseline::of_run(run)
         };
-        own.metrics
+        run_metrics
+            .metrics
             .retain(|name, _| has_passed(run) && !is_overhead(name));
-        all.add(&own);
+        all.add(&run_metrics);
     }
     let mut rates = Vec::new();
     if !runs.iter().all(|run| has_passed(run)) {
@@ -369,8 +383,9 @@ fn table(runs: &[&Summary]) -> Baseline {
     }
     // A node may become NotReady in only one variant.
     for (name, entry) in &all.metrics {
-        let each = runs.iter().zip(&entry.samples.0);
-        let happened = each.map(|(run, value)| has_passed(run).then_some(value.is_some()));
+        let runs_and_values = runs.iter().zip(&entry.samples.0);
+        let happened =
+            runs_and_values.map(|(run, value)| has_passed(run).then_some(value.is_some()));
         if let Some(step) = name.strip_suffix(MetricName::FaultToNotReady.as_str())
             && happened.clone().any(|occurred| occurred == Some(false))
         {
@@ -402,7 +417,7 @@ impl Scale {
         }
     }
 
-    fn typical(self, values: &[f64]) -> Option<f64> {
+    fn typical_value(self, values: &[f64]) -> Option<f64> {
         let spread = Spread::of(values.to_vec())?;
         Some(match self {
             Self::Measured => spread.median,
@@ -413,12 +428,12 @@ impl Scale {
     fn change(self, before: &[f64], after: &[f64]) -> Option<f64> {
         match self {
             Self::Measured => evaluate::change(before, after),
-            Self::Rate => Some(self.typical(after)? - self.typical(before)?),
+            Self::Rate => Some(self.typical_value(after)? - self.typical_value(before)?),
         }
     }
 
     /// Returns the 95% confidence interval for the change.
-    fn interval(self, before: &[f64], after: &[f64]) -> Option<(f64, f64)> {
+    fn confidence_interval(self, before: &[f64], after: &[f64]) -> Option<(f64, f64)> {
         match self {
             Self::Measured => interval_of_ranks(before, after),
             Self::Rate => Some(interval_of_rates(before, after)),

@@ -52,19 +52,19 @@ pub struct Evidence {
 
 /// Returns the runs' weaknesses, ordered by severity and then by the number of affected scenarios.
 pub(crate) fn ranked(runs: &[&Summary]) -> Vec<Weakness> {
-    let mut all = Vec::from_iter(runs.iter().flat_map(|run| {
-        let each = findings(run).into_iter();
-        each.map(move |(severity, finding)| (severity, finding, run))
+    let mut ranked_findings = Vec::from_iter(runs.iter().flat_map(|run| {
+        let run_findings = findings(run).into_iter();
+        run_findings.map(move |(severity, finding)| (severity, finding, run))
     }));
-    all.sort_by_key(|(severity, ..)| *severity);
+    ranked_findings.sort_by_key(|(severity, ..)| *severity);
     // If a scenario was repeated, keep only the first run that shows each finding.
     let mut seen = BTreeSet::new();
-    all.retain(|(_, finding, run)| {
+    ranked_findings.retain(|(_, finding, run)| {
         seen.insert((&run.run.scenario, finding.kind, finding.cause.clone()))
     });
 
     let mut weaknesses: Vec<Weakness> = Vec::new();
-    for (severity, finding, run) in all {
+    for (severity, finding, run) in ranked_findings {
         match weaknesses
             .iter_mut()
             .find(|weakness| weakness.covers(&finding))
@@ -119,31 +119,32 @@ fn findings(run: &Summary) -> Vec<(Severity, Finding)> {
     if !matches!(run.verdict, Verdict::Passed | Verdict::Failed) {
         return Vec::new();
     }
-    let mut all = Vec::from_iter(lost_writes(run).map(|finding| (Severity::LostWrites, finding)));
+    let mut run_findings =
+        Vec::from_iter(lost_writes(run).map(|finding| (Severity::LostWrites, finding)));
     if let Some(failure) = run
         .failure
         .as_ref()
         .filter(|_| run.effective_verdict() == Verdict::Failed)
     {
         let causes = failure.diagnosis.findings.iter();
-        all.extend(causes.map(|finding| (Severity::Failed, finding.clone())));
-        if all.is_empty() {
+        run_findings.extend(causes.map(|finding| (Severity::Failed, finding.clone())));
+        if run_findings.is_empty() {
             let unexplained = Finding::new(
                 FindingKind::Unexplained,
                 "a run failed and no cause was found",
             );
-            all.push((
+            run_findings.push((
                 Severity::Failed,
                 unexplained.evidence([run.failure_reason()]),
             ));
         }
     }
-    all.extend(
+    run_findings.extend(
         run.weaknesses
             .iter()
             .map(|finding| (Severity::Tolerated, finding.clone())),
     );
-    all
+    run_findings
 }
 
 fn lost_writes(run: &Summary) -> impl Iterator<Item = Finding> {

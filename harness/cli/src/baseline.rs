@@ -47,18 +47,18 @@ fn save_file(file: &Path, runs: &[String]) -> Exit {
     }
     let mut baseline = run_lookup::baseline(runs.iter().map(String::as_str))?;
     if file.exists() {
-        let old = Baseline::read(file)?;
-        if old.scenario != baseline.scenario {
+        let existing = Baseline::read(file)?;
+        if existing.scenario != baseline.scenario {
             let file = file.display();
-            let old = old.scenario;
+            let existing = existing.scenario;
             let new = baseline.scenario;
             return Err(Problem::new(
-                format!("{file} is a baseline for scenario {old}, but the runs are of {new}"),
+                format!("{file} is a baseline for scenario {existing}, but the runs are of {new}"),
                 "save the baseline to a different file",
             )
             .into());
         }
-        baseline = baseline.with_tolerances_of(&old);
+        baseline = baseline.with_tolerances_of(&existing);
     }
     baseline.write(file)?;
     let file = file.display();

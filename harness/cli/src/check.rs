@@ -100,7 +100,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     if failing > 0 {
         Ok(ExitCode::from(1))
     } else if snapshot.pods.is_empty() {
-        // Exit code 0 would let a CI job succeed with expired credentials.
+        // Listing pods failed, for example because credentials expired. CI must not pass.
         let fix = "see \"Not checked\" in the report; examples/check/role.yaml has the required \
                    permissions";
         Err(Problem::new(

@@ -14,7 +14,7 @@ use crate::cluster::CLUSTER;
 use crate::driver::BATCH;
 use crate::{Exit, driver, print_problems};
 
-/// The default scenario. [`base`] adds the topology.
+/// The default scenario. [`load_base_scenario`] adds the topology.
 const DEFAULT: &str = include_str!("explore.yaml");
 
 /// Search for fault sequences that the cluster does not survive
@@ -65,7 +65,8 @@ fn time_limit(text: &str) -> Result<Duration, &'static str> {
 pub(crate) async fn run(args: Args) -> Exit {
     let common = &args.common;
     let load = common.load_options(args.topology.as_deref());
-    let LoadedScenario { scenario, warnings } = base(args.scenario.as_deref(), &load)?;
+    let LoadedScenario { scenario, warnings } =
+        load_base_scenario(args.scenario.as_deref(), &load)?;
     print_problems(&warnings);
     scenario.check_disruption_allowed()?;
     common.clear_reports()?;
@@ -77,7 +78,7 @@ pub(crate) async fn run(args: Args) -> Exit {
 }
 
 /// Loads the scenario that provides the invariants, or the default scenario if `file` is `None`.
-fn base(file: Option<&Path>, load: &LoadOptions) -> Result<LoadedScenario, Problems> {
+fn load_base_scenario(file: Option<&Path>, load: &LoadOptions) -> Result<LoadedScenario, Problems> {
     if let Some(file) = file {
         return plan::load(file, load);
     }

@@ -101,15 +101,15 @@ pub(crate) async fn run(args: Args) -> Exit {
 
 /// Returns the software for the default cluster, as modified by the command-line options.
 fn default_request(args: &Args) -> Result<SoftwareRequest, Box<dyn Error>> {
-    let wanted = args.software.kubernetes_version.clone();
+    let requested_version = args.software.kubernetes_version.clone();
     let upgraded = args
         .from
         .as_ref()
-        .map(|from| from.upgrade(wanted.as_ref()))
+        .map(|from| from.upgrade(requested_version.as_ref()))
         .transpose()?;
     Ok(SoftwareRequest {
         sources: args.software.sources()?,
-        version: upgraded.or(wanted),
+        version: upgraded.or(requested_version),
         upgrade: args.from.clone().map(|from| artifact::Upgrade {
             from: Some(from),
             external_etcd: false,

@@ -61,11 +61,11 @@ pub(crate) fn run(args: &Args) -> Exit {
     }
     let mut files = Vec::new();
     if !only_adds_rust {
-        files.extend(scenarios());
-        files.push(workflow(release.unwrap_or(&default_release())));
+        files.extend(scenario_files());
+        files.push(workflow_file(release.unwrap_or(&default_release())));
     }
     if let Some(checkout) = &args.rust {
-        files.extend(package(&library(checkout, &args.directory)?));
+        files.extend(package_files(&library_path(checkout, &args.directory)?));
     }
     create_all(&args.directory, &files)?;
     let mut out = output::stdout();
@@ -92,7 +92,7 @@ fn next_steps(args: &Args, only_adds_rust: bool) -> String {
     text
 }
 
-fn scenarios() -> Vec<File> {
+fn scenario_files() -> Vec<File> {
     let first = ShippedScenario::all().filter(|scenario| scenario.name == STARTER);
     let first = first.map(|scenario| {
         // The trailing spaces keep the comments in the scenario aligned.
@@ -140,7 +140,7 @@ fn default_release() -> String {
 }
 
 /// Returns the workflow file, configured to install Quorate from the URL `release`.
-fn workflow(release: &str) -> File {
+fn workflow_file(release: &str) -> File {
     let text = include_str!("init/workflow.yml").replace(
         "QUORATE_RELEASE: \"\"",
         &format!("QUORATE_RELEASE: {}", quoted(release)),
@@ -149,7 +149,7 @@ fn workflow(release: &str) -> File {
 }
 
 /// Returns the files of a Rust package that runs both the example tests and the YAML scenarios.
-fn package(library: &Path) -> Vec<File> {
+fn package_files(library: &Path) -> Vec<File> {
     // The template ends in `.txt`, because Cargo would treat `init/` as a separate package.
     let manifest =
         include_str!("init/Cargo.toml.txt").replace("LIBRARY", &quoted(&library.to_string_lossy()));
@@ -177,7 +177,7 @@ fn quoted(text: &str) -> String {
 
 /// Returns the path of the `quorate` crate in a checkout. If the checkout is inside the repository,
 /// the path is relative to the generated package, so that it also works on other hosts.
-fn library(checkout: &Path, repository: &Path) -> Result<PathBuf, Problem> {
+fn library_path(checkout: &Path, repository: &Path) -> Result<PathBuf, Problem> {
     let directory = checkout.join("harness/quorate");
     let library = directory.canonicalize().map_err(|error| {
         Problem::new(

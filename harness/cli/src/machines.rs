@@ -13,14 +13,14 @@ use crate::Exit;
 /// Lists every run that still has resources. An unreadable run does not hide the others.
 pub(crate) async fn list() -> Exit {
     let mut out = output::stdout();
-    let mut empty = true;
+    let mut is_empty = true;
     let mut code = ExitCode::SUCCESS;
     for directory in RunDirectory::all()? {
         let owner = directory.owner();
         if matches!(owner, Ok(Owner::Nothing)) {
             continue;
         }
-        empty = false;
+        is_empty = false;
         let state = owner
             .as_ref()
             .map_or_else(|_| "unknown".to_owned(), Owner::to_string);
@@ -35,12 +35,12 @@ pub(crate) async fn list() -> Exit {
             "{}  {state:<9} {scenario}, started {age} ago",
             directory.run()
         );
-        let remains = match owner {
+        let resources = match owner {
             Ok(_) => directory.remains().await,
             Err(error) => Err(error),
         };
-        match remains {
-            Ok(remains) => remains
+        match resources {
+            Ok(resources) => resources
                 .iter()
                 .for_each(|item| drop(writeln!(out, "    {item}"))),
             Err(error) => code = crate::fail(error),
@@ -48,11 +48,11 @@ pub(crate) async fn list() -> Exit {
     }
     for provider in providers::all() {
         if let Some(unrestored) = provider.unrestored().await {
-            empty = false;
+            is_empty = false;
             let _ = writeln!(out, "{unrestored}");
         }
     }
-    if empty {
+    if is_empty {
         let _ = writeln!(out, "no run has machines on this host");
     }
     Ok(code)

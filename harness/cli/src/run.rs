@@ -123,8 +123,8 @@ impl Args {
             return Err(Problem::new("no scenario was specified", fix).into());
         }
         match &self.variants()?[..] {
-            [only] => list(self, &only.load).await,
-            variants => comparison(self, variants),
+            [only] => build_list_batch(self, &only.load).await,
+            variants => build_comparison_batch(self, variants),
         }
     }
 
@@ -221,7 +221,10 @@ pub(crate) async fn run(args: Args) -> Exit {
 }
 
 /// Builds a batch that runs the selected scenarios, or the suite, with one cluster configuration.
-async fn list(args: &Args, load: &LoadOptions) -> Result<Option<Batch>, Box<dyn Error>> {
+async fn build_list_batch(
+    args: &Args,
+    load: &LoadOptions,
+) -> Result<Option<Batch>, Box<dyn Error>> {
     let options = Options {
         // Baseline comparisons are only meaningful on newly built clusters.
         uses_persistent: !args.fresh && args.baseline.is_none(),
@@ -258,7 +261,10 @@ async fn list(args: &Args, load: &LoadOptions) -> Result<Option<Batch>, Box<dyn 
 }
 
 /// Builds a batch that runs one scenario on each variant in turn, always on a new cluster.
-fn comparison(args: &Args, variants: &[Variant]) -> Result<Option<Batch>, Box<dyn Error>> {
+fn build_comparison_batch(
+    args: &Args,
+    variants: &[Variant],
+) -> Result<Option<Batch>, Box<dyn Error>> {
     let is_plain = !args.console && args.baseline.is_none();
     let ([file], true) = (&args.scenarios[..], is_plain) else {
         return Err(Problem::new(

@@ -40,19 +40,19 @@ pub(crate) fn run(Args { limit, machines }: &Args) -> Exit {
     writeln!(
         out,
         "{}",
-        line("RUN", "VERDICT", "TIME", "OUTAGE", "SCENARIO")
+        format_columns("RUN", "VERDICT", "TIME", "OUTAGE", "SCENARIO")
     )?;
     for directory in runs.iter().take(*limit) {
         match log::read(&directory.path().join(EVENTS)) {
             Ok(log) => writeln!(
                 out,
                 "{}",
-                truncate(row(directory.run(), &Summary::of(&log.events)))
+                truncate(format_run(directory.run(), &Summary::of(&log.events)))
             )?,
             Err(error) => writeln!(
                 out,
                 "{}",
-                truncate(line(
+                truncate(format_columns(
                     directory.run(),
                     "unreadable",
                     "-",
@@ -69,7 +69,7 @@ pub(crate) fn run(Args { limit, machines }: &Args) -> Exit {
 }
 
 /// Formats a table row with the run's longest API outage and, unless it passed, the failure reason.
-fn row(run: &str, summary: &Summary) -> String {
+fn format_run(run: &str, summary: &Summary) -> String {
     let regressed = summary
         .comparisons
         .last()
@@ -87,7 +87,7 @@ fn row(run: &str, summary: &Summary) -> String {
     if summary.verdict != Verdict::Passed {
         scenario = format!("{scenario}: {}", summary.failure_reason());
     }
-    line(
+    format_columns(
         run,
         &verdict,
         &text::time(summary.run.duration),
@@ -96,7 +96,7 @@ fn row(run: &str, summary: &Summary) -> String {
     )
 }
 
-fn line(run: &str, verdict: &str, time: &str, outage: &str, scenario: &str) -> String {
+fn format_columns(run: &str, verdict: &str, time: &str, outage: &str, scenario: &str) -> String {
     format!("{run:<20}  {verdict:<15}  {time:>8}  {outage:>8}  {scenario}")
 }
 
@@ -119,8 +119,8 @@ mod tests {
     #[test]
     fn row_shows_a_reason_only_for_runs_that_did_not_pass() {
         let reason = "impatient: the etcd member on master2 is unhealthy";
-        assert!(row("r", &recorded("failed")).contains(reason));
+        assert!(format_run("r", &recorded("failed")).contains(reason));
         let summary = recorded("passed");
-        assert!(row("r", &summary).ends_with(&summary.run.scenario));
+        assert!(format_run("r", &summary).ends_with(&summary.run.scenario));
     }
 }

@@ -95,7 +95,7 @@ async fn install(args: Args) -> Exit {
         write!(output::stderr(), "{changes}")?;
     }
     if !args.yes && (!plan.is_empty() || run_changes.is_some()) {
-        prompt()?;
+        confirm_or_fail()?;
     }
     if run_changes.is_some() {
         approval.grant()?;
@@ -122,7 +122,7 @@ async fn report_readiness(provider: SetupProvider) -> Exit {
 }
 
 /// Asks for confirmation. Fails if the user declines or stdin is not a terminal.
-fn prompt() -> Result<(), Box<dyn std::error::Error>> {
+fn confirm_or_fail() -> Result<(), Box<dyn std::error::Error>> {
     let refusal = |reason| Problem::new(reason, "run `quorate setup --yes` to allow the changes");
     if !std::io::stdin().is_terminal() {
         return Err(refusal("nothing was changed: confirmation requires a terminal").into());

@@ -48,10 +48,10 @@ pub(crate) fn run(args: &Args) -> Exit {
     if !config.is_file() {
         let machine = &args.machine;
         let run = directory.run();
-        let known = directory.logins().join(", ");
+        let machine_names = directory.logins().join(", ");
         return Err(Problem::new(
             format!("run {run} has no machine `{machine}`"),
-            format!("use one of these: {known}"),
+            format!("use one of these: {machine_names}"),
         )
         .into());
     }

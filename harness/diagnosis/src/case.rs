@@ -31,8 +31,9 @@ pub(crate) struct Case<'a> {
     pub(crate) before: Snapshot,
     /// The `quorate check` predictions for `before`.
     pub(crate) predictions: Vec<Prediction>,
+    /// A structured description of what the failed check or invariant observed.
     symptom: Option<&'a Symptom>,
-    /// The names of the symptom's subjects.
+    /// The names of the objects that the symptom refers to.
     names: BTreeSet<String>,
 }
 
@@ -61,8 +62,8 @@ impl<'a> Case<'a> {
             CommandFailed, ContainerCrashed, DataInconsistent, DataLost, EvictionRefused,
             NotDisrupted, Unobservable,
         };
-        self.reports(&[Unobservable])
-            || !self.reports(&[
+        self.has_symptom_kind(&[Unobservable])
+            || !self.has_symptom_kind(&[
                 NotDisrupted,
                 DataLost,
                 DataInconsistent,
@@ -78,7 +79,7 @@ impl<'a> Case<'a> {
             ApiUnavailable, ClusterNotWorking, LossUnnoticed, NodeNotReady, Unobservable,
         };
         !self.has_symptom()
-            || self.reports(&[
+            || self.has_symptom_kind(&[
                 ApiUnavailable,
                 ClusterNotWorking,
                 LossUnnoticed,
@@ -87,13 +88,13 @@ impl<'a> Case<'a> {
             ])
     }
 
-    /// Whether a check or invariant failed. Without a symptom, every broken component is relevant.
+    /// Whether a check or invariant failed. If none did, every broken component is relevant.
     pub(crate) fn has_symptom(&self) -> bool {
         self.symptom.is_some()
     }
 
     /// Whether the symptom has any of the given kinds.
-    pub(crate) fn reports(&self, kinds: &[SymptomKind]) -> bool {
+    pub(crate) fn has_symptom_kind(&self, kinds: &[SymptomKind]) -> bool {
         self.symptom
             .is_some_and(|symptom| kinds.iter().any(|kind| symptom.kinds.contains(kind)))
     }
@@ -106,7 +107,7 @@ impl<'a> Case<'a> {
 
     /// Whether the symptom refers to the last segment of `name`, for example `web` in
     /// `deployment/shop/web`. Always true if there is no symptom.
-    pub(crate) fn names(&self, name: &str) -> bool {
+    pub(crate) fn symptom_mentions(&self, name: &str) -> bool {
         let name = name.rsplit('/').next().unwrap_or(name);
         !self.has_symptom() || self.names.contains(name)
     }
@@ -117,17 +118,20 @@ impl<'a> Case<'a> {
     }
 
     /// Whether the symptom refers to the named Service, or to a client that depends on it.
-    pub(crate) fn is_about(&self, name: &str) -> bool {
+    pub(crate) fn involves_service(&self, name: &str) -> bool {
         let mut services = self
             .before
             .services
             .iter()
             .filter(|service| service.name == name);
-        self.names(name)
-            || services.any(|service| self.clients().any(|client| self.needs(client, service)))
+        self.symptom_mentions(name)
+            || services.any(|service| {
+                self.clients()
+                    .any(|client| self.depends_on_service(client, service))
+            })
     }
 
-    fn needs(&self, client: &App, service: &ServiceSnapshot) -> bool {
+    fn depends_on_service(&self, client: &App, service: &ServiceSnapshot) -> bool {
         match client.probe().map(|probe| probe.to) {
             None => false,
             Some(Destination::Api) => client.is_in_pod() && service.name == "default/kubernetes",
@@ -172,13 +176,13 @@ impl<'a> Case<'a> {
 
     /// Whether the API reported the node as Ready when the failure was detected.
     pub(crate) fn is_ready(&self, node: &str) -> bool {
-        let mut turns = self
+        let mut transitions = self
             .history
             .nodes
             .get(node)
             .into_iter()
             .flat_map(|node| &node.turns);
-        turns
+        transitions
             .rfind(|(at, _)| *at <= self.at)
             .is_some_and(|(_, ready)| *ready == Ready::True)
     }
@@ -253,9 +257,9 @@ fn state_at(history: &History, at: Moment) -> Snapshot {
     if first.machines.is_empty() && first.pods.is_empty() {
         return latest.clone();
     }
-    let known = || latest.pods.iter().chain(&first.pods);
-    let by_name = BTreeMap::from_iter(known().map(|pod| (&pod.name, pod)));
-    let by_owner = BTreeMap::from_iter(known().map(|pod| (&pod.owner, pod)));
+    let known_pods = || latest.pods.iter().chain(&first.pods);
+    let by_name = BTreeMap::from_iter(known_pods().map(|pod| (&pod.name, pod)));
+    let by_owner = BTreeMap::from_iter(known_pods().map(|pod| (&pod.owner, pod)));
     let pods = history.live_pods_at(at).filter_map(|pod| {
         Some(PodSnapshot {
             name: pod.pod.clone(),

@@ -14,30 +14,30 @@ use crate::{Cause, Finding, FindingKind, platform};
 
 /// Returns the confirmed predictions about platform components.
 pub(crate) fn causes(case: &Case<'_>) -> Vec<Cause> {
-    confirmed(case, false)
+    confirmed_predictions(case, false)
 }
 
 /// Returns the confirmed predictions that are only risks, such as a file edited before a reboot.
 /// Most are harmless, so they are reported only if nothing else explains the failure.
 pub(crate) fn suspects(case: &Case<'_>) -> Vec<Cause> {
-    confirmed(case, true)
+    confirmed_predictions(case, true)
 }
 
-fn confirmed(case: &Case<'_>, wants_risks: bool) -> Vec<Cause> {
-    let each = case.predictions.iter().filter_map(|prediction| {
+fn confirmed_predictions(case: &Case<'_>, wants_risks: bool) -> Vec<Cause> {
+    let causes = case.predictions.iter().filter_map(|prediction| {
         let is_risk = match (prediction.severity, prediction.rule) {
             // Drift is expected between different machine types, so it is reported only as a clue.
             (Severity::Warning, Rule::Drift) => return None,
             (severity, rule) => severity == Severity::Warning && rule == Rule::Restart,
         };
-        let machines = triggered(case, prediction).filter(|_| is_risk == wants_risks)?;
-        let component = broken(case, prediction, &machines)?;
-        Some((component, finding(prediction, &machines)))
+        let machines = triggering_machines(case, prediction).filter(|_| is_risk == wants_risks)?;
+        let component = broken_component(case, prediction, &machines)?;
+        Some((component, to_finding(prediction, &machines)))
     });
-    each.collect()
+    causes.collect()
 }
 
-fn finding(prediction: &Prediction, machines: &[&str]) -> Finding {
+fn to_finding(prediction: &Prediction, machines: &[&str]) -> Finding {
     let machines = list(machines);
     let condition = match &prediction.trigger {
         Trigger::Now if machines.is_empty() => String::new(),
@@ -55,7 +55,7 @@ fn finding(prediction: &Prediction, machines: &[&str]) -> Finding {
 }
 
 /// Returns the machines on which the prediction's trigger occurred, or `None` if it did not occur.
-fn triggered<'a>(case: &Case<'_>, prediction: &'a Prediction) -> Option<Vec<&'a str>> {
+fn triggering_machines<'a>(case: &Case<'_>, prediction: &'a Prediction) -> Option<Vec<&'a str>> {
     let has_happened = |machine: &&str| {
         let mut services = case
             .active_faults(machine)
@@ -100,14 +100,20 @@ fn triggered<'a>(case: &Case<'_>, prediction: &'a Prediction) -> Option<Vec<&'a 
 
 /// Returns the prediction's component if the observations or the symptom show that it is broken.
 /// `machines` are the machines on which the trigger occurred.
-fn broken(case: &Case<'_>, prediction: &Prediction, machines: &[&str]) -> Option<Component> {
-    let has_bad_routing = case.reports(&[StaleEndpoints, RequestsFailed]);
+fn broken_component(
+    case: &Case<'_>,
+    prediction: &Prediction,
+    machines: &[&str],
+) -> Option<Component> {
+    let has_bad_routing = case.has_symptom_kind(&[StaleEndpoints, RequestsFailed]);
     let (component, on) = match &prediction.subject {
         Subject::Component { component, on } => (*component, on),
         // Missing pods are diagnosed in `workloads`.
         Subject::Workload { services, .. } => {
             let is_relevant = prediction.rule == Rule::NoFailover
-                && services.iter().any(|service| case.is_about(service));
+                && services
+                    .iter()
+                    .any(|service| case.involves_service(service));
             return (is_relevant && has_bad_routing).then_some(Component::KubeProxy);
         }
     };
@@ -131,12 +137,12 @@ fn broken(case: &Case<'_>, prediction: &Prediction, machines: &[&str]) -> Option
                 .etcd
                 .iter()
                 .any(|(name, member)| is_affected(name) && !member.healthy)
-                || !has_restarted && case.reports(&[EtcdUnhealthy])
+                || !has_restarted && case.has_symptom_kind(&[EtcdUnhealthy])
         }
         Component::ApiServer if prediction.rule == Rule::SingleInstance => case.needs_api(),
         // These rules concern `default/kubernetes`, the Service through which pods reach the API.
         Component::ApiServer if prediction.trigger == Trigger::Fails && on.is_empty() => {
-            has_bad_routing && case.is_about("default/kubernetes")
+            has_bad_routing && case.involves_service("default/kubernetes")
         }
         Component::ApiServer => history
             .servers
@@ -147,10 +153,10 @@ fn broken(case: &Case<'_>, prediction: &Prediction, machines: &[&str]) -> Option
                 && (on.is_empty() || on.iter().any(|name| case.is_on_api_path(name)))
         }
         Component::ControllerManager => {
-            case.reports(&[LossUnnoticed, ControllersStalled])
+            case.has_symptom_kind(&[LossUnnoticed, ControllersStalled])
                 || platform::undetected_node_failures(case).next().is_some()
         }
-        Component::Scheduler => case.reports(&[NotScheduled]),
+        Component::Scheduler => case.has_symptom_kind(&[NotScheduled]),
         Component::KubeProxy | Component::PodNetwork | Component::Dns | Component::Webhook => {
             has_bad_routing
         }
@@ -166,6 +172,11 @@ pub(crate) fn after_reboots(case: &Case<'_>) -> Vec<Finding> {
             && prediction.subject.component() == Some(Component::PodNetwork)
     });
     predictions
-        .filter_map(|prediction| Some(finding(prediction, &triggered(case, prediction)?)))
+        .filter_map(|prediction| {
+            Some(to_finding(
+                prediction,
+                &triggering_machines(case, prediction)?,
+            ))
+        })
         .collect()
 }

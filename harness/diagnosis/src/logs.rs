@@ -86,7 +86,7 @@ pub fn new_errors<'a>(
     let mut groups: BTreeMap<_, Vec<(Duration, &str)>> = BTreeMap::new();
     for (age, program, line) in lines.filter(|(_, _, line)| is_error(line)) {
         groups
-            .entry((program, pattern(line)))
+            .entry((program, message_pattern(line)))
             .or_default()
             .push((age, line));
     }
@@ -121,7 +121,7 @@ pub fn new_errors<'a>(
 
 /// Reduces a line to a key that is equal for repetitions of an error: its IPv4 addresses and the
 /// words that contain no digits.
-fn pattern(line: &str) -> Vec<&str> {
+fn message_pattern(line: &str) -> Vec<&str> {
     let words = line
         .split(|c: char| !c.is_alphanumeric() && c != '.')
         .filter(|word| !word.is_empty());
@@ -166,7 +166,7 @@ fn truncate_middle(message: &str) -> String {
 pub fn condense(text: &str) -> String {
     let mut seen = BTreeSet::new();
     let lines = text.lines().map(|line| after_header(line).unwrap_or(line));
-    Vec::from_iter(lines.filter(|line| seen.insert(pattern(line)))).join("\n")
+    Vec::from_iter(lines.filter(|line| seen.insert(message_pattern(line)))).join("\n")
 }
 
 /// Connection errors are usually a consequence of another error, so they rank last.
@@ -178,7 +178,7 @@ fn is_connection_error(error: &LoggedError) -> bool {
 pub(crate) fn unusual(case: &Case<'_>) -> Vec<String> {
     let mut by_program: BTreeMap<&str, (&LoggedError, Vec<&str>)> = BTreeMap::new();
     let mut machines = Vec::from_iter(case.survivors());
-    machines.sort_by_key(|(name, _)| !case.names(name));
+    machines.sort_by_key(|(name, _)| !case.symptom_mentions(name));
     for (name, machine) in machines {
         let mut errors = Vec::from_iter(&machine.errors);
         errors.sort_by_key(|error| is_connection_error(error));
@@ -186,7 +186,7 @@ pub(crate) fn unusual(case: &Case<'_>) -> Vec<String> {
             let (first, machines) = by_program
                 .entry(&error.program)
                 .or_insert((error, Vec::new()));
-            if pattern(&first.message) == pattern(&error.message)
+            if message_pattern(&first.message) == message_pattern(&error.message)
                 && !machines.contains(&name.as_str())
             {
                 machines.push(name);
@@ -196,13 +196,13 @@ pub(crate) fn unusual(case: &Case<'_>) -> Vec<String> {
     let mut errors = Vec::from_iter(by_program.into_values());
     errors.sort_by_key(|(error, machines)| {
         (
-            !case.names(machines[0]),
+            !case.symptom_mentions(machines[0]),
             is_connection_error(error),
             Reverse(error.count),
         )
     });
-    let shown = errors.into_iter().take(MAX_SHOWN);
-    shown
+    let top_errors = errors.into_iter().take(MAX_SHOWN);
+    top_errors
         .map(|(error, machines)| {
             format!("{} on {}: {}", error.program, list(machines), error.message)
         })

@@ -106,12 +106,12 @@ pub(crate) fn etcd_split(case: &Case<'_>) -> Vec<Finding> {
         let has_only_booted = case.history.booted.get(*name).copied() > case.history.last_procedure;
         members.len() > 1 && member.healthy && member.members == Some(1) && has_only_booted
     });
-    let each = alone.map(|(name, _)| {
+    let findings = alone.map(|(name, _)| {
         Finding::new(FindingKind::EtcdSplit, format!("etcd on {name} has formed a separate cluster"))
             .evidence([format!("after the reboot, its member list has 1 entry instead of {}", members.len())])
             .fix("keep etcd's data directory across reboots, and do not run etcd with `--force-new-cluster`")
     });
-    each.collect()
+    findings.collect()
 }
 
 fn etcd_alarm(case: &Case<'_>) -> Option<Finding> {
@@ -136,11 +136,11 @@ fn etcd_quorum(case: &Case<'_>) -> Option<Finding> {
     let needed = listed / 2 + 1;
     let is_down =
         |name: &&String| case.has_fault(name) || members[*name].silence == Some(Silence::Down);
-    let (down, left): (Vec<_>, Vec<_>) = members.keys().partition(is_down);
-    (case.is_etcd_down() && left.len() < needed).then(|| {
+    let (down, remaining): (Vec<_>, Vec<_>) = members.keys().partition(is_down);
+    (case.is_etcd_down() && remaining.len() < needed).then(|| {
         let cause = format!(
             "etcd has lost quorum: {} of {listed} members available, {needed} required",
-            left.len()
+            remaining.len()
         );
         let is_intended = listed == members.len() && down.iter().all(|name| case.has_fault(name));
         Finding {
@@ -185,12 +185,12 @@ pub(crate) fn undetected_node_failures<'a>(case: &'a Case<'_>) -> impl Iterator<
         };
         // Faster detection helps only if the Service has pods on other nodes.
         let gets_requests = case.before.services.iter().any(|service| {
-            case.is_about(&service.name)
+            case.involves_service(&service.name)
                 && service.endpoints.iter().any(is_here)
                 && !service.endpoints.iter().all(is_here)
         });
-        let matters =
-            case.reports(&[LossUnnoticed]) || case.reports(&[RequestsFailed]) && gets_requests;
+        let matters = case.has_symptom_kind(&[LossUnnoticed])
+            || case.has_symptom_kind(&[RequestsFailed]) && gets_requests;
         let outage = lost(case.history, node)
             .iter()
             .find(|outage| outage.contains(&case.at));
@@ -215,7 +215,7 @@ fn dropping_rules<'a>(
     rules.map(|(rule, _)| rule).collect()
 }
 
-fn firewall(cause: String, rules: &[&String], fix: &str) -> Option<Finding> {
+fn firewall_finding(cause: String, rules: &[&String], fix: &str) -> Option<Finding> {
     let evidence = rules
         .iter()
         .map(|rule| format!("`{rule}` has dropped packets"));
@@ -236,7 +236,7 @@ fn closed_port(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> Option
         let mut rules = dropping_rules(case, name, machine);
         rules.retain(|rule| rule.contains(&port.to_string()) || !rule.contains("--dport"));
         let fix = "open the port to all cluster machines, in both the active rules and the rules loaded at boot";
-        firewall(format!("the firewall on {name} blocks port {port}"), &rules, fix)
+        firewall_finding(format!("the firewall on {name} blocks port {port}"), &rules, fix)
     })
 }
 
@@ -251,7 +251,7 @@ fn stricter_firewall(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> 
     let mut rules = dropping_rules(case, name, machine);
     rules.retain(|rule| !before.firewall.contains_key(*rule) && !rule.contains(" -s "));
     let fix = "correct the firewall rules loaded at boot, for example in /etc/iptables";
-    firewall(
+    firewall_finding(
         format!("{name} has a stricter firewall after rebooting"),
         &rules,
         fix,

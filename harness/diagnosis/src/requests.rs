@@ -29,8 +29,8 @@ pub(crate) fn loses_requests(machine: &str, history: &History, at: Moment) -> bo
 pub(crate) fn is_degraded(requests: &[Request], at: Moment) -> Option<bool> {
     let ended = just_before(requests, at);
     let failed = ended.clone().filter(|request| !request.ok).count();
-    let all = ended.count();
-    (all > 0).then_some(failed as f64 >= DEGRADED_ERROR_RATE * all as f64)
+    let total = ended.count();
+    (total > 0).then_some(failed as f64 >= DEGRADED_ERROR_RATE * total as f64)
 }
 
 /// Returns the requests that ended in the window before `at`.

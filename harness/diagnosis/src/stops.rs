@@ -166,10 +166,10 @@ impl ObservedRun<'_> {
     }
 
     fn of_node(&self, node: &str) -> Vec<Stop> {
-        let own = self.history.faults_of(node);
+        let node_faults = self.history.faults_of(node);
         // A fault no longer explains NotReady once the node has renewed its Lease twice after it.
         let renewals = &self.history.nodes[node].renewals;
-        let explained = Periods::from_iter(own.map(|fault| {
+        let explained = Periods::from_iter(node_faults.map(|fault| {
             let Range { start, end } = fault.period();
             start
                 ..renewals
@@ -183,11 +183,11 @@ impl ObservedRun<'_> {
             .gaps(&self.ready_times(node))
             .into_iter()
             .filter(|gap| !explained.overlaps(gap.start, gap.start));
-        let each = gaps.map(|gap| Stop {
+        let node_stops = gaps.map(|gap| Stop {
             is_node: true,
             ..self.stop(node, &gap)
         });
-        each.collect()
+        node_stops.collect()
     }
 
     fn of_application(&self, owner: &str, reports: &PodReports<'_>) -> Vec<Stop> {
@@ -197,7 +197,7 @@ impl ObservedRun<'_> {
                 .flat_map(|updates| self.times_served(updates)),
         );
         let gaps = self.gaps(&served.iter().map(|(_, time)| time.clone()).collect());
-        let each = gaps.iter().map(|gap| {
+        let workload_stops = gaps.iter().map(|gap| {
             let mut stop = self.stop(owner, gap);
             let last = served.iter().find(|(node, time)| {
                 time.end == gap.start && lost(self.history, node).overlaps(gap.start, gap.start)
@@ -207,7 +207,7 @@ impl ObservedRun<'_> {
             }
             stop
         });
-        each.collect()
+        workload_stops.collect()
     }
 
     /// Returns the periods in which a pod was ready on a reachable node, each with the node's name.

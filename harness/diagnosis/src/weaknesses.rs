@@ -76,7 +76,7 @@ fn stranded_by(fault: &FaultRecord, stops: &[Stop], history: &History) -> Vec<Fi
     }
     stranded.sort_by_key(|stop| stop.duration);
     let case = Case::new(history, None, fault.begun);
-    let each = stranded.into_iter().map(|stop| {
+    let findings = stranded.into_iter().map(|stop| {
         let refusal = history.refusal(&stop.name, &(stop.start..stop.start + stop.duration));
         workloads::on_one_machine(&case, &stop.name, &fault.machine)
             .evidence(refusal.map(workloads::describe_refusal))
@@ -85,7 +85,7 @@ fn stranded_by(fault: &FaultRecord, stops: &[Stop], history: &History) -> Vec<Fi
                 whole_seconds(stop.duration)
             )])
     });
-    each.collect()
+    findings.collect()
 }
 
 /// Reports an application whose requests failed until the faulted node became NotReady.

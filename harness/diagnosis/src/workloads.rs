@@ -26,16 +26,16 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Finding> {
         .chain(case.history.deleted_pods());
     let owners = BTreeSet::from_iter(pods.map(|pod| pod.owner.as_str()));
     let each = owners.into_iter().filter_map(|owner| {
-        if case.reports(&[EvictionRefused]) {
+        if case.has_symptom_kind(&[EvictionRefused]) {
             refused_eviction(case, owner)
         } else if !is_affected(case, owner) {
             None
         } else if case.is_about_availability() {
             out_of_memory(case, owner).or_else(|| without_pods(case, owner))
-        } else if case.reports(&[DataLost]) {
+        } else if case.has_symptom_kind(&[DataLost]) {
             without_volume(case, owner)
         } else {
-            out_of_memory(case, owner).filter(|_| case.reports(&[ContainerCrashed]))
+            out_of_memory(case, owner).filter(|_| case.has_symptom_kind(&[ContainerCrashed]))
         }
     });
     let findings = Vec::from_iter(each);
@@ -49,18 +49,18 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Finding> {
 /// Whether the symptom refers to the workload, one of its pods, or a Service that selects them.
 fn is_affected(case: &Case<'_>, owner: &str) -> bool {
     let is_needed = |service: &String| {
-        case.is_about(service)
-            || case.reports(&[NotAdmitted])
+        case.involves_service(service)
+            || case.has_symptom_kind(&[NotAdmitted])
                 && case
                     .before
                     .webhooks
                     .values()
                     .any(|webhook| webhook == service)
     };
-    let mut known = case.before.pods.iter().filter(|pod| pod.owner == owner);
-    case.names(owner)
-        || pods_of(case, owner).any(|pod| case.names(&pod.pod))
-        || known.any(|pod| pod.services.iter().any(is_needed))
+    let mut owned_pods = case.before.pods.iter().filter(|pod| pod.owner == owner);
+    case.symptom_mentions(owner)
+        || pods_of(case, owner).any(|pod| case.symptom_mentions(&pod.pod))
+        || owned_pods.any(|pod| pod.services.iter().any(is_needed))
 }
 
 /// Returns the workload's pods at the time of the failure.
@@ -78,11 +78,13 @@ fn without_pods(case: &Case<'_>, owner: &str) -> Option<Finding> {
         let node = node_of(pod);
         case.is_lost(node) || case.has_fault(node) && !case.is_ready(node)
     });
-    let obstacle = obstacle(case, owner, &others);
+    let obstacle = obstacle_finding(case, owner, &others);
     if others.iter().any(|pod| pod.ready && pod.is_live()) {
         // The workload is still serving, so only a check on its pods can have failed.
         let is_stuck = |pod: &&&Pod| {
-            pod.terminating && owner.starts_with("statefulset/") && case.reports(&[PodsMissing])
+            pod.terminating
+                && owner.starts_with("statefulset/")
+                && case.has_symptom_kind(&[PodsMissing])
         };
         let stuck = stranded.iter().find(is_stuck).map(|pod| {
             not_replaced(
@@ -95,7 +97,7 @@ fn without_pods(case: &Case<'_>, owner: &str) -> Option<Finding> {
             .fix("taint the failed node with `node.kubernetes.io/out-of-service`")
         });
         return obstacle
-            .filter(|_| case.reports(&[PodsMissing, PodsNotReady]))
+            .filter(|_| case.has_symptom_kind(&[PodsMissing, PodsNotReady]))
             .or(stuck);
     }
     // Unready pods on healthy nodes indicate a different problem.
@@ -141,7 +143,7 @@ pub(crate) fn describe_refusal(refusal: &Refusal) -> String {
 
 /// Reports the reason that Kubernetes gives for not running a replacement pod. `pods` are the
 /// workload's pods on healthy machines.
-fn obstacle(case: &Case<'_>, owner: &str, pods: &[&Pod]) -> Option<Finding> {
+fn obstacle_finding(case: &Case<'_>, owner: &str, pods: &[&Pod]) -> Option<Finding> {
     let history = case.history;
     // Ignore a rejection if a pod was created after it.
     let refusal = history
@@ -210,10 +212,10 @@ fn single_replica(case: &Case<'_>, owner: &str) -> Option<Finding> {
 }
 
 fn without_volume(case: &Case<'_>, owner: &str) -> Option<Finding> {
-    let mut known = case.before.pods.iter().filter(|pod| pod.owner == owner);
-    known
+    let mut owned_pods = case.before.pods.iter().filter(|pod| pod.owner == owner);
+    owned_pods
         .next()
-        .filter(|pod| pod.has_persistent_volume == Some(false) && known.next().is_none())?;
+        .filter(|pod| pod.has_persistent_volume == Some(false) && owned_pods.next().is_none())?;
     let pod = case.history.deleted_pods().find(|pod| pod.owner == owner)?;
     let cause = format!(
         "{} has no persistent volume, so its data was deleted with the pod {}",

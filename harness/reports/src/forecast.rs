@@ -67,17 +67,17 @@ impl CheckReport {
     /// abbreviated unless `shows_all` is set.
     pub fn text(&self, shows_all: bool) -> String {
         let mut lines = vec![self.scope(), String::new()];
-        let shown = self.shown(shows_all);
-        for (trigger, machines, findings) in sections(&shown) {
+        let visible = self.visible_findings(shows_all);
+        for (trigger, machines, findings) in group_by_trigger(&visible) {
             lines.push(bold(&heading(trigger, machines, shows_all)));
             for finding in findings {
                 lines.extend(finding_lines(finding, shows_all));
             }
             lines.push(String::new());
         }
-        let hidden = self.forecast.findings.len() - shown.len();
+        let hidden = self.forecast.findings.len() - visible.len();
         if hidden > 0 {
-            let hidden = counted(hidden, "similar finding");
+            let hidden = format_count(hidden, "similar finding");
             lines.extend([
                 format!("{hidden} not shown (use `--all` to list them)"),
                 String::new(),
@@ -86,8 +86,8 @@ impl CheckReport {
         lines.extend(self.not_checked());
         lines.push(format!(
             "Found {} and {}",
-            counted(self.critical(), "critical finding"),
-            counted(self.warnings(), "warning")
+            format_count(self.critical(), "critical finding"),
+            format_count(self.warnings(), "warning")
         ));
         lines.push(
             "To confirm on a disposable cluster: quorate run kill-each-master --cluster cluster.yaml"
@@ -104,13 +104,13 @@ impl CheckReport {
         };
         format!(
             "Read {} and {} from {api}, and {} over ssh",
-            counted(self.nodes, "node"),
-            counted(self.pods, "pod"),
-            counted(self.machines, "machine")
+            format_count(self.nodes, "node"),
+            format_count(self.pods, "pod"),
+            format_count(self.machines, "machine")
         )
     }
 
-    fn shown(&self, shows_all: bool) -> Vec<&Prediction> {
+    fn visible_findings(&self, shows_all: bool) -> Vec<&Prediction> {
         let mut counts = BTreeMap::new();
         let mut findings = Vec::from_iter(&self.forecast.findings);
         findings.retain(|&finding| {
@@ -137,8 +137,8 @@ impl CheckReport {
                 .push(&unknown.what);
         }
         let mut lines = vec![bold("Not checked")];
-        let each = by_reason.iter();
-        lines.extend(each.map(|(reason, parts)| format!("  {} ({reason})", parts.join("; "))));
+        let reasons = by_reason.iter();
+        lines.extend(reasons.map(|(reason, parts)| format!("  {} ({reason})", parts.join("; "))));
         lines.push(String::new());
         lines
     }
@@ -148,15 +148,15 @@ impl CheckReport {
 type Section<'a> = (&'a Trigger, &'a [String], Vec<&'a Prediction>);
 
 /// Groups findings by trigger. Sections with critical findings come first.
-fn sections<'a>(findings: &[&'a Prediction]) -> Vec<Section<'a>> {
+fn group_by_trigger<'a>(findings: &[&'a Prediction]) -> Vec<Section<'a>> {
     let mut groups: BTreeMap<_, Vec<&Prediction>> = BTreeMap::new();
     for &finding in findings {
         let key = (&finding.trigger, finding.machines.as_slice());
         groups.entry(key).or_default().push(finding);
     }
-    let each = groups.into_iter();
+    let trigger_groups = groups.into_iter();
     let mut sections =
-        Vec::from_iter(each.map(|((trigger, machines), all)| (trigger, machines, all)));
+        Vec::from_iter(trigger_groups.map(|((trigger, machines), all)| (trigger, machines, all)));
     sections.sort_by_key(|(_, _, all)| all[0].severity);
     sections
 }
@@ -210,7 +210,7 @@ fn finding_lines(finding: &Prediction, shows_all: bool) -> Vec<String> {
     lines
 }
 
-fn counted(number: usize, noun: &str) -> String {
+fn format_count(number: usize, noun: &str) -> String {
     let ending = if number == 1 { "" } else { "s" };
     format!("{number} {noun}{ending}")
 }

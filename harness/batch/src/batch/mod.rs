@@ -170,12 +170,12 @@ impl Batch {
             (Some(total), _) if done == 0 => format!(" of {total}"),
             (Some(total), _) => {
                 let ratio = total.saturating_sub(done) as f64 / (done * self.jobs) as f64;
-                let left = minutes(self.spent().mul_f64(ratio));
-                format!(" of {total}, about {left} min left")
+                let minutes_left = minutes(self.spent().mul_f64(ratio));
+                format!(" of {total}, about {minutes_left} min left")
             }
             (None, Some(limit)) => {
-                let left = minutes(limit.saturating_sub(self.spent()));
-                format!(", up to {left} min left")
+                let minutes_left = minutes(limit.saturating_sub(self.spent()));
+                format!(", up to {minutes_left} min left")
             }
             (None, None) => String::new(),
         }
@@ -248,8 +248,8 @@ impl Batch {
     /// Applies the retention policy, sparing this batch's runs, and deletes batches with no runs
     /// left.
     fn delete_old_runs(&self, retention: Retention) -> Result<(), Box<dyn Error>> {
-        let own = Vec::from_iter(self.results.runs().map(|run| run.directory.clone()));
-        retention.apply(&own)?;
+        let run_directories = Vec::from_iter(self.results.runs().map(|run| run.directory.clone()));
+        retention.apply(&run_directories)?;
         Ok(store::remove_empty()?)
     }
 }

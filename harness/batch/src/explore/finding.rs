@@ -103,12 +103,12 @@ impl<'a> Tally<'a> {
     /// schedule that does not fail within `tries` runs counts as passing.
     fn reproduces(&self, invariant: &str, tries: usize) -> Option<bool> {
         let failures = self.failures(invariant).len();
-        let wanted = match failures {
+        let required_runs = match failures {
             0 => tries,
             _ if failures == self.runs => REPEATS,
             _ => 2 * REPEATS,
         };
-        (!self.needs(wanted)).then_some(failures > 1)
+        (!self.needs(required_runs)).then_some(failures > 1)
     }
 
     fn has_always_passed(&self) -> bool {

@@ -135,8 +135,8 @@ impl Exploration {
     }
 
     fn singles(&self, seconds: u32) -> impl Iterator<Item = Schedule> {
-        let all = all_faults(seconds, false).map(|fault| Schedule(vec![fault]));
-        all.filter(|schedule| self.allows(schedule))
+        let schedules = all_faults(seconds, false).map(|fault| Schedule(vec![fault]));
+        schedules.filter(|schedule| self.allows(schedule))
     }
 
     /// Returns all ordered fault pairs that the cluster is expected to survive.
@@ -158,8 +158,8 @@ impl Exploration {
         is_mine: impl Fn(usize) -> bool,
     ) -> impl Iterator<Item = Schedule> {
         let numbered = self.pairs().into_iter().enumerate();
-        let own = numbered.filter_map(|(index, pair)| is_mine(index).then_some(pair));
-        let mut pairs = Vec::from_iter(own);
+        let shard_pairs = numbered.filter_map(|(index, pair)| is_mine(index).then_some(pair));
+        let mut pairs = Vec::from_iter(shard_pairs);
         pairs.shuffle(&mut StdRng::seed_from_u64(seed));
         pairs.into_iter()
     }

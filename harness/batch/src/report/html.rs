@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use minijinja::{Value, context};
 
-use super::{Report, file_of};
+use super::{Report, finding_path};
 use quorate_reports::report::html::{STYLE, environment, value};
 
 impl Report {
     /// Renders the report as HTML.
     pub fn html(&self) -> Result<String, minijinja::Error> {
         let mut environment = environment()?;
-        environment.add_filter("file", |name: &str| file_of(name));
+        environment.add_filter("file", |name: &str| finding_path(name));
         let rows = self.rows.iter();
         let links: BTreeMap<_, _> = rows.map(|row| (&row.run, &row.link)).collect();
         let style = [STYLE, include_str!("batch.css")].concat();

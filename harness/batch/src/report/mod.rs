@@ -86,8 +86,8 @@ impl Report {
         let mut report = Self {
             schema: SCHEMA,
             title: String::new(),
-            totals: totals(&runs),
-            clusters: clusters(&runs),
+            totals: format_totals(&runs),
+            clusters: cluster_names(&runs),
             notes: notes(results, &plan.skipped),
             weaknesses: None,
             comparison: None,
@@ -123,7 +123,10 @@ impl Report {
         std::fs::write(directory.join("report.md"), self.markdown())?;
         for finding in self.coverage.iter().flat_map(|coverage| &coverage.findings) {
             std::fs::create_dir_all(directory.join(FOUND))?;
-            std::fs::write(directory.join(file_of(&finding.name)), &finding.scenario)?;
+            std::fs::write(
+                directory.join(finding_path(&finding.name)),
+                &finding.scenario,
+            )?;
         }
         Ok(())
     }
@@ -151,7 +154,7 @@ impl Report {
 }
 
 /// Returns the path of a finding's scenario, relative to the report.
-fn file_of(name: &str) -> String {
+fn finding_path(name: &str) -> String {
     format!("{FOUND}/{name}.yaml")
 }
 
@@ -168,14 +171,14 @@ impl Row {
             verdict: summary.effective_verdict(),
             result: summary.headline(),
             reason: summary.failure_reason().to_owned(),
-            link: link(base, &run.directory.join(HTML_FILE)),
+            link: relative_url(base, &run.directory.join(HTML_FILE)),
             clients: clients::client_results(summary),
         }
     }
 }
 
 /// Returns the URL of `file` relative to the directory `base`.
-fn link(base: &Path, file: &Path) -> String {
+fn relative_url(base: &Path, file: &Path) -> String {
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
         .remove(b'-')
         .remove(b'.')
@@ -185,7 +188,7 @@ fn link(base: &Path, file: &Path) -> String {
     percent_encode(path.as_os_str().as_encoded_bytes(), ESCAPED).to_string()
 }
 
-fn totals(runs: &[&Summary]) -> String {
+fn format_totals(runs: &[&Summary]) -> String {
     let results = runs
         .iter()
         .map(|run| (run.effective_verdict().exit_code(), run.headline()));
@@ -202,7 +205,7 @@ fn totals(runs: &[&Summary]) -> String {
     }
 }
 
-fn clusters(runs: &[&Summary]) -> Vec<String> {
+fn cluster_names(runs: &[&Summary]) -> Vec<String> {
     let cluster = |run: &&Summary| {
         let name = run.run.cluster.as_ref().or(run.settings.get("topology"))?;
         let kubernetes = run
@@ -212,18 +215,20 @@ fn clusters(runs: &[&Summary]) -> Vec<String> {
         let version = kubernetes.map(|artifact| format!(" with Kubernetes {}", artifact.version));
         Some(name.clone() + &version.unwrap_or_default())
     };
-    let all: BTreeSet<String> = runs.iter().filter_map(cluster).collect();
-    all.into_iter().collect()
+    let names: BTreeSet<String> = runs.iter().filter_map(cluster).collect();
+    names.into_iter().collect()
 }
 
 fn notes(results: &Results, skipped: &[String]) -> Vec<String> {
     let mut notes = results.notes.clone();
     let mut missing = results.missing();
     if let count @ 1.. = missing.len() {
-        let all = results.plan.runs().unwrap_or(count);
+        let planned_runs = results.plan.runs().unwrap_or(count);
         missing.dedup();
         let missing = missing.join(", ");
-        notes.push(format!("{count} of {all} runs are missing: {missing}."));
+        notes.push(format!(
+            "{count} of {planned_runs} runs are missing: {missing}."
+        ));
     }
     if results
         .runs()

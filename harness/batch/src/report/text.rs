@@ -4,7 +4,7 @@ use std::path::Path;
 
 use quorate_model::event::Verdict;
 
-use super::{Report, Row, file_of};
+use super::{Report, Row, finding_path};
 use crate::explore::Finding;
 use crate::variants::VariantComparison;
 use crate::weakness::Weakness;
@@ -79,14 +79,19 @@ impl Report {
     }
 
     fn advice(&self, directory: Option<&Path>) -> Vec<Section> {
-        let weaknesses = self.weaknesses.iter().flatten().zip(1..).map(weakness);
+        let weaknesses = self
+            .weaknesses
+            .iter()
+            .flatten()
+            .zip(1..)
+            .map(weakness_section);
         let findings = self
             .coverage
             .iter()
             .flat_map(|coverage| &coverage.findings)
             .zip(1..);
         weaknesses
-            .chain(findings.map(|(found, number)| finding(found, number, directory)))
+            .chain(findings.map(|(found, number)| finding_section(found, number, directory)))
             .collect()
     }
 
@@ -102,7 +107,7 @@ impl Report {
                 "Configuration differences",
                 paragraphs(&comparison.differences),
             );
-            add("Measurements", measurements(comparison));
+            add("Measurements", metric_lines(comparison));
         }
         if let Some(coverage) = &self.coverage {
             add("Coverage", paragraphs(&coverage.sentences));
@@ -139,7 +144,7 @@ fn labeled(label: &str, text: &str) -> Vec<String> {
     wrapped(text, &format!("  {label:<10}"), Some(WIDTH))
 }
 
-fn weakness((weakness, number): (&Weakness, usize)) -> Section {
+fn weakness_section((weakness, number): (&Weakness, usize)) -> Section {
     let mut lines = Vec::new();
     for (index, evidence) in weakness.evidence.iter().enumerate() {
         let label = if index == 0 { "evidence" } else { "" };
@@ -155,7 +160,7 @@ fn weakness((weakness, number): (&Weakness, usize)) -> Section {
     }
 }
 
-fn finding(finding: &Finding, number: usize, directory: Option<&Path>) -> Section {
+fn finding_section(finding: &Finding, number: usize, directory: Option<&Path>) -> Section {
     let mut lines = labeled("result", &finding.result);
     lines.extend(
         finding
@@ -165,7 +170,7 @@ fn finding(finding: &Finding, number: usize, directory: Option<&Path>) -> Sectio
     );
     let file = directory
         .unwrap_or(Path::new(""))
-        .join(file_of(&finding.name));
+        .join(finding_path(&finding.name));
     lines.push(format!("  scenario  {}", file.display()));
     Section {
         title: format!("{number}. The cluster fails if you {}", finding.schedule),
@@ -174,7 +179,7 @@ fn finding(finding: &Finding, number: usize, directory: Option<&Path>) -> Sectio
 }
 
 /// Renders each metric with one line per variant.
-fn measurements(comparison: &VariantComparison) -> Vec<String> {
+fn metric_lines(comparison: &VariantComparison) -> Vec<String> {
     let mut lines = Vec::new();
     for metric in &comparison.metrics {
         lines.push(format!("  {}", metric.name));

@@ -12,25 +12,25 @@ use crate::Exit;
 
 /// Prints the merged report of the batches in `parts`, and also writes it to `out` if given.
 pub(super) fn show(parts: &[String], format: Format, out: Option<&Path>) -> Exit {
-    let directories: Result<Vec<_>, _> = parts.iter().map(|part| find(part)).collect();
+    let directories: Result<Vec<_>, _> = parts.iter().map(|part| resolve_batch(part)).collect();
     let directories = directories?;
     let base = out.unwrap_or(Path::new("."));
     let resolved = std::fs::create_dir_all(base).and_then(|()| base.canonicalize());
     let base = resolved.map_err(|error| format!("cannot create {}: {error}", base.display()))?;
     let results = quorate_batch::merge(&directories)?;
     let report = Report::of(&results, &base);
-    let mut written = match &directories[..] {
+    let mut report_directory = match &directories[..] {
         [directory] if store::all().contains(directory) => Some(directory.as_path()),
         _ => None,
     };
     if let Some(out) = out {
         report.write(out)?;
-        written = Some(out);
+        report_directory = Some(out);
     }
     crate::print_text(&match format {
         Format::Text => {
-            let lines = report.lines(written).join("\n");
-            let file = written
+            let lines = report.lines(report_directory).join("\n");
+            let file = report_directory
                 .map(|directory| format!("\n\nreport: {}", directory.join(HTML_FILE).display()));
             lines + &file.unwrap_or_default() + "\n"
         }
@@ -46,7 +46,7 @@ pub(super) fn show(parts: &[String], format: Format, out: Option<&Path>) -> Exit
 }
 
 /// Resolves a directory, a batch ID prefix or `last`. If several batches match, returns the newest.
-fn find(reference: &str) -> Result<PathBuf, Box<dyn Error>> {
+fn resolve_batch(reference: &str) -> Result<PathBuf, Box<dyn Error>> {
     if Path::new(reference).is_dir() {
         return Ok(reference.into());
     }

@@ -97,12 +97,12 @@ fn backends<'a>(
         }
     }
     let backends = sections.into_iter().map(|(path, section)| {
-        let own = section.iter().filter(|line| !line.starts_with("server "));
+        let backend_settings = section.iter().filter(|line| !line.starts_with("server "));
         Backend {
             machine: name,
             program,
             path,
-            settings: defaults.iter().chain(own).copied().collect(),
+            settings: defaults.iter().chain(backend_settings).copied().collect(),
             servers: section.iter().copied().filter_map(server).collect(),
         }
     });
@@ -227,8 +227,8 @@ impl Backend<'_> {
         let (interval, fall) = (option("inter", "2s"), option("fall", "3"));
         let failures = u64::from(fall.parse::<u8>().ok()?);
         // `fastinter` applies after the first failure.
-        let later = milliseconds(option("fastinter", "")).or(milliseconds(interval))?;
-        let seconds = (milliseconds(interval)? + later * failures.saturating_sub(1)) / 1000;
+        let later = parse_milliseconds(option("fastinter", "")).or(parse_milliseconds(interval))?;
+        let seconds = (parse_milliseconds(interval)? + later * failures.saturating_sub(1)) / 1000;
         (seconds >= SLOW_CHECK).then(|| {
             let consequence =
                 format!("keeps routing to the failed API server for up to {seconds} s");
@@ -240,7 +240,7 @@ impl Backend<'_> {
 }
 
 /// Parses an HAProxy duration, such as `500` or `2s`, into milliseconds.
-fn milliseconds(duration: &str) -> Option<u64> {
+fn parse_milliseconds(duration: &str) -> Option<u64> {
     let number = duration.trim_end_matches(char::is_alphabetic);
     let unit = match &duration[number.len()..] {
         "" | "ms" => 1,

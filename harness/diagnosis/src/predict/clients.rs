@@ -69,8 +69,9 @@ fn clients<'a>(snapshot: &'a Snapshot, api_servers: &'a [Instance]) -> Vec<Clien
 }
 
 fn evidence(clients: &[Client<'_>]) -> BTreeSet<String> {
-    let each = clients.iter();
-    each.map(|client| format!("{}: {}", client.source, client.url))
+    let api_clients = clients.iter();
+    api_clients
+        .map(|client| format!("{}: {}", client.source, client.url))
         .collect()
 }
 

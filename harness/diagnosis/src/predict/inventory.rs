@@ -34,7 +34,7 @@ fn from_machines(snapshot: &Snapshot, program: &str) -> Vec<Instance> {
         return Vec::new();
     }
     let manifest = format!("/{program}.yaml");
-    let each = snapshot.machines.iter().filter_map(|(name, machine)| {
+    let instances = snapshot.machines.iter().filter_map(|(name, machine)| {
         let flags = lines(machine, &manifest)
             .filter(|line| line.starts_with("--"))
             .map(|line| line.split_once('=').unwrap_or((line, "")))
@@ -47,7 +47,7 @@ fn from_machines(snapshot: &Snapshot, program: &str) -> Vec<Instance> {
             flags: flags.collect(),
         })
     });
-    each.collect()
+    instances.collect()
 }
 
 /// Infers instances from node role labels, for distributions such as k3s that run all components in
@@ -63,13 +63,13 @@ fn from_node_roles(snapshot: &Snapshot, program: &str) -> Vec<Instance> {
     };
     let nodes = snapshot.nodes.iter();
     let nodes = nodes.filter(|node| node.roles.iter().any(|role| roles.contains(&role.as_str())));
-    let each = nodes.map(|node| Instance {
+    let instances = nodes.map(|node| Instance {
         program: program.to_owned(),
         machine: node.name.clone(),
         ready: node.ready,
         flags: BTreeMap::new(),
     });
-    each.collect()
+    instances.collect()
 }
 
 /// Returns the machines of the ready instances.
@@ -157,8 +157,8 @@ pub(super) fn resolve<'a>(snapshot: &'a Snapshot, from: &'a str, host: &str) -> 
     });
     // Older snapshots have no addresses, but `/etc/hosts` maps addresses to machine names.
     let names = machines.keys().zip(machines.keys());
-    let mut known = snapshot.addresses.iter().chain(of_nodes).chain(names);
-    let (name, _) = known.find(|(name, address)| {
+    let mut known_addresses = snapshot.addresses.iter().chain(of_nodes).chain(names);
+    let (name, _) = known_addresses.find(|(name, address)| {
         let is_named = |alias: &&str| alias.split('.').next() == Some(name.as_str());
         aliases.contains(&address.as_str()) || aliases.iter().any(is_named)
     })?;

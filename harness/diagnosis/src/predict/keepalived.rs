@@ -54,7 +54,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         }
         let others = holders.iter().filter(|(other, _)| *other != name);
         let rival = others
-            .filter_map(|(_, (machine, _))| number(machine, "priority"))
+            .filter_map(|(_, (machine, _))| numeric_setting(machine, "priority"))
             .max();
         if let Some((setting, fix)) = failover_blocker(machine, rival) {
             let summary =
@@ -88,11 +88,11 @@ fn failover_blocker(
         return Some(("no `track_script`".to_owned(), fix));
     }
     // With a weight, a failed check only changes the priority.
-    let weight = number(machine, "weight").filter(|weight| *weight != 0)?;
+    let weight = numeric_setting(machine, "weight").filter(|weight| *weight != 0)?;
     if has_setting(machine, "nopreempt") {
         return Some((format!("`weight {weight}` and `nopreempt`"), REMOVE_WEIGHT));
     }
-    let lead = number(machine, "priority")?.saturating_sub(rival?);
+    let lead = numeric_setting(machine, "priority")?.saturating_sub(rival?);
     (lead > weight.saturating_abs()).then(|| {
         let setting =
             format!("`weight {weight}`, but the priority is {lead} higher than the standby's");
@@ -106,7 +106,7 @@ fn has_setting(machine: &MachineSnapshot, start: &str) -> bool {
 
 /// Returns a numeric setting. Returns `None` if it occurs more than once, because the snapshot does
 /// not record which script or instance each occurrence belongs to.
-fn number(machine: &MachineSnapshot, key: &str) -> Option<i32> {
+fn numeric_setting(machine: &MachineSnapshot, key: &str) -> Option<i32> {
     let mut values = lines(machine, CONFIG).filter_map(|line| line.strip_prefix(key));
     match (values.next(), values.next()) {
         (Some(value), None) => value.split_whitespace().next()?.parse().ok(),

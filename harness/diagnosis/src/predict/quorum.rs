@@ -24,8 +24,8 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
             "stale entries in etcd's member list",
             "the list is only available over ssh",
         );
-        let each = instances.iter();
-        members.extend(each.map(|instance| (instance.machine.clone(), instance.ready)));
+        let etcd_instances = instances.iter();
+        members.extend(etcd_instances.map(|instance| (instance.machine.clone(), instance.ready)));
     }
     let stopped = members.iter().filter(|(_, runs)| !**runs);
     let stopped = Vec::from_iter(stopped.map(|(name, _)| name));

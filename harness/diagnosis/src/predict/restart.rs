@@ -20,7 +20,7 @@ const NOT_AT_BOOT: [&str; 5] = [
 pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     for (name, machine) in &snapshot.machines {
         let after_reboot = [
-            units(machine),
+            unit_predictions(machine),
             unusable_files(machine),
             edited_files(snapshot, machine),
             boot_changes(machine),
@@ -34,7 +34,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
                 "{program} cannot reconnect to its peers: its certificate is for another machine"
             );
             forecast.add(
-                restart(Critical, component(program), summary)
+                restart_prediction(Critical, component(program), summary)
                     .when(Trigger::Now, [name])
                     .evidence(paths)
                     .fix("issue a certificate for the address that this machine advertises"),
@@ -43,7 +43,11 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     }
 }
 
-fn restart(severity: Severity, component: Component, summary: impl Into<String>) -> Prediction {
+fn restart_prediction(
+    severity: Severity,
+    component: Component,
+    summary: impl Into<String>,
+) -> Prediction {
     Prediction::new(severity, Rule::Restart, component.into(), summary)
 }
 
@@ -56,8 +60,8 @@ fn by_program(files: &[ProgramFile]) -> BTreeMap<&str, Vec<&str>> {
     paths
 }
 
-fn units(machine: &MachineSnapshot) -> Vec<Prediction> {
-    let each = machine.units.iter().filter_map(|(name, unit)| {
+fn unit_predictions(machine: &MachineSnapshot) -> Vec<Prediction> {
+    let predictions = machine.units.iter().filter_map(|(name, unit)| {
         let (state, at_boot) = (unit.state.as_str(), unit.at_boot.as_str());
         let (severity, consequence, fix) = match (state, at_boot) {
             ("active", _) if NOT_AT_BOOT.contains(&at_boot) => (
@@ -77,11 +81,12 @@ fn units(machine: &MachineSnapshot) -> Vec<Prediction> {
             ),
             _ => return None,
         };
-        let prediction = restart(severity, component(name), format!("{name} {consequence}"));
+        let prediction =
+            restart_prediction(severity, component(name), format!("{name} {consequence}"));
         let evidence = format!("{name}.service is {state} and {at_boot}");
         Some(prediction.evidence([evidence]).fix(fix))
     });
-    each.collect()
+    predictions.collect()
 }
 
 fn unusable_files(machine: &MachineSnapshot) -> Vec<Prediction> {
@@ -105,12 +110,12 @@ fn unusable_files(machine: &MachineSnapshot) -> Vec<Prediction> {
     ] {
         for (program, paths) in by_program(files) {
             let summary = format!("{program} {consequence}");
-            let prediction = restart(Critical, component(program), summary);
+            let prediction = restart_prediction(Critical, component(program), summary);
             predictions.push(prediction.evidence(paths).fix(fix));
         }
     }
     predictions.extend(machine.etcd_in_memory.iter().map(|directory| {
-        restart(Critical, Component::Etcd, "etcd loses its data")
+        restart_prediction(Critical, Component::Etcd, "etcd loses its data")
             .evidence([format!("{directory} is on a tmpfs")])
             .fix("put etcd's `--data-dir` on persistent storage")
     }));
@@ -127,7 +132,7 @@ fn edited_files(snapshot: &Snapshot, machine: &MachineSnapshot) -> Vec<Predictio
         let mut differences = snapshot.differences.iter();
         differences.any(|difference| difference.flag == *path && difference.with.len() > 1)
     };
-    let each = edited.into_iter().map(|(program, paths)| {
+    let predictions = edited.into_iter().map(|(program, paths)| {
         let error = machine.invalid.get(program);
         let (severity, consequence, fix) = match error {
             // keepalived skips lines that it cannot parse.
@@ -153,12 +158,12 @@ fn edited_files(snapshot: &Snapshot, machine: &MachineSnapshot) -> Vec<Predictio
             ),
         };
         let summary = format!("{program} {consequence}");
-        restart(severity, component(program), summary)
+        restart_prediction(severity, component(program), summary)
             .evidence(paths)
             .evidence(error)
             .fix(fix)
     });
-    each.collect()
+    predictions.collect()
 }
 
 fn boot_changes(machine: &MachineSnapshot) -> Vec<Prediction> {
@@ -170,8 +175,9 @@ fn boot_changes(machine: &MachineSnapshot) -> Vec<Prediction> {
         };
         by_kind.entry(change.kind).or_default().push(evidence);
     }
-    let each = by_kind.into_iter();
-    each.map(|(kind, evidence)| boot_change(kind).evidence(evidence))
+    let groups = by_kind.into_iter();
+    groups
+        .map(|(kind, evidence)| boot_change(kind).evidence(evidence))
         .collect()
 }
 
@@ -182,35 +188,49 @@ fn boot_change(kind: BootChangeKind) -> Prediction {
     use Component::{Kubelet, LoadBalancer, Machine, PodNetwork};
 
     match kind {
-        Kind::Swap => restart(Critical, Kubelet, "kubelet will not start: swap is enabled")
-            .fix("remove the swap entry, or set `failSwapOn: false`"),
-        Kind::MissingDevice => restart(Critical, Machine, "booting blocks on a missing device")
-            .fix("remove the mount entry, or add the `nofail` option"),
-        Kind::LostAddress => restart(
+        Kind::Swap => {
+            restart_prediction(Critical, Kubelet, "kubelet will not start: swap is enabled")
+                .fix("remove the swap entry, or set `failSwapOn: false`")
+        }
+        Kind::MissingDevice => {
+            restart_prediction(Critical, Machine, "booting blocks on a missing device")
+                .fix("remove the mount entry, or add the `nofail` option")
+        }
+        Kind::LostAddress => restart_prediction(
             Critical,
             LoadBalancer,
             "the load balancer cannot bind its address",
         )
         .fix("assign the address at boot, or set `net.ipv4.ip_nonlocal_bind = 1`"),
-        Kind::LostMount => restart(Warning, Machine, "a data directory is not remounted")
-            .fix("add the mount to /etc/fstab"),
-        Kind::LostSysctl => restart(Warning, PodNetwork, "a sysctl that pods need is disabled")
-            .fix("set the sysctl to 1 in /etc/sysctl.d"),
-        Kind::LostModule => restart(Warning, PodNetwork, "a kernel module is not reloaded")
-            .fix("add the module to /etc/modules-load.d"),
-        Kind::LostRoute => restart(Warning, PodNetwork, "routes are not restored")
+        Kind::LostMount => {
+            restart_prediction(Warning, Machine, "a data directory is not remounted")
+                .fix("add the mount to /etc/fstab")
+        }
+        Kind::LostSysctl => {
+            restart_prediction(Warning, PodNetwork, "a sysctl that pods need is disabled")
+                .fix("set the sysctl to 1 in /etc/sysctl.d")
+        }
+        Kind::LostModule => {
+            restart_prediction(Warning, PodNetwork, "a kernel module is not reloaded")
+                .fix("add the module to /etc/modules-load.d")
+        }
+        Kind::LostRoute => restart_prediction(Warning, PodNetwork, "routes are not restored")
             .fix("add the routes to the persistent network configuration"),
-        Kind::LostFirewallRule => restart(Warning, Machine, "the firewall no longer opens a port")
-            .fix("save the active firewall rules"),
+        Kind::LostFirewallRule => {
+            restart_prediction(Warning, Machine, "the firewall no longer opens a port")
+                .fix("save the active firewall rules")
+        }
         Kind::NewFirewallRule => {
-            restart(Warning, Machine, "the firewall loads additional drop rules")
+            restart_prediction(Warning, Machine, "the firewall loads additional drop rules")
                 .fix("make the saved rules match the active ones")
         }
-        Kind::LostUnit => restart(Warning, Machine, "active units do not start at boot")
+        Kind::LostUnit => restart_prediction(Warning, Machine, "active units do not start at boot")
             .fix("run `systemctl enable` for the units that the cluster needs"),
-        Kind::NewUnit => restart(Warning, Machine, "currently inactive units start at boot")
-            .fix("start the units now to test them, or disable them"),
-        Kind::NewHostname => restart(Warning, Kubelet, "the hostname changes")
+        Kind::NewUnit => {
+            restart_prediction(Warning, Machine, "currently inactive units start at boot")
+                .fix("start the units now to test them, or disable them")
+        }
+        Kind::NewHostname => restart_prediction(Warning, Kubelet, "the hostname changes")
             .fix("write the current hostname to /etc/hostname, because it is also the node name"),
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn grace_seconds(snapshot: &Snapshot) -> u64 {
     } else {
         50
     };
-    longest(snapshot, CONTROLLER_MANAGER, GRACE_PERIOD).unwrap_or(default)
+    longest_flag_duration(snapshot, CONTROLLER_MANAGER, GRACE_PERIOD).unwrap_or(default)
 }
 
 /// Returns the seconds until a standby controller manager takes over, or `None` if `node` is not
@@ -35,7 +35,7 @@ pub(super) fn takeover_seconds(snapshot: &Snapshot, node: &str) -> Option<u64> {
 
 /// Returns a flag's largest value across all instances, in seconds. Accepts a duration such as
 /// `1m30s` or a number of milliseconds.
-fn longest(snapshot: &Snapshot, program: &str, flag: &str) -> Option<u64> {
+fn longest_flag_duration(snapshot: &Snapshot, program: &str, flag: &str) -> Option<u64> {
     let values = instances(snapshot, program)
         .into_iter()
         .filter_map(|instance| {
@@ -73,7 +73,8 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         (SCHEDULER, LEASE_DURATION, 60, "scheduling stops"),
         (ETCD, ELECTION_TIMEOUT, 5, "the API is down"),
     ] {
-        let Some(seconds) = longest(snapshot, program, flag).filter(|value| *value > threshold)
+        let Some(seconds) =
+            longest_flag_duration(snapshot, program, flag).filter(|value| *value > threshold)
         else {
             continue;
         };

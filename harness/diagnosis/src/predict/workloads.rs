@@ -75,7 +75,7 @@ fn workloads<'a>(snapshot: &'a Snapshot, forecast: &mut Forecast) -> Vec<Workloa
         let names = Vec::from_iter(down.iter().map(|(owner, _)| application(owner)));
         forecast.unknown(abbreviated(&names), "no pod is ready");
     }
-    let each = up.into_iter().map(|(owner, pods)| Workload {
+    let running_workloads = up.into_iter().map(|(owner, pods)| Workload {
         owner,
         nodes: pods.iter().map(|&pod| pod.node.as_str()).collect(),
         services: pods
@@ -90,7 +90,7 @@ fn workloads<'a>(snapshot: &'a Snapshot, forecast: &mut Forecast) -> Vec<Workloa
             .collect(),
         pods,
     });
-    each.collect()
+    running_workloads.collect()
 }
 
 /// Cluster-wide facts, computed once and shared by all workloads.
@@ -202,7 +202,7 @@ fn on_one_node(workload: &Workload<'_>, context: &Context<'_>) -> Option<Predict
         let outage = "until the node returns, unless an operator replaces the pod";
         return Some(finding(Severity::Warning, Rule::SingleInstance, outage));
     }
-    let blockers = blockers(workload, node, context);
+    let blockers = replacement_blockers(workload, node, context);
     if let Some((_, fix)) = blockers.first() {
         let fix = format!("{SPREAD}, and {fix}");
         let reasons = blockers.into_iter().map(|(reason, _)| reason);
@@ -252,7 +252,11 @@ fn on_one_node(workload: &Workload<'_>, context: &Context<'_>) -> Option<Predict
 }
 
 /// Returns the reasons why Kubernetes would not replace the pods of a failed node.
-fn blockers(workload: &Workload<'_>, node: &str, context: &Context<'_>) -> Vec<Blocker> {
+fn replacement_blockers(
+    workload: &Workload<'_>,
+    node: &str,
+    context: &Context<'_>,
+) -> Vec<Blocker> {
     let mut blockers = Vec::new();
     let pods = || workload.pods.iter();
     if pods().all(|pod| pod.tie.is_some()) {
@@ -273,7 +277,7 @@ fn blockers(workload: &Workload<'_>, node: &str, context: &Context<'_>) -> Vec<B
                 }),
         );
     }
-    blockers.extend(workload.obstacles.iter().copied().filter_map(blocker));
+    blockers.extend(workload.obstacles.iter().copied().filter_map(to_blocker));
 
     let of_controller = match workload.kind() {
         "pod" => Some(("the pod has no controller", "use a Deployment")),
@@ -296,7 +300,7 @@ fn blockers(workload: &Workload<'_>, node: &str, context: &Context<'_>) -> Vec<B
 }
 
 /// Returns `None` for an obstacle that resolves itself.
-fn blocker(obstacle: &Obstacle) -> Option<Blocker> {
+fn to_blocker(obstacle: &Obstacle) -> Option<Blocker> {
     Some(match obstacle {
         Obstacle::Quota(_) => return None,
         Obstacle::Rejected(message) => (
@@ -343,7 +347,7 @@ fn on_several_nodes(workload: &Workload<'_>, context: &Context<'_>) -> Vec<Predi
             Obstacle::Rejected(_) => (Severity::Warning, Trigger::Fails),
             _ => return None,
         };
-        let (reason, fix) = blocker(obstacle)?;
+        let (reason, fix) = to_blocker(obstacle)?;
         let summary = format!("{name} loses a pod and cannot start a replacement");
         Some(
             finding(severity, Rule::NotReplaced, trigger, summary)

@@ -91,15 +91,15 @@ impl Baseline {
     }
 
     fn combined(mut runs: impl Iterator<Item = Self>) -> Result<Self, String> {
-        let mut all = runs.next().ok_or_else(|| {
+        let mut merged = runs.next().ok_or_else(|| {
             Problem::new(
                 "none of these runs passed, so there is nothing to compare",
                 "choose runs that passed; `quorate runs` lists the verdicts",
             )
         })?;
         for run in runs {
-            if let Some(difference) = all.differences(&run).first() {
-                let one = &all.runs[0];
+            if let Some(difference) = merged.differences(&run).first() {
+                let one = &merged.runs[0];
                 let other = &run.runs[0];
                 let fix = "choose runs of the same scenario with the same settings";
                 return Err(Problem::new(
@@ -108,9 +108,9 @@ impl Baseline {
                 )
                 .into());
             }
-            all.add(&run);
+            merged.add(&run);
         }
-        Ok(all)
+        Ok(merged)
     }
 
     /// Appends the runs of `other`. For metrics that both have, this baseline's tolerances are
@@ -175,16 +175,18 @@ impl Baseline {
     pub fn read(path: &Path) -> Result<Self, String> {
         let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
         text.and_then(|text| Self::parse(&text))
-            .map_err(|problem| unusable(path, &problem))
+            .map_err(|problem| unusable_file_message(path, &problem))
     }
 
     /// Writes the baseline to `path`, creating parent directories and replacing an existing file.
     pub fn write(&self, path: &Path) -> Result<(), String> {
-        let text = self.text().map_err(|problem| unusable(path, &problem))?;
+        let text = self
+            .text()
+            .map_err(|problem| unusable_file_message(path, &problem))?;
         let directory = path.parent().map_or(Ok(()), std::fs::create_dir_all);
         directory
             .and_then(|()| std::fs::write(path, text))
-            .map_err(|error| unusable(path, &error.to_string()))
+            .map_err(|error| unusable_file_message(path, &error.to_string()))
     }
 
     fn text(&self) -> Result<String, String> {
@@ -216,7 +218,7 @@ impl Baseline {
     }
 }
 
-fn unusable(path: &Path, problem: &str) -> String {
+fn unusable_file_message(path: &Path, problem: &str) -> String {
     let fix = "check the file, or create a baseline with `quorate compare --save FILE RUN…`";
     Problem::new(
         format!("cannot use the baseline {}: {problem}", path.display()),

@@ -8,7 +8,7 @@ use super::permutation::{lowest_p_value, p_values};
 
 /// The significance level: the accepted probability of reporting a change where there is none.
 pub(crate) const ALPHA: f64 = 0.02;
-/// The upper bound of the search in [`needed`].
+/// The upper bound of the search in [`runs_needed`].
 const MAX_RUNS: usize = 1000;
 /// The maximum number of runs that Quorate starts for a comparison without an explicit `-n`.
 const MAX_DEFAULT_RUNS: usize = 5;
@@ -23,14 +23,14 @@ pub fn compare(
     check_scenarios(&before.scenario, &after.scenario)?;
     let earlier = before.runs.len();
     let new = after.runs.len();
-    let mut all = before.clone();
-    all.add(after);
-    let p_values = p_values(&all.metrics, earlier + new, new);
-    let findings = all
+    let mut combined = before.clone();
+    combined.add(after);
+    let p_values = p_values(&combined.metrics, earlier + new, new);
+    let findings = combined
         .metrics
         .iter()
         .zip(p_values)
-        .map(|((id, entry), p)| finding(id, entry, earlier, p));
+        .map(|((id, entry), p)| evaluate_metric(id, entry, earlier, p));
     Ok(Comparison {
         scenario: before.scenario.clone(),
         before: Side {
@@ -43,7 +43,7 @@ pub fn compare(
         },
         differences: before.differences(after),
         alpha: ALPHA,
-        needed: needed(earlier).filter(|needed| new < *needed),
+        needed: runs_needed(earlier).filter(|needed| new < *needed),
         findings: findings.collect(),
     })
 }
@@ -62,7 +62,7 @@ pub fn check_scenarios(before: &str, after: &str) -> Result<(), String> {
 /// the baseline is so small that more than five would be needed.
 pub fn default_run_count(baseline: &Baseline) -> Result<usize, Problem> {
     let earlier = baseline.runs.len();
-    needed(earlier).filter(|needed| *needed <= MAX_DEFAULT_RUNS).ok_or_else(|| {
+    runs_needed(earlier).filter(|needed| *needed <= MAX_DEFAULT_RUNS).ok_or_else(|| {
         Problem::new(
             format!("the baseline has too few runs to detect a regression (found {earlier})"),
             "create the baseline from at least five runs (`quorate run -n 5 SCENARIO`), or set the number of new runs with `-n`",
@@ -72,7 +72,7 @@ pub fn default_run_count(baseline: &Baseline) -> Result<usize, Problem> {
 
 /// Returns `count`, or an error if that many runs could never show a regression.
 pub fn require_enough(baseline: &Baseline, count: usize) -> Result<usize, Problem> {
-    match needed(baseline.runs.len()) {
+    match runs_needed(baseline.runs.len()) {
         Some(needed) if count < needed => Err(Problem::new(
             format!(
                 "`-n {count}` is too small to detect a regression in {}",
@@ -86,12 +86,12 @@ pub fn require_enough(baseline: &Baseline, count: usize) -> Result<usize, Proble
 }
 
 /// Returns the number of new runs needed to reach the significance level.
-fn needed(earlier: usize) -> Option<usize> {
+fn runs_needed(earlier: usize) -> Option<usize> {
     (1..MAX_RUNS).find(|new| lowest_p_value(earlier, *new) <= ALPHA)
 }
 
 /// Evaluates one metric. The first `earlier` samples belong to the baseline.
-fn finding(id: &str, entry: &BaselineEntry, earlier: usize, p: f64) -> MetricResult {
+fn evaluate_metric(id: &str, entry: &BaselineEntry, earlier: usize, p: f64) -> MetricResult {
     let (before, after) = entry.samples.0.split_at(earlier);
     let [before, after] =
         [before, after].map(|side| side.iter().flatten().copied().collect::<Vec<f64>>());
@@ -121,8 +121,9 @@ pub fn change(before: &[f64], after: &[f64]) -> Option<f64> {
 
 /// Returns `new - old` for every pair of values.
 pub fn differences(before: &[f64], after: &[f64]) -> Vec<f64> {
-    let each = |after: &f64| before.iter().map(|old| after - old).collect::<Vec<_>>();
-    after.iter().flat_map(each).collect()
+    let differences_from_before =
+        |after: &f64| before.iter().map(|old| after - old).collect::<Vec<_>>();
+    after.iter().flat_map(differences_from_before).collect()
 }
 
 fn evaluate(worse: WorseDirection, change: f64, allowed: f64, significant: bool) -> Conclusion {

@@ -115,13 +115,13 @@ impl Centered {
             count += 1.0;
             sum += value;
         }
-        let rest = self.count - count;
+        let other_count = self.count - count;
         let freedom = self.count - 2.0;
-        if count < 1.0 || rest < 1.0 || freedom < 1.0 || self.squares <= 0.0 {
+        if count < 1.0 || other_count < 1.0 || freedom < 1.0 || self.squares <= 0.0 {
             return 0.0;
         }
         // The values sum to zero, so the unpicked values sum to `-sum`.
-        let weight = 1.0 / count + 1.0 / rest;
+        let weight = 1.0 / count + 1.0 / other_count;
         let within = (self.squares - sum * sum * weight).max(0.0);
         let error = (within / freedom * weight).sqrt();
         let scale = error + self.allowed;
@@ -142,9 +142,9 @@ fn each_pick(runs: usize, after: usize, mut visit: impl FnMut(&[usize])) {
     }
     visit(&(runs - after..runs).collect::<Vec<_>>());
     let mut random = Xoshiro256PlusPlus::seed_from_u64(SEED);
-    let mut all = Vec::from_iter(0..runs);
+    let mut run_indices = Vec::from_iter(0..runs);
     for _ in 1..MAX_PICKS {
-        visit(all.partial_shuffle(&mut random, after).0);
+        visit(run_indices.partial_shuffle(&mut random, after).0);
     }
 }
 

@@ -1,5 +1,5 @@
-//! Summarizes the writes of clients to the user's applications: pauses, lost writes and split
-//! brain.
+//! Summarizes what Quorate's clients wrote to the user's applications: gaps between writes, lost
+//! writes and split brain.
 
 use quorate_model::Moment;
 use quorate_model::event::Loss;
@@ -7,7 +7,7 @@ use quorate_model::history::{History, SplitBrain};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::observed::last_audit;
+use super::observed::last_read_back;
 use super::requests::{ClientRequests, Requests};
 
 /// An application that has clients.
@@ -55,7 +55,7 @@ pub(super) fn applications(
         Application {
             name: name.to_owned(),
             clients: history.clients(name).filter_map(client).collect(),
-            read_back: last_audit(history, Some(name), steps_ended).map(|audit| ReadBack {
+            read_back: last_read_back(history, Some(name), steps_ended).map(|audit| ReadBack {
                 acknowledged: audit.acknowledged,
                 lost: audit.lost,
                 losses: audit.losses.clone(),

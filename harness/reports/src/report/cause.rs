@@ -106,11 +106,12 @@ impl<'a> Context<'a> {
         if self.summary.verdict != Verdict::Failed {
             return Vec::new();
         }
-        let mut shown: BTreeSet<&str> = cause.iter().map(|crash| crash.name.as_str()).collect();
+        let mut reported_names: BTreeSet<&str> =
+            cause.iter().map(|crash| crash.name.as_str()).collect();
         let crashes = self
             .crashes()
             .into_iter()
-            .filter(|crashed| shown.insert(&crashed.crash.name));
+            .filter(|crashed| reported_names.insert(&crashed.crash.name));
         crashes
             .take(MAX_CRASHES)
             .map(|crashed| condense(&crashed.crash.to_string()))
@@ -160,7 +161,9 @@ impl<'a> Context<'a> {
             let has_recovered = crashed.crash.pod.is_none() && crashed.ended < first_step;
             !has_recovered
                 && crashed.crash.restarts != Some(0)
-                && !self.injected().any(|fault| crashed.was_hit_by(fault))
+                && !self
+                    .faults_before_detection()
+                    .any(|fault| crashed.was_hit_by(fault))
         };
         let mut crashes: Vec<CrashedContainer<'a>> = found
             .filter(|crashed| self.in_bring_up || keeps_crashing(crashed))
@@ -187,11 +190,14 @@ impl<'a> Context<'a> {
                 self.machines.is_empty() || self.machines.contains(crashed.crash.machine.as_str())
             }
         };
-        is_related && !self.injected().any(|fault| crashed.is_explained_by(fault))
+        is_related
+            && !self
+                .faults_before_detection()
+                .any(|fault| crashed.is_explained_by(fault))
     }
 
     /// Returns the faults injected before the failure was detected.
-    fn injected(&self) -> impl DoubleEndedIterator<Item = &'a FaultSummary> {
+    fn faults_before_detection(&self) -> impl DoubleEndedIterator<Item = &'a FaultSummary> {
         self.summary
             .faults
             .iter()
@@ -199,8 +205,8 @@ impl<'a> Context<'a> {
     }
 
     /// Returns the faults injected before the failure began.
-    fn suspects(&self) -> impl DoubleEndedIterator<Item = &'a FaultSummary> {
-        self.injected().filter(|fault| {
+    fn faults_before_onset(&self) -> impl DoubleEndedIterator<Item = &'a FaultSummary> {
+        self.faults_before_detection().filter(|fault| {
             self.begun
                 .is_none_or(|begun| fault.begun <= begun + CLOCK_TOLERANCE)
         })
@@ -208,7 +214,7 @@ impl<'a> Context<'a> {
 
     /// Returns the faults that were active when the failure was detected.
     fn active(&self) -> Vec<&'a FaultSummary> {
-        self.suspects()
+        self.faults_before_onset()
             .filter(|fault| fault.over.is_none_or(|over| over > self.at))
             .collect()
     }
@@ -222,8 +228,11 @@ impl<'a> Context<'a> {
 
     /// Describes the faults of the last step that injected any before the failure began.
     fn latest_fault(&self) -> Option<String> {
-        let step = self.suspects().next_back()?.step;
-        let faults: Vec<_> = self.suspects().filter(|fault| fault.step == step).collect();
+        let step = self.faults_before_onset().next_back()?.step;
+        let faults: Vec<_> = self
+            .faults_before_onset()
+            .filter(|fault| fault.step == step)
+            .collect();
         Some(self.describe(&faults))
     }
 

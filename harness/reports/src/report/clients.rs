@@ -20,7 +20,7 @@ pub fn client_results(summary: &Summary) -> Vec<String> {
     let Some(api) = &summary.api else {
         return Vec::new();
     };
-    let mut lines = vec![line("API", api)];
+    let mut lines = vec![describe_requests("API", api)];
     let is_worse = |outage: Duration| outage > api.longest_outage + EXTRA_OUTAGE;
     if let Some(writes) = &summary.observed.writes
         && is_worse(writes.longest_gap)
@@ -37,12 +37,12 @@ pub fn client_results(summary: &Summary) -> Vec<String> {
         .apps
         .iter()
         .filter(|app| app.id != reused || is_worse(app.requests.longest_outage));
-    lines.extend(apps.map(|app| line(&app.name, &app.requests)));
-    lines.extend(summary.applications.iter().flat_map(written));
+    lines.extend(apps.map(|app| describe_requests(&app.name, &app.requests)));
+    lines.extend(summary.applications.iter().flat_map(describe_writes));
     lines
 }
 
-fn line(name: &str, requests: &Requests) -> String {
+fn describe_requests(name: &str, requests: &Requests) -> String {
     let Requests {
         samples, failed, ..
     } = requests;
@@ -54,7 +54,7 @@ fn line(name: &str, requests: &Requests) -> String {
 }
 
 /// Describes an application's clients, its longest split brain and its lost writes.
-fn written(application: &Application) -> Vec<String> {
+fn describe_writes(application: &Application) -> Vec<String> {
     let name = &application.name;
     let clients = application.clients.iter();
     let mut lines = Vec::from_iter(clients.map(|client| {

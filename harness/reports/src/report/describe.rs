@@ -50,7 +50,7 @@ pub(super) fn event_lines(events: &[Event], summary: &Summary) -> Vec<EventLine>
         ..Describer::default()
     };
     // The kubeconfig is useful only while the machines exist.
-    let lasting = events
+    let relevant_events = events
         .iter()
         .filter(|event| !matches!(event.what, EventKind::Kubeconfig { .. }));
     let line = |event: &Event| {
@@ -60,7 +60,7 @@ pub(super) fn event_lines(events: &[Event], summary: &Summary) -> Vec<EventLine>
             text: describer.describe_change(event)?,
         })
     };
-    let mut lines: Vec<EventLine> = lasting.filter_map(line).collect();
+    let mut lines: Vec<EventLine> = relevant_events.filter_map(line).collect();
     lines.extend(summary.steps.iter().filter_map(|step| {
         let text = format!("{} starts", label(Some(step.step), None, &step.title));
         Some(EventLine {

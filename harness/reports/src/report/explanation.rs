@@ -32,11 +32,11 @@ fn labeled(label: &'static str, texts: impl IntoIterator<Item = String>) -> Vec<
 
 /// Returns the lines that explain the verdict, most important first.
 pub(super) fn explanation(summary: &Summary) -> Vec<Line> {
-    let known = summary
+    let known_failures = summary
         .known_failure
         .iter()
         .map(|known| known.explanation());
-    let mut lines = labeled("known bug", known);
+    let mut lines = labeled("known bug", known_failures);
     lines.extend(match &summary.failure {
         Some(failure) => of_failure(failure, summary.verdict),
         None => warnings(summary),
@@ -140,13 +140,13 @@ pub(super) fn details(summary: &Summary) -> Vec<(&'static str, Vec<String>)> {
         diagnosis.extend(labeled("evidence", clues(failure)));
     }
     // Skip the warnings that the verdict already shows.
-    let shown = match summary.failure {
+    let max_shown = match summary.failure {
         Some(_) => 0,
         None => MAX_WARNINGS,
     };
-    let weaknesses = summary.weaknesses.iter().skip(shown);
+    let weaknesses = summary.weaknesses.iter().skip(max_shown);
     diagnosis.extend(weaknesses.flat_map(|weakness| of_finding("warning", weakness)));
-    let stops = summary.stops.iter().skip(shown);
+    let stops = summary.stops.iter().skip(max_shown);
     diagnosis.extend(stops.map(|stop| ("warning", stop.to_string())));
     let diagnosis = diagnosis
         .into_iter()
@@ -184,7 +184,7 @@ pub(super) fn next_steps(summary: &Summary, directory: Option<&Path>) -> Vec<Lin
         if !run.ended {
             lines.push(("clean up", command(&["quorate", "clean"])));
         }
-        lines.push(("rerun", rerun(run)));
+        lines.push(("rerun", rerun_command(run)));
     }
     lines.extend(
         directory.map(|directory| match directory.join("report.html") {
@@ -196,7 +196,7 @@ pub(super) fn next_steps(summary: &Summary, directory: Option<&Path>) -> Vec<Lin
 }
 
 /// Returns the command that repeats a run with the same seed.
-fn rerun(run: &Run) -> String {
+fn rerun_command(run: &Run) -> String {
     let seed = run.seed.to_string();
     if let Some(test) = &run.test {
         return format!(
@@ -275,7 +275,7 @@ mod tests {
             ..Run::default()
         };
         assert_eq!(
-            rerun(&run),
+            rerun_command(&run),
             "cp /batches/kill.yaml shop/kill.yaml && quorate run --seed 0 shop/kill.yaml"
         );
     }

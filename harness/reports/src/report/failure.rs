@@ -35,7 +35,7 @@ impl Failure {
             Some(ScenarioPart::Invariant(index)) => Some(index),
             _ => None,
         };
-        let span = decisive(summary, &symptom);
+        let span = decisive_span(summary, &symptom);
         let ended = span
             .and_then(|span| span.end)
             .unwrap_or(summary.run.last_event());
@@ -48,7 +48,7 @@ impl Failure {
                 let expected = format!("{} (line {})", always.invariant, always.line);
                 (expected, violation.message.as_str())
             }
-            None => unmet(summary, span),
+            None => expected_and_actual(summary, span),
         };
         let mut machines = BTreeSet::from_iter(symptom.machines());
         machines.extend(span.and_then(|span| span.machine.as_deref()));
@@ -166,7 +166,7 @@ fn step_at(summary: &Summary, at: Moment) -> Option<usize> {
 /// - that was interrupted, for example because a machine was stopped externally,
 /// - in cleanup whose outcome equals the verdict, or
 /// - that is unfinished because the run was killed.
-fn decisive<'a>(summary: &'a Summary, symptom: &Symptom) -> Option<&'a Span> {
+fn decisive_span<'a>(summary: &'a Summary, symptom: &Symptom) -> Option<&'a Span> {
     // In the console, interactive steps can fail without determining the verdict.
     let counts = |step: usize| match symptom.origin {
         _ if !summary.run.is_interactive => true,
@@ -191,7 +191,7 @@ fn decisive<'a>(summary: &'a Summary, symptom: &Symptom) -> Option<&'a Span> {
 }
 
 /// Returns the expected and actual result of the span that did not pass.
-fn unmet<'a>(summary: &'a Summary, span: Option<&'a Span>) -> (String, &'a str) {
+fn expected_and_actual<'a>(summary: &'a Summary, span: Option<&'a Span>) -> (String, &'a str) {
     let message = span
         .filter(|span| span.outcome == summary.verdict.into())
         .and_then(|span| span.message.as_ref());

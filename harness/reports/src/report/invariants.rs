@@ -23,7 +23,10 @@ impl Always {
             parts.extend(result.reason.clone());
         }
         if !result.excluded.is_empty() {
-            parts.push(format!("excluded {}", excluded(&result.excluded)));
+            parts.push(format!(
+                "excluded {}",
+                describe_exclusions(&result.excluded)
+            ));
         }
         if !result.unobserved.is_zero() {
             parts.push(format!(
@@ -39,10 +42,10 @@ impl Always {
 }
 
 /// Describes exclusions, grouping machines that have the same reason and duration.
-fn excluded(all: &[Exclusion]) -> String {
-    let mut all = all.to_vec();
-    all.sort_by(|one, other| one.why.cmp(&other.why));
-    let groups = all
+fn describe_exclusions(exclusions: &[Exclusion]) -> String {
+    let mut exclusions = exclusions.to_vec();
+    exclusions.sort_by(|one, other| one.why.cmp(&other.why));
+    let groups = exclusions
         .chunk_by(|one, other| one.why == other.why && time(one.duration) == time(other.duration));
     let parts = groups.map(|group| {
         let Exclusion { why, duration, .. } = &group[0];

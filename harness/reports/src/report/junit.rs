@@ -30,21 +30,21 @@ pub fn write_batch(
         runs.iter()
             .map(|(summary, artifacts)| suite(summary, artifacts)),
     );
-    let mut rest = TestSuite::new("not run");
-    rest.add_test_cases(
+    let mut skipped_suite = TestSuite::new("not run");
+    skipped_suite.add_test_cases(
         skipped
             .iter()
             .map(|name| TestCase::new(name.as_str(), TestCaseStatus::skipped())),
     );
     if missing > 0 {
         let status = TestCaseStatus::non_success(NonSuccessKind::Error);
-        rest.add_test_case(TestCase::new(
+        skipped_suite.add_test_case(TestCase::new(
             format!("{missing} of the runs never started"),
             status,
         ));
     }
-    if !rest.test_cases.is_empty() {
-        report.add_test_suite(rest);
+    if !skipped_suite.test_cases.is_empty() {
+        report.add_test_suite(skipped_suite);
     }
     report.serialize(to)
 }
@@ -72,7 +72,7 @@ fn suite(summary: &Summary, artifacts: &Path) -> TestSuite {
         let status = match step.outcome {
             Outcome::Passed => TestCaseStatus::success(),
             Outcome::NotReached => TestCaseStatus::skipped(),
-            _ => failure(summary, artifacts),
+            _ => failure_status(summary, artifacts),
         };
         add(
             &label(Some(step.step), None, &step.title),
@@ -85,7 +85,7 @@ fn suite(summary: &Summary, artifacts: &Path) -> TestSuite {
     if (summary.verdict != Verdict::Passed || summary.known_failure.is_some())
         && summary.steps.iter().all(is_ok)
     {
-        add("the run", failure(summary, artifacts), None);
+        add("the run", failure_status(summary, artifacts), None);
     }
     for comparison in &summary.comparisons {
         let mut status = TestCaseStatus::success();
@@ -101,7 +101,7 @@ fn suite(summary: &Summary, artifacts: &Path) -> TestSuite {
 }
 
 /// Returns the status of the test case in which the run stopped.
-fn failure(summary: &Summary, artifacts: &Path) -> TestCaseStatus {
+fn failure_status(summary: &Summary, artifacts: &Path) -> TestCaseStatus {
     // Some CI systems show only the description, so it holds the whole verdict. Colors are
     // stripped.
     let text = verdict(summary, Some(artifacts), None).join("\n");

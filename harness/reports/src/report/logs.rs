@@ -81,9 +81,10 @@ pub fn window(
                 .steps
                 .get(step - 1)
                 .and_then(|step| step.start.zip(step.duration));
-            let all = summary.steps.len();
-            let (start, duration) = ran
-                .ok_or_else(|| format!("step {step} did not run; the scenario has {all} steps"))?;
+            let step_count = summary.steps.len();
+            let (start, duration) = ran.ok_or_else(|| {
+                format!("step {step} did not run; the scenario has {step_count} steps")
+            })?;
             (start, start + duration)
         }
     };
@@ -133,8 +134,8 @@ pub fn read(
         .filter(|path| path.is_file())
     {
         let read = File::open(path).and_then(|file| match path.extension() {
-            Some(end) if end == "gz" => pods(file, &mut add),
-            _ => stream(file, None, &mut add),
+            Some(end) if end == "gz" => read_pod_logs(file, &mut add),
+            _ => read_log_stream(file, None, &mut add),
         });
         read.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     }
@@ -156,10 +157,10 @@ pub fn read_all(
         .flatten()
     {
         let machine = entry.file_name().to_string_lossy().into_owned();
-        let own = read(log, directory, &machine, window)?
+        let machine_lines = read(log, directory, &machine, window)?
             .into_iter()
             .filter(|line| line.source != "quorate");
-        lines.extend(own.map(|line| Line {
+        lines.extend(machine_lines.map(|line| Line {
             source: format!("{machine} {}", line.source),
             ..line
         }));
@@ -171,35 +172,38 @@ pub fn read_all(
 /// Builds the error for a machine that has no directory in `machines`.
 fn no_logs(machines: &Path, machine: &str) -> Problem {
     let entries = std::fs::read_dir(machines).into_iter().flatten().flatten();
-    let mut known: Vec<String> = entries
+    let mut machine_names: Vec<String> = entries
         .map(|entry| entry.file_name().to_string_lossy().into_owned())
         .collect();
-    if known.is_empty() {
+    if machine_names.is_empty() {
         let what =
             "this run has no logs: it ended before its machines started, or the logs were deleted";
         return Problem::new(what, "choose another run with `--run`");
     }
-    known.sort();
-    let fix = format!("choose a machine with logs: {}", known.join(", "));
+    machine_names.sort();
+    let fix = format!("choose a machine with logs: {}", machine_names.join(", "));
     Problem::new(format!("no logs found for `{machine}`"), fix)
 }
 
 /// Reads the logs of all pods in an archive.
-fn pods(archive: File, add: &mut impl FnMut(Timestamp, &str, &str)) -> std::io::Result<()> {
+fn read_pod_logs(
+    archive: File,
+    add: &mut impl FnMut(Timestamp, &str, &str),
+) -> std::io::Result<()> {
     // Limit the decompressed size to guard against zip bombs. Real logs compress at most 30:1.
     let max_size = archive.metadata()?.len().saturating_mul(100).max(1 << 20);
     for entry in tar::Archive::new(GzDecoder::new(archive).take(max_size)).entries()? {
         let entry = entry?;
         let pod = pod(&entry.path()?.to_string_lossy());
         if let Some(pod) = pod {
-            stream(entry, Some(&pod), add)?;
+            read_log_stream(entry, Some(&pod), add)?;
         }
     }
     Ok(())
 }
 
 /// Reads a pod's log, or a journal if `pod` is `None`.
-fn stream(
+fn read_log_stream(
     file: impl Read,
     pod: Option<&str>,
     add: &mut impl FnMut(Timestamp, &str, &str),

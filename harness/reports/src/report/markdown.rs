@@ -10,8 +10,8 @@ use super::table::block;
 use super::text::details;
 use crate::report::Summary;
 
-/// Renders the report of a run. `artifacts` is the run's directory.
-pub fn markdown(log: &Log, artifacts: Option<&Path>) -> String {
+/// Renders the report of a run. The suggested next steps refer to `run_directory`.
+pub fn markdown(log: &Log, run_directory: Option<&Path>) -> String {
     let summary = Summary::of(&log.events);
     let sign = match summary.effective_verdict() {
         Verdict::Passed => "✅",
@@ -27,7 +27,7 @@ pub fn markdown(log: &Log, artifacts: Option<&Path>) -> String {
     let explained = explanation(&summary)
         .into_iter()
         .map(|(label, text)| (label, escape(&text)));
-    let next = next_steps(&summary, artifacts).into_iter();
+    let next = next_steps(&summary, run_directory).into_iter();
     let next = next.map(|(label, text)| (label, format!("`{}`", text.replace('`', "'"))));
     text.extend(
         explained

@@ -108,7 +108,7 @@ pub(super) fn metrics(
         }
     }
     add(MetricName::LeaseRenewal, lease_renewal(history), None);
-    add(MetricName::TimeToHealthy, recovery(spans), None);
+    add(MetricName::TimeToHealthy, time_to_healthy(spans), None);
     add(MetricName::LastCheckToExit, time_to_exit(spans, end), None);
     metrics
 }
@@ -140,12 +140,12 @@ fn brought_up(spans: &[Span]) -> Option<(Moment, Moment)> {
 }
 
 /// Returns the time from the end of the last step until the cluster passed the health check.
-fn recovery(spans: &[Span]) -> Option<Duration> {
-    let (steps, rest): (Vec<&Span>, Vec<&Span>) = spans
+fn time_to_healthy(spans: &[Span]) -> Option<Duration> {
+    let (steps, other_spans): (Vec<&Span>, Vec<&Span>) = spans
         .iter()
         .filter(|span| span.phase == Phase::Scenario)
         .partition(|span| span.step.is_some());
-    let health_checks = rest
+    let health_checks = other_spans
         .into_iter()
         .filter(|span| span.stage != Some(Stage::EvaluateInvariants));
     let passed =
@@ -176,12 +176,12 @@ fn time_to_status(
 ) -> Option<Duration> {
     let is_ready = |(_, status): &(Moment, Ready)| *status == Ready::True;
     let turns = &history.nodes.get(node)?.turns;
-    let turned = turns.windows(2).find(|pair| {
+    let transition = turns.windows(2).find(|pair| {
         (from..=until).contains(&pair[1].0)
             && is_ready(&pair[0]) != ready
             && is_ready(&pair[1]) == ready
     })?;
-    Some(turned[1].0 - from)
+    Some(transition[1].0 - from)
 }
 
 /// Returns the time from `from` until another machine took over a role from `machine`, if that
@@ -268,7 +268,7 @@ mod tests {
                 stage: Some(Stage::EvaluateInvariants),
                 ..work(Phase::Scenario, "invariants", 40.0, 41.0)
             });
-            recovery(&Summary::of(&log.finish()).spans)
+            time_to_healthy(&Summary::of(&log.finish()).spans)
         };
         assert_eq!(
             after(&[(21.0, Verdict::Passed), (32.5, Verdict::Passed)]),

@@ -79,22 +79,25 @@ pub(super) fn observed(
     to: Moment,
     steps_ended: Moment,
 ) -> Observations {
-    let during = from..=to;
+    let window = from..=to;
     // The first election happened before the run started observing etcd.
     let elections = history
         .elections
         .iter()
         .skip(1)
-        .filter(|election| during.contains(&election.at));
-    let audit = last_audit(history, None, steps_ended);
+        .filter(|election| window.contains(&election.at));
+    let audit = last_read_back(history, None, steps_ended);
     Observations {
-        writes: writes(&history.writes, from, to).map(|writes| Writes {
+        writes: summarize_writes(&history.writes, from, to).map(|writes| Writes {
             lost: audit.map(|audit| audit.lost),
             out_of_order: audit.map(|audit| audit.out_of_order),
             leftover: audit.map_or(0, |audit| audit.leftover),
             ..writes
         }),
-        watch: history.stream.begun.then(|| watch(history, from, to)),
+        watch: history
+            .stream
+            .begun
+            .then(|| summarize_watch(history, from, to)),
         leader_elections: elections.count(),
     }
 }
@@ -102,7 +105,7 @@ pub(super) fn observed(
 /// Returns the final read-back of the writes to an application, or to the API if `of` is `None`. A
 /// read-back during a step counts only if it found losses, because later writes could still be
 /// lost.
-pub(super) fn last_audit<'a>(
+pub(super) fn last_read_back<'a>(
     history: &'a History,
     of: Option<&str>,
     steps_ended: Moment,
@@ -111,7 +114,7 @@ pub(super) fn last_audit<'a>(
     (audit.at >= steps_ended || audit.lost > 0).then_some(audit)
 }
 
-fn writes(all: &[Request], from: Moment, to: Moment) -> Option<Writes> {
+fn summarize_writes(all: &[Request], from: Moment, to: Moment) -> Option<Writes> {
     let requests = Requests::among(all, from, to)?;
     Some(Writes {
         acknowledged: requests.samples - requests.failed,
@@ -123,7 +126,7 @@ fn writes(all: &[Request], from: Moment, to: Moment) -> Option<Writes> {
     })
 }
 
-fn watch(history: &History, from: Moment, to: Moment) -> Watch {
+fn summarize_watch(history: &History, from: Moment, to: Moment) -> Watch {
     let stream = &history.stream;
     let gaps = history.watch_gaps(from, to).without(&history.stalls());
     let longest = gaps.iter().max_by_key(|gap| gap.end - gap.start);

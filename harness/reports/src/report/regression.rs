@@ -42,7 +42,7 @@ pub fn markdown(comparison: &Comparison) -> String {
 
 /// Returns one line per regression or error, or a single line if there is none.
 pub fn verdict(comparison: &Comparison) -> Vec<String> {
-    let mut problems = Vec::from_iter(comparison.findings.iter().filter_map(regression));
+    let mut problems = Vec::from_iter(comparison.findings.iter().filter_map(describe_regression));
     problems.extend(
         comparison
             .mismatch()
@@ -65,7 +65,7 @@ pub fn verdict(comparison: &Comparison) -> Vec<String> {
     }
 }
 
-fn regression(finding: &MetricResult) -> Option<String> {
+fn describe_regression(finding: &MetricResult) -> Option<String> {
     let (before, after) = finding
         .before
         .zip(finding.after)
@@ -107,8 +107,8 @@ fn row(comparison: &Comparison, finding: &MetricResult) -> [String; 7] {
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     [
         finding.metric.clone(),
-        or_dash(finding.before.map(|before| spread(before, unit))),
-        or_dash(finding.after.map(|after| spread(after, unit))),
+        or_dash(finding.before.map(|before| format_spread(before, unit))),
+        or_dash(finding.after.map(|after| format_spread(after, unit))),
         or_dash(finding.change.map(signed)),
         value(finding.allowed, unit),
         or_dash(p.map(|p| format!("{p:.3}"))),
@@ -117,7 +117,7 @@ fn row(comparison: &Comparison, finding: &MetricResult) -> [String; 7] {
 }
 
 /// Formats the median, followed by the range if there are several values.
-fn spread(
+fn format_spread(
     Spread {
         count,
         min,

@@ -121,29 +121,29 @@ impl Requests {
         from: Moment,
         to: Moment,
     ) -> Option<Self> {
-        let (good, bad): (Vec<_>, Vec<_>) =
+        let (successes, failures): (Vec<_>, Vec<_>) =
             between(requests, from, to).partition(|request| request.ok);
-        let samples = good.len() + bad.len();
+        let samples = successes.len() + failures.len();
         if samples == 0 {
             return None;
         }
         let mut failed_by_server = BTreeMap::new();
-        for server in bad.iter().filter_map(|request| request.server.clone()) {
+        for server in failures.iter().filter_map(|request| request.server.clone()) {
             *failed_by_server.entry(server).or_default() += 1;
         }
         let outages = Outage::across(off, requests, from, to);
         Some(Self {
             samples,
-            failed: bad.len(),
+            failed: failures.len(),
             failed_by_server,
-            failed_percent: (1e4 * bad.len() as f64 / samples as f64).round() / 1e2,
+            failed_percent: (1e4 * failures.len() as f64 / samples as f64).round() / 1e2,
             longest_outage: outages
                 .iter()
                 .map(Outage::duration)
                 .max()
                 .unwrap_or_default(),
             outages,
-            latency_ms: latency(&good),
+            latency_ms: latency(&successes),
         })
     }
 }

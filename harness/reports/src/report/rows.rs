@@ -44,22 +44,22 @@ pub(super) fn run_info(summary: &Summary) -> Vec<[String; 2]> {
 
 /// Returns the run's metrics as `[name, value with unit, details]` rows. The details may be empty.
 pub(super) fn metrics(summary: &Summary) -> Vec<[String; 3]> {
-    let mut rows: Vec<[String; 3]> = summary.metrics.iter().map(duration).collect();
-    rows.extend(summary.api.iter().flat_map(api));
+    let mut rows: Vec<[String; 3]> = summary.metrics.iter().map(timing_row).collect();
+    rows.extend(summary.api.iter().flat_map(api_rows));
     rows.extend(summary.apps.iter().map(|app| {
         let Requests {
             samples, failed, ..
         } = app.requests;
-        let more = format!("{failed} of {samples} requests failed");
+        let details = format!("{failed} of {samples} requests failed");
         row(
             &format!("{}: longest outage", app.name),
             app.requests.longest(),
-            more,
+            details,
         )
     }));
-    rows.extend(summary.applications.iter().flat_map(application));
-    rows.extend(summary.observed.writes.iter().flat_map(writes));
-    rows.extend(summary.observed.watch.iter().flat_map(watch));
+    rows.extend(summary.applications.iter().flat_map(application_rows));
+    rows.extend(summary.observed.writes.iter().flat_map(write_rows));
+    rows.extend(summary.observed.watch.iter().flat_map(watch_rows));
     for (name, count) in [
         ("etcd: leader elections", summary.observed.leader_elections),
         ("cluster watches: interruptions", summary.watch_cuts),
@@ -74,7 +74,7 @@ pub(super) fn restarts(summary: &Summary) -> Vec<[String; 4]> {
     let mut rows = Vec::new();
     for step in &summary.steps {
         for restart in &step.restarts {
-            let failed = restart.api.as_ref().map(failed);
+            let failed = restart.api.as_ref().map(format_failures);
             rows.push([
                 restart.to_string(),
                 format!("step {}", step.step + 1),
@@ -86,12 +86,12 @@ pub(super) fn restarts(summary: &Summary) -> Vec<[String; 4]> {
     rows
 }
 
-fn row(name: &str, value: String, more: impl Into<String>) -> [String; 3] {
-    [name.to_owned(), value, more.into()]
+fn row(name: &str, value: String, details: impl Into<String>) -> [String; 3] {
+    [name.to_owned(), value, details.into()]
 }
 
 /// Returns the row for a timing metric, with its machine and step.
-fn duration(metric: &Metric) -> [String; 3] {
+fn timing_row(metric: &Metric) -> [String; 3] {
     let details = metric.step.map(|step| format!("step {}", step + 1));
     [
         label(None, metric.machine.as_deref(), metric.name.title()),
@@ -101,7 +101,7 @@ fn duration(metric: &Metric) -> [String; 3] {
 }
 
 /// Formats the number of failed requests, with a breakdown by API server.
-fn failed(api: &Requests) -> String {
+fn format_failures(api: &Requests) -> String {
     let servers = api
         .failed_by_server
         .iter()
@@ -111,63 +111,63 @@ fn failed(api: &Requests) -> String {
     format!("{} of {}{separator}{servers}", api.failed, api.samples)
 }
 
-fn api(api: &Requests) -> Vec<[String; 3]> {
-    let open = if api.is_truncated() {
+fn api_rows(api: &Requests) -> Vec<[String; 3]> {
+    let details = if api.is_truncated() {
         "still ongoing when the scenario ended"
     } else {
         ""
     };
     let mut rows = vec![
-        row("API: longest outage", api.longest(), open),
+        row("API: longest outage", api.longest(), details),
         row(
             "API: failed requests",
             format!("{:.2} %", api.failed_percent),
-            failed(api),
+            format_failures(api),
         ),
     ];
     rows.extend(api.latency_ms.map(|latency| {
-        let more = format!(
+        let details = format!(
             "p95 {:.0} ms, p99 {:.0} ms, max {:.0} ms",
             latency.p95, latency.p99, latency.max
         );
         row(
             "API: median latency",
             format!("{:.0} ms", latency.median),
-            more,
+            details,
         )
     }));
     rows
 }
 
-fn application(application: &Application) -> Vec<[String; 3]> {
+fn application_rows(application: &Application) -> Vec<[String; 3]> {
     let read_back = application.read_back.iter().map(|read| {
         let name = format!("writes to {}: acknowledged", application.name);
-        let more = format!(
+        let details = format!(
             "{} lost, {} rejected but stored",
             read.lost, read.rejected_present
         );
-        row(&name, read.acknowledged.to_string(), more)
+        row(&name, read.acknowledged.to_string(), details)
     });
     let pauses = application.clients.iter().map(|client| {
         let name = format!("{}: longest pause", client.name);
-        let more = format!("{} writes not acknowledged", client.requests.failed);
-        row(&name, client.requests.longest(), more)
+        let details = format!("{} writes not acknowledged", client.requests.failed);
+        row(&name, client.requests.longest(), details)
     });
     read_back.chain(pauses).collect()
 }
 
-fn writes(writes: &Writes) -> [[String; 3]; 2] {
-    let mut more = format!("{} not acknowledged", writes.unacknowledged);
+fn write_rows(writes: &Writes) -> [[String; 3]; 2] {
+    let mut details = format!("{} not acknowledged", writes.unacknowledged);
     if let (Some(lost), Some(out_of_order)) = (writes.lost, writes.out_of_order) {
-        more.push_str(&format!(", {lost} lost, {out_of_order} out of order"));
+        details.push_str(&format!(", {lost} lost, {out_of_order} out of order"));
     }
     if writes.leftover > 0 {
-        more.push_str(&format!(
+        details.push_str(&format!(
             ", {} newer than the restored snapshot",
             writes.leftover
         ));
     }
-    more.extend(
+    details.extend(
         writes
             .latency_ms
             .map(|latency| format!(", p99 {:.0} ms", latency.p99)),
@@ -176,7 +176,7 @@ fn writes(writes: &Writes) -> [[String; 3]; 2] {
         row(
             "API writes: acknowledged",
             writes.acknowledged.to_string(),
-            more,
+            details,
         ),
         row(
             "API writes: longest gap",
@@ -186,8 +186,8 @@ fn writes(writes: &Writes) -> [[String; 3]; 2] {
     ]
 }
 
-fn watch(watch: &Watch) -> [[String; 3]; 2] {
-    let more = format!(
+fn watch_rows(watch: &Watch) -> [[String; 3]; 2] {
+    let details = format!(
         "{} changes missed, {} repeated",
         watch.missed, watch.repeated
     );
@@ -195,7 +195,7 @@ fn watch(watch: &Watch) -> [[String; 3]; 2] {
         row(
             "watch on API writes: interruptions",
             watch.cuts.to_string(),
-            more,
+            details,
         ),
         row(
             "watch on API writes: longest gap",
@@ -242,7 +242,7 @@ mod tests {
         summary.observed.watch = Some(watch);
         let rows: Vec<_> = metrics(&summary)
             .iter()
-            .map(|[name, value, more]| format!("{name} = {value} ({more})"))
+            .map(|[name, value, details]| format!("{name} = {value} ({details})"))
             .collect();
         for expected in [
             "API writes: acknowledged = 480 (3 not acknowledged, 1 lost, 2 out of order, 3 newer than the restored snapshot)",

@@ -6,11 +6,11 @@ use super::span::Outcome;
 
 /// Makes text bold.
 pub fn bold(text: &str) -> String {
-    with(Style::new().bold(), text)
+    apply_style(Style::new().bold(), text)
 }
 
 pub(super) fn dim(text: &str) -> String {
-    with(Style::new().dimmed(), text)
+    apply_style(Style::new().dimmed(), text)
 }
 
 /// Returns a colored symbol for an outcome. Every symbol is one column wide.
@@ -22,12 +22,12 @@ pub(super) fn symbol(outcome: Outcome) -> String {
         Outcome::Interrupted | Outcome::Unfinished => "~",
         Outcome::NotReached => return dim("·"),
     };
-    with(color(outcome), symbol)
+    apply_style(color(outcome), symbol)
 }
 
 /// Formats a headline in bold uppercase, colored by outcome.
 pub fn verdict(outcome: Outcome, headline: &str) -> String {
-    with(color(outcome).bold(), &headline.to_uppercase())
+    apply_style(color(outcome).bold(), &headline.to_uppercase())
 }
 
 fn color(outcome: Outcome) -> Style {
@@ -39,6 +39,6 @@ fn color(outcome: Outcome) -> Style {
     color.on_default()
 }
 
-fn with(style: Style, text: &str) -> String {
+fn apply_style(style: Style, text: &str) -> String {
     format!("{style}{text}{style:#}")
 }

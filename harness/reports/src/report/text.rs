@@ -18,8 +18,9 @@ use super::{Summary, style};
 pub fn report(log: &Log, artifacts: Option<&Path>, width: Option<usize>) -> Vec<String> {
     let summary = Summary::of(&log.events);
     let mut lines = verdict(&summary, artifacts, width);
-    let cut = |line: String| truncate_str(&line, width.unwrap_or(usize::MAX), "…").into_owned();
-    lines.extend(details(&log.events, &summary).into_iter().map(cut));
+    let truncate =
+        |line: String| truncate_str(&line, width.unwrap_or(usize::MAX), "…").into_owned();
+    lines.extend(details(&log.events, &summary).into_iter().map(truncate));
     lines
 }
 

@@ -11,12 +11,12 @@ pub fn note(summary: &Summary) -> Option<String> {
             .iter()
             .find(|artifact| artifact.name == name)
     });
-    let both = [kubernetes?, etcd?];
-    let [kubernetes, etcd] = both.map(|artifact| match &artifact.wanted {
+    let artifacts = [kubernetes?, etcd?];
+    let [kubernetes, etcd] = artifacts.map(|artifact| match &artifact.wanted {
         Some(wanted) => format!("{} (instead of {wanted})", artifact.version),
         None => artifact.version.clone(),
     });
-    let differs = both.iter().any(|artifact| artifact.wanted.is_some());
+    let differs = artifacts.iter().any(|artifact| artifact.wanted.is_some());
     differs.then(|| format!("the cluster was built with Kubernetes {kubernetes} and etcd {etcd}"))
 }
 

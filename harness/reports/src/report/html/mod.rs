@@ -48,7 +48,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
     let summary = Summary::of(&log.events);
     let history = History::of(&log.events);
     let started = summary.run.started;
-    let axis = axis(&summary);
+    let axis = timeline_range(&summary);
     let Range { start: zero, end } = axis;
     let scenario = match log.events.first().map(|event| &event.what) {
         Some(EventKind::RunStarted { text, .. }) => text.as_str(),
@@ -92,7 +92,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         style => Value::from_safe_string(STYLE.to_owned()),
         script => Value::from_safe_string(SCRIPT.to_owned()),
         data => script_data(&history, started, &axis),
-        policy => policy(),
+        policy => content_security_policy(),
     };
     template(started, axis)?
         .get_template("report.html")?
@@ -100,7 +100,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
 }
 
 /// Returns the time range of the timeline: the steps, or the whole run if no step started.
-fn axis(summary: &Summary) -> Range<Moment> {
+fn timeline_range(summary: &Summary) -> Range<Moment> {
     let steps = summary
         .steps
         .iter()
@@ -184,7 +184,7 @@ pub fn value(of: &impl Serialize) -> Value {
 }
 
 /// Returns the content security policy, which allows only the embedded script and styles.
-fn policy() -> String {
+fn content_security_policy() -> String {
     let script = STANDARD.encode(Sha256::digest(SCRIPT));
     format!(
         "default-src 'none'; style-src 'unsafe-inline'; script-src 'sha256-{script}'; base-uri 'none'; form-action 'none'"

@@ -88,20 +88,20 @@ pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
                 format!("restart of {restart}"),
             )
         });
-    let mut rows = stack("steps", "steps", steps);
-    rows.extend(stack("restarts", "faults", restarts));
-    rows.extend(stack("faults", "faults", faults.iter().cloned()));
-    rows.extend(stack("violations", "violations", violations));
+    let mut rows = pack_into_rows("steps", "steps", steps);
+    rows.extend(pack_into_rows("restarts", "faults", restarts));
+    rows.extend(pack_into_rows("faults", "faults", faults.iter().cloned()));
+    rows.extend(pack_into_rows("violations", "violations", violations));
     rows
 }
 
 /// Returns the rows at the top of the timeline, which show each client's availability.
 pub(super) fn clients(summary: &Summary, history: &History, axis: &Range<Moment>) -> Vec<Row> {
-    let mut rows = vec![client("API reads", &App::API, history, axis)];
+    let mut rows = vec![client_row("API reads", &App::API, history, axis)];
     for app in [&App::ApiWriter].into_iter().chain(history.apps.keys()) {
-        rows.push(client(&app.to_string(), app, history, axis));
+        rows.push(client_row(&app.to_string(), app, history, axis));
     }
-    let others = summary.applications.iter().flat_map(application);
+    let others = summary.applications.iter().flat_map(application_rows);
     rows.extend(others.map(|row| Row {
         bars: clipped(row.bars, axis),
         ..row
@@ -110,13 +110,13 @@ pub(super) fn clients(summary: &Summary, history: &History, axis: &Range<Moment>
 }
 
 /// Builds a client's row. The row has no gaps, so "ok" is distinguishable from "not measured".
-fn client(name: &str, app: &App, history: &History, axis: &Range<Moment>) -> Row {
+fn client_row(name: &str, app: &App, history: &History, axis: &Range<Moment>) -> Row {
     let requests = history.app(app);
-    let off = history.client_off(app);
+    let client_downtime = history.client_off(app);
     let unmeasured = idle(requests, axis.start, axis.end)
         .into_iter()
         .filter(|gap| gap.end - gap.start > longest_break() || gap == axis);
-    let outages = Outage::across(&off, requests, axis.start, axis.end);
+    let outages = Outage::across(&client_downtime, requests, axis.start, axis.end);
     let down: Periods = outages
         .iter()
         .map(|outage| outage.start..outage.end)
@@ -124,7 +124,7 @@ fn client(name: &str, app: &App, history: &History, axis: &Range<Moment>) -> Row
     let failed = between(requests, axis.start, axis.end)
         .filter(|request| !request.ok && !down.overlaps(request.sent, request.sent));
     let states: [(&str, &str, Periods); 5] = [
-        ("unmeasured", "machine off", off.clone()),
+        ("unmeasured", "machine off", client_downtime.clone()),
         ("failed", "down", down.clone()),
         ("unmeasured", "not measured", unmeasured.collect()),
         (
@@ -136,10 +136,10 @@ fn client(name: &str, app: &App, history: &History, axis: &Range<Moment>) -> Row
         ),
         ("up", "ok", Periods::always()),
     ];
-    let mut rest = Periods::from(axis.clone());
+    let mut uncovered = Periods::from(axis.clone());
     let mut bars = Vec::new();
     for (class, label, periods) in states {
-        for Range { start, end } in periods.intersection(&rest).iter() {
+        for Range { start, end } in periods.intersection(&uncovered).iter() {
             bars.push(Bar {
                 from: start,
                 to: end,
@@ -150,7 +150,7 @@ fn client(name: &str, app: &App, history: &History, axis: &Range<Moment>) -> Row
                 )
             });
         }
-        rest = rest.without(&periods);
+        uncovered = uncovered.without(&periods);
     }
     bars.sort_by(|one, other| one.from.total_cmp(&other.from));
     Row {
@@ -175,7 +175,7 @@ pub(super) fn clipped(bars: Vec<Bar>, axis: &Range<Moment>) -> Vec<Bar> {
 }
 
 /// Returns rows for each client's lost writes and for split-brain periods.
-fn application(application: &Application) -> Vec<Row> {
+fn application_rows(application: &Application) -> Vec<Row> {
     let mut rows = Vec::new();
     for client in &application.clients {
         let losses = application
@@ -192,7 +192,7 @@ fn application(application: &Application) -> Vec<Row> {
                     ..bar("failed", &format!("{} lost", loss.writes), title)
                 }
             });
-        rows.extend(stack(
+        rows.extend(pack_into_rows(
             &format!("lost writes: {}", client.name),
             "app",
             losses,
@@ -206,7 +206,7 @@ fn application(application: &Application) -> Vec<Row> {
             ..bar("failed", "split brain", title)
         }
     });
-    rows.extend(stack(
+    rows.extend(pack_into_rows(
         &format!("primaries of {}", application.name),
         "app",
         splits,
@@ -522,7 +522,11 @@ fn bar(class: &str, label: &str, title: String) -> Bar {
 }
 
 /// Packs bars into as few rows as possible. Only the first row is named.
-fn stack(name: &str, class: &'static str, bars: impl IntoIterator<Item = Bar>) -> Vec<Row> {
+fn pack_into_rows(
+    name: &str,
+    class: &'static str,
+    bars: impl IntoIterator<Item = Bar>,
+) -> Vec<Row> {
     let mut rows: Vec<Row> = Vec::new();
     for bar in bars {
         // Times are rounded, so a step may appear to start before the previous one ended.
@@ -760,7 +764,7 @@ mod tests {
     #[test]
     fn stack_puts_overlapping_bars_in_separate_rows() {
         let bars = [(0.0, 5.0), (1.0, 2.0), (2.0, 3.0), (5.0, 6.0)];
-        let rows = stack(
+        let rows = pack_into_rows(
             "work",
             "work",
             bars.map(|(from, to)| Bar {

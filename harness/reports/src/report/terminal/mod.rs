@@ -145,8 +145,8 @@ impl Terminal {
 
     fn guarded(&mut self, show: impl FnOnce(&mut Self) -> std::io::Result<()>) {
         if !self.has_failed {
-            let shown = catch_unwind(AssertUnwindSafe(|| show(self)));
-            self.has_failed = !matches!(shown, Ok(Ok(())));
+            let result = catch_unwind(AssertUnwindSafe(|| show(self)));
+            self.has_failed = !matches!(result, Ok(Ok(())));
         }
     }
 }

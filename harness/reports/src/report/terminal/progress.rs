@@ -116,7 +116,10 @@ impl Progress {
                 unit,
             } => {
                 if let Some(span) = self.running.get_mut(span) {
-                    span.message = format!("{message}{}", amount(*done, *total, unit.as_deref()));
+                    span.message = format!(
+                        "{message}{}",
+                        format_progress(*done, *total, unit.as_deref())
+                    );
                 }
                 None
             }
@@ -256,7 +259,7 @@ impl Drop for Progress {
     }
 }
 
-fn amount(done: Option<u64>, total: Option<u64>, unit: Option<&str>) -> String {
+fn format_progress(done: Option<u64>, total: Option<u64>, unit: Option<&str>) -> String {
     match (done, total.filter(|total| *total > 0), unit) {
         (None, ..) => String::new(),
         (Some(done), Some(total), _) => format!(" ({} %)", done.saturating_mul(100) / total),
