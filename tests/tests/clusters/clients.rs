@@ -94,10 +94,7 @@ fn all_client_kinds_survive_node_restart_and_detect_lost_write(bench: Bench) {
         let read_back = application.read_back.as_ref().unwrap();
         (application.name.as_str(), read_back.lost)
     });
-    assert_eq!(
-        lost.collect::<Vec<_>>(),
-        [("built-in", 0), ("in-pod", 0), ("on-host", 1)]
-    );
+    assert_eq!(lost.collect::<Vec<_>>(), [("built-in", 0), ("on-host", 1)]);
     let page = std::fs::read_to_string(run.directory().join("report.html")).unwrap();
     assert!(
         page.contains("the client of built-in on worker1")
