@@ -62,8 +62,8 @@ impl<'a> Case<'a> {
             CommandFailed, ContainerCrashed, DataInconsistent, DataLost, EvictionRefused,
             NotDisrupted, Unobservable,
         };
-        self.has_symptom_kind(&[Unobservable])
-            || !self.has_symptom_kind(&[
+        self.symptom_is(&[Unobservable])
+            || !self.symptom_is(&[
                 NotDisrupted,
                 DataLost,
                 DataInconsistent,
@@ -79,7 +79,7 @@ impl<'a> Case<'a> {
             ApiUnavailable, ClusterNotWorking, LossUnnoticed, NodeNotReady, Unobservable,
         };
         !self.has_symptom()
-            || self.has_symptom_kind(&[
+            || self.symptom_is(&[
                 ApiUnavailable,
                 ClusterNotWorking,
                 LossUnnoticed,
@@ -94,7 +94,7 @@ impl<'a> Case<'a> {
     }
 
     /// Whether the symptom has any of the given kinds.
-    pub(crate) fn has_symptom_kind(&self, kinds: &[SymptomKind]) -> bool {
+    pub(crate) fn symptom_is(&self, kinds: &[SymptomKind]) -> bool {
         self.symptom
             .is_some_and(|symptom| kinds.iter().any(|kind| symptom.kinds.contains(kind)))
     }

@@ -105,7 +105,7 @@ fn broken_component(
     prediction: &Prediction,
     machines: &[&str],
 ) -> Option<Component> {
-    let has_bad_routing = case.has_symptom_kind(&[StaleEndpoints, RequestsFailed]);
+    let has_bad_routing = case.symptom_is(&[StaleEndpoints, RequestsFailed]);
     let (component, on) = match &prediction.subject {
         Subject::Component { component, on } => (*component, on),
         // Missing pods are diagnosed in `workloads`.
@@ -137,7 +137,7 @@ fn broken_component(
                 .etcd
                 .iter()
                 .any(|(name, member)| is_affected(name) && !member.healthy)
-                || !has_restarted && case.has_symptom_kind(&[EtcdUnhealthy])
+                || !has_restarted && case.symptom_is(&[EtcdUnhealthy])
         }
         Component::ApiServer if prediction.rule == Rule::SingleInstance => case.needs_api(),
         // These rules concern `default/kubernetes`, the Service through which pods reach the API.
@@ -153,10 +153,10 @@ fn broken_component(
                 && (on.is_empty() || on.iter().any(|name| case.is_on_api_path(name)))
         }
         Component::ControllerManager => {
-            case.has_symptom_kind(&[LossUnnoticed, ControllersStalled])
+            case.symptom_is(&[LossUnnoticed, ControllersStalled])
                 || platform::undetected_node_failures(case).next().is_some()
         }
-        Component::Scheduler => case.has_symptom_kind(&[NotScheduled]),
+        Component::Scheduler => case.symptom_is(&[NotScheduled]),
         Component::KubeProxy | Component::PodNetwork | Component::Dns | Component::Webhook => {
             has_bad_routing
         }

@@ -189,8 +189,8 @@ pub(crate) fn undetected_node_failures<'a>(case: &'a Case<'_>) -> impl Iterator<
                 && service.endpoints.iter().any(is_here)
                 && !service.endpoints.iter().all(is_here)
         });
-        let matters = case.has_symptom_kind(&[LossUnnoticed])
-            || case.has_symptom_kind(&[RequestsFailed]) && gets_requests;
+        let matters = case.symptom_is(&[LossUnnoticed])
+            || case.symptom_is(&[RequestsFailed]) && gets_requests;
         let outage = lost(case.history, node)
             .iter()
             .find(|outage| outage.contains(&case.at));

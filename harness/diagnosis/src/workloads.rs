@@ -26,16 +26,16 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Finding> {
         .chain(case.history.deleted_pods());
     let owners = BTreeSet::from_iter(pods.map(|pod| pod.owner.as_str()));
     let each = owners.into_iter().filter_map(|owner| {
-        if case.has_symptom_kind(&[EvictionRefused]) {
+        if case.symptom_is(&[EvictionRefused]) {
             refused_eviction(case, owner)
         } else if !is_affected(case, owner) {
             None
         } else if case.is_about_availability() {
             out_of_memory(case, owner).or_else(|| without_pods(case, owner))
-        } else if case.has_symptom_kind(&[DataLost]) {
+        } else if case.symptom_is(&[DataLost]) {
             without_volume(case, owner)
         } else {
-            out_of_memory(case, owner).filter(|_| case.has_symptom_kind(&[ContainerCrashed]))
+            out_of_memory(case, owner).filter(|_| case.symptom_is(&[ContainerCrashed]))
         }
     });
     let findings = Vec::from_iter(each);
@@ -50,7 +50,7 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Finding> {
 fn is_affected(case: &Case<'_>, owner: &str) -> bool {
     let is_needed = |service: &String| {
         case.involves_service(service)
-            || case.has_symptom_kind(&[NotAdmitted])
+            || case.symptom_is(&[NotAdmitted])
                 && case
                     .before
                     .webhooks
@@ -82,9 +82,7 @@ fn without_pods(case: &Case<'_>, owner: &str) -> Option<Finding> {
     if others.iter().any(|pod| pod.ready && pod.is_live()) {
         // The workload is still serving, so only a check on its pods can have failed.
         let is_stuck = |pod: &&&Pod| {
-            pod.terminating
-                && owner.starts_with("statefulset/")
-                && case.has_symptom_kind(&[PodsMissing])
+            pod.terminating && owner.starts_with("statefulset/") && case.symptom_is(&[PodsMissing])
         };
         let stuck = stranded.iter().find(is_stuck).map(|pod| {
             not_replaced(
@@ -97,7 +95,7 @@ fn without_pods(case: &Case<'_>, owner: &str) -> Option<Finding> {
             .fix("taint the failed node with `node.kubernetes.io/out-of-service`")
         });
         return obstacle
-            .filter(|_| case.has_symptom_kind(&[PodsMissing, PodsNotReady]))
+            .filter(|_| case.symptom_is(&[PodsMissing, PodsNotReady]))
             .or(stuck);
     }
     // Unready pods on healthy nodes indicate a different problem.

@@ -100,7 +100,7 @@ impl Queue {
     }
 
     /// Returns the index of the first entry that can reuse the cluster of `scenario`.
-    fn next_entry_for_cluster(&self, scenario: &Scenario) -> Option<usize> {
+    fn find_successor(&self, scenario: &Scenario) -> Option<usize> {
         self.entries.iter().position(|entry| {
             self.reuses_clusters && can_share_cluster(scenario, &entry.spec.scenario)
         })
@@ -116,16 +116,14 @@ impl Strategy for Queue {
     fn next(&mut self, context: &Context<'_>) -> Result<Option<(Task, RunSpec)>, Box<dyn Error>> {
         let successor = context
             .reusable
-            .and_then(|previous| self.next_entry_for_cluster(previous));
+            .and_then(|previous| self.find_successor(previous));
         let Some(entry) = self.entries.get_mut(successor.unwrap_or(0)) else {
             return Ok(None);
         };
         entry.remaining -= 1;
         let mut spec = entry.spec.clone();
         self.entries.retain(|entry| entry.remaining > 0);
-        if spec.options.ending == Ending::Remove
-            && self.next_entry_for_cluster(&spec.scenario).is_some()
-        {
+        if spec.options.ending == Ending::Remove && self.find_successor(&spec.scenario).is_some() {
             spec.options.ending = Ending::Leave;
         }
         Ok(Some((Task::Listed, spec)))

@@ -277,7 +277,7 @@ impl ClusterShape {
 
 impl Schedule {
     /// Returns the index of the fault whose selector chose the machine for the fault at `index`.
-    fn selecting_fault_index(&self, index: usize) -> usize {
+    fn selector_index(&self, index: usize) -> usize {
         let chooses = |fault: &ScheduledFault| fault.target != FaultTarget::Same;
         self.0[..=index].iter().rposition(chooses).unwrap_or(0)
     }
@@ -286,14 +286,14 @@ impl Schedule {
     pub(super) fn fits(&self, shape: ClusterShape) -> bool {
         let faults = &self.0;
         let is_offered = |index: usize| {
-            let target = faults[self.selecting_fault_index(index)].target;
+            let target = faults[self.selector_index(index)].target;
             shape.offers(faults[index].kind, target)
                 && shape.survives(&[(faults[index].kind, target)])
         };
         let can_overlap = |index: usize| {
             let earlier = faults[index - 1];
             let later = faults[index];
-            let target = faults[self.selecting_fault_index(index - 1)].target;
+            let target = faults[self.selector_index(index - 1)].target;
             let is_possible = if later.target == FaultTarget::Same {
                 match later.kind {
                     FaultKind::FreezeEtcd | FaultKind::RestartEtcd => earlier.kind.cuts_network(),
@@ -391,7 +391,7 @@ impl Schedule {
                 steps.extend(self.revert_steps(&std::mem::take(&mut active), shape));
                 steps.push(format!("hold: {PAUSE}s"));
             }
-            let name = NAMES[self.selecting_fault_index(index)];
+            let name = NAMES[self.selector_index(index)];
             let on = match fault.target {
                 FaultTarget::Same => name.to_owned(),
                 target => format!("{} as {name}", target.words().0),
@@ -422,7 +422,7 @@ impl Schedule {
         let mut waits = Vec::new();
         for index in active.iter().rev() {
             let kind = self.0[*index].kind;
-            let chooser = self.selecting_fault_index(*index);
+            let chooser = self.selector_index(*index);
             let name = NAMES[chooser];
             reverts.extend(kind.revert(name));
             if matches!(kind, FaultKind::Kill | FaultKind::RestartEtcd) {

@@ -34,7 +34,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
                 "{program} cannot reconnect to its peers: its certificate is for another machine"
             );
             forecast.add(
-                restart_prediction(Critical, component(program), summary)
+                boot_risk(Critical, component(program), summary)
                     .when(Trigger::Now, [name])
                     .evidence(paths)
                     .fix("issue a certificate for the address that this machine advertises"),
@@ -43,11 +43,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     }
 }
 
-fn restart_prediction(
-    severity: Severity,
-    component: Component,
-    summary: impl Into<String>,
-) -> Prediction {
+fn boot_risk(severity: Severity, component: Component, summary: impl Into<String>) -> Prediction {
     Prediction::new(severity, Rule::Restart, component.into(), summary)
 }
 
@@ -81,8 +77,7 @@ fn unit_predictions(machine: &MachineSnapshot) -> Vec<Prediction> {
             ),
             _ => return None,
         };
-        let prediction =
-            restart_prediction(severity, component(name), format!("{name} {consequence}"));
+        let prediction = boot_risk(severity, component(name), format!("{name} {consequence}"));
         let evidence = format!("{name}.service is {state} and {at_boot}");
         Some(prediction.evidence([evidence]).fix(fix))
     });
@@ -110,12 +105,12 @@ fn unusable_files(machine: &MachineSnapshot) -> Vec<Prediction> {
     ] {
         for (program, paths) in by_program(files) {
             let summary = format!("{program} {consequence}");
-            let prediction = restart_prediction(Critical, component(program), summary);
+            let prediction = boot_risk(Critical, component(program), summary);
             predictions.push(prediction.evidence(paths).fix(fix));
         }
     }
     predictions.extend(machine.etcd_in_memory.iter().map(|directory| {
-        restart_prediction(Critical, Component::Etcd, "etcd loses its data")
+        boot_risk(Critical, Component::Etcd, "etcd loses its data")
             .evidence([format!("{directory} is on a tmpfs")])
             .fix("put etcd's `--data-dir` on persistent storage")
     }));
@@ -158,7 +153,7 @@ fn edited_files(snapshot: &Snapshot, machine: &MachineSnapshot) -> Vec<Predictio
             ),
         };
         let summary = format!("{program} {consequence}");
-        restart_prediction(severity, component(program), summary)
+        boot_risk(severity, component(program), summary)
             .evidence(paths)
             .evidence(error)
             .fix(fix)
@@ -188,49 +183,37 @@ fn boot_change(kind: BootChangeKind) -> Prediction {
     use Component::{Kubelet, LoadBalancer, Machine, PodNetwork};
 
     match kind {
-        Kind::Swap => {
-            restart_prediction(Critical, Kubelet, "kubelet will not start: swap is enabled")
-                .fix("remove the swap entry, or set `failSwapOn: false`")
-        }
-        Kind::MissingDevice => {
-            restart_prediction(Critical, Machine, "booting blocks on a missing device")
-                .fix("remove the mount entry, or add the `nofail` option")
-        }
-        Kind::LostAddress => restart_prediction(
+        Kind::Swap => boot_risk(Critical, Kubelet, "kubelet will not start: swap is enabled")
+            .fix("remove the swap entry, or set `failSwapOn: false`"),
+        Kind::MissingDevice => boot_risk(Critical, Machine, "booting blocks on a missing device")
+            .fix("remove the mount entry, or add the `nofail` option"),
+        Kind::LostAddress => boot_risk(
             Critical,
             LoadBalancer,
             "the load balancer cannot bind its address",
         )
         .fix("assign the address at boot, or set `net.ipv4.ip_nonlocal_bind = 1`"),
-        Kind::LostMount => {
-            restart_prediction(Warning, Machine, "a data directory is not remounted")
-                .fix("add the mount to /etc/fstab")
-        }
-        Kind::LostSysctl => {
-            restart_prediction(Warning, PodNetwork, "a sysctl that pods need is disabled")
-                .fix("set the sysctl to 1 in /etc/sysctl.d")
-        }
-        Kind::LostModule => {
-            restart_prediction(Warning, PodNetwork, "a kernel module is not reloaded")
-                .fix("add the module to /etc/modules-load.d")
-        }
-        Kind::LostRoute => restart_prediction(Warning, PodNetwork, "routes are not restored")
+        Kind::LostMount => boot_risk(Warning, Machine, "a data directory is not remounted")
+            .fix("add the mount to /etc/fstab"),
+        Kind::LostSysctl => boot_risk(Warning, PodNetwork, "a sysctl that pods need is disabled")
+            .fix("set the sysctl to 1 in /etc/sysctl.d"),
+        Kind::LostModule => boot_risk(Warning, PodNetwork, "a kernel module is not reloaded")
+            .fix("add the module to /etc/modules-load.d"),
+        Kind::LostRoute => boot_risk(Warning, PodNetwork, "routes are not restored")
             .fix("add the routes to the persistent network configuration"),
         Kind::LostFirewallRule => {
-            restart_prediction(Warning, Machine, "the firewall no longer opens a port")
+            boot_risk(Warning, Machine, "the firewall no longer opens a port")
                 .fix("save the active firewall rules")
         }
         Kind::NewFirewallRule => {
-            restart_prediction(Warning, Machine, "the firewall loads additional drop rules")
+            boot_risk(Warning, Machine, "the firewall loads additional drop rules")
                 .fix("make the saved rules match the active ones")
         }
-        Kind::LostUnit => restart_prediction(Warning, Machine, "active units do not start at boot")
+        Kind::LostUnit => boot_risk(Warning, Machine, "active units do not start at boot")
             .fix("run `systemctl enable` for the units that the cluster needs"),
-        Kind::NewUnit => {
-            restart_prediction(Warning, Machine, "currently inactive units start at boot")
-                .fix("start the units now to test them, or disable them")
-        }
-        Kind::NewHostname => restart_prediction(Warning, Kubelet, "the hostname changes")
+        Kind::NewUnit => boot_risk(Warning, Machine, "currently inactive units start at boot")
+            .fix("start the units now to test them, or disable them"),
+        Kind::NewHostname => boot_risk(Warning, Kubelet, "the hostname changes")
             .fix("write the current hostname to /etc/hostname, because it is also the node name"),
     }
 }

@@ -175,18 +175,16 @@ impl Baseline {
     pub fn read(path: &Path) -> Result<Self, String> {
         let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
         text.and_then(|text| Self::parse(&text))
-            .map_err(|problem| unusable_file_message(path, &problem))
+            .map_err(|problem| file_error(path, &problem))
     }
 
     /// Writes the baseline to `path`, creating parent directories and replacing an existing file.
     pub fn write(&self, path: &Path) -> Result<(), String> {
-        let text = self
-            .text()
-            .map_err(|problem| unusable_file_message(path, &problem))?;
+        let text = self.text().map_err(|problem| file_error(path, &problem))?;
         let directory = path.parent().map_or(Ok(()), std::fs::create_dir_all);
         directory
             .and_then(|()| std::fs::write(path, text))
-            .map_err(|error| unusable_file_message(path, &error.to_string()))
+            .map_err(|error| file_error(path, &error.to_string()))
     }
 
     fn text(&self) -> Result<String, String> {
@@ -218,7 +216,7 @@ impl Baseline {
     }
 }
 
-fn unusable_file_message(path: &Path, problem: &str) -> String {
+fn file_error(path: &Path, problem: &str) -> String {
     let fix = "check the file, or create a baseline with `quorate compare --save FILE RUN…`";
     Problem::new(
         format!("cannot use the baseline {}: {problem}", path.display()),

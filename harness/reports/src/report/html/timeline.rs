@@ -88,10 +88,10 @@ pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
                 format!("restart of {restart}"),
             )
         });
-    let mut rows = pack_into_rows("steps", "steps", steps);
-    rows.extend(pack_into_rows("restarts", "faults", restarts));
-    rows.extend(pack_into_rows("faults", "faults", faults.iter().cloned()));
-    rows.extend(pack_into_rows("violations", "violations", violations));
+    let mut rows = pack_rows("steps", "steps", steps);
+    rows.extend(pack_rows("restarts", "faults", restarts));
+    rows.extend(pack_rows("faults", "faults", faults.iter().cloned()));
+    rows.extend(pack_rows("violations", "violations", violations));
     rows
 }
 
@@ -192,7 +192,7 @@ fn application_rows(application: &Application) -> Vec<Row> {
                     ..bar("failed", &format!("{} lost", loss.writes), title)
                 }
             });
-        rows.extend(pack_into_rows(
+        rows.extend(pack_rows(
             &format!("lost writes: {}", client.name),
             "app",
             losses,
@@ -206,7 +206,7 @@ fn application_rows(application: &Application) -> Vec<Row> {
             ..bar("failed", "split brain", title)
         }
     });
-    rows.extend(pack_into_rows(
+    rows.extend(pack_rows(
         &format!("primaries of {}", application.name),
         "app",
         splits,
@@ -522,11 +522,7 @@ fn bar(class: &str, label: &str, title: String) -> Bar {
 }
 
 /// Packs bars into as few rows as possible. Only the first row is named.
-fn pack_into_rows(
-    name: &str,
-    class: &'static str,
-    bars: impl IntoIterator<Item = Bar>,
-) -> Vec<Row> {
+fn pack_rows(name: &str, class: &'static str, bars: impl IntoIterator<Item = Bar>) -> Vec<Row> {
     let mut rows: Vec<Row> = Vec::new();
     for bar in bars {
         // Times are rounded, so a step may appear to start before the previous one ended.
@@ -764,7 +760,7 @@ mod tests {
     #[test]
     fn stack_puts_overlapping_bars_in_separate_rows() {
         let bars = [(0.0, 5.0), (1.0, 2.0), (2.0, 3.0), (5.0, 6.0)];
-        let rows = pack_into_rows(
+        let rows = pack_rows(
             "work",
             "work",
             bars.map(|(from, to)| Bar {
