@@ -88,13 +88,13 @@ impl Postgres {
         let table = &self.table;
         let insert =
             format!("INSERT INTO {table} VALUES ({number}) RETURNING host(inet_server_addr())");
-        match connection.value(&insert).await {
+        match connection.query_value(&insert).await {
             // This is the first write, or a failover has lost the table.
             Err(error) if is_missing_table(&error) => {
                 let create =
                     format!("CREATE TABLE IF NOT EXISTS {table} (number bigint PRIMARY KEY)");
-                connection.value(&create).await?;
-                connection.value(&insert).await
+                connection.query_value(&create).await?;
+                connection.query_value(&insert).await
             }
             inserted => inserted,
         }
@@ -104,7 +104,7 @@ impl Postgres {
 impl Connection {
     /// Runs a statement and returns its first value. Uses the simple query protocol, because
     /// connection poolers may not support prepared statements.
-    async fn value(&self, statement: &str) -> Result<Option<String>, Error> {
+    async fn query_value(&self, statement: &str) -> Result<Option<String>, Error> {
         let messages = self.client.simple_query(statement).await?;
         Ok(messages.iter().find_map(|message| match message {
             SimpleQueryMessage::Row(row) => row.get(0).map(str::to_owned),
@@ -138,7 +138,7 @@ impl Client for Postgres {
     async fn read(&mut self) -> Result<Vec<u64>, ReadError> {
         let select = format!("SELECT string_agg(number::text, ' ') FROM {}", self.table);
         let connection = self.connection().await?;
-        let numbers = match connection.value(&select).await {
+        let numbers = match connection.query_value(&select).await {
             Err(error) if is_missing_table(&error) => None,
             numbers => numbers?,
         };
@@ -150,7 +150,7 @@ impl Client for Postgres {
 
     async fn clean_up(&mut self) -> Result<(), ReadError> {
         let drop = format!("DROP TABLE IF EXISTS {}", self.table);
-        self.connect().await?.value(&drop).await?;
+        self.connect().await?.query_value(&drop).await?;
         Ok(())
     }
 }

@@ -73,7 +73,7 @@ impl Redis {
 
     async fn connect(&self) -> RedisResult<Connection> {
         let mut commands = match &self.sentinel {
-            Some(name) => self.primary(name).await?,
+            Some(name) => self.connect_to_primary(name).await?,
             None => open(self.login.clone(), &self.endpoint).await?,
         };
         // Proxies and old servers lack this command.
@@ -90,7 +90,7 @@ impl Redis {
 
     /// Connects to the primary that Sentinel reports.
     /// Source: <https://redis.io/docs/latest/develop/reference/sentinel-clients/>
-    async fn primary(&self, name: &str) -> RedisResult<MultiplexedConnection> {
+    async fn connect_to_primary(&self, name: &str) -> RedisResult<MultiplexedConnection> {
         // A Sentinel has no databases, and may have no password although the servers do.
         let address = match self
             .ask_sentinel(name, RedisConnectionInfo::default())

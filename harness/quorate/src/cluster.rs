@@ -28,7 +28,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// A handle to the cluster under test, which [`Test::run`](crate::Test::run) passes to your code.
 ///
 /// Each method that returns a future runs one step, which appears in the report. If a step does not
-/// pass, your code is stopped and `Test::run` returns the verdict listed under "Errors".
+/// pass, your code is stopped and `Test::run` returns the verdict in the method's "Errors" section.
 ///
 /// You can await several steps concurrently. Checks and custom steps run in parallel, while faults
 /// and procedures run one at a time.
@@ -49,7 +49,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Clone)]
 pub struct Cluster {
     client: Client,
-    ready: Arc<Ready>,
+    info: Arc<Ready>,
     requests: mpsc::UnboundedSender<TestRequest>,
     /// The URL of an open bug that is expected to fail the steps run through this handle.
     known_failure: Option<String>,
@@ -57,20 +57,20 @@ pub struct Cluster {
 
 impl Cluster {
     pub(crate) async fn connect(
-        ready: Ready,
+        info: Ready,
         requests: mpsc::UnboundedSender<TestRequest>,
     ) -> Result<Self> {
-        let kubeconfig = Kubeconfig::read_from(&ready.kubeconfig).map_err(Error::run_error)?;
+        let kubeconfig = Kubeconfig::read_from(&info.kubeconfig).map_err(Error::run_error)?;
         let options = KubeConfigOptions::default();
         let config = Config::from_custom_kubeconfig(kubeconfig, &options).await;
         let mut config = config.map_err(Error::run_error)?;
-        config.default_namespace.clone_from(&ready.namespace);
+        config.default_namespace.clone_from(&info.namespace);
         // A proxy cannot reach the private network of the machines.
         config.proxy_url = None;
         let client = Client::try_from(config).map_err(Error::run_error)?;
         Ok(Self {
             client,
-            ready: Arc::new(ready),
+            info: Arc::new(info),
             requests,
             known_failure: None,
         })
@@ -89,18 +89,18 @@ impl Cluster {
     ///
     /// Cluster-scoped objects and objects in other namespaces remain for the next test.
     pub fn namespace(&self) -> &str {
-        &self.ready.namespace
+        &self.info.namespace
     }
 
     /// Returns the path of the administrator's kubeconfig, for `kubectl`, `helm` or your operator.
     pub fn kubeconfig(&self) -> &Path {
-        &self.ready.kubeconfig
+        &self.info.kubeconfig
     }
 
     /// Returns the IP address of a machine such as `master1`, or `None` if there is no such
     /// machine.
     pub fn address(&self, machine: &str) -> Option<Ipv4Addr> {
-        let mut machines = self.ready.cluster.machines.values();
+        let mut machines = self.info.cluster.machines.values();
         machines
             .find(|candidate| candidate.name.as_str() == machine)
             .map(|found| found.ip)
@@ -136,10 +136,10 @@ impl Cluster {
     /// [`Verdict::Error`] if the fault is invalid, conflicts with an active one, or has no effect.
     #[track_caller]
     pub fn inject(&self, fault: Fault) -> impl Future<Output = Result<Injected>> + Send + 'static {
-        let taken = self.run_step(Written::here(fault));
+        let outcome = self.run_step(Written::here(fault));
         let cluster = self.clone();
         async move {
-            let PassedStep { index, machines } = taken.await?;
+            let PassedStep { index, machines } = outcome.await?;
             let machines = machines.iter().map(ToString::to_string).collect();
             Ok(Injected {
                 cluster,
@@ -160,13 +160,13 @@ impl Cluster {
         check: Check,
         within: Duration,
     ) -> impl Future<Output = Result> + Send + 'static {
-        passed(self.run_step(Written::expect(check, within)))
+        wait_until_passed(self.run_step(Written::expect(check, within)))
     }
 
     /// Verifies that `check` stays true for `time`. In a scenario file, this is `hold`.
     ///
     /// The check must already be true, so call [`expect`](Self::expect) first if you need to wait.
-    /// The duration starts at the first result, and concurrent faults are delayed until then.
+    /// The timer starts when the check is first evaluated, and concurrent faults wait for that.
     ///
     /// # Errors
     /// [`Verdict::Failed`] if the check is false at any point. [`Verdict::Error`] if Quorate could
@@ -177,7 +177,7 @@ impl Cluster {
         check: Check,
         time: Duration,
     ) -> impl Future<Output = Result> + Send + 'static {
-        passed(self.run_step(Written::hold(check, time)))
+        wait_until_passed(self.run_step(Written::hold(check, time)))
     }
 
     /// Waits for `time` while invariants are monitored. In a scenario file, this is `hold` without
@@ -187,7 +187,7 @@ impl Cluster {
     /// [`Verdict::Failed`] if an invariant is violated during the wait.
     #[track_caller]
     pub fn wait(&self, time: Duration) -> impl Future<Output = Result> + Send + 'static {
-        passed(self.run_step(Written::wait(time)))
+        wait_until_passed(self.run_step(Written::wait(time)))
     }
 
     /// Runs a command on the host or on machines, or upgrades Kubernetes. In a scenario file, this
@@ -201,7 +201,7 @@ impl Cluster {
         &self,
         procedure: Procedure<K>,
     ) -> impl Future<Output = Result> + Send + 'static {
-        passed(self.run_step(Written::here(procedure)))
+        wait_until_passed(self.run_step(Written::here(procedure)))
     }
 
     /// Runs `code` as a custom step, with a timeout and a title for the report.
@@ -270,7 +270,7 @@ impl Cluster {
     where
         C: AsyncFnMut() -> Result<T>,
     {
-        let (report, progress) = watch::channel(String::new());
+        let (progress_tx, progress_rx) = watch::channel(String::new());
         let attempts = async move {
             loop {
                 let timeout = ATTEMPT_TIMEOUT * slowness();
@@ -279,13 +279,13 @@ impl Cluster {
                     Ok(Err(error)) => error.reason().to_owned(),
                     Err(_) => format!("the last attempt timed out after {} s", timeout.as_secs()),
                 };
-                if *report.borrow() != error {
-                    report.send_replace(error);
+                if *progress_tx.borrow() != error {
+                    progress_tx.send_replace(error);
                 }
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
         };
-        self.custom_step(title, within, progress, attempts)
+        self.custom_step(title, within, progress_rx, attempts)
     }
 
     /// Runs `code` in the background until the test ends, for example to run your controller.
@@ -336,12 +336,12 @@ impl Cluster {
             progress,
             ended,
         };
-        let passed = self.send_request(move |reply| TestRequest::Custom { step, reply });
+        let outcome = self.send_request(move |reply| TestRequest::Custom { step, reply });
         async move {
-            let mut passed = std::pin::pin!(passed);
+            let mut outcome = std::pin::pin!(outcome);
             let result = tokio::select! {
                 biased;
-                Err(over) = &mut passed => return Err(over),
+                Err(run_ended) = &mut outcome => return Err(run_ended),
                 result = panic::catch(code) => result,
             };
             let _ = end.send(
@@ -350,7 +350,7 @@ impl Cluster {
                     .map(drop)
                     .map_err(|error| error.reason().to_owned()),
             );
-            passed.await.and(result)
+            outcome.await.and(result)
         }
     }
 
@@ -372,16 +372,16 @@ impl Cluster {
     {
         let requests = self.requests.clone();
         async move {
-            let (reply, taken) = oneshot::channel();
+            let (reply, response) = oneshot::channel();
             // If the run has ended, this drops `reply`.
             let _ = requests.send(request(reply));
-            let over = |_| {
+            let run_ended = |_| {
                 Error::new(
                     Verdict::Interrupted,
                     "the run has already ended; see its report for the reason",
                 )
             };
-            taken.await.map_err(over)
+            response.await.map_err(run_ended)
         }
     }
 }
@@ -394,7 +394,7 @@ impl std::fmt::Debug for Cluster {
     }
 }
 
-async fn passed(step: impl Future<Output = Result<PassedStep>>) -> Result {
+async fn wait_until_passed(step: impl Future<Output = Result<PassedStep>>) -> Result {
     step.await.map(drop)
 }
 
@@ -433,9 +433,10 @@ impl Injected {
     pub fn revert(self) -> impl Future<Output = Result> + Send + 'static {
         let at = Location::caller();
         let of = self.step;
-        passed(
-            self.cluster
-                .send_request(move |reply| TestRequest::Revert { of, at, reply }),
-        )
+        wait_until_passed(self.cluster.send_request(move |reply| TestRequest::Revert {
+            of,
+            at,
+            reply,
+        }))
     }
 }

@@ -10,16 +10,16 @@ pub(crate) fn check(
     loaded: LoadedScenario,
     drivers: &[Driver],
 ) -> Result<LoadedScenario, Problems> {
-    let written = &loaded.scenario.written;
+    let yaml = &loaded.scenario.written;
     let mut problems = Problems::default();
     for spec in &loaded.scenario.clients {
         if let Kind::Database(database) = &spec.kind
             && let Err(Problem { what, fix }) = database.driver(drivers)
         {
-            let node = written.get("clients").and_then(|all| all.get(&spec.name));
-            problems
-                .error(&node.unwrap_or(written).place, what)
-                .fix(fix);
+            let node = yaml
+                .get("clients")
+                .and_then(|clients| clients.get(&spec.name));
+            problems.error(&node.unwrap_or(yaml).place, what).fix(fix);
         }
     }
     if problems.has_errors() {

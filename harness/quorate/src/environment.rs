@@ -26,30 +26,30 @@ impl Environment {
     pub(crate) fn read() -> Result<Self> {
         slowness::check().map_err(Error::run_error)?;
         let load = LoadOptions {
-            network: variable("QUORATE_NETWORK")?,
-            kubernetes_version: variable("QUORATE_KUBERNETES_VERSION")?,
-            cluster: variable("QUORATE_CLUSTER")?,
+            network: parse_variable("QUORATE_NETWORK")?,
+            kubernetes_version: parse_variable("QUORATE_KUBERNETES_VERSION")?,
+            cluster: parse_variable("QUORATE_CLUSTER")?,
             ..LoadOptions::default()
         };
         let options = Options {
-            provider: variable("QUORATE_PROVIDER")?,
-            vm_box: variable("QUORATE_BOX")?,
+            provider: parse_variable("QUORATE_PROVIDER")?,
+            vm_box: parse_variable("QUORATE_BOX")?,
             sources: Sources::chosen(&[]).map_err(Error::run_error)?,
-            seed: variable("QUORATE_SEED")?,
+            seed: parse_variable("QUORATE_SEED")?,
             drivers: quorate_databases::DRIVERS,
             ..Options::default()
         };
         Ok(Self {
             load,
             options,
-            jobs: variable("QUORATE_JOBS")?,
+            jobs: parse_variable("QUORATE_JOBS")?,
             retention: Retention::from_environment().map_err(Error::run_error)?,
         })
     }
 }
 
 /// Parses an environment variable. Returns `None` if it is unset or empty.
-fn variable<T: FromStr<Err: Display>>(name: &str) -> Result<Option<T>> {
+fn parse_variable<T: FromStr<Err: Display>>(name: &str) -> Result<Option<T>> {
     let Some(text) = std::env::var_os(name).filter(|text| !text.is_empty()) else {
         return Ok(None);
     };

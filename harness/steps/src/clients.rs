@@ -327,7 +327,7 @@ fn cannot_reach(
     }
 }
 
-/// Reports an address whose Service or port is missing from the workload.
+/// Reports an address whose Service or port is missing from the scenario's manifests.
 fn check_service(address: &Address, place: &Place, scope: &Scope, problems: &mut Problems) {
     // A pod can listen on ports that its Service does not list.
     if let Some((namespace, name)) = address.service_of_pod() {
@@ -357,7 +357,7 @@ fn check_service(address: &Address, place: &Place, scope: &Scope, problems: &mut
     }
 }
 
-/// Reports an object that the workload's manifests do not create.
+/// Reports an object that the scenario's manifests do not create.
 fn check_exists(object: &Object, place: &Place, scope: &Scope, problems: &mut Problems) {
     let Some(workload) = scope
         .workload

@@ -271,12 +271,12 @@ impl Application {
                 return Err(self.not_converged(writer, &audit));
             }
         }
-        let awaited = self.last_awaited_write(&ended, &found);
-        let left = awaited.map_or(Duration::ZERO, |at| {
+        let last_awaited = self.last_awaited_write(&ended, &found);
+        let remaining_lag = last_awaited.map_or(Duration::ZERO, |at| {
             at + Duration::from_secs(lag) - self.recorder.now()
         });
-        if audit.lost > 0 || !left.is_zero() {
-            sleep(left.max(RECHECK_DELAY * slowness())).await;
+        if audit.lost > 0 || !remaining_lag.is_zero() {
+            sleep(remaining_lag.max(RECHECK_DELAY * slowness())).await;
             found = self.read_all(&readers).await?;
             audit = self.compare(&ended, &found);
         }
@@ -329,7 +329,7 @@ impl Application {
         let mut reads = reads.into_iter();
         let first = reads.next().transpose()?.unwrap_or_default();
         let mut found = Found {
-            repeated: repeated(&first).collect(),
+            repeated: duplicates(&first).collect(),
             by_all: first.clone(),
             by_any: first,
         };
@@ -338,7 +338,7 @@ impl Application {
             found
                 .by_all
                 .retain(|number| read.binary_search(number).is_ok());
-            found.repeated.extend(repeated(&read));
+            found.repeated.extend(duplicates(&read));
             found.repeated.sort_unstable();
             found.by_any.extend(read);
             found.by_any.sort_unstable();
@@ -418,7 +418,7 @@ struct Found {
     repeated: Vec<u64>,
 }
 
-fn repeated(sorted: &[u64]) -> impl Iterator<Item = u64> {
+fn duplicates(sorted: &[u64]) -> impl Iterator<Item = u64> {
     sorted
         .windows(2)
         .filter(|pair| pair[0] == pair[1])

@@ -45,13 +45,13 @@ pub struct Database {
     pub password: Option<String>,
     /// The name of the database. For Redis, this is a number.
     pub name: String,
-    /// The name of the primary, if the address is that of Redis Sentinel.
+    /// If the address points to Redis Sentinel, the name of the primary to ask for.
     pub sentinel: Option<String>,
 }
 
 impl Database {
     /// Parses `SCHEME://[USER[:PASSWORD]@]HOST[:PORT][/DATABASE]`. Returns `None` for anything else,
-    /// including several hosts and query parameters.
+    /// such as a URL with a query string or with more than one host.
     pub fn parse(protocol: Protocol, url: &str) -> Option<(Self, Address)> {
         let (schemes, default_port) = match protocol {
             Protocol::Postgres => (["postgres", "postgresql"], 5432),
@@ -83,7 +83,7 @@ impl Database {
     /// Finds the driver for this database.
     ///
     /// # Errors
-    /// The driver was not compiled in. The fix names its Cargo feature.
+    /// Fails if the driver was not compiled in. The error names the Cargo feature to enable.
     pub fn driver(&self, drivers: &[Driver]) -> Result<Driver, Problem> {
         let key = self.protocol.key();
         let found = drivers

@@ -59,14 +59,14 @@ impl Program {
         }
     }
 
-    fn running(&mut self) -> Result<&mut Running, ClientLoss> {
+    fn ensure_running(&mut self) -> Result<&mut Running, ClientLoss> {
         self.running
             .as_mut()
             .map_err(|reason| ClientLoss::Gone(reason.clone()))
     }
 
     async fn send(&mut self, line: &str) -> Result<(), ClientLoss> {
-        let lines = &mut self.running()?.lines;
+        let lines = &mut self.ensure_running()?.lines;
         // Unsolicited output would be mistaken for the response to this request.
         if let Some(Ok(output @ [_, ..])) = lines.fill_buf().now_or_never() {
             let output = String::from_utf8_lossy(output);
@@ -103,7 +103,7 @@ impl Program {
     }
 
     async fn next_line(&mut self) -> Result<String, ClientLoss> {
-        let running = self.running()?;
+        let running = self.ensure_running()?;
         let mut line = Vec::new();
         let ended = tokio::select! {
             biased;
@@ -131,7 +131,8 @@ impl AnyClient for Program {
     async fn write(&mut self, number: u64) -> Result<Outcome, ClientLoss> {
         self.send(&format!("write {number}\n")).await?;
         let line = self.receive().await?;
-        outcome(&line).ok_or_else(|| unexpected(&line, "write", "`ok`, `refused` or `unknown`"))
+        parse_outcome(&line)
+            .ok_or_else(|| unexpected_reply(&line, "write", "`ok`, `refused` or `unknown`"))
     }
 
     async fn read(&mut self) -> Result<Result<Vec<u64>, ReadError>, ClientLoss> {
@@ -139,7 +140,7 @@ impl AnyClient for Program {
         let mut numbers = Vec::new();
         loop {
             let line = self.receive().await?;
-            match outcome(&line) {
+            match parse_outcome(&line) {
                 // Require a bare `ok`, so that numbers printed after it are not counted as lost.
                 Some(Outcome::Acknowledged { primary: None }) => return Ok(Ok(numbers)),
                 Some(Outcome::Refused(reason) | Outcome::Unknown(reason)) => {
@@ -151,7 +152,7 @@ impl AnyClient for Program {
                 let expected = "numbers, and then a line with only `ok`";
                 numbers.push(
                     word.parse()
-                        .map_err(|_| unexpected(&line, "read", expected))?,
+                        .map_err(|_| unexpected_reply(&line, "read", expected))?,
                 );
             }
         }
@@ -163,7 +164,7 @@ impl AnyClient for Program {
 }
 
 /// Parses a status line: `ok`, `refused` or `unknown`, optionally followed by details.
-fn outcome(line: &str) -> Option<Outcome> {
+fn parse_outcome(line: &str) -> Option<Outcome> {
     let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
     let rest = Some(rest.trim().to_owned()).filter(|rest| !rest.is_empty());
     let reason = || rest.clone().unwrap_or_else(|| word.to_owned());
@@ -175,7 +176,7 @@ fn outcome(line: &str) -> Option<Outcome> {
     }
 }
 
-fn unexpected(line: &str, request: &str, expected: &str) -> ClientLoss {
+fn unexpected_reply(line: &str, request: &str, expected: &str) -> ClientLoss {
     ClientLoss::Crashed(format!(
         "the program answered `{request}` with `{line:.80}` instead of {expected}. \
          Report each error on a single line, and print all other output to standard error"

@@ -49,7 +49,7 @@ impl NoAnswer {
     pub(super) fn of(error: &(dyn Error + 'static)) -> Self {
         Self {
             reason: chain(error),
-            cause: cause(error),
+            cause: classify_error(error),
         }
     }
 
@@ -116,7 +116,7 @@ pub(super) async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Re
         })?
 }
 
-fn cause(error: &(dyn Error + 'static)) -> NoAnswerCause {
+fn classify_error(error: &(dyn Error + 'static)) -> NoAnswerCause {
     /// Errors that mean that the host has run out of file descriptors, memory or ports.
     const EXHAUSTED: [Errno; 5] = [
         Errno::MFILE,
@@ -165,11 +165,17 @@ mod tests {
 
     #[test]
     fn cause_attributes_resource_exhaustion_to_the_host() {
-        let connecting = |errno: Errno| cause(&RequestError::Connect(errno.into()));
+        let connecting = |errno: Errno| classify_error(&RequestError::Connect(errno.into()));
         assert_eq!(connecting(Errno::MFILE), NoAnswerCause::Host);
         assert_eq!(connecting(Errno::CONNREFUSED), NoAnswerCause::Refused);
         assert_eq!(connecting(Errno::HOSTUNREACH), NoAnswerCause::Other);
-        assert_eq!(cause(&RequestError::Status(503)), NoAnswerCause::Server);
-        assert_eq!(cause(&RequestError::Status(403)), NoAnswerCause::Other);
+        assert_eq!(
+            classify_error(&RequestError::Status(503)),
+            NoAnswerCause::Server
+        );
+        assert_eq!(
+            classify_error(&RequestError::Status(403)),
+            NoAnswerCause::Other
+        );
     }
 }

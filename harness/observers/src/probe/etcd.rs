@@ -99,16 +99,16 @@ impl Member {
                 .members
                 .len(),
         };
-        let leader = hexadecimal(&leader);
+        let leader = format_member_id(&leader);
         Ok(Etcd {
             machine: self.machine.clone(),
             healthy: errors.is_empty() && leader.is_some(),
-            member: hexadecimal(&header.member_id),
+            member: format_member_id(&header.member_id),
             leader,
             members: Some(members),
             term: header.raft_term.parse().ok(),
             revision: header.revision.parse().ok(),
-            alarms: alarms(&errors),
+            alarms: parse_alarms(&errors),
             error: (!errors.is_empty()).then(|| errors.join("; ").trim().to_owned()),
             silence: None,
         })
@@ -116,12 +116,12 @@ impl Member {
 
     /// Requests the member's status over a new connection.
     async fn connect(&self) -> Result<(HttpConnection, Etcd), (Silence, String)> {
-        let asked = self.route.ask(|connector| async move {
+        let request = self.route.ask(|connector| async move {
             let mut connection = connector.connect().await?;
             let status = self.status(&mut connection, None).await?;
             Ok((connector, connection, status))
         });
-        let (connector, connection, status) = asked.await?;
+        let (connector, connection, status) = request.await?;
         *self
             .connector
             .lock()
@@ -224,7 +224,7 @@ impl Server for Poller {
 
 /// Extracts alarms from status errors such as `memberID:1234 alarm:NOSPACE`. The alarm API is not
 /// used because it needs a leader. Source: server/etcdserver/api/v3rpc/maintenance.go in etcd.
-fn alarms(errors: &[String]) -> Vec<String> {
+fn parse_alarms(errors: &[String]) -> Vec<String> {
     let words = errors.iter().flat_map(|error| error.split_whitespace());
     words
         .filter_map(|word| word.strip_prefix("alarm:"))
@@ -234,7 +234,7 @@ fn alarms(errors: &[String]) -> Vec<String> {
 
 /// Formats a member ID in hexadecimal, like etcdctl. Returns `None` for zero, which means no
 /// member.
-fn hexadecimal(id: &str) -> Option<String> {
+fn format_member_id(id: &str) -> Option<String> {
     id.parse::<u64>()
         .ok()
         .filter(|id| *id != 0)
@@ -259,11 +259,11 @@ mod tests {
     #[test]
     fn hexadecimal_matches_etcdctl() {
         assert_eq!(
-            hexadecimal("10276657743932975437").as_deref(),
+            format_member_id("10276657743932975437").as_deref(),
             Some("8e9e05c52164694d")
         );
-        assert_eq!(hexadecimal("0"), None);
-        assert_eq!(hexadecimal(""), None);
+        assert_eq!(format_member_id("0"), None);
+        assert_eq!(format_member_id(""), None);
     }
 
     #[test]
@@ -272,8 +272,8 @@ mod tests {
             "memberID:10276657743932975437 alarm:NOSPACE ".to_owned(),
             "etcdserver: no leader".to_owned(),
         ];
-        assert_eq!(alarms(&errors), ["NOSPACE"]);
-        assert_eq!(alarms(&errors[1..]), Vec::<String>::new());
+        assert_eq!(parse_alarms(&errors), ["NOSPACE"]);
+        assert_eq!(parse_alarms(&errors[1..]), Vec::<String>::new());
     }
 
     #[test]
@@ -288,6 +288,6 @@ mod tests {
             ),
             ("812", "4")
         );
-        assert_eq!(hexadecimal(&response.leader).as_deref(), Some("10"));
+        assert_eq!(format_member_id(&response.leader).as_deref(), Some("10"));
     }
 }

@@ -12,7 +12,7 @@ use super::ObserverContext;
 use super::watch::{self, containers, key, machine, restart_policy, watch};
 
 /// The exit code that kubelet reports for a container that the runtime has lost.
-const LOST: i32 = 137;
+const LOST_EXIT_CODE: i32 = 137;
 
 /// Records container exits in all namespaces until canceled.
 pub(super) async fn record(client: Client, context: ObserverContext) {
@@ -41,14 +41,14 @@ impl SeenContainers {
             let current = container.state.iter();
             let current = current.filter(|_| awaits_restart(pod, container));
             let reported = container.last_state.iter().chain(current);
-            let reported = Vec::from_iter(reported.filter(|state| end(state).is_some()));
+            let reported = Vec::from_iter(reported.filter(|state| finish_time(state).is_some()));
 
             let mut last = seen.remove(name);
             let forgotten = last.take_if(|state| is_forgotten(state, container));
             let is_expected_to_exit = is_init_container(pod, container);
             // Instead of a lost container, kubelet may report its predecessor.
-            let known = last.into_iter().chain(container.state.clone());
-            if let Some(latest) = known
+            let candidates = last.into_iter().chain(container.state.clone());
+            if let Some(latest) = candidates
                 .filter(|state| start(state).is_some())
                 .max_by_key(start)
                 && !is_expected_to_exit
@@ -58,11 +58,15 @@ impl SeenContainers {
             }
 
             for state in forgotten.iter().filter(|_| is_live(pod)).chain(reported) {
-                let code = state.terminated.as_ref().map_or(LOST, |end| end.exit_code);
+                let code = state
+                    .terminated
+                    .as_ref()
+                    .map_or(LOST_EXIT_CODE, |end| end.exit_code);
                 if is_expected_to_exit && code == 0 {
                     continue;
                 }
-                let next_start = starts(container).find(|started| Some(*started) > start(state));
+                let next_start =
+                    start_times(container).find(|started| Some(*started) > start(state));
                 let reason = state
                     .terminated
                     .as_ref()
@@ -75,7 +79,7 @@ impl SeenContainers {
                     is_out_of_memory: reason == Some("OOMKilled"),
                     memory_limit: memory_limit(pod, name),
                     started: start(state),
-                    ended: end(state).or(next_start),
+                    ended: finish_time(state).or(next_start),
                 }));
             }
         }
@@ -112,10 +116,11 @@ fn forced_deletion(pod: &Pod) -> Option<EventKind> {
 
 /// Whether the container instance seen in `earlier` has exited and is no longer in the status.
 fn is_forgotten(earlier: &ContainerState, container: &ContainerStatus) -> bool {
-    match starts(container).find(|started| Some(*started) >= start(earlier)) {
+    match start_times(container).find(|started| Some(*started) >= start(earlier)) {
         Some(next) => Some(next) != start(earlier),
         // Until the replacement starts, kubelet reports a termination without timestamps.
-        None => states(container).any(|state| state.terminated.is_some() && end(state).is_none()),
+        None => states(container)
+            .any(|state| state.terminated.is_some() && finish_time(state).is_none()),
     }
 }
 
@@ -124,11 +129,11 @@ fn states(container: &ContainerStatus) -> impl Iterator<Item = &ContainerState> 
     container.last_state.iter().chain(&container.state)
 }
 
-fn starts(container: &ContainerStatus) -> impl Iterator<Item = Timestamp> {
+fn start_times(container: &ContainerStatus) -> impl Iterator<Item = Timestamp> {
     states(container).filter_map(start)
 }
 
-fn end(state: &ContainerState) -> Option<Timestamp> {
+fn finish_time(state: &ContainerState) -> Option<Timestamp> {
     Some(state.terminated.as_ref()?.finished_at.as_ref()?.0)
 }
 
@@ -265,19 +270,22 @@ mod tests {
     #[test]
     fn exits_reports_a_forgotten_container_once() {
         let none = || json!({});
-        let missed = || json!({ "terminated": { "exitCode": LOST } });
+        let missed = || json!({ "terminated": { "exitCode": LOST_EXIT_CODE } });
         for (later, expected) in [
             (vec![(none(), none()), (none(), running(1))], &[][..]),
-            (vec![(none(), running(5))], &[LOST]),
-            (vec![(missed(), none())], &[LOST]),
+            (vec![(none(), running(5))], &[LOST_EXIT_CODE]),
+            (vec![(missed(), none())], &[LOST_EXIT_CODE]),
             (
                 vec![(none(), ended(1, 0)), (none(), running(5))],
-                &[1, LOST],
+                &[1, LOST_EXIT_CODE],
             ),
-            (vec![(missed(), none()), (missed(), running(5))], &[LOST]),
+            (
+                vec![(missed(), none()), (missed(), running(5))],
+                &[LOST_EXIT_CODE],
+            ),
             (vec![(none(), ended(1, 1)), (none(), running(5))], &[1]),
             (vec![(ended(1, 1), none()), (none(), running(5))], &[1]),
-            (vec![(ended(1, 3), running(5))], &[LOST, 1]),
+            (vec![(ended(1, 3), running(5))], &[LOST_EXIT_CODE, 1]),
         ] {
             let states = [(none(), running(1))].into_iter().chain(later.clone());
             let statuses = states.map(|(last, state)| {

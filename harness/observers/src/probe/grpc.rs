@@ -25,7 +25,7 @@ pub(super) async fn hash(connector: &Connector, revision: u64) -> Result<KeysHas
         .header(CONTENT_TYPE, "application/grpc")
         .header(TE, "trailers");
     let response = connector
-        .call(request.body(Full::new(frame(&field(1, revision))))?)
+        .call(request.body(Full::new(encode_frame(&encode_field(1, revision))))?)
         .await?;
     check_status(response.body().trailers().unwrap_or(response.headers()))?;
     let body = response.into_body().to_bytes();
@@ -40,7 +40,7 @@ pub(super) fn is_future_revision(error: &RequestError) -> bool {
 }
 
 /// Prepends the gRPC header: a compression flag (one byte) and the length (four bytes).
-fn frame(message: &[u8]) -> Bytes {
+fn encode_frame(message: &[u8]) -> Bytes {
     let length = u32::try_from(message.len())
         .unwrap_or(u32::MAX)
         .to_be_bytes();
@@ -66,7 +66,7 @@ fn check_status(trailers: &HeaderMap) -> Result<(), RequestError> {
 }
 
 /// Encodes a varint field.
-fn field(number: u64, value: u64) -> Vec<u8> {
+fn encode_field(number: u64, value: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
     for mut rest in [number << 3, value] {
         while rest >= 0x80 {
@@ -81,14 +81,14 @@ fn field(number: u64, value: u64) -> Vec<u8> {
 fn decode(mut message: &[u8]) -> Option<KeysHash> {
     let mut decoded = KeysHash::default();
     while !message.is_empty() {
-        let tag = varint(&mut message)?;
+        let tag = read_varint(&mut message)?;
         match (tag >> 3, tag & 7) {
-            (2, 0) => decoded.hash = u32::try_from(varint(&mut message)?).ok()?,
-            (3, 0) => decoded.compacted = varint(&mut message)?,
-            (_, 0) => _ = varint(&mut message)?,
+            (2, 0) => decoded.hash = u32::try_from(read_varint(&mut message)?).ok()?,
+            (3, 0) => decoded.compacted = read_varint(&mut message)?,
+            (_, 0) => _ = read_varint(&mut message)?,
             (_, 1) => message = message.get(8..)?,
             (_, 2) => {
-                let length = usize::try_from(varint(&mut message)?).ok()?;
+                let length = usize::try_from(read_varint(&mut message)?).ok()?;
                 message = message.get(length..)?;
             }
             (_, 5) => message = message.get(4..)?,
@@ -98,7 +98,7 @@ fn decode(mut message: &[u8]) -> Option<KeysHash> {
     Some(decoded)
 }
 
-fn varint(bytes: &mut &[u8]) -> Option<u64> {
+fn read_varint(bytes: &mut &[u8]) -> Option<u64> {
     let mut value = 0;
     for shift in (0..64).step_by(7) {
         let (byte, rest) = bytes.split_first()?;
@@ -120,7 +120,7 @@ mod tests {
     #[test]
     fn frame_matches_the_request_of_etcdctl() {
         assert_eq!(
-            frame(&field(1, 300)).as_ref(),
+            encode_frame(&encode_field(1, 300)).as_ref(),
             [0, 0, 0, 0, 3, 0x08, 0xac, 0x02]
         );
     }
@@ -128,7 +128,12 @@ mod tests {
     #[test]
     fn decode_skips_unknown_fields() {
         let header = [0x0a, 4, 0x08, 1, 0x18, 9];
-        let response = [header.as_slice(), &field(2, 4_000_000_000), &field(3, 77)].concat();
+        let response = [
+            header.as_slice(),
+            &encode_field(2, 4_000_000_000),
+            &encode_field(3, 77),
+        ]
+        .concat();
         assert_eq!(
             decode(&response),
             Some(KeysHash {
@@ -169,7 +174,7 @@ mod tests {
     proptest! {
         #[test]
         fn varint_fields_round_trip(value: u64) {
-            let bytes = field(3, value);
+            let bytes = encode_field(3, value);
             prop_assert_eq!(decode(&bytes), Some(KeysHash { hash: 0, compacted: value }));
         }
 

@@ -31,7 +31,7 @@ pub(super) async fn compare(members: Vec<Member>, mut context: ObserverContext) 
             () = context.cancel.cancelled() => break,
             _ = context.refresh.changed() => due = true,
             _ = ticks.tick(), if !due => due = true,
-            compared = hashes(&members, TIMEOUT * slowness()), if due => {
+            compared = collect_hashes(&members, TIMEOUT * slowness()), if due => {
                 due = false;
                 if let Some(compared) = compared {
                     // The missing member may be back soon, and a step may be waiting for it.
@@ -47,7 +47,7 @@ pub(super) async fn compare(members: Vec<Member>, mut context: ObserverContext) 
 
 /// Collects the hashes at the newest revision that any member reports. `None` if no member
 /// responds.
-async fn hashes(members: &[Member], timeout: Duration) -> Option<EtcdHash> {
+async fn collect_hashes(members: &[Member], timeout: Duration) -> Option<EtcdHash> {
     let deadline = Instant::now() + timeout;
     let revisions = join_all(
         members

@@ -67,7 +67,7 @@ pub struct Holder {
 /// more than one namespace.
 pub async fn pods(client: &Client, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown> {
     in_one_namespace(
-        without_terminating(matching(client, selector).await?),
+        without_terminating(list_matching_pods(client, selector).await?),
         selector,
     )
 }
@@ -157,7 +157,10 @@ fn in_one_namespace(
     Err(Unknown::new(Obstacle::Quorate, reason))
 }
 
-async fn matching(client: &Client, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown> {
+async fn list_matching_pods(
+    client: &Client,
+    selector: &PodSelector,
+) -> Result<Vec<RunningPod>, Unknown> {
     let api = match &selector.namespace {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),

@@ -18,8 +18,8 @@ impl StallTimes {
     fn now() -> Option<Self> {
         Some(Self {
             at: Instant::now(),
-            cpu: total(&std::fs::read_to_string("/proc/pressure/cpu").ok()?)?,
-            io: total(&std::fs::read_to_string("/proc/pressure/io").ok()?)?,
+            cpu: read_total_stall_time(&std::fs::read_to_string("/proc/pressure/cpu").ok()?)?,
+            io: read_total_stall_time(&std::fs::read_to_string("/proc/pressure/io").ok()?)?,
         })
     }
 
@@ -56,7 +56,7 @@ pub(super) async fn record(context: ObserverContext) {
         .notice("this kernel has no /proc/pressure, so Quorate cannot detect an overloaded host");
 }
 
-fn total(file: &str) -> Option<Duration> {
+fn read_total_stall_time(file: &str) -> Option<Duration> {
     let line = file.lines().find(|line| line.starts_with("some "))?;
     let (_, microseconds) = line.split_once("total=")?;
     microseconds.parse().ok().map(Duration::from_micros)
@@ -69,7 +69,7 @@ mod tests {
     #[test]
     fn total_reads_the_some_line() {
         let file = "some avg10=1.00 total=2000000\nfull avg10=0.00 total=7\n";
-        assert_eq!(total(file), Some(Duration::from_secs(2)));
-        assert_eq!(total(""), None);
+        assert_eq!(read_total_stall_time(file), Some(Duration::from_secs(2)));
+        assert_eq!(read_total_stall_time(""), None);
     }
 }

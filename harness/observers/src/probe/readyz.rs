@@ -35,13 +35,13 @@ impl ApiServer {
             && let Ok((status, body)) = open.get("/readyz").await
         {
             self.connection = Some(open);
-            return Ok((status, problem(status, &body)));
+            return Ok((status, describe_failure(status, &body)));
         }
         let mut new = self.connector.connect().await?;
         self.certificates.learn(&self.machine, new.certificate());
         let (status, body) = new.get("/readyz").await?;
         self.connection = Some(new);
-        Ok((status, problem(status, &body)))
+        Ok((status, describe_failure(status, &body)))
     }
 }
 
@@ -68,7 +68,7 @@ impl Server for ApiServer {
     }
 }
 
-fn problem(status: StatusCode, body: &[u8]) -> Option<String> {
+fn describe_failure(status: StatusCode, body: &[u8]) -> Option<String> {
     if status.is_success() {
         return None;
     }
@@ -101,7 +101,10 @@ mod tests {
             ),
             (StatusCode::FORBIDDEN, "{}", Some("HTTP status 403")),
         ] {
-            assert_eq!(problem(status, body.as_bytes()).as_deref(), expected);
+            assert_eq!(
+                describe_failure(status, body.as_bytes()).as_deref(),
+                expected
+            );
         }
     }
 }

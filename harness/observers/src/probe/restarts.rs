@@ -41,7 +41,7 @@ pub(super) async fn watch(
             .unwrap_or_else(PoisonError::into_inner)
             .insert(service, state.to_owned());
         if before.is_some_and(|before| before != state) {
-            let since = age(times).and_then(|age| Timestamp::now().checked_sub(age).ok());
+            let since = parse_age(times).and_then(|age| Timestamp::now().checked_sub(age).ok());
             recorder.record(EventKind::Restart {
                 machine: name.clone(),
                 service,
@@ -63,7 +63,7 @@ pub(super) async fn watch(
 
 /// Parses how long ago a file changed. Both timestamps come from the machine, whose clock may
 /// differ from the host's.
-fn age(times: &str) -> Option<Duration> {
+fn parse_age(times: &str) -> Option<Duration> {
     let (changed, now) = times.split_once(' ')?;
     Duration::try_from_secs_f64(now.parse::<f64>().ok()? - changed.parse::<f64>().ok()?).ok()
 }

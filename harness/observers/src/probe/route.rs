@@ -46,7 +46,8 @@ impl Route {
         let timeout = TIMEOUT * slowness();
         let accepted = Arc::new(AtomicBool::new(false));
         let mut direct = Box::pin(within(timeout, "answer", request(self.direct.clone())));
-        let inside = async || within(timeout, "answer", request(self.inside(&accepted))).await;
+        let inside =
+            async || within(timeout, "answer", request(self.tunnel_connector(&accepted))).await;
         let (direct, inside) = match tokio::time::timeout(HEAD_START * slowness(), &mut direct)
             .await
         {
@@ -56,16 +57,24 @@ impl Route {
                 Err(inside) => (direct, inside),
             },
             // Swap `Ok` and `Err`, so that `try_join` returns on the first success.
-            Err(_) => match futures::future::try_join(direct.map(flip), inside().map(flip)).await {
-                Err(answer) => return Ok(answer),
-                Ok(errors) => errors,
-            },
+            Err(_) => {
+                match futures::future::try_join(direct.map(swap_result), inside().map(swap_result))
+                    .await
+                {
+                    Err(answer) => return Ok(answer),
+                    Ok(errors) => errors,
+                }
+            }
         };
-        Err(silence(direct, inside, accepted.load(Ordering::Relaxed)))
+        Err(classify_silence(
+            direct,
+            inside,
+            accepted.load(Ordering::Relaxed),
+        ))
     }
 
     /// A connector that connects from the machine itself, and sets `accepted` on success.
-    fn inside(&self, accepted: &Arc<AtomicBool>) -> Connector {
+    fn tunnel_connector(&self, accepted: &Arc<AtomicBool>) -> Connector {
         let relay = self.relay.clone();
         let accepted = Arc::clone(accepted);
         self.direct.through(move |host, port| {
@@ -86,13 +95,13 @@ impl Route {
     }
 }
 
-fn flip<T, E>(result: Result<T, E>) -> Result<E, T> {
+fn swap_result<T, E>(result: Result<T, E>) -> Result<E, T> {
     result.map_or_else(Ok, Err)
 }
 
 /// Infers the server's state from the errors on both paths. The machine's own view takes
 /// precedence, because a packet filter may reject or drop connections from the host.
-fn silence(direct: NoAnswer, inside: NoAnswer, accepted: bool) -> (Silence, String) {
+fn classify_silence(direct: NoAnswer, inside: NoAnswer, accepted: bool) -> (Silence, String) {
     match inside.cause {
         NoAnswerCause::Server | NoAnswerCause::Timeout if accepted => {
             (Silence::Unresponsive, inside.reason)
@@ -157,7 +166,7 @@ mod tests {
             ),
         ] {
             assert_eq!(
-                silence(error(direct), error(inside), accepted).0,
+                classify_silence(error(direct), error(inside), accepted).0,
                 expected,
                 "{direct:?} {inside:?} {accepted}"
             );

@@ -68,7 +68,7 @@ impl Sampler {
                             .await
                         {
                             Ok(answer) => break answer,
-                            Err(_) => self.record(started, None, Err(unanswered(HANGS))),
+                            Err(_) => self.record(started, None, Err(no_answer(HANGS))),
                         }
                         // The next request has been queued behind this one.
                         started += interval;
@@ -112,7 +112,7 @@ impl Sampler {
         let answer = match self.context.cancel.run_until_cancelled(attempt).await {
             Some(answer) => answer,
             None if started.elapsed() < OVERDUE * slowness() => return,
-            None => Err(unanswered("no answer before the observers stopped")),
+            None => Err(no_answer("no answer before the observers stopped")),
         };
         self.record(started, server, answer);
     }
@@ -162,7 +162,7 @@ impl Sampler {
     }
 }
 
-fn unanswered(reason: &str) -> NoAnswer {
+fn no_answer(reason: &str) -> NoAnswer {
     NoAnswer {
         reason: reason.to_owned(),
         cause: NoAnswerCause::Server,

@@ -65,11 +65,11 @@ impl Delivery {
         }
         self.delivered += 1;
         self.early.insert(revision);
-        self.reach(revision, writes);
+        self.advance_to(revision, writes);
     }
 
     /// Records that the watch has advanced to this revision.
-    fn reach(&mut self, revision: u64, writes: &[Write]) {
+    fn advance_to(&mut self, revision: u64, writes: &[Write]) {
         self.latest = self.latest.max(revision);
         self.settle(writes);
     }
@@ -135,7 +135,7 @@ impl LongWatch {
                 ended = self.watch(complete) => ended,
             };
             let Err(error) = ended else { break };
-            self.disconnected(error);
+            self.record_disconnect(error);
             tokio::time::sleep(RETRY_DELAY).await;
         }
         let pending = self.writes.lock().len() - self.delivery.settled;
@@ -196,7 +196,7 @@ impl LongWatch {
             }
             WatchEvent::Bookmark(mark) => {
                 let revision = mark.metadata.resource_version.parse().unwrap_or_default();
-                self.delivery.reach(revision, &self.writes.lock());
+                self.delivery.advance_to(revision, &self.writes.lock());
             }
             WatchEvent::Error(status) => {
                 return Err(self.handle_error(&kube::Error::Api(status.clone())));
@@ -217,7 +217,7 @@ impl LongWatch {
         chain(error)
     }
 
-    fn disconnected(&mut self, error: String) {
+    fn record_disconnect(&mut self, error: String) {
         if self.state == StreamState::Delivering {
             self.gap = Some(
                 self.delivery
@@ -378,7 +378,7 @@ mod tests {
         let mut delivery = Delivery::default();
         delivery.list(10, &[]);
         delivery.change(11, &writes);
-        delivery.reach(20, &writes);
+        delivery.advance_to(20, &writes);
         assert_eq!(
             (delivery.missed, delivery.pending_since(&writes)),
             (1, None)

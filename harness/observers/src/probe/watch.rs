@@ -61,11 +61,11 @@ pub(super) fn start(tasks: &mut JoinSet<()>, client: &Client, context: &Observer
         context.clone(),
     ));
     tasks.spawn(watch(PODS, Api::all(client.clone()), pod, context.clone()));
-    tasks.spawn(scales(client.clone(), context.clone()));
+    tasks.spawn(watch_scales(client.clone(), context.clone()));
 }
 
 /// Watches the desired replicas of all Deployments, StatefulSets and ReplicaSets until canceled.
-async fn scales(client: Client, context: ObserverContext) {
+async fn watch_scales(client: Client, context: ObserverContext) {
     let deployments = Api::<Deployment>::all(client.clone());
     let stateful_sets = Api::<StatefulSet>::all(client.clone());
     tokio::join!(
@@ -316,7 +316,7 @@ fn daemon_set(daemon_set: &DaemonSet, deleted: bool) -> [EventKind; 2] {
         },
         EventKind::Scale {
             owner: key(daemon_set),
-            replicas: declared(daemon_set, deleted, pods.unsigned_abs() as usize),
+            replicas: declared_replicas(daemon_set, deleted, pods.unsigned_abs() as usize),
         },
     ]
 }
@@ -329,12 +329,12 @@ fn scale<K: Resource<DynamicType = ()> + Serialize>(
     let replicas = serde_json::json!(object)["spec"]["replicas"].as_u64()?;
     Some(EventKind::Scale {
         owner: format!("{}/{}", K::kind(&()).to_lowercase(), key(object)),
-        replicas: declared(object, deleted, replicas as usize),
+        replicas: declared_replicas(object, deleted, replicas as usize),
     })
 }
 
 /// Returns `replicas`, or zero if the controller is being deleted or the user has excluded it.
-fn declared(controller: &impl Resource, deleted: bool, replicas: usize) -> usize {
+fn declared_replicas(controller: &impl Resource, deleted: bool, replicas: usize) -> usize {
     let is_deleted = deleted || controller.meta().deletion_timestamp.is_some();
     let annotation = controller.annotations().get(IGNORE_REPLICAS);
     let is_excluded = annotation.is_some_and(|value| value == "true");

@@ -120,7 +120,7 @@ impl Writer {
             } else {
                 match within(timeout, "answer", self.prepare()).await {
                     Ok(()) => prepared = true,
-                    Err(error) => self.unsent(error),
+                    Err(error) => self.record_unsent(error),
                 }
             }
         }
@@ -140,7 +140,7 @@ impl Writer {
                 });
                 (Some(revision), None)
             }
-            Err(error) if error.cause == NoAnswerCause::Host => return self.unsent(error),
+            Err(error) if error.cause == NoAnswerCause::Host => return self.record_unsent(error),
             Err(error) => {
                 self.register = None;
                 (None, Some(error.reason))
@@ -157,7 +157,7 @@ impl Writer {
         });
     }
 
-    fn unsent(&self, error: NoAnswer) {
+    fn record_unsent(&self, error: NoAnswer) {
         self.context.recorder.record(EventKind::Unsent {
             client: App::ApiWriter,
             unknown: error.unknown(),
@@ -176,22 +176,22 @@ impl Writer {
             data: Some(BTreeMap::from([(KEY.to_owned(), seq.to_string())])),
             ..ConfigMap::default()
         };
-        let written = if name == REGISTER {
+        let stored = if name == REGISTER {
             // The API server rejects an outdated resource version, so a write that timed out cannot
             // overwrite a later one.
             new.metadata.resource_version = match self.register.take() {
                 known @ Some(_) => known,
                 None => objects.get(REGISTER).await?.resource_version(),
             };
-            let written = objects
+            let updated = objects
                 .replace(REGISTER, &PostParams::default(), &new)
                 .await?;
-            self.register = written.resource_version();
-            written
+            self.register = updated.resource_version();
+            updated
         } else {
             objects.create(&PostParams::default(), &new).await?
         };
-        Ok(revision(&written).unwrap_or_default())
+        Ok(revision(&stored).unwrap_or_default())
     }
 
     /// Creates the namespace and the register, unless they exist.

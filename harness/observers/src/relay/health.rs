@@ -10,7 +10,7 @@ use quorate_model::{Obstacle, Unknown};
 /// A relay that sends no heartbeat for this long is considered frozen or disconnected.
 const MAX_SILENCE: Duration = Duration::from_millis(1250);
 
-fn silent() -> Unknown {
+fn silence_error() -> Unknown {
     Unknown::new(Obstacle::Quorate, "the machine is not responding")
 }
 
@@ -55,7 +55,7 @@ impl Health {
             Some((seen, problem)) => {
                 (last_frame.is_none() || *seen >= start).then(|| problem.clone())
             }
-            None => last_frame.is_none().then(silent),
+            None => last_frame.is_none().then(silence_error),
         }
     }
 
@@ -65,7 +65,7 @@ impl Health {
             .last_frame
             .is_some_and(|received| received.elapsed() > MAX_SILENCE * slowness())
         {
-            activity.problem = Some((Instant::now(), silent()));
+            activity.problem = Some((Instant::now(), silence_error()));
         }
         activity
     }
@@ -86,9 +86,9 @@ mod tests {
             last_frame: Some(before),
             problem: None,
         }));
-        assert_eq!(health.problem_since(before), Some(silent()));
+        assert_eq!(health.problem_since(before), Some(silence_error()));
         health.record_frame();
-        assert_eq!(health.problem_since(before), Some(silent()));
+        assert_eq!(health.problem_since(before), Some(silence_error()));
         assert_eq!(
             health.problem_since(Instant::now() + Duration::from_millis(1)),
             None

@@ -97,7 +97,7 @@ impl Session {
         let number = {
             let mut channels = lock(&self.channels);
             if channels.has_ended {
-                return Err(ended());
+                return Err(session_ended_error());
             }
             channels.last_number += 1;
             let number = channels.last_number;
@@ -149,7 +149,10 @@ async fn run(
         _ => Obstacle::Quorate,
     };
     let last_line = result.err().and_then(|error| error.tail().last().cloned());
-    Unknown::new(obstacle, last_line.unwrap_or_else(|| ended().to_string()))
+    Unknown::new(
+        obstacle,
+        last_line.unwrap_or_else(|| session_ended_error().to_string()),
+    )
 }
 
 async fn read_frames(
@@ -187,7 +190,7 @@ async fn write_frames(
     Ok(())
 }
 
-fn ended() -> io::Error {
+fn session_ended_error() -> io::Error {
     io::Error::other("the connection to the machine was closed")
 }
 
@@ -198,7 +201,7 @@ impl Channel {
     }
 
     fn accept(&mut self, frame: Option<Frame>) -> io::Result<()> {
-        let (kind, data) = frame.ok_or_else(ended)?;
+        let (kind, data) = frame.ok_or_else(session_ended_error)?;
         self.is_closed = matches!(kind, CLOSE | ERROR);
         if kind == ERROR {
             let text = String::from_utf8_lossy(&data);

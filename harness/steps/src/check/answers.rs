@@ -9,7 +9,7 @@ use quorate_syntax::Problems;
 use quorate_syntax::table::Field;
 
 use super::clients::{IS_REACHABLE, Shape};
-use super::definition::{CheckSpec, Definition, targeted};
+use super::definition::{CheckSpec, Definition, target_machines};
 use super::key::{CheckYaml, Key, NODES};
 use super::statement::Check;
 use super::{app, clients, observations};
@@ -74,7 +74,9 @@ pub(super) fn check_of(probe: Probe, yaml: &CheckYaml<'_>, problems: &mut Proble
             )
         }
     };
-    let is_reachable = yaml.word("is", &IS_REACHABLE, problems).unwrap_or(true);
+    let is_reachable = yaml
+        .read_keyword("is", &IS_REACHABLE, problems)
+        .unwrap_or(true);
     Check::new(Answers {
         name,
         clients,
@@ -114,7 +116,7 @@ impl Definition for Answers {
         history: &History,
         since: Moment,
     ) -> Result<Evaluation, Unknown> {
-        let nodes = targeted(self.from.as_ref(), cluster, history);
+        let nodes = target_machines(self.from.as_ref(), cluster, history);
         let is_selected = |client: &&App| {
             client
                 .machine()

@@ -13,7 +13,7 @@ use quorate_syntax::table::{Field, Keywords};
 use quorate_syntax::{Problems, Scope};
 use serde_json::json;
 
-use super::definition::{CheckSpec, Definition, IN_A_STEP, Requirement, targeted};
+use super::definition::{CheckSpec, Definition, IN_A_STEP, Requirement, target_machines};
 use super::key::{CheckYaml, Key};
 use super::statement::Check;
 use super::{answers, app, clients, key, observations};
@@ -72,7 +72,7 @@ fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
         return Some(answers::check_of(probe, yaml, problems));
     }
     let state = yaml
-        .word("is", &STATES, problems)
+        .read_keyword("is", &STATES, problems)
         .or(STATES.get("reachable"))?;
     let on = yaml.machines("on", key::MASTERS, problems);
     Some(Check::new(state(on, yaml.scope)))
@@ -149,8 +149,8 @@ impl Definition for ApiIs {
     ) -> Result<Evaluation, Unknown> {
         match self {
             Self::Reachable if cluster.has_local_balancers() => {
-                let workers = from_workers(cluster, history, since, reachable);
-                Ok(Evaluation::all(workers.chain([reachable(
+                let workers = from_workers(cluster, history, since, evaluate_reachable);
+                Ok(Evaluation::all(workers.chain([evaluate_reachable(
                     BALANCER,
                     &history.requests,
                     history,
@@ -158,24 +158,25 @@ impl Definition for ApiIs {
                 )?])))
             }
             Self::Unreachable if cluster.has_local_balancers() => {
-                let workers: Vec<_> = from_workers(cluster, history, since, unreachable).collect();
+                let workers: Vec<_> =
+                    from_workers(cluster, history, since, evaluate_unreachable).collect();
                 if workers.is_empty() {
-                    return unreachable(BALANCER, &history.requests, history, since);
+                    return evaluate_unreachable(BALANCER, &history.requests, history, since);
                 }
                 Ok(Evaluation::all(workers))
             }
-            Self::Reachable => reachable(BALANCER, &history.requests, history, since),
-            Self::Unreachable => unreachable(BALANCER, &history.requests, history, since),
-            Self::Balanced { on } => balanced(
-                &targeted(Some(on), cluster, history),
+            Self::Reachable => evaluate_reachable(BALANCER, &history.requests, history, since),
+            Self::Unreachable => evaluate_unreachable(BALANCER, &history.requests, history, since),
+            Self::Balanced { on } => evaluate_balanced(
+                &target_machines(Some(on), cluster, history),
                 cluster,
                 history,
                 since,
             ),
             Self::Ready { on, ready } => {
-                let each = targeted(Some(on), cluster, history)
+                let each = target_machines(Some(on), cluster, history)
                     .into_iter()
-                    .map(|name| server(name, *ready, history, since));
+                    .map(|name| evaluate_server(name, *ready, history, since));
                 Ok(Evaluation::all(each.map(|evaluated| {
                     evaluated.unwrap_or_else(Evaluation::Unknown)
                 })))
@@ -209,7 +210,7 @@ fn from_workers(
 }
 
 /// True if the latest request succeeded.
-fn reachable(
+fn evaluate_reachable(
     balancer: &str,
     requests: &[Request],
     history: &History,
@@ -222,7 +223,7 @@ fn reachable(
 }
 
 /// True if enough consecutive requests have failed.
-fn unreachable(
+fn evaluate_unreachable(
     balancer: &str,
     requests: &[Request],
     history: &History,
@@ -260,7 +261,7 @@ fn by_server<'a>(
 }
 
 /// True if each of these masters has served a request through the load balancer since `since`.
-fn balanced(
+fn evaluate_balanced(
     names: &[&str],
     cluster: &Cluster,
     history: &History,
@@ -309,7 +310,7 @@ fn is_recognizable(name: &str, history: &History) -> bool {
 }
 
 /// True if the readiness of a master's API server equals `ready`.
-fn server(
+fn evaluate_server(
     name: &str,
     ready: bool,
     history: &History,

@@ -46,7 +46,7 @@ pub(super) static KEY: Key = Key {
         let days = yaml
             .read("valid-for", problems, duration::decode_days)
             .unwrap_or(0);
-        yaml.word("certificates", &VALID, problems)
+        yaml.read_keyword("certificates", &VALID, problems)
             .map(|()| Check::new(CertificatesValid { days }))
     },
 };
@@ -97,12 +97,12 @@ impl Definition for CertificatesValid {
         let found = servers
             .iter()
             .map(|(server, expiry)| (server.clone(), json!(expiry.as_ref().ok())));
-        (valid(self.days, now, &servers), found.collect())
+        (evaluate_validity(self.days, now, &servers), found.collect())
     }
 }
 
 /// True if each server's certificate is valid for at least `days` after `now`.
-fn valid(
+fn evaluate_validity(
     days: u32,
     now: Timestamp,
     servers: &[(String, Result<Timestamp, Unknown>)],
@@ -208,7 +208,7 @@ mod tests {
                 ("API server on master2", master2),
                 ("etcd member on master2", Ok(in_days(365))),
             ];
-            valid(
+            evaluate_validity(
                 days,
                 now,
                 &servers.map(|(server, expiry)| (server.to_owned(), expiry)),

@@ -52,7 +52,10 @@ pub(super) static KEY: Key = Key {
         be NotReady.\n\n\
         Kubernetes takes about a minute to detect a dead node, so give an `expect` step two \
         minutes.",
-    decode: |yaml, problems| yaml.word("cluster", &WORKING, problems).map(Check::new),
+    decode: |yaml, problems| {
+        yaml.read_keyword("cluster", &WORKING, problems)
+            .map(Check::new)
+    },
 };
 
 /// Asserts that the cluster works end to end on all nodes without an active fault.
@@ -305,7 +308,7 @@ mod tests {
     #[test]
     fn cluster_working_reports_the_failing_part() {
         let check = Check::new(ClusterWorking);
-        survived().holds(&check, 21.0);
+        survived().assert_true(&check, 21.0);
         for (builder, part) in [
             (
                 survived().node(73.0, "master2", Ready::Unknown),
@@ -324,14 +327,14 @@ mod tests {
                 "not scheduled",
             ),
         ] {
-            builder.misses(&check, 21.0, &[part]);
+            builder.assert_not_true(&check, 21.0, &[part]);
         }
     }
 
     #[test]
     fn cluster_working_is_unknown_without_a_container_runtime() {
         let check = Check::new(ClusterWorking);
-        survived().runtime(73.0, "master2", false).unknown(
+        survived().runtime(73.0, "master2", false).assert_unknown(
             &check,
             21.0,
             "from master2 since 73.0 s",

@@ -13,7 +13,7 @@ use quorate_syntax::table::{Field, text_schema};
 use quorate_syntax::{Problems, command, target};
 use serde_json::{Value as Json, json};
 
-use super::definition::{CheckSpec, Definition, TestContext, TestOutcome, targeted};
+use super::definition::{CheckSpec, Definition, TestContext, TestOutcome, target_machines};
 use super::key::{CheckYaml, Key};
 use super::statement::Check;
 use crate::constructors;
@@ -88,7 +88,7 @@ impl Definition for Succeeds {
         let Some(on) = &self.on else {
             return (self.attempt(None, context).await, Json::Null);
         };
-        let names = targeted(Some(on), context.cluster, &context.history);
+        let names = target_machines(Some(on), context.cluster, &context.history);
         if names.is_empty() {
             let early = Evaluation::unknown(
                 Obstacle::TooEarly,

@@ -24,9 +24,9 @@ pub(super) fn are_reported(
     history: &History,
     ended: Moment,
 ) -> Result<(), Unknown> {
-    observations::watched(names::CONTAINERS, history, ended)?;
+    observations::require_current_watch(names::CONTAINERS, history, ended)?;
     for node in cluster.nodes().map(|node| node.name.as_str()) {
-        if !excluded(node, except, cluster, history).is_ongoing() {
+        if !excluded_periods(node, except, cluster, history).is_ongoing() {
             kubelet::confirms_node(node, cluster, history).map_err(|silence| {
                 let since = history.clock.show(silence.since);
                 silence.unknown(format!("no confirmed status from {node} since {since}"))
@@ -45,10 +45,10 @@ pub(super) fn are_reported(
 /// Returns true if the pod with this qualified name is in `namespace`. `None` matches all
 /// namespaces.
 fn is_in(namespace: Option<&str>, pod: &str) -> bool {
-    let own = pod
+    let pod_namespace = pod
         .split_once('/')
-        .map_or(DEFAULT_NAMESPACE, |(own, _)| own);
-    namespace.is_none_or(|namespace| namespace == own)
+        .map_or(DEFAULT_NAMESPACE, |(prefix, _)| prefix);
+    namespace.is_none_or(|namespace| namespace == pod_namespace)
 }
 
 /// Fails if no pod was observed in `namespace`, so that a misspelled namespace cannot pass.
@@ -73,7 +73,7 @@ pub(super) fn require_visible_crashes(
     window: Window,
 ) -> Result<(), Unknown> {
     let counts = |node: &str, at: Moment| {
-        at >= window.from && !excluded(node, except, cluster, history).overlaps(at, at)
+        at >= window.from && !excluded_periods(node, except, cluster, history).overlaps(at, at)
     };
     let inconclusive = |cause: String| {
         let reason = format!("{cause}, which can hide a crash; exclude that time with `except`");
@@ -104,7 +104,12 @@ fn was_impaired(name: &str, at: Moment, cluster: &Cluster, history: &History) ->
 }
 
 /// Returns the periods in which all crashes on `node` are ignored.
-fn excluded(node: &str, except: &[Exception], cluster: &Cluster, history: &History) -> Periods {
+fn excluded_periods(
+    node: &str,
+    except: &[Exception],
+    cluster: &Cluster,
+    history: &History,
+) -> Periods {
     let mut periods = Vec::from_iter(history.off(node).iter());
     for exception in except
         .iter()

@@ -42,7 +42,10 @@ pub(super) static KEY: Key = Key {
     doc: "\
         Quorate creates a headless Service, and the controller manager must create its \
         Endpoints object within 5 s.",
-    decode: |yaml, problems| yaml.word("controllers", &WORKING, problems).map(Check::new),
+    decode: |yaml, problems| {
+        yaml.read_keyword("controllers", &WORKING, problems)
+            .map(Check::new)
+    },
 };
 
 /// Asserts that the controller manager creates Endpoints for a new Service.

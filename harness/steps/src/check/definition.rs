@@ -181,7 +181,7 @@ pub(super) fn latest_test(
 pub(super) const IN_A_STEP: &str = "move it into a step with `expect` or `hold`";
 
 /// Returns the machines that `target` currently selects, or all nodes if `target` is `None`.
-pub(super) fn targeted<'a>(
+pub(super) fn target_machines<'a>(
     target: Option<&'a Target>,
     cluster: &'a Cluster,
     history: &'a History,
@@ -199,7 +199,7 @@ pub(super) fn targeted<'a>(
             .map(String::as_str)
             .collect(),
         Some(Target::Except(except)) => {
-            let without = targeted(Some(&except.without), cluster, history);
+            let without = target_machines(Some(&except.without), cluster, history);
             if without.is_empty() {
                 // No step has resolved the selector yet.
                 return Vec::new();

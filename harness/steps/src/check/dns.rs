@@ -40,7 +40,10 @@ pub(super) static KEY: Key = Key {
         Quorate's observer pod on each running node looks up `kubernetes.default.svc` eight \
         times, with a timeout of 4 s. Every lookup must succeed, so a single dead DNS server \
         that still receives traffic makes the check false.",
-    decode: |yaml, problems| yaml.word("dns", &RESOLVES, problems).map(Check::new),
+    decode: |yaml, problems| {
+        yaml.read_keyword("dns", &RESOLVES, problems)
+            .map(Check::new)
+    },
 };
 
 /// Pods on every running node can resolve the name of a Service.

@@ -53,7 +53,7 @@ pub(super) static KEY: Key = Key {
 };
 
 fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
-    let state = yaml.word("etcd", &STATES, problems);
+    let state = yaml.read_keyword("etcd", &STATES, problems);
     let all = yaml.scope.members();
     let members = yaml.read("members", problems, |node, problems| {
         number(node, 1, 1000, problems)
@@ -119,15 +119,16 @@ impl Definition for EtcdIs {
     ) -> Result<Evaluation, Unknown> {
         let names = cluster.members().map(|machine| machine.name.as_str());
         let all: Vec<_> = names
-            .map(|name| (name, member(name, history, since)))
+            .map(|name| (name, member_state(name, history, since)))
             .collect();
         match self {
-            Self::Healthy { members } => healthy(*members, &all, history, since),
-            Self::Leaderless => Ok(Evaluation::all(
-                all.iter()
-                    .map(|(name, state)| leaderless(name, state, history)),
-            )),
-            Self::Alarmed => alarmed(&all),
+            Self::Healthy { members } => evaluate_healthy(*members, &all, history, since),
+            Self::Leaderless => {
+                Ok(Evaluation::all(all.iter().map(|(name, state)| {
+                    evaluate_leaderless(name, state, history)
+                })))
+            }
+            Self::Alarmed => evaluate_alarms(&all),
         }
     }
 }
@@ -143,7 +144,7 @@ enum MemberState<'a> {
     Unknown(Unknown),
 }
 
-fn member<'a>(name: &str, history: &'a History, since: Moment) -> MemberState<'a> {
+fn member_state<'a>(name: &str, history: &'a History, since: Moment) -> MemberState<'a> {
     let what = format!("the etcd member on {name}");
     let status = match observations::latest(
         &what,
@@ -170,7 +171,7 @@ fn member<'a>(name: &str, history: &'a History, since: Moment) -> MemberState<'a
 
 /// True if etcd has exactly `members` members and all are healthy. Machines whose member has been
 /// removed are ignored.
-fn healthy(
+fn evaluate_healthy(
     members: usize,
     all: &[(&str, MemberState<'_>)],
     history: &History,
@@ -300,7 +301,7 @@ fn member_name(history: &History, id: &str) -> String {
 }
 
 /// True if the member is down or has no leader.
-fn leaderless(name: &str, member: &MemberState<'_>, history: &History) -> Evaluation {
+fn evaluate_leaderless(name: &str, member: &MemberState<'_>, history: &History) -> Evaluation {
     match member {
         MemberState::Answers(Etcd { leader: None, .. }) | MemberState::Down(_) => Evaluation::True,
         MemberState::Answers(Etcd { leader, member, .. }) if leader == member => {
@@ -326,7 +327,7 @@ fn leaderless(name: &str, member: &MemberState<'_>, history: &History) -> Evalua
 
 /// True if any member has raised an alarm. A member that has a leader reports the alarms of the
 /// whole cluster.
-fn alarmed(all: &[(&str, MemberState<'_>)]) -> Result<Evaluation, Unknown> {
+fn evaluate_alarms(all: &[(&str, MemberState<'_>)]) -> Result<Evaluation, Unknown> {
     let mut is_known = false;
     let mut unknowns = Vec::new();
     for (_, member) in all {

@@ -10,7 +10,7 @@ use super::statement::Check;
 
 /// The declaration of a check. The JSON Schema and the reference are generated from it.
 pub struct Key {
-    /// The keys of the check, each with an example and a one-line summary. The first names the check.
+    /// The YAML keys, each with an example and a summary. The first key is the name of the check.
     pub fields: &'static [Field],
     /// The text of the check's section in `docs/reference/checks.md`, as Markdown. Without text, the
     /// check appears only in the table of keys.
@@ -48,7 +48,7 @@ impl<'a> CheckYaml<'a> {
     }
 
     /// Decodes the value of `key` as one of `keywords`.
-    pub(super) fn word<T: Clone + 'static>(
+    pub(super) fn read_keyword<T: Clone + 'static>(
         &self,
         key: &'static str,
         keywords: &Keywords<T>,
@@ -59,7 +59,7 @@ impl<'a> CheckYaml<'a> {
         })
     }
 
-    /// Decodes the name of an object, and verifies that the workload contains it.
+    /// Decodes the name of an object, and verifies that the scenario's manifests define it.
     pub(super) fn object(
         &self,
         key: &'static str,
@@ -92,12 +92,12 @@ impl<'a> CheckYaml<'a> {
             Target::Chosen(_) => return Some(target),
             Target::Selector { .. } => "a check cannot use a selector".to_owned(),
             Target::Machines(machines) | Target::Except(Except { machines, .. }) => {
-                let is_wrong = |machine: &&MachineName| {
+                let has_wrong_role = |machine: &&MachineName| {
                     self.scope
                         .role(machine)
                         .is_some_and(|role| !roles.contains(&role))
                 };
-                let Some(machine) = machines.iter().find(is_wrong) else {
+                let Some(machine) = machines.iter().find(has_wrong_role) else {
                     return Some(target);
                 };
                 format!("{} is not {allowed}", quoted(machine.as_str()))

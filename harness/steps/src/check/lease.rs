@@ -68,26 +68,26 @@ fn schema() -> Json {
 
 fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     let check = yaml.read("lease", problems, decode_lease);
-    yaml.word("is", &MOVED, problems)?;
+    yaml.read_keyword("is", &MOVED, problems)?;
     check
 }
 
 fn decode_lease(node: &Node, problems: &mut Problems) -> Option<Check> {
     let lease = name::decode_object(node, "Lease", problems)?;
-    let written = node.scalar()?;
-    let short = written.strip_prefix("kube-system/").unwrap_or(written);
+    let text = node.scalar()?;
+    let short = text.strip_prefix("kube-system/").unwrap_or(text);
     if let Some(component) = COMPONENTS.get(short) {
         return Some(Check::new(LeaseMoved { component }));
     }
     let components = COMPONENTS.keywords.iter().map(|(word, _)| *word);
-    if let Some(suggestion) = nearest(written, components).filter(|_| !written.contains('/')) {
+    if let Some(suggestion) = nearest(text, components).filter(|_| !text.contains('/')) {
         problems
             .error(
                 &node.place,
-                format!("{} is not {}", quoted(written), COMPONENTS.what),
+                format!("{} is not {}", quoted(text), COMPONENTS.what),
             )
             .fix(format!(
-                "write `{suggestion}`, or `default/{written}` for a Lease with that name"
+                "write `{suggestion}`, or `default/{text}` for a Lease with that name"
             ));
         return None;
     }
@@ -280,7 +280,7 @@ mod tests {
             ("other/db-0", 5.0, true),
         ] {
             let builder = HistoryBuilder::default().pod(1.0, "ops/db-0", None, 1.0);
-            let builder = builder.pod_as(deleted, pod, None, 1.0, "absent", false, true);
+            let builder = builder.pod_with_status(deleted, pod, None, 1.0, "absent", false, true);
             assert_eq!(are_same("db-0_a", "db-0_b", &builder), is_same, "{deleted}");
         }
     }

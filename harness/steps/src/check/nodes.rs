@@ -10,7 +10,7 @@ use quorate_syntax::table::{Field, Keywords};
 use quorate_syntax::target;
 use serde_json::json;
 
-use super::definition::{CheckSpec, Definition, targeted};
+use super::definition::{CheckSpec, Definition, target_machines};
 use super::key;
 use super::key::Key;
 use super::statement::Check;
@@ -32,7 +32,7 @@ pub(super) static ALL: Key = Key {
         || READY.schema(),
     )],
     doc: "",
-    decode: |yaml, problems| yaml.word("nodes", &READY, problems).map(Check::new),
+    decode: |yaml, problems| yaml.read_keyword("nodes", &READY, problems).map(Check::new),
 };
 
 pub(super) static SOME: Key = Key {
@@ -52,7 +52,7 @@ pub(super) static SOME: Key = Key {
     doc: "",
     decode: |yaml, problems| {
         let node = yaml.machines("node", key::NODES, problems);
-        let is = yaml.word("is", &STATES, problems);
+        let is = yaml.read_keyword("is", &STATES, problems);
         Some(Check::new(NodesAre {
             node: Some(node?),
             is: is?,
@@ -111,7 +111,7 @@ impl Definition for NodesAre {
         history: &History,
         _: Moment,
     ) -> Result<Evaluation, Unknown> {
-        let names = targeted(self.node.as_ref(), cluster, history);
+        let names = target_machines(self.node.as_ref(), cluster, history);
         Ok(Evaluation::all(
             names
                 .into_iter()

@@ -253,7 +253,7 @@ impl ObjectHas {
         let started = probe::watch::starts(pod).max();
         let liveness = history.pod_liveness(&probe::watch::key(pod), &machine, started);
         // A stale status matters only if it claims that the pod is alive, or describes containers.
-        let needs_confirmation = match (self.condition.implies_liveness(), liveness) {
+        let needs_confirmation = match (self.condition.asserts_pod_is_up(), liveness) {
             (Some(true), Liveness::Dead) => {
                 return Evaluation::fails(format!("{name} has died on {machine}"));
             }

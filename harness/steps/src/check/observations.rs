@@ -102,7 +102,11 @@ pub(super) fn last_request<'a>(
 
 /// Fails unless the watch of the resource `of` has listed all objects since `since` and is still
 /// receiving updates.
-pub(super) fn watched(of: &str, history: &History, since: Moment) -> Result<(), Unknown> {
+pub(super) fn require_current_watch(
+    of: &str,
+    history: &History,
+    since: Moment,
+) -> Result<(), Unknown> {
     let listing = history.listed.get(of).cloned().unwrap_or_default();
     let why = listing
         .error

@@ -57,7 +57,7 @@ pub(super) static KEY: Key = Key {
                 number(node, 1, 65_535, problems)
             })
             .unwrap_or(PORT);
-        yaml.word("pods", &CONNECTED, problems)?;
+        yaml.read_keyword("pods", &CONNECTED, problems)?;
         Some(Check::new(PodsConnected { of: of?, port }))
     },
 };
@@ -287,8 +287,8 @@ mod tests {
         assert_eq!(pods(addressed(HistoryBuilder::healthy())).unwrap().len(), 3);
         let others = HistoryBuilder::healthy()
             .owned_pod("other", 11.0, "other-a", Some("master1"), 8.0)
-            .deleted_pod("sh-cgi", 11.0, "sh-cgi-old", "master1")
-            .pod_as(
+            .terminating_pod("sh-cgi", 11.0, "sh-cgi-old", "master1")
+            .pod_with_status(
                 11.0,
                 "sh-cgi-new",
                 Some("master1"),

@@ -9,7 +9,7 @@ use quorate_syntax::table::{Field, number_schema};
 use quorate_syntax::{Node, Problems, name, target};
 use serde_json::json;
 
-use super::definition::{CheckSpec, Definition, targeted};
+use super::definition::{CheckSpec, Definition, target_machines};
 use super::key::{CheckYaml, Key};
 use super::statement::Check;
 use super::{key, pods};
@@ -132,7 +132,7 @@ impl Definition for Replicas {
             is_minimum,
             on,
         } = self;
-        let machines = targeted(on.as_ref(), cluster, history);
+        let machines = target_machines(on.as_ref(), cluster, history);
         let owner = kind.owner(name);
         let owned: Vec<(&String, &Pod)> = history
             .pods
@@ -142,7 +142,7 @@ impl Definition for Replicas {
         let nodes = if *is_minimum {
             machines.clone()
         } else {
-            targeted(None, cluster, history)
+            target_machines(None, cluster, history)
         };
         let is_ready = |pod| pods::run_on(&nodes, &[pod], Vec::new(), cluster, history);
         let mut ready = owned.clone();

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use quorate_model::history::History;
 use quorate_model::{Cluster, Evaluation, Moment, Obstacle, Subject, Symptom, SymptomKind};
 
-use super::definition::{CheckSpec, Definition, TestContext, TestOutcome, targeted};
+use super::definition::{CheckSpec, Definition, TestContext, TestOutcome, target_machines};
 use super::observations;
 
 /// A statement about the cluster that evaluates to true, false or unknown. See [`Evaluation`].
@@ -71,7 +71,7 @@ impl Check {
 
     /// Returns true if the check refers to a selection that no step has made yet.
     pub fn awaits_selection(&self, cluster: &Cluster, history: &History) -> bool {
-        targeted(self.spec().on, cluster, history).is_empty()
+        target_machines(self.spec().on, cluster, history).is_empty()
     }
 }
 
@@ -121,7 +121,7 @@ pub fn evaluate(check: &Check, cluster: &Cluster, history: &History, since: Mome
     if let Err(unknown) = spec
         .watches
         .iter()
-        .try_for_each(|of| observations::watched(of, history, since))
+        .try_for_each(|of| observations::require_current_watch(of, history, since))
     {
         return unknown.into();
     }

@@ -24,20 +24,20 @@ const FOR: Field = Field::required(
 );
 
 /// The syntax of `expect`: a check with a timeout.
-pub static EXPECTED: LazyLock<TableUnion> =
-    LazyLock::new(|| union_of("expect: { nodes: ready, within: 2m }", KEYS, Some(WITHIN)));
+pub static EXPECT_SYNTAX: LazyLock<TableUnion> =
+    LazyLock::new(|| build_syntax("expect: { nodes: ready, within: 2m }", KEYS, Some(WITHIN)));
 
 /// The syntax of `hold`: a check with a duration.
-pub static HELD: LazyLock<TableUnion> =
-    LazyLock::new(|| union_of("hold: { api: reachable, for: 30s }", KEYS, Some(FOR)));
+pub static HOLD_SYNTAX: LazyLock<TableUnion> =
+    LazyLock::new(|| build_syntax("hold: { api: reachable, for: 30s }", KEYS, Some(FOR)));
 
 /// The syntax of a check in `always`.
 pub static INVARIANT: LazyLock<TableUnion> =
-    LazyLock::new(|| union_of("api: { outage-below: 1m }", KEYS, None));
+    LazyLock::new(|| build_syntax("api: { outage-below: 1m }", KEYS, None));
 
-/// The syntax inside `not`: any check except another `not`.
+/// The syntax inside `not`: any check except another `not`, which must be last in `KEYS`.
 static NEGATED: LazyLock<TableUnion> =
-    LazyLock::new(|| union_of("not: { nodes: ready }", &KEYS[..KEYS.len() - 1], None));
+    LazyLock::new(|| build_syntax("not: { nodes: ready }", &KEYS[..KEYS.len() - 1], None));
 
 pub(super) static NOT: Key = Key {
     fields: &[Field::required(
@@ -54,10 +54,10 @@ pub(super) static NOT: Key = Key {
     },
 };
 
-fn union_of(example: &'static str, keys: &[&Key], time: Option<Field>) -> TableUnion {
+fn build_syntax(example: &'static str, keys: &[&Key], duration_field: Option<Field>) -> TableUnion {
     let tables = keys.iter().map(|key| Table {
         what: "a check",
-        fields: [key.fields, time.as_slice()].concat().leak(),
+        fields: [key.fields, duration_field.as_slice()].concat().leak(),
     });
     TableUnion {
         what: "a check",
@@ -66,18 +66,18 @@ fn union_of(example: &'static str, keys: &[&Key], time: Option<Field>) -> TableU
     }
 }
 
-/// Decodes a check together with the duration under the key `time` (`within` or `for`).
+/// Decodes a check together with the duration under `duration_key` (`within` or `for`).
 pub fn decode_timed(
     syntax: &TableUnion,
-    time: &'static str,
+    duration_key: &'static str,
     node: &Node,
     scope: &Scope,
     problems: &mut Problems,
 ) -> Option<(Check, Duration)> {
-    let yaml = open(syntax, node, scope, problems)?;
-    let check = decode_opened(&yaml, problems);
-    let time = yaml.fields.read(time, problems, duration::decode);
-    Some((check?, time?))
+    let yaml = identify_check(syntax, node, scope, problems)?;
+    let check = decode_identified(&yaml, problems);
+    let duration = yaml.fields.read(duration_key, problems, duration::decode);
+    Some((check?, duration?))
 }
 
 /// Decodes a check that has no duration.
@@ -87,11 +87,12 @@ pub(crate) fn decode(
     scope: &Scope,
     problems: &mut Problems,
 ) -> Option<Check> {
-    let yaml = open(syntax, node, scope, problems)?;
-    decode_opened(&yaml, problems)
+    let yaml = identify_check(syntax, node, scope, problems)?;
+    decode_identified(&yaml, problems)
 }
 
-fn open<'a>(
+/// Finds the key that names the check, and validates the other keys.
+fn identify_check<'a>(
     syntax: &TableUnion,
     node: &'a Node,
     scope: &'a Scope,
@@ -102,7 +103,7 @@ fn open<'a>(
     Some(CheckYaml { key, scope, fields })
 }
 
-fn decode_opened(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
+fn decode_identified(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     let key = KEYS.iter().find(|key| key.fields[0].name == yaml.key)?;
     (key.decode)(yaml, problems)
 }

@@ -25,7 +25,7 @@ mod thresholds;
 mod unknowns;
 
 use history_builder::{
-    HistoryBuilder, MASTERS, PODS, began, cluster, final_violation, name, violation,
+    HistoryBuilder, MASTERS, began, cluster, final_violation, name, one_pod_per_master, violation,
 };
 
 fn all_ready() -> Check {
@@ -47,11 +47,11 @@ fn health_checks_pass_on_healthy_cluster() {
     let builder = HistoryBuilder::healthy().sample(11.0, 11.1, true);
     for check in [
         all_ready(),
-        PODS(),
+        one_pod_per_master(),
         Check::new(EtcdIs::Healthy { members: 3 }),
         Check::new(ApiIs::Reachable),
     ] {
-        builder.holds(&check, 10.0);
+        builder.assert_true(&check, 10.0);
     }
 }
 
@@ -60,13 +60,13 @@ fn checks_do_not_hold_on_empty_history() {
     let builder = HistoryBuilder::default();
     for check in [
         all_ready(),
-        PODS(),
+        one_pod_per_master(),
         Check::new(EtcdIs::Healthy { members: 3 }),
         Check::new(ApiIs::Reachable),
     ] {
-        builder.misses(&check, 0.0, &["since the step began"]);
+        builder.assert_not_true(&check, 0.0, &["since the step began"]);
     }
-    builder.misses(
+    builder.assert_not_true(
         &Check::new(ApiIs::Unreachable),
         0.0,
         &["no request to the API has finished since the step began"],
@@ -76,26 +76,26 @@ fn checks_do_not_hold_on_empty_history() {
 #[test]
 fn checks_ignore_observations_from_before_the_step() {
     let builder = HistoryBuilder::healthy();
-    builder.misses(
+    builder.assert_not_true(
         &all_ready(),
         10.5,
         &["has not listed nodes", "no response yet"],
     );
-    builder.misses(&PODS(), 10.5, &["has not listed daemonsets"]);
-    builder.misses(
+    builder.assert_not_true(&one_pod_per_master(), 10.5, &["has not listed daemonsets"]);
+    builder.assert_not_true(
         &Check::new(EtcdIs::Healthy { members: 3 }),
         10.5,
         &["the etcd member on master1 has not been checked"],
     );
     builder
         .clone()
-        .cut(11.0, names::NODES, "connection reset")
-        .misses(
+        .watch_disconnected(11.0, names::NODES, "connection reset")
+        .assert_not_true(
             &all_ready(),
             10.5,
             &["has not listed nodes", "connection reset"],
         );
-    builder.listed(11.0).holds(&all_ready(), 10.5);
+    builder.listed(11.0).assert_true(&all_ready(), 10.5);
 }
 
 #[test]
@@ -105,11 +105,11 @@ fn node_ready_needs_lease_renewal_after_kill() {
         .listed(21.0);
     let unconfirmed =
         "no confirmed status from master2 since 9.0 s, but the API still reports it as Ready";
-    killed.unknown(&all_ready(), 20.5, unconfirmed);
-    killed.unknown(&is("master2", NodeState::Ready), 20.5, unconfirmed);
-    killed.unknown(&is("master2", NodeState::NotReady), 20.5, unconfirmed);
+    killed.assert_unknown(&all_ready(), 20.5, unconfirmed);
+    killed.assert_unknown(&is("master2", NodeState::Ready), 20.5, unconfirmed);
+    killed.assert_unknown(&is("master2", NodeState::NotReady), 20.5, unconfirmed);
     let renewed = killed.clone().lease(21.0, "master1", 21.0);
-    renewed.holds(&is("master1", NodeState::Ready), 20.5);
+    renewed.assert_true(&is("master1", NodeState::Ready), 20.5);
 
     let started = killed
         .lease(34.5, "master1", 34.0)
@@ -117,9 +117,9 @@ fn node_ready_needs_lease_renewal_after_kill() {
     let started = started
         .fault(30.0, 34.0, action("start"), "master2")
         .listed(35.0);
-    started.unknown(&all_ready(), 34.0, unconfirmed);
+    started.assert_unknown(&all_ready(), 34.0, unconfirmed);
     // A renewal dated before the start was already in flight when the machine was killed.
-    started.clone().lease(35.5, "master2", 29.9).unknown(
+    started.clone().lease(35.5, "master2", 29.9).assert_unknown(
         &all_ready(),
         34.0,
         "from master2 since 29.9 s",
@@ -127,7 +127,7 @@ fn node_ready_needs_lease_renewal_after_kill() {
     // kubelet may renew its lease before the start is confirmed.
     started
         .lease(35.5, "master2", 33.0)
-        .holds(&all_ready(), 34.0);
+        .assert_true(&all_ready(), 34.0);
 }
 
 #[test]
@@ -171,24 +171,24 @@ fn node_ready_detects_stopped_kubelet_by_lease() {
     let stopped = HistoryBuilder::healthy()
         .fault(20.0, 20.5, action(STOP_KUBELET), "master3")
         .listed(21.0);
-    stopped.clone().lease(21.0, "master3", 20.4).unknown(
+    stopped.clone().lease(21.0, "master3", 20.4).assert_unknown(
         &all_ready(),
         20.5,
         "from master3 since 20.4 s",
     );
-    stopped.leases(21.0).holds(&all_ready(), 20.5);
+    stopped.leases(21.0).assert_true(&all_ready(), 20.5);
 }
 
 #[test]
 fn node_not_ready_follows_ready_condition() {
     let check = is("master2", NodeState::NotReady);
-    HistoryBuilder::healthy().misses(&check, 10.0, &["master2 is still Ready"]);
+    HistoryBuilder::healthy().assert_not_true(&check, 10.0, &["master2 is still Ready"]);
     for condition in [Ready::Unknown, Ready::False] {
         let builder = HistoryBuilder::healthy()
             .node(60.0, "master2", condition)
             .listed(60.0);
-        builder.holds(&check, 60.0);
-        builder.misses(
+        builder.assert_true(&check, 60.0);
+        builder.assert_not_true(
             &all_ready(),
             60.0,
             &["master2 has been NotReady since 60.0 s (NodeStatusUnknown)"],
@@ -197,8 +197,8 @@ fn node_not_ready_follows_ready_condition() {
     let gone = HistoryBuilder::healthy()
         .node(60.0, "master2", Ready::Absent)
         .listed(60.0);
-    gone.misses(&check, 60.0, &["master2 is not a node of the cluster"]);
-    gone.misses(
+    gone.assert_not_true(&check, 60.0, &["master2 is not a node of the cluster"]);
+    gone.assert_not_true(
         &all_ready(),
         60.0,
         &["master2 is not a node of the cluster"],
@@ -210,7 +210,7 @@ fn nodes_ready_lists_all_unready_nodes() {
     let builder = HistoryBuilder::healthy()
         .node(11.0, "master1", Ready::False)
         .node(11.0, "master3", Ready::Unknown);
-    builder.misses(&all_ready(), 10.0, &["master1", "; master3"]);
+    builder.assert_not_true(&all_ready(), 10.0, &["master1", "; master3"]);
 }
 
 #[test]
@@ -221,8 +221,8 @@ fn daemonset_rejects_pods_started_before_boot() {
         .leases(34.5)
         .leases(44.5)
         .listed(45.0);
-    restarted.misses(
-        &PODS(),
+    restarted.assert_not_true(
+        &one_pod_per_master(),
         34.0,
         &[
             "sh-cgi-master2",
@@ -232,11 +232,11 @@ fn daemonset_rejects_pods_started_before_boot() {
     let replaced = restarted
         .clone()
         .pod(46.0, "sh-cgi-master2", Some("master2"), 35.0);
-    replaced.holds(&PODS(), 34.0);
+    replaced.assert_true(&one_pod_per_master(), 34.0);
     // Kubernetes reports start times in whole seconds, so a start in the same second counts.
     restarted
         .pod(46.0, "sh-cgi-master2", Some("master2"), 30.0)
-        .holds(&PODS(), 34.0);
+        .assert_true(&one_pod_per_master(), 34.0);
 }
 
 #[test]
@@ -256,7 +256,7 @@ fn daemonset_rejects_missing_unready_and_misplaced_pods() {
             "sh-cgi-x is not scheduled to a node",
         ),
         (
-            builder().pod_as(
+            builder().pod_with_status(
                 11.0,
                 "sh-cgi-master3",
                 Some("master3"),
@@ -268,7 +268,7 @@ fn daemonset_rejects_missing_unready_and_misplaced_pods() {
             "master3 has no pod of sh-cgi",
         ),
         (
-            builder().pod_as(
+            builder().pod_with_status(
                 11.0,
                 "sh-cgi-master3",
                 Some("master3"),
@@ -280,7 +280,7 @@ fn daemonset_rejects_missing_unready_and_misplaced_pods() {
             "sh-cgi-master3 on master3 is being deleted",
         ),
         (
-            builder().pod_as(
+            builder().pod_with_status(
                 11.0,
                 "sh-cgi-master3",
                 Some("master3"),
@@ -292,7 +292,7 @@ fn daemonset_rejects_missing_unready_and_misplaced_pods() {
             "sh-cgi-master3 on master3 is Pending and not ready",
         ),
         (
-            builder().pod_as(
+            builder().pod_with_status(
                 11.0,
                 "sh-cgi-master3",
                 Some("master3"),
@@ -309,7 +309,7 @@ fn daemonset_rejects_missing_unready_and_misplaced_pods() {
         ),
     ];
     for (builder, reason) in cases {
-        builder.misses(&PODS(), 10.0, &[reason]);
+        builder.assert_not_true(&one_pod_per_master(), 10.0, &[reason]);
     }
 }
 
@@ -331,7 +331,7 @@ fn daemonset_ignores_pods_of_other_owners() {
     });
     HistoryBuilder::healthy()
         .add(11.0, other)
-        .holds(&PODS(), 10.0);
+        .assert_true(&one_pod_per_master(), 10.0);
 }
 
 #[test]
@@ -352,9 +352,9 @@ fn etcd_healthy_requires_members_to_agree() {
         ),
     ];
     for (builder, reason) in cases {
-        builder.misses(&check, 10.0, &[reason]);
+        builder.assert_not_true(&check, 10.0, &[reason]);
     }
-    HistoryBuilder::healthy().misses(
+    HistoryBuilder::healthy().assert_not_true(
         &Check::new(EtcdIs::Healthy { members: 2 }),
         10.0,
         &["reports 3 members, not 2"],
@@ -364,7 +364,7 @@ fn etcd_healthy_requires_members_to_agree() {
 #[test]
 fn api_reachable_uses_latest_request_of_step() {
     let builder = HistoryBuilder::default().sample(9.0, 12.0, true);
-    builder.misses(
+    builder.assert_not_true(
         &Check::new(ApiIs::Reachable),
         10.0,
         &["no request to the API has finished"],
@@ -372,9 +372,9 @@ fn api_reachable_uses_latest_request_of_step() {
     builder
         .clone()
         .sample(11.0, 12.5, true)
-        .holds(&Check::new(ApiIs::Reachable), 10.0);
+        .assert_true(&Check::new(ApiIs::Reachable), 10.0);
     let failing = builder.sample(11.0, 12.5, true).sample(12.0, 13.0, false);
-    failing.misses(
+    failing.assert_not_true(
         &Check::new(ApiIs::Reachable),
         10.0,
         &["is unreachable through the load balancer: connection refused"],
@@ -391,19 +391,19 @@ fn api_unreachable_requires_eight_consecutive_failures() {
             false,
         );
     }
-    builder.misses(
+    builder.assert_not_true(
         &Check::new(ApiIs::Unreachable),
         10.0,
         &["only the last 7 requests"],
     );
     let builder = builder.sample(11.75, 11.8, false);
-    builder.holds(&Check::new(ApiIs::Unreachable), 10.0);
-    builder.misses(
+    builder.assert_true(&Check::new(ApiIs::Unreachable), 10.0);
+    builder.assert_not_true(
         &Check::new(ApiIs::Unreachable),
         10.1,
         &["only the last 7 requests"],
     );
-    builder.sample(12.0, 12.1, true).misses(
+    builder.sample(12.0, 12.1, true).assert_not_true(
         &Check::new(ApiIs::Unreachable),
         10.0,
         &["the last request succeeded"],
@@ -492,16 +492,16 @@ fn chosen_refers_to_latest_selection() {
         )
     };
     let builder = HistoryBuilder::healthy().node(10.5, "master2", Ready::False);
-    builder.misses(&check, 10.0, &["no machine has been selected"]);
+    builder.assert_not_true(&check, 10.0, &["no machine has been selected"]);
     let wrong = choose(builder.clone(), None, &["master1", "master2"]);
-    wrong.misses(&check, 10.0, &["master2 has been NotReady"]);
-    choose(wrong, None, &["master1"]).holds(&check, 10.0);
+    wrong.assert_not_true(&check, 10.0, &["master2 has been NotReady"]);
+    choose(wrong, None, &["master1"]).assert_true(&check, 10.0);
 
     let victim = Check::new(NodesAre {
         node: Some(Target::Chosen(Some("victim".into()))),
         is: NodeState::Ready,
     });
-    choose(builder.clone(), None, &["master1"]).misses(
+    choose(builder.clone(), None, &["master1"]).assert_not_true(
         &victim,
         10.0,
         &["no machine has been selected"],
@@ -511,8 +511,8 @@ fn chosen_refers_to_latest_selection() {
         None,
         &["master1"],
     );
-    named.misses(&victim, 10.0, &["master2 has been NotReady"]);
-    named.holds(&check, 10.0);
+    named.assert_not_true(&victim, 10.0, &["master2 has been NotReady"]);
+    named.assert_true(&check, 10.0);
 }
 
 /// A cluster with the Deployment `web`: two pods on master1 and two on master2.
@@ -542,7 +542,7 @@ fn web() -> (HistoryBuilder, Check) {
 #[test]
 fn deployment_requires_count_and_placement() {
     let (builder, check) = web();
-    builder.holds(&check, 10.0);
+    builder.assert_true(&check, 10.0);
     let Some(web) = check.downcast::<Replicas>().cloned() else {
         panic!("{check:?}")
     };
@@ -550,18 +550,18 @@ fn deployment_requires_count_and_placement() {
         on: Some(Target::Machines(vec![name("master2")])),
         ..web.clone()
     };
-    builder.misses(
+    builder.assert_not_true(
         &Check::new(on_master2),
         10.0,
         &["web-a is on master1, which is not one of the expected nodes"],
     );
     let five = Check::new(Replicas { pods: 5, ..web });
-    builder.misses(&five, 10.0, &["the Deployment `web` has 4 pods, not 5"]);
-    builder.misses(&check, 10.5, &["has not listed pods"]);
+    builder.assert_not_true(&five, 10.0, &["the Deployment `web` has 4 pods, not 5"]);
+    builder.assert_not_true(&check, 10.5, &["has not listed pods"]);
     // Pods of a DaemonSet with the same name do not count.
     builder
         .owned_pod("web", 11.0, "web-of-daemonset", Some("master3"), 8.0)
-        .holds(&check, 10.0);
+        .assert_true(&check, 10.0);
 }
 
 #[test]
@@ -627,10 +627,10 @@ fn deployment_ignores_terminating_pods_on_lost_machine() {
         .fault(20.0, 20.5, action("kill"), "master1")
         .listed(21.0);
     for pod in ["web-a", "web-b"] {
-        moved = moved.deleted_pod("deployment/web", 80.0, pod, "master1");
+        moved = moved.terminating_pod("deployment/web", 80.0, pod, "master1");
     }
     let moved = moved.leases(71.0).leases(81.0).listed(81.0);
-    moved.misses(
+    moved.assert_not_true(
         &on_master2,
         20.5,
         &["the Deployment `web` has 2 pods, not 4"],
@@ -638,7 +638,7 @@ fn deployment_ignores_terminating_pods_on_lost_machine() {
     moved
         .owned_pod("deployment/web", 82.0, "web-e", Some("master2"), 81.0)
         .owned_pod("deployment/web", 82.0, "web-f", Some("master2"), 81.0)
-        .holds(&on_master2, 20.5);
+        .assert_true(&on_master2, 20.5);
 }
 
 #[test]
@@ -648,12 +648,16 @@ fn daemonset_rejects_pod_started_just_before_reboot() {
     let rebooted = builder
         .fault(20.9, 27.0, action("reboot"), "master2")
         .listed(27.5);
-    rebooted.misses(&PODS(), 27.0, &["sh-cgi-master2", "before master2 booted"]);
+    rebooted.assert_not_true(
+        &one_pod_per_master(),
+        27.0,
+        &["sh-cgi-master2", "before master2 booted"],
+    );
     rebooted
         .pod(28.0, "sh-cgi-master2", Some("master2"), 28.0)
         .leases(28.5)
         .leases(38.5)
-        .holds(&PODS(), 27.0);
+        .assert_true(&one_pod_per_master(), 27.0);
 }
 
 /// The reason when the pods of [`web`] on master2 are unconfirmed.
@@ -676,21 +680,21 @@ fn pod_status_is_unknown_until_kubelet_confirms_it() {
             .clone()
             .fault(10.5, 11.0, action(step), "master2")
             .listed(12.0);
-        builder.unknown(&web, 11.0, UNCONFIRMED);
-        builder.unknown(
-            &PODS(),
+        builder.assert_unknown(&web, 11.0, UNCONFIRMED);
+        builder.assert_unknown(
+            &one_pod_per_master(),
             11.0,
             "no confirmed status from sh-cgi-master2 on master2 since 9.0 s",
         );
-        for check in [web.clone(), PODS()] {
-            builder.unknown(&!check.clone(), 11.0, "no confirmed status from");
+        for check in [web.clone(), one_pod_per_master()] {
+            builder.assert_unknown(&!check.clone(), 11.0, "no confirmed status from");
             assert_eq!(
                 violation(&Invariant::Stays(check), &cluster(), &builder.0, 10.0),
                 None
             );
         }
         // Kubernetes notices after 40 s.
-        let noticed = builder.leases(50.0).listed(50.0).pod_as(
+        let noticed = builder.leases(50.0).listed(50.0).pod_with_status(
             51.0,
             "sh-cgi-master2",
             Some("master2"),
@@ -699,7 +703,7 @@ fn pod_status_is_unknown_until_kubelet_confirms_it() {
             false,
             false,
         );
-        noticed.holds(&!PODS(), 11.0);
+        noticed.assert_true(&!one_pod_per_master(), 11.0);
     }
 }
 
@@ -709,11 +713,11 @@ fn pod_status_is_confirmed_by_two_renewals_or_a_restart() {
     let restored = builder
         .fault(10.5, 11.0, action("isolate"), "master2")
         .fault(15.0, 15.2, action("restore"), "master2");
-    restored.unknown(&web, 10.0, UNCONFIRMED);
+    restored.assert_unknown(&web, 10.0, UNCONFIRMED);
     let back = restored.leases(17.0);
-    back.holds(&all_ready(), 10.0);
-    back.unknown(&web, 10.0, UNCONFIRMED);
-    back.clone().leases(27.0).holds(&web, 10.0);
+    back.assert_true(&all_ready(), 10.0);
+    back.assert_unknown(&web, 10.0, UNCONFIRMED);
+    back.clone().leases(27.0).assert_true(&web, 10.0);
     // Only the kubelet can have reported that pods have started since then.
     let mut replaced = back;
     for (pod, node) in [
@@ -724,7 +728,7 @@ fn pod_status_is_confirmed_by_two_renewals_or_a_restart() {
     ] {
         replaced = replaced.owned_pod("deployment/web", 18.0, pod, Some(node), 16.0);
     }
-    replaced.holds(&web, 10.0);
+    replaced.assert_true(&web, 10.0);
 }
 
 #[test]
@@ -735,8 +739,8 @@ fn pod_status_is_unknown_while_kubelet_is_impaired() {
         .fault(10.5, 11.0, stop, "master2")
         .leases(12.0)
         .leases(22.0);
-    stopped.unknown(
-        &PODS(),
+    stopped.assert_unknown(
+        &one_pod_per_master(),
         10.0,
         "no confirmed status from sh-cgi-master2 on master2 since 10.5 s",
     );
@@ -744,11 +748,11 @@ fn pod_status_is_unknown_while_kubelet_is_impaired() {
         .fault(23.0, 23.5, start, "master2")
         .leases(24.0)
         .leases(34.0);
-    builder.holds(&PODS(), 10.0);
+    builder.assert_true(&one_pod_per_master(), 10.0);
     // The node becomes NotReady without any fault.
     let not_ready = builder.node(35.0, "master2", Ready::False);
-    not_ready.unknown(
-        &PODS(),
+    not_ready.assert_unknown(
+        &one_pod_per_master(),
         10.0,
         "no confirmed status from sh-cgi-master2 on master2 since 35.0 s",
     );
@@ -760,7 +764,7 @@ fn node_ready_needs_renewals_after_load_balancer_fault() {
     let builder = HistoryBuilder::healthy()
         .fault(10.5, 11.0, partition, "balancer")
         .listed(12.0);
-    builder.unknown(
+    builder.assert_unknown(
         &all_ready(),
         11.0,
         "no confirmed status from master1 since 9.0 s",
@@ -768,12 +772,12 @@ fn node_ready_needs_renewals_after_load_balancer_fault() {
     let builder = builder
         .lease(13.0, "master1", 13.0)
         .lease(13.0, "master2", 13.0);
-    builder.unknown(
+    builder.assert_unknown(
         &all_ready(),
         11.0,
         "no confirmed status from master3 since 9.0 s",
     );
-    builder.leases(14.0).holds(&all_ready(), 11.0);
+    builder.leases(14.0).assert_true(&all_ready(), 11.0);
 }
 
 #[test]
@@ -788,12 +792,12 @@ fn node_ready_needs_renewals_after_procedure() {
             },
         )
         .listed(12.0);
-    builder.unknown(
+    builder.assert_unknown(
         &all_ready(),
         11.0,
         "no confirmed status from master3 since 9.0 s",
     );
-    builder.leases(13.0).holds(&all_ready(), 11.0);
+    builder.leases(13.0).assert_true(&all_ready(), 11.0);
 }
 
 #[test]
@@ -803,10 +807,10 @@ fn node_lease_expires_after_twenty_seconds() {
         .lease(28.0, "master2", 28.0);
     for (check, whom) in [
         (all_ready(), "master3"),
-        (PODS(), "sh-cgi-master3 on master3"),
+        (one_pod_per_master(), "sh-cgi-master3 on master3"),
     ] {
-        builder.clone().listed(29.0).holds(&check, 10.0);
-        builder.clone().listed(29.1).unknown(
+        builder.clone().listed(29.0).assert_true(&check, 10.0);
+        builder.clone().listed(29.1).assert_unknown(
             &check,
             10.0,
             &format!("no confirmed status from {whom} since 9.0 s"),
@@ -821,17 +825,17 @@ fn node_lease_is_corrected_for_clock_skew() {
         let skewed = HistoryBuilder::healthy()
             .fault(10.5, 11.0, skew, "master2")
             .listed(12.0);
-        skewed.unknown(
+        skewed.assert_unknown(
             &all_ready(),
             11.0,
             "no confirmed status from master2 since 9.0 s",
         );
         let renewed = skewed.lease(14.0, "master2", 13.9 + by as f64);
-        renewed.holds(&is("master2", NodeState::Ready), 11.0);
+        renewed.assert_true(&is("master2", NodeState::Ready), 11.0);
         let stopped = renewed
             .fault(15.0, 15.5, action(STOP_KUBELET), "master2")
             .listed(16.0);
-        stopped.unknown(
+        stopped.assert_unknown(
             &all_ready(),
             15.5,
             "no confirmed status from master2 since 13.9 s",
@@ -855,7 +859,8 @@ fn daemonset_follows_kubelet_reports_in_recorded_run() {
             builder.listed(event.at.since_start())
         };
         builder.0.apply(&event);
-        let holds = evaluate(&PODS(), &cluster, &builder.0, Moment::START) == Evaluation::True;
+        let holds = evaluate(&one_pod_per_master(), &cluster, &builder.0, Moment::START)
+            == Evaluation::True;
         // Record each change of the result, which is initially not true.
         if holds == (transitions.len() % 2 == 0) {
             transitions.push(event.at.since_start().round());

@@ -23,7 +23,10 @@ pub(super) static KEY: Key = Key {
         || HELD.schema(),
     )],
     doc: "",
-    decode: |yaml, problems| yaml.word("virtual-ip", &HELD, problems).map(Check::new),
+    decode: |yaml, problems| {
+        yaml.read_keyword("virtual-ip", &HELD, problems)
+            .map(Check::new)
+    },
 };
 
 /// Exactly one machine holds the API's virtual IP.

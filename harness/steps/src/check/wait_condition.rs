@@ -32,23 +32,23 @@ pub(super) enum WaitCondition {
 
 impl WaitCondition {
     /// Returns `Some(true)` if the condition asserts that a pod is running or ready, `Some(false)`
-    /// if it asserts the opposite, and `None` if it is unrelated to liveness.
-    pub(super) fn implies_liveness(&self) -> Option<bool> {
+    /// if it asserts the opposite, and `None` if it asserts neither.
+    pub(super) fn asserts_pod_is_up(&self) -> Option<bool> {
         let is_true = |value: &str| value.eq_ignore_ascii_case("true");
         match self {
             Self::Condition { name, status } => ["ready", "containersready"]
                 .contains(&name.to_lowercase().as_str())
                 .then(|| is_true(status)),
             Self::Value { path, value, .. } if path.contains("status") => {
-                let names = |words: &[&str]| {
+                let path_mentions = |words: &[&str]| {
                     path.split(|letter: char| !letter.is_alphabetic())
                         .any(|word| words.contains(&word))
                 };
                 match value.as_deref() {
-                    _ if names(&["running"]) => Some(true),
-                    Some("Running") if names(&["phase"]) => Some(true),
+                    _ if path_mentions(&["running"]) => Some(true),
+                    Some("Running") if path_mentions(&["phase"]) => Some(true),
                     Some(value @ ("true" | "True" | "false" | "False"))
-                        if names(&["ready", "started", "Ready", "ContainersReady"]) =>
+                        if path_mentions(&["ready", "started", "Ready", "ContainersReady"]) =>
                     {
                         Some(is_true(value))
                     }
@@ -89,7 +89,7 @@ impl WaitCondition {
                 };
                 Some(Self::Value {
                     path: path.to_owned(),
-                    query: query(path)?,
+                    query: translate_jsonpath(path)?,
                     value: value.map(str::to_owned),
                 })
             }
@@ -100,23 +100,24 @@ impl WaitCondition {
     /// Evaluates the condition for an existing object. If `is_secret` is true, the failure message
     /// omits the object's values.
     pub(super) fn evaluate(&self, name: &str, object: &Json, is_secret: bool) -> Evaluation {
-        let observed = &object["status"]["observedGeneration"];
-        let (observed, problem) = match self {
+        let status_generation = &object["status"]["observedGeneration"];
+        let (observed_generation, problem) = match self {
             Self::Create => return Evaluation::True,
             Self::Delete => {
                 return Evaluation::fails(format!("{name} {}", deletion_status(object)));
             }
             Self::Condition { name, status } => {
-                let mut all = object["status"]["conditions"]
+                let mut conditions = object["status"]["conditions"]
                     .as_array()
                     .into_iter()
                     .flatten();
-                let found =
-                    all.find(|condition| text(&condition["type"]).eq_ignore_ascii_case(name));
+                let found = conditions.find(|condition| {
+                    value_to_string(&condition["type"]).eq_ignore_ascii_case(name)
+                });
                 let condition_generation =
                     found.and_then(|condition| condition.get("observedGeneration"));
                 (
-                    condition_generation.unwrap_or(observed),
+                    condition_generation.unwrap_or(status_generation),
                     condition_mismatch(found, name, status),
                 )
             }
@@ -124,12 +125,22 @@ impl WaitCondition {
                 let found = object.query(query).unwrap_or_default();
                 let problem = value_mismatch(&found, path, value.as_deref(), is_secret);
                 let is_status = query.starts_with("$['status']");
-                (if is_status { observed } else { &Json::Null }, problem)
+                (
+                    if is_status {
+                        status_generation
+                    } else {
+                        &Json::Null
+                    },
+                    problem,
+                )
             }
         };
         // Some controllers write `observedGeneration` as a string.
-        let observed = text(observed).parse::<i64>().ok();
-        match (observed, object["metadata"]["generation"].as_i64()) {
+        let observed_generation = value_to_string(observed_generation).parse::<i64>().ok();
+        match (
+            observed_generation,
+            object["metadata"]["generation"].as_i64(),
+        ) {
             (Some(observed), Some(latest)) if observed < latest => Evaluation::unknown(
                 Obstacle::Cluster,
                 format!(
@@ -158,11 +169,12 @@ impl fmt::Display for WaitCondition {
 
 /// Translates a kubectl JSONPath into an RFC 9535 query. kubectl allows hyphens, slashes and
 /// escaped dots in field names, so each name is quoted.
-fn query(path: &str) -> Option<String> {
+fn translate_jsonpath(path: &str) -> Option<String> {
     if path.matches(['[', '(']).count() > MAX_BRACKETS {
         return None;
     }
     let mut query = "$".to_owned();
+    // Replace escaped dots with NUL, so that they are not treated as separators.
     let mut rest = path.trim().trim_start_matches('$').replace("\\.", "\0");
     while !rest.is_empty() {
         let end = match rest.strip_prefix('.') {
@@ -202,7 +214,7 @@ fn condition_mismatch(condition: Option<&Json>, name: &str, status: &str) -> Opt
     let Some(condition) = condition else {
         return Some(format!("has no condition {name}"));
     };
-    let actual = text(&condition["status"]);
+    let actual = value_to_string(&condition["status"]);
     let why = ["reason", "message"].map(|key| condition[key].as_str());
     let why: String = why
         .iter()
@@ -226,7 +238,7 @@ fn value_mismatch(
     let value = value?;
     let other = found
         .iter()
-        .map(|value| text(value))
+        .map(|value| value_to_string(value))
         .find(|actual| actual != value)?;
     Some(if is_secret {
         format!("has a different value in {path}")
@@ -236,7 +248,7 @@ fn value_mismatch(
 }
 
 /// Formats a value as kubectl prints it.
-fn text(value: &Json) -> String {
+fn value_to_string(value: &Json) -> String {
     value
         .as_str()
         .map_or_else(|| value.to_string(), str::to_owned)

@@ -15,7 +15,7 @@ use quorate_syntax::table::{Field, Keywords};
 use serde_json::Value as Json;
 
 use super::definition::{
-    CheckSpec, Definition, IN_A_STEP, TestContext, TestOutcome, latest_test, targeted,
+    CheckSpec, Definition, IN_A_STEP, TestContext, TestOutcome, latest_test, target_machines,
 };
 use super::key::{CheckYaml, Key, NODES};
 use super::observations::SLOW_OBSERVATION_AGE;
@@ -54,7 +54,7 @@ pub(super) static KEY: Key = Key {
 
 fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     let state = yaml
-        .word("is", &STATES, problems)
+        .read_keyword("is", &STATES, problems)
         .unwrap_or(WritesAre::Acknowledged);
     if let Some(from) = yaml.get("from")
         && (yaml.get("of").is_none() || state == WritesAre::Present)
@@ -129,8 +129,8 @@ impl Definition for WritesAre {
         since: Moment,
     ) -> Result<Evaluation, Unknown> {
         let evaluate: Evaluator = match self {
-            Self::Acknowledged => acknowledged,
-            Self::Stopped => stopped,
+            Self::Acknowledged => evaluate_acknowledged,
+            Self::Stopped => evaluate_stopped,
             Self::Present => return latest_test(&self.spec(), history, since),
         };
         let (last, _) = observations::requests(WRITE, &history.writes, history, since)?;
@@ -143,7 +143,7 @@ impl Definition for WritesAre {
                 .observers
                 .audit()
                 .await
-                .map_or_else(Evaluation::Unknown, |audit| present(&audit)),
+                .map_or_else(Evaluation::Unknown, |audit| evaluate_present(&audit)),
             Json::Null,
         )
     }
@@ -201,11 +201,11 @@ impl Definition for WritesTo {
         since: Moment,
     ) -> Result<Evaluation, Unknown> {
         let evaluate: Evaluator = match self.state {
-            WritesAre::Acknowledged => acknowledged,
-            WritesAre::Stopped => stopped,
+            WritesAre::Acknowledged => evaluate_acknowledged,
+            WritesAre::Stopped => evaluate_stopped,
             WritesAre::Present => return latest_test(&self.spec(), history, since),
         };
-        let nodes = targeted(self.on.as_ref(), cluster, history);
+        let nodes = target_machines(self.on.as_ref(), cluster, history);
         let clients = self.clients.iter().filter(|client| match client.machine() {
             Some(node) => nodes.contains(&node.as_str()),
             None => self.on.is_none(),
@@ -238,7 +238,7 @@ impl Definition for WritesTo {
                 let audit = application
                     .audit(|node| history.cut_off(node.as_str(), context.cluster).is_ongoing());
                 let audit = audit.await;
-                audit.map_or_else(Evaluation::Unknown, |audit| present(&audit))
+                audit.map_or_else(Evaluation::Unknown, |audit| evaluate_present(&audit))
             }
             None => Evaluation::unknown(
                 Obstacle::Quorate,
@@ -279,7 +279,7 @@ impl WritesAre {
 }
 
 /// True if the audit found all acknowledged writes.
-fn present(audit: &WritesAudit) -> Evaluation {
+fn evaluate_present(audit: &WritesAudit) -> Evaluation {
     if audit.acknowledged == 0 {
         return Evaluation::unknown(
             Obstacle::TooEarly,
@@ -294,13 +294,13 @@ fn present(audit: &WritesAudit) -> Evaluation {
 type Evaluator = fn(&str, &[Request], &Request, Moment) -> Evaluation;
 
 /// True if the latest write was acknowledged.
-fn acknowledged(what: &str, _: &[Request], last: &Request, _: Moment) -> Evaluation {
+fn evaluate_acknowledged(what: &str, _: &[Request], last: &Request, _: Moment) -> Evaluation {
     let failure = || format!("the last {what} was not acknowledged: {}", last.why());
     Evaluation::unless((!last.ok).then(failure))
 }
 
 /// True if the most recent writes of the step have all failed for at least [`STOPPED_AFTER`].
-fn stopped(what: &str, all: &[Request], last: &Request, since: Moment) -> Evaluation {
+fn evaluate_stopped(what: &str, all: &[Request], last: &Request, since: Moment) -> Evaluation {
     let mut writes = between(all, since, Moment::NEVER);
     // An earlier write may still be in flight when the step begins. Ignore it if it completes
     // quickly.
@@ -374,7 +374,10 @@ mod tests {
             let last = WritesAre::Stopped
                 .last_write(WRITE, all, &history, since)
                 .unwrap();
-            assert_eq!(stopped(WRITE, all, last, since) == Evaluation::True, !ok);
+            assert_eq!(
+                evaluate_stopped(WRITE, all, last, since) == Evaluation::True,
+                !ok
+            );
         }
     }
 
@@ -398,7 +401,7 @@ mod tests {
     fn present_requires_acknowledged_writes_and_no_losses() {
         let evaluated = |acknowledged, lost| {
             let server = "master1".to_owned();
-            present(&WritesAudit {
+            evaluate_present(&WritesAudit {
                 server,
                 acknowledged,
                 lost,

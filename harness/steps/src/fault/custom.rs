@@ -76,7 +76,7 @@ pub(super) static KEY: Key = Key {
 };
 
 /// Builds the Bash preamble that passes the commands, files and variables to `custom.sh`.
-fn input(custom: &CustomCommands, exports: &str) -> String {
+fn script_input(custom: &CustomCommands, exports: &str) -> String {
     let commands = [
         ("inject", command::strict(&custom.inject)),
         ("verify", command::strict(&custom.verify)),
@@ -138,7 +138,7 @@ fn spec(fault: &FaultAction) -> Option<FaultSpec> {
         input: Some(Box::new(move |exports| {
             commands
                 .as_ref()
-                .map(|commands| input(commands, exports))
+                .map(|commands| script_input(commands, exports))
                 .unwrap_or_default()
         })),
         ..FaultSpec::on_machine(
@@ -214,7 +214,7 @@ mod tests {
                 files: [("in/script.sh".into(), script)].into(),
             };
             let exports = format!("export FLAG={}\n", self.flag().display());
-            self.run(&input(&fault, &exports), "inject")
+            self.run(&script_input(&fault, &exports), "inject")
         }
 
         fn revert(&self) -> (i32, String) {

@@ -13,7 +13,7 @@ use super::tools::FaultTools;
 
 /// The effects of a fault, its requirements, and how it is injected and reverted.
 ///
-/// Start from [`Self::on_machine`] or [`Self::from_outside`] for a lasting fault, and from
+/// Start from [`Self::on_machine`] or [`Self::reverted_by_quorate`] for a lasting fault, and from
 /// [`Self::default`] for a transient one. Set either `script`, or `inject` and `restore`.
 #[derive(Default)]
 pub struct FaultSpec {
@@ -127,7 +127,7 @@ impl FaultSpec {
     }
 
     /// A lasting fault that only Quorate can revert. `how` becomes [`Changes::how`].
-    pub(super) fn from_outside(how: &'static str) -> Self {
+    pub(super) fn reverted_by_quorate(how: &'static str) -> Self {
         Self::lasting(Changes {
             how,
             ends_itself: false,

@@ -96,7 +96,7 @@ fn spec(fault: &FaultAction) -> Option<FaultSpec> {
         outlasts_boot: true,
         inject: Some(|tools, machine, action| drain(tools, machine, action).boxed_local()),
         restore: Some(|tools, machine, _| uncordon(tools, machine).boxed_local()),
-        ..FaultSpec::from_outside("cordons the node and evicts its pods")
+        ..FaultSpec::reverted_by_quorate("cordons the node and evicts its pods")
     })
 }
 
@@ -107,7 +107,7 @@ async fn drain(
 ) -> Result<Confirmation> {
     let within = action.parameter("within").unwrap_or(EVICTION_TIMEOUT);
     let within = tools.fleet.timeout(within);
-    let node = drainable(tools, machine).await;
+    let node = require_drainable_node(tools, machine).await;
     let node = node.map_err(FaultError::refused)?;
     let begun = Timestamp::now();
     let deadline = Instant::now() + within;
@@ -177,8 +177,8 @@ fn symptom(obstacles: &[Obstacle], expects_refusal: bool) -> Option<SymptomKind>
 
 /// Returns the machine's Node. Fails if a drain would permanently delete a pod that has no
 /// controller.
-async fn drainable(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Node> {
-    let node = find(tools, machine).await?;
+async fn require_drainable_node(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Node> {
+    let node = find_node(tools, machine).await?;
     let node = node.ok_or_else(|| FaultError::Other(format!("{machine} is not a node")))?;
     let mut pods = pods_to_evict(tools, &node).await?;
     pods.retain(|pod| controller(pod).is_none());
@@ -192,7 +192,7 @@ async fn drainable(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Node
     )))
 }
 
-async fn find(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Option<Node>> {
+async fn find_node(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Option<Node>> {
     let list = async |client| Api::<Node>::all(client).list(&ListParams::default()).await;
     let mut nodes = tools.call_api("list the nodes", list).await?.into_iter();
     Ok(nodes.find(|node| probe::machine(&node.name_any()) == machine.as_str()))
@@ -287,7 +287,7 @@ async fn evict(tools: &FaultTools<'_>, pod: &Pod) -> Result<Obstacle> {
 async fn uncordon(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confirmation> {
     let begun = Timestamp::now();
     let gone = |reason| FaultError::Gone(format!("the fault ended early: {reason}"));
-    let node = find(tools, machine).await?;
+    let node = find_node(tools, machine).await?;
     let node = node.ok_or_else(|| gone("the node was deleted"))?;
     let is_ours = node.annotations().contains_key(CORDONED);
     if is_ours && is_cordoned(&patch(tools, &node, Json::Null, Json::Null).await?) {

@@ -49,7 +49,7 @@ fn spec() -> FaultSpec {
         check_preconditions: Some(|tools, on| Box::pin(check_preconditions(tools, on))),
         inject: Some(|tools, machine, _| Box::pin(inject(tools, machine))),
         restore: Some(|tools, machine, _| Box::pin(restore(tools, machine))),
-        ..FaultSpec::from_outside(
+        ..FaultSpec::reverted_by_quorate(
             "lowers the etcd member's quota and writes keys under `/quorate/fill/`",
         )
     }

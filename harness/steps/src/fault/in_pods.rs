@@ -107,13 +107,13 @@ async fn look_up(
                 pod.name_any()
             )));
         }
-        arguments.push(argument(pod, !action.has(&Effect::PodsFrozen))?);
+        arguments.push(pod_argument(pod, !action.has(&Effect::PodsFrozen))?);
     }
     tools.active.remember_hit(machine, action, pods);
     Ok(arguments)
 }
 
-fn argument(pod: &Pod, is_network_fault: bool) -> Result<String> {
+fn pod_argument(pod: &Pod, is_network_fault: bool) -> Result<String> {
     let name = pod.name_any();
     if is_static(pod) {
         return Err(FaultError::Refused(format!(

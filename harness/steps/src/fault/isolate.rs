@@ -42,7 +42,7 @@ fn spec(fault: &FaultAction) -> FaultSpec {
         requires: Some(Capability::Cable),
         inject: Some(|tools, machine, _| Box::pin(set_link(tools, machine, false))),
         restore: Some(|tools, machine, _| Box::pin(set_link(tools, machine, true))),
-        ..FaultSpec::from_outside(
+        ..FaultSpec::reverted_by_quorate(
             "disconnects the machine from the private network through its provider",
         )
     }

@@ -103,7 +103,7 @@ named! {
 
 fn kill() -> FaultSpec {
     power_cut(FaultSpec {
-        inject: Some(|tools, machine, _| Box::pin(switch(tools, machine, Operation::Kill))),
+        inject: Some(|tools, machine, _| Box::pin(set_power(tools, machine, Operation::Kill))),
         ..stop()
     })
 }
@@ -112,8 +112,8 @@ fn stop() -> FaultSpec {
     FaultSpec {
         effects: vec![Effect::PoweredOff],
         requires: Some(Capability::Power),
-        inject: Some(|tools, machine, _| Box::pin(switch(tools, machine, Operation::Stop))),
-        ..FaultSpec::from_outside(
+        inject: Some(|tools, machine, _| Box::pin(set_power(tools, machine, Operation::Stop))),
+        ..FaultSpec::reverted_by_quorate(
             "powers the machine off through its provider or your `power` commands",
         )
     }
@@ -124,7 +124,7 @@ fn start() -> FaultSpec {
         mode: FaultMode::Revert,
         effects: vec![Effect::PoweredOn],
         requires: Some(Capability::Power),
-        inject: Some(|tools, machine, _| Box::pin(switch(tools, machine, Operation::Start))),
+        inject: Some(|tools, machine, _| Box::pin(set_power(tools, machine, Operation::Start))),
         ..FaultSpec::default()
     }
 }
@@ -133,7 +133,7 @@ fn reboot() -> FaultSpec {
     FaultSpec {
         effects: vec![Effect::Rebooted],
         requires: Some(Capability::Restart),
-        inject: Some(|tools, machine, _| Box::pin(switch(tools, machine, Operation::Reboot))),
+        inject: Some(|tools, machine, _| Box::pin(set_power(tools, machine, Operation::Reboot))),
         ..FaultSpec::default()
     }
 }
@@ -141,7 +141,7 @@ fn reboot() -> FaultSpec {
 fn crash() -> FaultSpec {
     power_cut(FaultSpec {
         effects: vec![Effect::Reset],
-        inject: Some(|tools, machine, _| Box::pin(switch(tools, machine, Operation::Crash))),
+        inject: Some(|tools, machine, _| Box::pin(set_power(tools, machine, Operation::Crash))),
         ..reboot()
     })
 }
@@ -151,9 +151,9 @@ fn pause() -> FaultSpec {
         effects: vec![Effect::Paused],
         requires: Some(Capability::Pause),
         milder_in_containers: Some("does not stop them from accepting connections"),
-        inject: Some(|tools, machine, _| Box::pin(switch(tools, machine, Operation::Pause))),
-        restore: Some(|tools, machine, _| Box::pin(switch(tools, machine, Operation::Resume))),
-        ..FaultSpec::from_outside(
+        inject: Some(|tools, machine, _| Box::pin(set_power(tools, machine, Operation::Pause))),
+        restore: Some(|tools, machine, _| Box::pin(set_power(tools, machine, Operation::Resume))),
+        ..FaultSpec::reverted_by_quorate(
             "freezes the machine through its provider; `restore` corrects its clock",
         )
     }
@@ -171,7 +171,7 @@ fn power_cut(spec: FaultSpec) -> FaultSpec {
 }
 
 /// Performs the operation, and waits until the machine is in the new state.
-async fn switch(
+async fn set_power(
     tools: &FaultTools<'_>,
     machine: &MachineName,
     operation: Operation,
@@ -187,15 +187,17 @@ async fn switch(
         Operation::Reboot | Operation::Crash => (State::Running, State::Running),
         _ => (State::Running, State::Stopped),
     };
-    let before = match (operation, tools.step) {
-        (Operation::Start, None) => state_after_shutdown(tools, machine).await?,
+    // Outside a step, Quorate is cleaning up, and the machine may already be in the target state.
+    let is_cleanup = tools.step.is_none();
+    let before = match (operation, is_cleanup) {
+        (Operation::Start, true) => state_after_shutdown(tools, machine).await?,
         _ => tools
             .fleet
             .state(machine, tools.cancel)
             .await
             .map_err(|error| FaultError::from(error).refused())?,
     };
-    if before.state == to && tools.step.is_none() {
+    if before.state == to && is_cleanup {
         tools.fleet.record_state(machine, before);
         return Err(FaultError::Gone(format!("{machine} was already {to}")));
     }
@@ -210,13 +212,13 @@ async fn switch(
         // Track the machine as killed, because an interrupted restart leaves it powered off.
         tools.active.begin(machine, &KILL.action())?;
     }
-    let switched = apply_power_action(tools, machine, operation).await;
-    if restarts && switched.is_ok() {
+    let outcome = apply_power_action(tools, machine, operation).await;
+    if restarts && outcome.is_ok() {
         tools.active.forget(machine, &KILL.action());
     }
     // A failed or interrupted operation may have partly succeeded, so read the state regardless.
     let uncancelled = CancellationToken::new();
-    let cancel = if switched.is_ok() {
+    let cancel = if outcome.is_ok() {
         tools.cancel
     } else {
         &uncancelled
@@ -229,15 +231,16 @@ async fn switch(
     {
         tools.fleet.record_state(machine, observed.clone());
     }
-    let cut = switched?;
+    let power_cut_details = outcome?;
     let PowerReport { state, proof, .. } = observed?;
-    // The proof differs between boots, so an unchanged proof means that no reboot happened.
+    // `proof` is the provider's description of the state. It changes with every boot, so it also
+    // reveals a reboot that did not happen.
     if state != to || proof == before.proof {
         return Err(FaultError::Other(format!(
             "`{operation}` had no effect on {machine}: {proof}"
         )));
     }
-    let proof = cut
+    let proof = power_cut_details
         .into_iter()
         .chain([proof])
         .collect::<Vec<_>>()
@@ -253,10 +256,10 @@ async fn apply_power_action(
 ) -> Result<Option<String>, MachineError> {
     let fleet = tools.fleet;
     let cancel = tools.cancel;
-    let mut proof = None;
+    let mut details = None;
     match operation {
         Operation::Kill | Operation::Crash => {
-            proof = fleet.kill(machine, tools.barrier.take(), cancel).await?;
+            details = fleet.kill(machine, tools.barrier.take(), cancel).await?;
         }
         Operation::Stop | Operation::Reboot => fleet.halt(machine, cancel).await?,
         Operation::Pause => fleet.pause(machine, cancel).await?,
@@ -265,9 +268,9 @@ async fn apply_power_action(
     }
     // Checks need to know that the machine is off while the step is still in progress.
     if matches!(operation, Operation::Reboot | Operation::Crash)
-        && let Ok(off) = fleet.state(machine, cancel).await
+        && let Ok(report) = fleet.state(machine, cancel).await
     {
-        fleet.record_state(machine, off);
+        fleet.record_state(machine, report);
     }
     if matches!(
         operation,
@@ -275,10 +278,11 @@ async fn apply_power_action(
     ) {
         fleet.start(machine, cancel).await?;
     }
-    Ok(proof)
+    Ok(details)
 }
 
-/// Reads the machine's power state, after waiting out any shutdown that a killed run started.
+/// Reads the machine's power state. An earlier Quorate process may have died during a shutdown,
+/// so this waits for the shutdown to finish.
 async fn state_after_shutdown(
     tools: &FaultTools<'_>,
     machine: &MachineName,
@@ -286,7 +290,7 @@ async fn state_after_shutdown(
     loop {
         let observed = tools.fleet.state(machine, tools.cancel).await?;
         let stays_up = async {
-            // On a running machine, this only connects.
+            // If the machine is already running, `start` only reconnects over SSH.
             tools.fleet.start(machine, tools.cancel).await.is_ok()
                 && tools
                     .script(

@@ -104,7 +104,7 @@ const fn on_service(
 fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let name = yaml.fields.read("service", problems, text)?;
     let Some(&(_, service)) = Service::KEYWORDS.iter().find(|(word, _)| *word == name) else {
-        let unit = unit(name, yaml, problems)?;
+        let unit = decode_unit(name, yaml, problems)?;
         return Some(yaml.fault(json!({ "unit": unit })));
     };
     // Map `haproxy` to the actual load balancer, so that scenarios for HAProxy work with nginx too.
@@ -125,7 +125,7 @@ fn decode_stop(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAct
     Some(fault)
 }
 
-fn unit(name: &str, yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<String> {
+fn decode_unit(name: &str, yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<String> {
     let known = Service::KEYWORDS.iter().map(|(word, _)| *word);
     let similar = nearest(name, known.clone()).or_else(|| nearest(&format!("kube-{name}"), known));
     if let Some(similar) = similar.filter(|_| !name.contains('.')) {

@@ -17,7 +17,7 @@ pub fn action(step: &str) -> FaultAction {
         Some((key, parameters)) => (key, format!("{{ on: master4, {parameters}")),
         None => (step, "master4".to_owned()),
     };
-    // The target is an extra machine, so that a partition can name any documented one as its peer.
+    // Target master4, so that all the other machines remain available as partition peers.
     let machines = [
         ("master1", Role::Master),
         ("master2", Role::Master),

@@ -38,7 +38,7 @@ fn find_healthy_peer<'a>(tools: &FaultTools<'a>, machine: &MachineName) -> Resul
         })
 }
 
-async fn list(tools: &FaultTools<'_>, peer: &MachineName) -> Result<Vec<ListedMember>> {
+async fn list_members(tools: &FaultTools<'_>, peer: &MachineName) -> Result<Vec<ListedMember>> {
     let mut answer = etcd::post(tools, peer, "cluster/member/list", json!({})).await?;
     let members = serde_json::from_value(answer["members"].take());
     members.map_err(|error| FaultError::Other(format!("cannot parse etcd's member list: {error}")))
@@ -54,7 +54,7 @@ async fn replace(
     let name = etcd::option(tools, machine, "name").await?;
     let url = etcd::option(tools, machine, "initial-advertise-peer-urls").await?;
     etcd::retry(tools, || async {
-        let members = list(tools, peer).await?;
+        let members = list_members(tools, peer).await?;
         match members.iter().find(|member| member.urls.contains(&url)) {
             Some(dead) if !dead.name.is_empty() => {
                 etcd::post(
@@ -123,7 +123,7 @@ fn spec() -> FaultSpec {
         check_preconditions: Some(|tools, on| Box::pin(check_preconditions(tools, on))),
         inject: Some(|tools, machine, _| Box::pin(inject(tools, machine))),
         restore: Some(|tools, machine, _| Box::pin(restore(tools, machine))),
-        ..FaultSpec::from_outside("deletes the data of the member")
+        ..FaultSpec::reverted_by_quorate("deletes the data of the member")
     }
 }
 
@@ -134,7 +134,7 @@ async fn check_preconditions(tools: &FaultTools<'_>, on: &[MachineName]) -> Resu
     etcd::expect_serving(tools, &healthy, KEY.name()).await?;
     healthy.retain(|machine| !on.contains(machine));
     let voters = match healthy.first() {
-        Some(peer) => list(tools, peer)
+        Some(peer) => list_members(tools, peer)
             .await?
             .iter()
             .filter(|member| !member.is_learner)
@@ -216,7 +216,7 @@ async fn remove_other_wiped(
         }
         let url = etcd::option(tools, other, "initial-advertise-peer-urls").await?;
         let remove = || async {
-            let members = list(tools, peer).await?;
+            let members = list_members(tools, peer).await?;
             let Some(dead) = members.iter().find(|member| member.urls.contains(&url)) else {
                 return Ok(Some(()));
             };

@@ -55,7 +55,7 @@ impl Canary {
         };
         let name = &canary.name;
 
-        let pod = typed(pod(name, observers, &nodes))?;
+        let pod = deserialize_manifest(pod(name, observers, &nodes))?;
         let post = PostParams::default();
         let pod = call_api_within(
             ADMISSION_TIMEOUT,
@@ -64,7 +64,7 @@ impl Canary {
             canary.pods().create(&post, &pod),
         )
         .await?;
-        let service: Service = typed(json!({
+        let service: Service = deserialize_manifest(json!({
             "metadata": {
                 "name": name,
                 "ownerReferences": [{ "apiVersion": "v1", "kind": "Pod", "name": name, "uid": pod.uid() }],
@@ -191,7 +191,7 @@ fn pod(name: &str, observers: &DaemonSet, nodes: &[Node]) -> Value {
     })
 }
 
-fn typed<K: DeserializeOwned>(manifest: Value) -> Result<K, Evaluation> {
+fn deserialize_manifest<K: DeserializeOwned>(manifest: Value) -> Result<K, Evaluation> {
     serde_json::from_value(manifest)
         .map_err(|error| Evaluation::unknown(Obstacle::Quorate, error.to_string()))
 }

@@ -72,7 +72,7 @@ pub(super) fn began(invariant: &Invariant, history: &History, since: f64) -> Opt
     })
 }
 
-/// Calls `query` with a threshold that has no exceptions and applies from `from` until now.
+/// Calls `query` with `invariant` applied between `from` and now, with an empty `except` list.
 pub(super) fn with_threshold<T>(
     invariant: &Invariant,
     history: &History,
@@ -180,6 +180,7 @@ impl HistoryBuilder {
         )
     }
 
+    /// Records a running, ready pod of the `sh-cgi` DaemonSet.
     pub(in crate::check) fn pod(
         self,
         at: f64,
@@ -187,11 +188,11 @@ impl HistoryBuilder {
         node: Option<&str>,
         started: f64,
     ) -> Self {
-        self.pod_as(at, pod, node, started, "Running", true, false)
+        self.pod_with_status(at, pod, node, started, "Running", true, false)
     }
 
     #[allow(clippy::too_many_arguments)]
-    pub(in crate::check) fn pod_as(
+    pub(in crate::check) fn pod_with_status(
         self,
         at: f64,
         pod: &str,
@@ -226,14 +227,20 @@ impl HistoryBuilder {
         node: Option<&str>,
         started: f64,
     ) -> Self {
-        self.pod_of(owner, at, pod, node, started, false)
+        self.pod_with_owner(owner, at, pod, node, started, false)
     }
 
-    pub(in crate::check) fn deleted_pod(self, owner: &str, at: f64, pod: &str, node: &str) -> Self {
-        self.pod_of(owner, at, pod, Some(node), 8.0, true)
+    pub(in crate::check) fn terminating_pod(
+        self,
+        owner: &str,
+        at: f64,
+        pod: &str,
+        node: &str,
+    ) -> Self {
+        self.pod_with_owner(owner, at, pod, Some(node), 8.0, true)
     }
 
-    pub(in crate::check) fn pod_of(
+    fn pod_with_owner(
         self,
         owner: &str,
         at: f64,
@@ -272,22 +279,22 @@ impl HistoryBuilder {
         self,
         at: f64,
         machine: &str,
-        is: Result<(&str, usize), &str>,
+        status: Result<(&str, usize), &str>,
     ) -> Self {
-        let (leader, members) = is.map_or((None, None), |(leader, members)| {
+        let (leader, members) = status.map_or((None, None), |(leader, members)| {
             (Some(leader.to_owned()), Some(members))
         });
         let machine = machine.to_owned();
-        let error = is.err().map(str::to_owned);
+        let error = status.err().map(str::to_owned);
         self.add(
             at,
             EventKind::Etcd(Etcd {
                 machine,
-                healthy: is.is_ok(),
+                healthy: status.is_ok(),
                 leader,
                 members,
                 error,
-                silence: is.err().map(|_| Silence::Down),
+                silence: status.err().map(|_| Silence::Down),
                 ..Etcd::default()
             }),
         )
@@ -319,7 +326,8 @@ impl HistoryBuilder {
         )
     }
 
-    /// Records each member's hash at revision 100. If master3 has none, it is lagging.
+    /// Records each member's hash at revision 100. master3 is always listed as lagging, which
+    /// matters only if `hashes` omits it.
     pub(in crate::check) fn hashes(self, at: f64, hashes: &[(&str, u32)]) -> Self {
         let hashes = hashes
             .iter()
@@ -347,11 +355,11 @@ impl HistoryBuilder {
             names::PODS,
             names::COMPONENT_LEASES,
         ];
-        all.into_iter().fold(self, |builder, of| {
+        all.into_iter().fold(self, |builder, resource| {
             builder.add(
                 at,
                 EventKind::Watch {
-                    of: of.into(),
+                    of: resource.into(),
                     connected: true,
                     error: None,
                 },
@@ -359,11 +367,11 @@ impl HistoryBuilder {
         })
     }
 
-    pub(in crate::check) fn cut(self, at: f64, of: &str, error: &str) -> Self {
+    pub(in crate::check) fn watch_disconnected(self, at: f64, resource: &str, error: &str) -> Self {
         self.add(
             at,
             EventKind::Watch {
-                of: of.into(),
+                of: resource.into(),
                 connected: false,
                 error: Some(error.into()),
             },
@@ -375,7 +383,7 @@ impl HistoryBuilder {
         self,
         begun: f64,
         at: f64,
-        verb: FaultAction,
+        action: FaultAction,
         machine: &str,
     ) -> Self {
         let active = self
@@ -385,7 +393,7 @@ impl HistoryBuilder {
             .filter(|fault| fault.machine == machine && fault.over.is_none());
         let reverted = active
             .map(|fault| fault.verb.clone())
-            .filter(|active| verb.ends(active))
+            .filter(|active| action.ends(active))
             .collect();
         let machine = machine.to_owned();
         let proof = String::new();
@@ -394,7 +402,7 @@ impl HistoryBuilder {
             at,
             EventKind::Fault {
                 step: None,
-                verb: Box::new(verb),
+                verb: Box::new(action),
                 machine,
                 reverted,
                 begun,
@@ -419,12 +427,19 @@ impl HistoryBuilder {
         )
     }
 
-    pub(in crate::check) fn served(self, sent: f64, took: f64, server: &str, ok: bool) -> Self {
+    /// Records an API request that was routed to `server` and completed after `latency` seconds.
+    pub(in crate::check) fn sample_from(
+        self,
+        sent: f64,
+        latency: f64,
+        server: &str,
+        ok: bool,
+    ) -> Self {
         let error = (!ok).then(|| "no answer within 4s".to_owned());
-        let latency_ms = took * 1000.0;
+        let latency_ms = latency * 1000.0;
         let server = Some(server.to_owned());
         self.add(
-            sent + took,
+            sent + latency,
             EventKind::ApiSample {
                 ok,
                 status: None,
@@ -435,19 +450,20 @@ impl HistoryBuilder {
         )
     }
 
-    pub(in crate::check) fn unknown(&self, check: &Check, since: f64, fragments: &str) {
+    /// Asserts that the result is unknown, with a reason that contains `fragment`.
+    pub(in crate::check) fn assert_unknown(&self, check: &Check, since: f64, fragment: &str) {
         match evaluate(check, &cluster(), &self.0, Moment::from_secs(since)) {
             Evaluation::Unknown(Unknown { reason, .. }) => {
                 assert!(
-                    reason.contains(fragments),
-                    "`{fragments}` is not in: {reason}"
+                    reason.contains(fragment),
+                    "`{fragment}` is not in: {reason}"
                 );
             }
-            other => panic!("expected an unknown result with `{fragments}`, got {other:?}"),
+            other => panic!("expected an unknown result with `{fragment}`, got {other:?}"),
         }
     }
 
-    pub(in crate::check) fn holds(&self, check: &Check, since: f64) {
+    pub(in crate::check) fn assert_true(&self, check: &Check, since: f64) {
         assert_eq!(
             evaluate(check, &cluster(), &self.0, Moment::from_secs(since)),
             Evaluation::True
@@ -455,7 +471,7 @@ impl HistoryBuilder {
     }
 
     /// Asserts that the check is false or unknown, with a reason that contains all `fragments`.
-    pub(in crate::check) fn misses(&self, check: &Check, since: f64, fragments: &[&str]) {
+    pub(in crate::check) fn assert_not_true(&self, check: &Check, since: f64, fragments: &[&str]) {
         match evaluate(check, &cluster(), &self.0, Moment::from_secs(since)) {
             Evaluation::True => {
                 panic!("expected a reason with {fragments:?}, but the check is true")
@@ -473,9 +489,9 @@ impl HistoryBuilder {
     }
 }
 
-pub(in crate::check) const PODS: fn() -> Check = || {
+pub(in crate::check) fn one_pod_per_master() -> Check {
     Check::new(DaemonSet {
         name: "sh-cgi".into(),
         pods: Placement::OnePerMaster,
     })
-};
+}

@@ -5,7 +5,7 @@ use quorate_model::event::{EventKind, ForcedDeletion, Ready, Window, names};
 use quorate_model::history::Liveness::{Dead, Frozen, Running, Unconfirmed};
 use quorate_model::{Effect, Evaluation, FaultAction, Moment, Replicated, State};
 
-use super::history_builder::{HistoryBuilder, PODS, cluster, wall};
+use super::history_builder::{HistoryBuilder, cluster, one_pod_per_master, wall};
 use crate::check::object::tests::evaluate_pod;
 use crate::check::replicas::Replicas;
 use crate::check::{Check, PodsConnected, containers, evaluate};
@@ -88,7 +88,11 @@ fn pod_checks_agree_on_liveness() {
             liveness,
             "{verb:?}"
         );
-        assert_eq!(answer(&PODS(), &builder), expected, "{verb:?}");
+        assert_eq!(
+            answer(&one_pod_per_master(), &builder),
+            expected,
+            "{verb:?}"
+        );
         let object = evaluate_pod("condition=Ready", STARTED, &builder);
         assert_eq!(letter(&object), expected, "{verb:?}");
         let check = PodsConnected {
@@ -130,7 +134,7 @@ fn killed_pod_is_dead_until_restarted() {
     assert_eq!(liveness(22.0), Running);
     // Once the node is isolated, the pod could restart unobserved.
     let isolated = builder.clone().fault(NOW, NOW, action("isolate"), VICTIM);
-    assert_eq!(answer(&PODS(), &isolated), '?');
+    assert_eq!(answer(&one_pod_per_master(), &isolated), '?');
 }
 
 fn hides_a_crash(builder: &HistoryBuilder) -> bool {
@@ -167,23 +171,26 @@ fn daemonset_allows_unready_surge_pod() {
         (Some(VICTIM), true, 'n'),
         (Some("worker1"), false, 'n'),
     ] {
-        let builder =
-            after(&action("fill-etcd")).pod_as(NOW, "new", node, NOW, "Running", ready, false);
-        assert_eq!(answer(&PODS(), &builder), expected);
+        let builder = after(&action("fill-etcd"))
+            .pod_with_status(NOW, "new", node, NOW, "Running", ready, false);
+        assert_eq!(answer(&one_pod_per_master(), &builder), expected);
     }
 }
 
 #[test]
 fn pod_stays_dead_while_machine_starts() {
     let starting = after(&action("kill")).machine(NOW, VICTIM, State::Running);
-    assert_eq!(answer(&PODS(), &starting), 'n');
+    assert_eq!(answer(&one_pod_per_master(), &starting), 'n');
 }
 
 #[test]
 fn pod_status_is_unknown_until_the_runtime_responds_again() {
     let stopped = after(&action("fill-etcd")).runtime(NOW, VICTIM, false);
-    assert_eq!(answer(&PODS(), &stopped), '?');
-    assert_eq!(answer(&PODS(), &stopped.runtime(NOW, VICTIM, true)), 'y');
+    assert_eq!(answer(&one_pod_per_master(), &stopped), '?');
+    assert_eq!(
+        answer(&one_pod_per_master(), &stopped.runtime(NOW, VICTIM, true)),
+        'y'
+    );
 }
 
 #[test]

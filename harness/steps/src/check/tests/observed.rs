@@ -150,19 +150,19 @@ fn etcd_healthy_compares_hashes_at_one_revision() {
         })
     };
     let builder = polled(HistoryBuilder::healthy(), 11.0);
-    builder.unknown(
+    builder.assert_unknown(
         &check,
         10.5,
         "the data of the etcd members has not been checked since the step began",
     );
     let all = [("master1", 7), ("master2", 7), ("master3", 7)];
-    builder.clone().hashes(11.5, &all).holds(&check, 10.5);
+    builder.clone().hashes(11.5, &all).assert_true(&check, 10.5);
     let behind = "the etcd member on master3 lags behind: it has not reached revision 100";
     builder
         .clone()
         .hashes(11.5, &all[..2])
-        .misses(&check, 10.5, &[behind]);
-    builder.clone().hashes(11.5, &all[1..]).unknown(
+        .assert_not_true(&check, 10.5, &[behind]);
+    builder.clone().hashes(11.5, &all[1..]).assert_unknown(
         &!check.clone(),
         10.5,
         "master1 has not sent its hash",
@@ -176,8 +176,8 @@ fn etcd_healthy_compares_hashes_at_one_revision() {
     builder
         .clone()
         .hashes(11.5, &differs)
-        .misses(&check, 10.5, &words);
-    builder.alarm(12.0, "master2", "NOSPACE").misses(
+        .assert_not_true(&check, 10.5, &words);
+    builder.alarm(12.0, "master2", "NOSPACE").assert_not_true(
         &check,
         10.5,
         &["the etcd member on master2 is unhealthy", "NOSPACE"],
@@ -187,7 +187,7 @@ fn etcd_healthy_compares_hashes_at_one_revision() {
 #[test]
 fn etcd_leaderless_requires_all_members_without_leader() {
     let check = Check::new(EtcdIs::Leaderless);
-    HistoryBuilder::healthy().misses(
+    HistoryBuilder::healthy().assert_not_true(
         &check,
         10.0,
         &[
@@ -201,18 +201,18 @@ fn etcd_leaderless_requires_all_members_without_leader() {
             builder.etcd(10.2, name, Err("refused"))
         });
     for (at, master) in [(11.0, "master1"), (12.0, "master2"), (13.0, "master3")] {
-        builder.unknown(
+        builder.assert_unknown(
             &check,
             10.5,
             &format!("the etcd member on {master} has not been checked"),
         );
         builder = builder.etcd(at, master, Err("refused"));
     }
-    builder.holds(&check, 10.5);
+    builder.assert_true(&check, 10.5);
     builder
         .clone()
         .silent(14.0, "master2", Silence::Unresponsive)
-        .unknown(
+        .assert_unknown(
             &check,
             10.5,
             "cannot determine whether the etcd member on master2 has a leader",
@@ -220,11 +220,11 @@ fn etcd_leaderless_requires_all_members_without_leader() {
     let unreached = builder
         .clone()
         .silent(14.0, "master2", Silence::Unreachable);
-    unreached.unknown(&check, 10.5, "cannot reach the etcd member on master2");
+    unreached.assert_unknown(&check, 10.5, "cannot reach the etcd member on master2");
     unreached
         .machine(14.0, "master2", State::Paused)
-        .holds(&check, 10.5);
-    builder.etcd(14.0, "master2", Ok(("2", 3))).misses(
+        .assert_true(&check, 10.5);
+    builder.etcd(14.0, "master2", Ok(("2", 3))).assert_not_true(
         &check,
         10.5,
         &["the etcd member on master2 follows the unknown member 2"],
@@ -235,7 +235,7 @@ fn etcd_leaderless_requires_all_members_without_leader() {
 fn etcd_healthy_is_false_only_if_too_few_members_can_be_healthy() {
     let unhealthy = |members| !Check::new(EtcdIs::Healthy { members });
     let unreached = HistoryBuilder::healthy().silent(11.0, "master3", Silence::Unreachable);
-    unreached.unknown(
+    unreached.assert_unknown(
         &unhealthy(3),
         10.0,
         "cannot reach the etcd member on master3",
@@ -243,34 +243,38 @@ fn etcd_healthy_is_false_only_if_too_few_members_can_be_healthy() {
     unreached
         .clone()
         .silent(11.0, "master2", Silence::Unresponsive)
-        .holds(&unhealthy(3), 10.0);
+        .assert_true(&unhealthy(3), 10.0);
     // The member on master2 was removed.
     let two = unreached
         .etcd(11.0, "master1", Ok(("1", 2)))
         .silent(11.0, "master2", Silence::Down);
-    two.unknown(
+    two.assert_unknown(
         &unhealthy(2),
         10.0,
         "cannot reach the etcd member on master3",
     );
     two.etcd(12.0, "master3", Ok(("1", 2)))
-        .holds(&Check::new(EtcdIs::Healthy { members: 2 }), 10.0);
+        .assert_true(&Check::new(EtcdIs::Healthy { members: 2 }), 10.0);
 }
 
 #[test]
 fn etcd_alarmed_needs_one_reporting_member() {
     let check = Check::new(EtcdIs::Alarmed);
-    HistoryBuilder::healthy().misses(&check, 10.0, &["no etcd member has raised an alarm"]);
-    HistoryBuilder::healthy().unknown(&check, 10.5, "has not been checked");
+    HistoryBuilder::healthy().assert_not_true(
+        &check,
+        10.0,
+        &["no etcd member has raised an alarm"],
+    );
+    HistoryBuilder::healthy().assert_unknown(&check, 10.5, "has not been checked");
     HistoryBuilder::healthy()
         .alarm(11.0, "master3", "NOSPACE")
-        .holds(&check, 10.5);
+        .assert_true(&check, 10.5);
     let silent = MASTERS
         .iter()
         .fold(HistoryBuilder::healthy(), |builder, name| {
             builder.etcd(11.0, name, Err("no answer within 2s"))
         });
-    silent.unknown(&check, 10.5, "no etcd member with a leader responds");
+    silent.assert_unknown(&check, 10.5, "no etcd member with a leader responds");
 }
 
 #[test]
@@ -282,42 +286,42 @@ fn api_server_readiness_follows_readyz() {
         })
     };
     let builder = HistoryBuilder::default().readyz(10.0, "master1", None);
-    builder.unknown(
+    builder.assert_unknown(
         &is(true),
         9.0,
         "the API server on master2 has not been checked",
     );
     let builder = builder.readyz(11.0, "master2", Some("HTTP status 500: etcd"));
-    builder.misses(
+    builder.assert_not_true(
         &is(true),
         9.0,
         &["the API server on master2 has not been ready since 11.0 s: HTTP status 500: etcd"],
     );
-    builder.misses(&is(false), 9.0, &["the API server on master1 is ready"]);
+    builder.assert_not_true(&is(false), 9.0, &["the API server on master1 is ready"]);
     builder
         .clone()
         .readyz(12.0, "master2", None)
-        .holds(&is(true), 9.0);
+        .assert_true(&is(true), 9.0);
     let fault = builder
         .clone()
         .fault(11.5, 11.5, action("kill"), "master3")
         .readyz(12.0, "master2", None);
-    fault.unknown(
+    fault.assert_unknown(
         &is(true),
         9.0,
         "the API server on master1 may still be reporting its readiness from before the last fault",
     );
-    fault.unknown(
+    fault.assert_unknown(
         &is(false),
         9.0,
         "the API server on master1 may still be reporting its readiness from before the last fault",
     );
-    fault.write(1, 17.0, 17.1, true).holds(&is(true), 9.0);
+    fault.write(1, 17.0, 17.1, true).assert_true(&is(true), 9.0);
     builder
         .clone()
         .readyz(12.0, "master1", Some("refused"))
-        .holds(&is(false), 9.0);
-    builder.unknown(
+        .assert_true(&is(false), 9.0);
+    builder.assert_unknown(
         &Check::new(ApiIs::Ready {
             on: Target::Chosen(None),
             ready: true,
@@ -331,14 +335,14 @@ fn api_server_readiness_follows_readyz() {
 fn writes_acknowledged_uses_latest_write_of_step() {
     let check = Check::new(WritesAre::Acknowledged);
     let builder = HistoryBuilder::default().write(1, 9.0, 11.0, true);
-    builder.unknown(
+    builder.assert_unknown(
         &check,
         10.0,
         "no write to the API has finished since the step began",
     );
     let builder = builder.write(2, 11.0, 11.5, true);
-    builder.holds(&check, 10.0);
-    builder.write(3, 12.0, 13.0, false).misses(
+    builder.assert_true(&check, 10.0);
+    builder.write(3, 12.0, 13.0, false).assert_not_true(
         &check,
         10.0,
         &["was not acknowledged: etcdserver: request timed out"],
@@ -349,25 +353,27 @@ fn writes_acknowledged_uses_latest_write_of_step() {
 fn writes_stopped_fails_on_single_acknowledged_write() {
     let check = Check::new(WritesAre::Stopped);
     let builder = HistoryBuilder::default().write(1, 9.0, 10.5, true);
-    builder.unknown(&check, 10.0, "no write to the API has finished");
+    builder.assert_unknown(&check, 10.0, "no write to the API has finished");
     let builder = builder.write(2, 10.5, 12.0, false);
-    builder.unknown(&check, 10.0, "attempted for only 1.5 s");
+    builder.assert_unknown(&check, 10.0, "attempted for only 1.5 s");
     let builder = builder.write(3, 12.0, 12.6, false);
-    builder.holds(&check, 10.0);
+    builder.assert_true(&check, 10.0);
     let acknowledged = builder
         .write(4, 13.0, 13.1, true)
         .write(5, 13.2, 14.0, false);
-    acknowledged.misses(
+    acknowledged.assert_not_true(
         &check,
         10.0,
         &["a write to the API was acknowledged 3.1 s into the step"],
     );
     // An `expect` can wait for writes to stop.
-    acknowledged.write(6, 14.0, 20.0, false).holds(&check, 10.0);
+    acknowledged
+        .write(6, 14.0, 20.0, false)
+        .assert_true(&check, 10.0);
     let late = HistoryBuilder::default()
         .write(1, 9.0, 15.0, true)
         .write(2, 15.0, 15.1, false);
-    late.misses(&check, 10.0, &["acknowledged 5.0 s into the step"]);
+    late.assert_not_true(&check, 10.0, &["acknowledged 5.0 s into the step"]);
 }
 
 #[test]
@@ -421,18 +427,18 @@ fn lease_moved_compares_with_holder_before_fault() {
         component: Service::KubeScheduler,
     });
     let builder = HistoryBuilder::healthy().leads(10.0, "kube-scheduler", Some("master2"));
-    builder.unknown(&check, 10.0, "no fault has been injected yet");
-    builder.unknown(&check, 10.5, "has not listed component leases");
+    builder.assert_unknown(&check, 10.0, "no fault has been injected yet");
+    builder.assert_unknown(&check, 10.5, "has not listed component leases");
     // Another machine may take the lease while the fault is being injected.
     let meanwhile = builder
         .clone()
         .leads(20.2, "kube-scheduler", Some("master3"))
         .fault(20.0, 20.5, action("stop"), "master2");
-    meanwhile.listed(21.0).holds(&check, 20.5);
+    meanwhile.listed(21.0).assert_true(&check, 20.5);
     let killed = builder
         .fault(20.0, 20.5, action("kill"), "master2")
         .listed(21.0);
-    killed.misses(
+    killed.assert_not_true(
         &check,
         20.5,
         &["master2 still holds the lease of kube-scheduler, as before `kill`"],
@@ -440,19 +446,19 @@ fn lease_moved_compares_with_holder_before_fault() {
     killed
         .clone()
         .leads(22.0, "kube-scheduler", None)
-        .misses(&check, 20.5, &["has no holder"]);
+        .assert_not_true(&check, 20.5, &["has no holder"]);
     let moved = killed
         .leads(40.0, "kube-scheduler", Some("master3"))
         .listed(40.0);
-    moved.holds(&check, 20.5);
+    moved.assert_true(&check, 20.5);
     // A revert is not a fault, so the lease does not have to move again.
     moved
         .fault(50.0, 51.0, action("start"), "master2")
-        .holds(&check, 20.5);
+        .assert_true(&check, 20.5);
     let unobserved = HistoryBuilder::healthy()
         .fault(20.0, 20.5, action("kill"), "master2")
         .leads(21.0, "kube-scheduler", Some("master1"));
-    unobserved.unknown(
+    unobserved.assert_unknown(
         &check,
         10.0,
         "the holder of the lease of kube-scheduler before `kill` is unknown",
@@ -482,18 +488,18 @@ fn active_check_uses_latest_test_of_step() {
         )
     };
     let builder = test(HistoryBuilder::default(), 9.0, Evaluation::True);
-    builder.holds(&connected(8080), 9.0);
-    builder.unknown(
+    builder.assert_true(&connected(8080), 9.0);
+    builder.assert_unknown(
         &connected(8080),
         10.0,
         "has not been checked since the step began",
     );
-    builder.unknown(
+    builder.assert_unknown(
         &connected(80),
         9.0,
         "has not been checked since the step began",
     );
-    test(builder.clone(), 11.0, Evaluation::fails("timed out")).misses(
+    test(builder.clone(), 11.0, Evaluation::fails("timed out")).assert_not_true(
         &connected(8080),
         10.0,
         &["timed out"],
@@ -503,7 +509,7 @@ fn active_check_uses_latest_test_of_step() {
         11.0,
         Evaluation::unknown(Obstacle::Cluster, "no answer"),
     );
-    unknown.unknown(&!connected(8080), 10.0, "no answer");
+    unknown.assert_unknown(&!connected(8080), 10.0, "no answer");
 }
 
 #[test]
@@ -822,28 +828,28 @@ fn api_balanced_requires_response_from_each_master() {
         true,
         None,
     );
-    builder.unknown(&of(&MASTERS), 10.0, "cannot identify the API server");
+    builder.assert_unknown(&of(&MASTERS), 10.0, "cannot identify the API server");
     let builder = answer(
         answer(builder, 12.0, true, Some("master1")),
         12.3,
         false,
         Some("master2"),
     );
-    builder.unknown(&of(&MASTERS), 10.0, "cannot identify the API server");
-    builder.unknown(
+    builder.assert_unknown(&of(&MASTERS), 10.0, "cannot identify the API server");
+    builder.assert_unknown(
         &of(&MASTERS),
         11.5,
         "master2 has served no request through the load balancer; master3 has",
     );
-    builder.holds(&of(&["master1"]), 10.0);
+    builder.assert_true(&of(&["master1"]), 10.0);
     let builder = answer(
         answer(builder, 12.6, true, Some("master2")),
         12.9,
         true,
         Some("master3"),
     );
-    builder.holds(&of(&MASTERS), 10.0);
-    builder.misses(&of(&MASTERS), 12.3, &["master1 has served no request"]);
+    builder.assert_true(&of(&MASTERS), 10.0);
+    builder.assert_not_true(&of(&MASTERS), 12.3, &["master1 has served no request"]);
 }
 
 #[test]

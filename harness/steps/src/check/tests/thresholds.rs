@@ -153,8 +153,8 @@ fn timeout_multiplier_extends_response_age() {
     builder
         .clone()
         .until(105.0 + time)
-        .holds(&Check::new(ApiIs::Reachable), 0.0);
-    builder.until(105.5 + time).unknown(
+        .assert_true(&Check::new(ApiIs::Reachable), 0.0);
+    builder.until(105.5 + time).assert_unknown(
         &Check::new(ApiIs::Reachable),
         0.0,
         "has finished since 105.0 s",
@@ -166,7 +166,7 @@ fn outage_reports_its_own_last_error() {
     let builder = HistoryBuilder::default()
         .samples(10..15, false)
         .samples(15..16, true)
-        .served(16.0, 4.0, "master1", false);
+        .sample_from(16.0, 4.0, "master1", false);
     let message = final_violation(&outage_below(5, Traffic::Api), &builder.0, 0.0).unwrap();
     assert!(
         message

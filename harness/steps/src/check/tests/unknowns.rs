@@ -1,4 +1,4 @@
-//! Tests when a result is unknown, and whether that is attributed to the cluster or to Quorate.
+//! Tests for unknown results: when they occur, and whether the cluster or Quorate is the cause.
 
 use quorate_model::Obstacle::{Cluster, Quorate, TooEarly};
 use quorate_model::event::Etcd;
@@ -28,20 +28,20 @@ fn stale_watch_is_attributed_to_cluster_only_after_api_failure() {
         ),
         ("a request failed", later().sample(39.0, 39.0, false), true),
         (
-            "a request failed before",
+            "a request failed before the check began",
             later().sample(5.0, 5.0, false),
             false,
         ),
         (
             "the watch fails",
             later()
-                .cut(12.0, names::NODES, "refused")
-                .cut(39.0, names::NODES, "refused"),
+                .watch_disconnected(12.0, names::NODES, "refused")
+                .watch_disconnected(39.0, names::NODES, "refused"),
             true,
         ),
         (
             "the watch failed long ago",
-            later().cut(12.0, names::NODES, "refused"),
+            later().watch_disconnected(12.0, names::NODES, "refused"),
             false,
         ),
     ] {
@@ -60,7 +60,7 @@ fn stale_watch_is_attributed_to_cluster_only_after_api_failure() {
 
 #[test]
 fn unconfirmed_node_is_attributed_to_cluster_if_disabled_or_overdue() {
-    // The last renewal was at 9 s.
+    // The node last renewed its Lease at 9 s, so the next renewal is overdue after 21 s.
     for (step, listed, expected) in [
         (BLOCK, 21.0, TooEarly),
         (BLOCK, 21.5, Cluster),
@@ -99,7 +99,7 @@ fn api_balanced_needs_ten_responses_per_master() {
     });
     let answers = |count| {
         (0..count).fold(HistoryBuilder::default(), |builder, _| {
-            builder.served(10.0, 0.0, "master1", true)
+            builder.sample_from(10.0, 0.0, "master1", true)
         })
     };
     assert_eq!(answers(29).obstacle(&check, 10.0), Some(TooEarly));
@@ -109,11 +109,12 @@ fn api_balanced_needs_ten_responses_per_master() {
     );
     assert_eq!(answers(30).obstacle(&check, 10.0), None);
     assert_eq!(answers(31).obstacle(&check, 10.0), None);
-    // An unattributed response cannot come from a master that Quorate has identified before.
+    // All three masters have been identified, so responses from an unidentified server are not
+    // theirs, and the check can be decided.
     let known = MASTERS
         .iter()
         .fold(HistoryBuilder::default(), |builder, master| {
-            builder.served(1.0, 0.0, master, true)
+            builder.sample_from(1.0, 0.0, master, true)
         });
     assert_eq!(known.samples(10..40, true).obstacle(&check, 10.0), None);
 }
@@ -150,13 +151,13 @@ fn etcd_leaderless_names_the_leader() {
         leader: id(),
         ..Etcd::default()
     };
-    let words = [
+    let fragments = [
         "the etcd member on master1 is the leader",
         "the etcd member on master2 follows the member on master1",
     ];
     HistoryBuilder::healthy()
         .add(10.0, EventKind::Etcd(leader))
-        .misses(&Check::new(EtcdIs::Leaderless), 10.0, &words);
+        .assert_not_true(&Check::new(EtcdIs::Leaderless), 10.0, &fragments);
 }
 
 #[test]

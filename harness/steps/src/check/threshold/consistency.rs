@@ -110,7 +110,7 @@ impl Threshold<'_> {
             between(self.history.app(writer), self.window.from, self.window.to)
                 .find(|write| write.ok)
         });
-        let written = writes
+        let first_write_done = writes
             .map(|write| write.done)
             .fold(Moment::NEVER, Moment::min);
         let mut reads = readers.iter().flat_map(Client::counted).peekable();
@@ -120,7 +120,7 @@ impl Threshold<'_> {
                 "all of its requests are excluded",
             ));
         }
-        if !reads.any(|read| read.ok && read.sent >= written) {
+        if !reads.any(|read| read.ok && read.sent >= first_write_done) {
             let has_failed = readers
                 .iter()
                 .flat_map(Client::counted)
@@ -176,7 +176,7 @@ impl Threshold<'_> {
     pub(super) fn lacks_primaries(&self, clients: &[Client<'_>]) -> Option<&'static str> {
         let running = clients
             .iter()
-            .filter(|client| !self.off(&client.traffic).is_ongoing());
+            .filter(|client| !self.downtime(&client.traffic).is_ongoing());
         if running.count() < 2 {
             return Some(
                 "detecting two primaries requires at least two running clients: start their nodes \

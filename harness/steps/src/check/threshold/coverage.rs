@@ -206,7 +206,7 @@ impl Threshold<'_> {
                     self.history.clock.show(silence.end)
                 );
                 if self
-                    .off(&client.traffic)
+                    .downtime(&client.traffic)
                     .overlaps(silence.start - longest_break(), silence.end)
                 {
                     reason += "; to give a client time to restart with its machine, write `except: { during: cut-off, plus: 1m }`";

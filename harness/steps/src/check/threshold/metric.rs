@@ -73,21 +73,23 @@ impl Threshold<'_> {
         let stream = &self.history.stream;
         match &self.always.invariant {
             Invariant::OutageBelow(Traffic::Watch, bound) => {
-                self.worst(|client| Some(self.gap(client, *bound, checked)))
+                self.worst_metric(|client| Some(self.gap_metric(client, *bound, checked)))
             }
             Invariant::OutageBelow(_, bound) => {
-                self.worst(|client| Some(self.outage(client, *bound, checked)))
+                self.worst_metric(|client| Some(self.outage_metric(client, *bound, checked)))
             }
             Invariant::ErrorRateBelow(_, bound) => {
-                self.worst(|client| self.error_rate(client, *bound))
+                self.worst_metric(|client| self.error_rate(client, *bound))
             }
-            Invariant::LatencyBelow(_, bound) => self.worst(|client| latency(client, *bound)),
-            Invariant::WritesNoneLost(on) => self.audit(on).map(lost),
+            Invariant::LatencyBelow(_, bound) => {
+                self.worst_metric(|client| latency_metric(client, *bound))
+            }
+            Invariant::WritesNoneLost(on) => self.audit(on).map(lost_writes_metric),
             Invariant::RefusedAbsent(on) => self.audit(on).map(rejected_present),
-            Invariant::WritesNoneRepeated(on) => self.audit(on).map(repeated),
+            Invariant::WritesNoneRepeated(on) => self.audit(on).map(repeated_writes_metric),
             Invariant::OnePrimary(on) => Some(self.split_brains(on.application()?)),
             Invariant::StalenessBelow(_, bound) => {
-                self.worst(|client| Some(self.staleness(client, *bound, checked)))
+                self.worst_metric(|client| Some(self.staleness(client, *bound, checked)))
             }
             Invariant::WatchNoneMissed => Some(Metric::count(stream.missed, "missed", |count| {
                 format!("{WATCH} did not deliver {count} acknowledged writes to the API").into()
@@ -114,7 +116,7 @@ impl Threshold<'_> {
     }
 
     /// Returns the metric of the worst-affected client.
-    fn worst(&self, measure: impl Fn(&Client<'_>) -> Option<Metric>) -> Option<Metric> {
+    fn worst_metric(&self, measure: impl Fn(&Client<'_>) -> Option<Metric>) -> Option<Metric> {
         self.clients()
             .iter()
             .rev()
@@ -137,15 +139,15 @@ impl Threshold<'_> {
     pub(super) fn audit(&self, on: &Traffic) -> Option<&WritesAudit> {
         let audit = self.history.audit(on.application())?;
         // Only the API writer has stopped by then, so only its count can be compared.
-        let written = on
+        let acknowledged = on
             .requests(self.history)
             .iter()
             .filter(|write| write.ok)
             .count();
-        (audit.at >= self.window.to && audit.acknowledged >= written.max(1)).then_some(audit)
+        (audit.at >= self.window.to && audit.acknowledged >= acknowledged.max(1)).then_some(audit)
     }
 
-    fn outage(&self, client: &Client<'_>, bound: Duration, checked: Moment) -> Metric {
+    fn outage_metric(&self, client: &Client<'_>, bound: Duration, checked: Moment) -> Metric {
         let on = &client.traffic;
         let (name, what) = match on {
             Traffic::Api => (
@@ -191,7 +193,7 @@ impl Threshold<'_> {
         })
     }
 
-    fn gap(&self, writer: &Client<'_>, bound: Duration, checked: Moment) -> Metric {
+    fn gap_metric(&self, writer: &Client<'_>, bound: Duration, checked: Moment) -> Metric {
         // Look back far enough to find a gap as long as the threshold, even if it is reported late.
         let excluded = writer.excluded.duration_within(self.window.from..checked);
         let recent = bound + TOLERANCE + excluded;
@@ -289,7 +291,7 @@ fn failed_servers<'a>(requests: impl Iterator<Item = &'a Request>) -> Symptom {
         .collect()
 }
 
-fn latency(client: &Client<'_>, bound: Duration) -> Option<Metric> {
+fn latency_metric(client: &Client<'_>, bound: Duration) -> Option<Metric> {
     let successes = client.counted().filter(|request| request.ok);
     let mut latencies: Vec<_> = successes.clone().map(Request::latency).collect();
     if latencies.len() < MIN_REQUESTS {
@@ -330,7 +332,7 @@ fn with_waiting_writes(latency: Duration) -> impl Iterator<Item = Duration> {
     })
 }
 
-fn lost(audit: &WritesAudit) -> Metric {
+fn lost_writes_metric(audit: &WritesAudit) -> Metric {
     let wrong = audit.lost + audit.out_of_order + audit.leftover;
     let what = if wrong == audit.lost { "lost" } else { "wrong" };
     Metric::count(
@@ -348,7 +350,7 @@ fn lost(audit: &WritesAudit) -> Metric {
     )
 }
 
-fn repeated(audit: &WritesAudit) -> Metric {
+fn repeated_writes_metric(audit: &WritesAudit) -> Metric {
     Metric::count(audit.repeated as u64, "repeated", |count| {
         format!(
             "{} stored {count} of the writes more than once ({})",

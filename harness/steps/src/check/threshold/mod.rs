@@ -66,8 +66,8 @@ impl<'a> Threshold<'a> {
     fn exclusions_of(&self, client: &Traffic) -> Vec<(String, Periods)> {
         let first_success = Request::first_answered(client.requests(self.history));
         let mut reasons = self.exceptions(client.machine(), first_success);
-        let off = self.off(client).without(&self.all_clients_offline());
-        reasons.push(("while it was off".to_owned(), off));
+        let downtime = self.downtime(client).without(&self.all_clients_offline());
+        reasons.push(("while it was off".to_owned(), downtime));
         reasons
     }
 
@@ -86,7 +86,7 @@ impl<'a> Threshold<'a> {
         .collect()
     }
 
-    fn off(&self, client: &Traffic) -> Periods {
+    fn downtime(&self, client: &Traffic) -> Periods {
         client
             .machine()
             .map(|machine| self.history.off(machine))
@@ -102,7 +102,7 @@ impl<'a> Threshold<'a> {
         all.clients()
             .iter()
             .fold(Periods::always(), |times, client| {
-                times.intersection(&self.off(client))
+                times.intersection(&self.downtime(client))
             })
     }
 
