@@ -1,4 +1,5 @@
-# mistake: An API server's etcd client certificate has expired, so only its existing connections work
+# mistake: An API server's etcd client certificate has expired
+# area: Control plane
 # report: [kubernetes/kops#12620](https://github.com/kubernetes/kops/issues/12620) (the same certificate, with kops)
 # scenario: kill-each-master
 # twin: stacked-3

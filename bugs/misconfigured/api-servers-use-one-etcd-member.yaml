@@ -1,4 +1,5 @@
 # mistake: All API servers connect only to the first master's etcd member
+# area: Control plane
 # report: [scality/metalk8s#2080](https://github.com/scality/metalk8s/issues/2080) (similar: the flag lists only the local member; kubernetes/kubernetes#75765 shows the symptom)
 # scenario: kill-each-master
 # twin: parts/healthy-clients.yaml

@@ -1,4 +1,5 @@
-# mistake: A Deployment uses a node-local volume, so its pod cannot be rescheduled
+# mistake: A local volume ties a Deployment to one node
+# area: Workloads
 # report: [rancher/local-path-provisioner#356](https://github.com/rancher/local-path-provisioner/issues/356) (same setup; rancher/local-path-provisioner#31 shows the symptom)
 # scenario: kill-each-master
 # twin: parts/healthy-applications.yaml

@@ -1,4 +1,5 @@
-# mistake: containerd's configuration disables the CRI plugin, which takes effect at the next restart
+# mistake: containerd's CRI plugin will be disabled at the next restart
+# area: Nodes
 # report: [containerd/containerd#14121](https://github.com/containerd/containerd/issues/14121) (the same setting and error, without a reboot)
 # scenario: kill-master2
 # twin: stacked-3

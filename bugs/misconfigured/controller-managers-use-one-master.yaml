@@ -1,4 +1,5 @@
 # mistake: All controller managers connect only to the first master
+# area: Control plane
 # report: [labring/sealos#5614](https://github.com/labring/sealos/issues/5614)
 # scenario: kill-each-master
 # twin: parts/healthy-clients.yaml

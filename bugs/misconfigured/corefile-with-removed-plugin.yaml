@@ -1,4 +1,5 @@
-# mistake: The Corefile uses the removed `proxy` plugin, so running CoreDNS pods work but new ones crash
+# mistake: The Corefile uses a removed plugin, so new CoreDNS pods crash
+# area: Networking and DNS
 # report: [istio/istio.io#4715](https://github.com/istio/istio.io/issues/4715) (the same mistake and crash, without a reboot)
 # scenario: kill-each-master
 # twin: stacked-3

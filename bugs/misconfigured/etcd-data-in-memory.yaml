@@ -1,4 +1,5 @@
 # mistake: An etcd member keeps its data on a tmpfs
+# area: etcd
 # report: [etcd-io/etcd#12483](https://github.com/etcd-io/etcd/issues/12483)
 # scenario: kill-each-master
 # twin: stacked-3

@@ -1,4 +1,5 @@
-# mistake: The `master-count` endpoint reconciler keeps a dead API server in the `kubernetes` Service
+# mistake: The `master-count` reconciler keeps routing to a dead API server
+# area: Control plane
 # report: [kubernetes/kubernetes#56477](https://github.com/kubernetes/kubernetes/issues/56477)
 # scenario: kill-each-master
 # twin: stacked-3

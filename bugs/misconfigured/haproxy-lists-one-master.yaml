@@ -1,4 +1,5 @@
-# mistake: HAProxy still lists only the first master, as it did during `kubeadm init`
+# mistake: HAProxy lists only the first master
+# area: Load balancers
 # report: [vitobotta/hetzner-k3s#61](https://github.com/vitobotta/hetzner-k3s/issues/61) (similar: clients reach only the first master, but without HAProxy)
 # scenario: kill-each-master
 # twin: stacked-3

@@ -1,4 +1,5 @@
 # mistake: HAProxy is not enabled at boot
+# area: Load balancers
 # report: [vmware-archive/photon-controller#98](https://github.com/vmware-archive/photon-controller/issues/98)
 # scenario: balancer-lost
 # twin: stacked-3

@@ -1,4 +1,5 @@
 # mistake: HAProxy has no health checks for the API servers
+# area: Load balancers
 # report: [kubernetes-sigs/kubespray#5663](https://github.com/kubernetes-sigs/kubespray/issues/5663)
 # scenario: kill-each-master
 # twin: stacked-3

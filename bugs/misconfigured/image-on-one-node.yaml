@@ -1,8 +1,10 @@
-# mistake: An image exists on only one node and is never pulled, so its pod cannot start elsewhere
+# mistake: A pod's image exists on only one node
+# area: Workloads
 # report: [kubernetes-sigs/lws#495](https://github.com/kubernetes-sigs/lws/issues/495) (a local image and the same error, without a lost node)
 # scenario: kill-each-master
 # twin: parts/healthy-applications.yaml
 # cause: ErrImageNeverPull|pull.?policy.*never|image.*(not present|only on master1|missing)
+# first-snapshot: incomplete
 extends: stacked-3
 workload:
   - sh-cgi

@@ -1,4 +1,5 @@
-# mistake: keepalived does not track HAProxy, so the virtual IP stays on a machine whose proxy is down
+# mistake: keepalived does not check whether HAProxy is running
+# area: Load balancers
 # report: [cookeem/kubeadm-ha#63](https://github.com/cookeem/kubeadm-ha/pull/63) (similar: keepalived tracks the API server, but not the nginx proxy)
 # scenario: two-balancers
 # twin: parts/healthy-keepalived.yaml

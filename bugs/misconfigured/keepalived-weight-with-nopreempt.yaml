@@ -1,4 +1,5 @@
-# mistake: keepalived combines a weighted check with `nopreempt`, so the virtual IP does not move
+# mistake: `nopreempt` stops keepalived from moving the virtual IP
+# area: Load balancers
 # report: [aledbf/kube-keepalived-vip#72](https://github.com/aledbf/kube-keepalived-vip/issues/72)
 # scenario: two-balancers
 # twin: parts/healthy-keepalived.yaml

@@ -1,4 +1,5 @@
 # mistake: kubelet is not enabled at boot
+# area: Nodes
 # report: [supergiant/control#949](https://github.com/supergiant/control/issues/949)
 # scenario: kill-each-master
 # twin: stacked-3

@@ -1,4 +1,5 @@
-# mistake: kubelet uses the resolv.conf of systemd-resolved, which is no longer enabled at boot
+# mistake: kubelet's resolv.conf is missing after a reboot
+# area: Nodes
 # report: [kubernetes-sigs/kubespray#5689](https://github.com/kubernetes-sigs/kubespray/issues/5689)
 # scenario: kill-master2
 # twin: stacked-3

@@ -1,4 +1,5 @@
 # mistake: All kubelets connect only to the first master
+# area: Nodes
 # report: [kubernetes/kubeadm#1955](https://github.com/kubernetes/kubeadm/issues/1955)
 # scenario: kill-each-master
 # twin: parts/healthy-clients.yaml

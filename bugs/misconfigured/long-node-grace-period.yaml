@@ -1,4 +1,5 @@
 # mistake: A long node grace period keeps a dead node Ready for five minutes
+# area: Control plane
 # report: [openshift/cluster-kube-controller-manager-operator#212](https://github.com/openshift/cluster-kube-controller-manager-operator/pull/212)
 # scenario: kill-each-master
 # twin: stacked-3

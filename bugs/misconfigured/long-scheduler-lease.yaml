@@ -1,4 +1,5 @@
 # mistake: The scheduler's Lease lasts five minutes, which delays failover
+# area: Control plane
 # report: [canonical/microk8s#2203](https://github.com/canonical/microk8s/pull/2203) (similar: a longer Lease to avoid restarts; hashicorp/vault-helm#743 shows the slow failover)
 # scenario: kill-each-master
 # twin: stacked-3

@@ -1,8 +1,10 @@
-# mistake: A namespace began enforcing the `restricted` Pod Security Standard after its pod started, so the pod cannot be replaced
+# mistake: Pod Security rejects the replacement for a running pod
+# area: Workloads
 # report: [SREGym/SREGym#887](https://github.com/SREGym/SREGym/issues/887) (the same mistake as a benchmark problem; redhat-developer/gitops-operator#774 found it in a review)
 # scenario: kill-each-master
 # twin: parts/healthy-applications.yaml
 # cause: pod.?security
+# first-snapshot: incomplete
 extends: stacked-3
 workload:
   - sh-cgi

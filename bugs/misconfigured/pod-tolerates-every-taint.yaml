@@ -1,4 +1,5 @@
-# mistake: A pod tolerates every taint, so it is never evicted from a dead node
+# mistake: A pod tolerates every taint, so it stays on a dead node
+# area: Workloads
 # report: [rancher/rancher#24636](https://github.com/rancher/rancher/issues/24636)
 # scenario: kill-each-master
 # twin: parts/healthy-applications.yaml

@@ -1,4 +1,5 @@
-# mistake: An old etcd service is stopped but still enabled, and takes the etcd pod's port at boot
+# mistake: An old etcd service starts at boot and takes the etcd pod's port
+# area: etcd
 # report: [kubernetes-retired/etcdadm#249](https://github.com/kubernetes-retired/etcdadm/issues/249) (similar: the same conflict, but the pod binds the port first)
 # scenario: kill-master2
 # twin: stacked-3

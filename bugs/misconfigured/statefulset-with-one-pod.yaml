@@ -1,4 +1,5 @@
 # mistake: A StatefulSet has one pod, which stays Terminating on a dead node
+# area: Workloads
 # report: [kubernetes/kubernetes#54368](https://github.com/kubernetes/kubernetes/issues/54368)
 # scenario: kill-each-master
 # twin: parts/healthy-applications.yaml

@@ -1,4 +1,5 @@
 # mistake: etcd runs on only two masters
+# area: etcd
 # report: [kubernetes/website#31553](https://github.com/kubernetes/website/issues/31553)
 # scenario: kill-each-master
 # twin: stacked-3

@@ -52,7 +52,7 @@ fn suites_guide_lists_every_shipped_scenario() {
     );
 }
 
-/// Replays the recordings of real runs, so this test also fails if a diagnosis changes.
+/// Replays the recordings of real runs, so this test also fails if a cause is no longer named.
 #[test]
 fn misconfigured_clusters_table_matches_the_recordings() {
     let table = duct::cmd!(root().join("bugs/misconfigured/run"), "--table")
