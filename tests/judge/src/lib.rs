@@ -1,9 +1,9 @@
 //! The second judge: an independent evaluator that cross-checks the engine's results.
 //!
-//! This crate implements `docs/reference/verdicts.md` and shares no code with the engine. Given an
-//! event log, [`review`] computes the set of results that the reference allows for each step and
-//! invariant, and reports a disagreement if the engine's result is not in that set. When several
-//! results are allowed, the item counts as undecided.
+//! This crate implements `docs/reference/verdicts.md` and its own `README.md`, and shares no code
+//! with the engine. Given an event log, [`review`] computes the set of results that those rules
+//! allow for each step and invariant, and reports a disagreement if the engine's result is not in
+//! that set. When several results are allowed, the item counts as undecided.
 
 mod check;
 mod faults;
