@@ -444,7 +444,7 @@ fn run_detects_incomplete_balancer_bad_credentials_and_stopped_machine(bench: Be
         .run_on(&fixture("portable-balanced.yaml"), &file)
         .finish();
     run.assert(Verdict::Error)
-        .assert_reason(&["master3 is stopped", "start it"]);
+        .assert_reason(&["master3 is stopped", "start the machine"]);
 }
 
 /// An SSH agent that holds the key for the example cluster's machines.
