@@ -188,7 +188,12 @@ fn lease_moved_requires_a_new_holder() {
             "worker1 still holds the Lease",
         ),
         ("workers", "my-lease", Failed, "has no holder"),
-        ("worker1", "typo", Error, "did not exist or had no holder before `kill`"),
+        (
+            "worker1",
+            "typo",
+            Error,
+            "did not exist or had no holder before `kill`",
+        ),
     ] {
         let text = format!(
             "steps: [{{ kill: {victim} }}, {{ expect: {{ lease: operators/{lease}, is: moved, within: 1m }} }}]"
