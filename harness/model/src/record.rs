@@ -196,12 +196,13 @@ fn write(file: &mut File, event: &Event) -> std::io::Result<()> {
         .inspect_err(|_| drop(file.set_len(length)))
 }
 
-/// Appends an event to the log of a finished run, and returns it. Its time is derived from `end`.
-pub fn append(path: &Path, end: &Event, what: EventKind) -> std::io::Result<Event> {
+/// Appends an event to the log of a finished run, and returns it. The event's run time is
+/// extrapolated from `last_event`, the final event in the log.
+pub fn append(path: &Path, last_event: &Event, what: EventKind) -> std::io::Result<Event> {
     let wall = Timestamp::now();
-    let since = Duration::try_from(wall.duration_since(end.wall)).unwrap_or_default();
+    let since = Duration::try_from(wall.duration_since(last_event.wall)).unwrap_or_default();
     let event = Event {
-        at: (end.at + since).rounded(),
+        at: (last_event.at + since).rounded(),
         wall,
         what,
     };
@@ -219,7 +220,7 @@ pub enum SpanOf {
     Machine(String),
     /// The step with this zero-based index.
     Step(usize),
-    /// A stage that reports treat specially.
+    /// A stage that gets special handling in reports.
     Stage(Stage),
 }
 

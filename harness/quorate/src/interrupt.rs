@@ -20,13 +20,13 @@ static RUNNING: LazyLock<TaskTracker> = LazyLock::new(TaskTracker::new);
 /// exit until it is dropped.
 pub(crate) fn register() -> io::Result<(CancellationToken, TaskTrackerToken)> {
     static IS_LISTENING: Mutex<bool> = Mutex::new(false);
-    let token = RUNNING.token();
+    let guard = RUNNING.token();
     let mut is_listening = IS_LISTENING.lock().unwrap_or_else(PoisonError::into_inner);
     if !*is_listening {
         listen()?;
         *is_listening = true;
     }
-    Ok((INTERRUPTED.child_token(), token))
+    Ok((INTERRUPTED.child_token(), guard))
 }
 
 /// Starts the signal handler on a dedicated thread, which outlives each test's runtime.
@@ -47,9 +47,11 @@ fn listen() -> io::Result<()> {
         .spawn(handle)?;
     match has_started.recv() {
         Ok(()) => Ok(()),
-        Err(_) => thread
-            .join()
-            .unwrap_or_else(|_| Err(io::Error::other("cannot handle signals"))),
+        Err(_) => thread.join().unwrap_or_else(|_| {
+            Err(io::Error::other(
+                "cannot handle signals: the thread panicked",
+            ))
+        }),
     }
 }
 

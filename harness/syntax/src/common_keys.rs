@@ -16,16 +16,16 @@ pub fn without(node: &Node, key: &str) -> Node {
     rest
 }
 
-/// Adds `key`, whose value has the schema `value`, to every mapping that `schema` allows.
-pub fn allowed_in(mut schema: Json, key: &str, value: &Json) -> Json {
+/// Adds the property `key` to every object variant of `schema`.
+pub fn add_key_to_schema(mut schema: Json, key: &str, key_schema: &Json) -> Json {
     for list in ["oneOf", "anyOf"] {
         let alternatives = schema.get_mut(list).and_then(Json::as_array_mut);
         for alternative in alternatives.into_iter().flatten() {
-            *alternative = allowed_in(alternative.take(), key, value);
+            *alternative = add_key_to_schema(alternative.take(), key, key_schema);
         }
     }
     if let Some(properties) = schema.get_mut("properties") {
-        properties[key] = value.clone();
+        properties[key] = key_schema.clone();
     }
     schema
 }

@@ -32,5 +32,5 @@ pub fn allowed_in(schema: Json) -> Json {
         "pattern": r"^https?://\S+$",
         "description": "URL of the open bug that causes this step or invariant to fail",
     });
-    common_keys::allowed_in(schema, KEY, &link)
+    common_keys::add_key_to_schema(schema, KEY, &link)
 }

@@ -180,9 +180,10 @@ pub fn parse(source: &Arc<Source>, problems: &mut Problems) -> Option<Node> {
     let mut documents = documents(source, problems)?;
     if let Some(second) = documents.get(1) {
         let problem = "the file contains more than one YAML document";
-        problems
-            .error(&second.place, problem)
-            .fix("put each scenario and topology in a separate file");
+        problems.error(&second.place, problem).fix(
+            "put each scenario and topology in a separate file. If this is a Kubernetes \
+                 manifest, list it under a scenario's `workload` instead",
+        );
         return None;
     }
     let document = documents.pop();

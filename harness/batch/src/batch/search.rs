@@ -20,16 +20,16 @@ use crate::plan::{BatchKind, Partition, Plan, Task, trials};
 use crate::say;
 
 impl Batch {
-    /// Plans an exploration with the cluster, clients and invariants of `base`, which was loaded
-    /// with `load`. No run starts after `time_limit`. If `seed` is `None`, a random seed is chosen
-    /// and printed.
+    /// Plans an exploration that reuses the cluster, clients and invariants of `base`.
+    /// `load_options` must be the options that `base` was loaded with. No run starts after
+    /// `time_limit`. If `seed` is `None`, a random seed is chosen and printed.
     ///
     /// # Errors
-    /// Fails if the scenario has no usable invariants, or if the cluster is not expected to survive
-    /// any fault.
+    /// Fails if the scenario has no usable invariants, or if no fault can be explored on the
+    /// cluster.
     pub async fn explore(
         mut base: RunSpec,
-        load: LoadOptions,
+        load_options: LoadOptions,
         seed: Option<u64>,
         partition: Partition,
         time_limit: Duration,
@@ -39,25 +39,29 @@ impl Batch {
             base.options.ending = Ending::Leave;
         }
         let mut options = base.options.as_written.clone();
-        if let Some(cluster) = &load.cluster {
+        if let Some(cluster) = &load_options.cluster {
             options.extend(["--cluster".to_owned(), cluster.display().to_string()]);
         }
-        let mut search = Search {
-            exploration: Exploration::new(&base.scenario, load.topology.as_deref(), options)?,
+        let mut strategy = ExploreStrategy {
+            exploration: Exploration::new(
+                &base.scenario,
+                load_options.topology.as_deref(),
+                options,
+            )?,
             base,
-            load,
+            load_options,
             seed: seed.unwrap_or_else(|| rand::random_range(0..1_000_000)),
             partition,
         };
-        let skipped = search.exclude_impossible_faults().await?;
-        say(&format!("exploring with --seed {}", search.seed));
+        let skipped = strategy.exclude_impossible_faults().await?;
+        say(&format!("exploring with --seed {}", strategy.seed));
         let plan = Plan {
-            kind: BatchKind::Explore(search.exploration.clone()),
+            kind: BatchKind::Explore(strategy.exploration.clone()),
             partition,
-            fingerprint: fingerprint(search.specs()),
+            fingerprint: fingerprint(strategy.specs()),
             skipped,
         };
-        Ok(Self::new(plan, search, Some(time_limit)))
+        Ok(Self::new(plan, strategy, Some(time_limit)))
     }
 }
 
@@ -91,15 +95,15 @@ fn can_reuse_cluster(scenario: &Scenario) -> bool {
     !has_commands || !scenario.finally.is_empty()
 }
 
-struct Search {
+struct ExploreStrategy {
     exploration: Exploration,
     base: RunSpec,
-    load: LoadOptions,
+    load_options: LoadOptions,
     seed: u64,
     partition: Partition,
 }
 
-impl Strategy for Search {
+impl Strategy for ExploreStrategy {
     fn specs(&self) -> Vec<&RunSpec> {
         vec![&self.base]
     }
@@ -128,12 +132,12 @@ impl Strategy for Search {
     }
 }
 
-impl Search {
+impl ExploreStrategy {
     /// Builds the scenario for a schedule. `file` is its path in reports.
     fn load(&self, schedule: &Schedule, file: &Path) -> Result<Scenario, Problems> {
         let text = self.exploration.scenario(schedule);
         let directory = self.exploration.directory();
-        let loaded = scenario::load_text(&text, file, directory, &self.load)?;
+        let loaded = scenario::load_text(&text, file, directory, &self.load_options)?;
         Ok(plan::checked(loaded)?.scenario)
     }
 
@@ -151,11 +155,13 @@ impl Search {
                 .iter()
                 .map(|reason| format!("\nskipped {reason}"))
                 .collect();
-            return Err(Problem::new(
-                format!("this cluster is not expected to survive any fault{reasons}"),
-                "use a cluster with three masters or at least two workers",
-            )
-            .into());
+            let problem = format!("there are no faults to explore on this cluster{reasons}");
+            let fix = if skipped.is_empty() {
+                "use a cluster with three masters or at least two workers"
+            } else {
+                "use a cluster that supports at least one of the skipped faults"
+            };
+            return Err(Problem::new(problem, fix).into());
         }
         Ok(skipped)
     }
@@ -166,8 +172,8 @@ impl Search {
             Err(problems) => problems,
             Ok(scenario) if scenario.cluster.attachment().is_none() => return Ok(None),
             Ok(scenario) if !scenario.faults_end_themselves() => {
-                let reason =
-                    "on an existing cluster, the fault would not revert itself if this host failed";
+                let reason = "unsafe on an existing cluster: the fault would stay active if \
+                              the host running Quorate crashed";
                 return Ok(Some(reason.to_owned()));
             }
             Ok(scenario) => unsupported(&scenario, None, &CancellationToken::new())

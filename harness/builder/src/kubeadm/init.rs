@@ -12,14 +12,14 @@ use super::config;
 use crate::provisioner::{Provisioner, Result, save};
 
 const TIMEOUT: Duration = Duration::from_secs(300);
-const PKI: &str = "/etc/kubernetes/pki/etcd";
+const ETCD_PKI_DIR: &str = "/etc/kubernetes/pki/etcd";
 
 /// Initializes the cluster and downloads its credentials. Returns the CA hash, which joining nodes
 /// use to verify the API server.
-pub(crate) async fn init(provisioner: &Provisioner, driver: &str) -> Result<String> {
+pub(crate) async fn init(provisioner: &Provisioner, cgroup_driver: &str) -> Result<String> {
     let machine = provisioner.first_master();
     let work = |_| async {
-        let config = config::init(provisioner, machine, driver)?;
+        let config = config::init(provisioner, machine, cgroup_driver)?;
         provisioner
             .upload(machine, "/etc/kubernetes/kubeadm.yaml", "600", &config)
             .await?;
@@ -74,7 +74,7 @@ pub(super) async fn fetch_etcd_credentials(provisioner: &Provisioner, machine: &
         fetch(
             provisioner,
             machine,
-            &format!("{PKI}/{remote}"),
+            &format!("{ETCD_PKI_DIR}/{remote}"),
             &provisioner.access.etcd(local),
         )
         .await?;

@@ -1,5 +1,6 @@
 //! Validates the patched configuration with `kubeadm config validate`. The command runs on a
-//! machine, so that kubeadm only ever processes the user's settings behind the egress firewall.
+//! machine, behind the egress firewall, so the user's settings cannot make kubeadm contact outside
+//! hosts.
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ const CA_HASH: &str = "sha256:00";
 ///
 /// `kubeadm init` and `kubeadm join` only warn about unknown fields, so without this step a typo
 /// would be ignored.
-pub(crate) async fn validate(provisioner: &Provisioner, driver: &str) -> Result {
+pub(crate) async fn validate(provisioner: &Provisioner, cgroup_driver: &str) -> Result {
     let settings = &provisioner.recipe.kubernetes.kubeadm;
     if settings
         .documents()
@@ -31,7 +32,7 @@ pub(crate) async fn validate(provisioner: &Provisioner, driver: &str) -> Result 
     }
     let work = |_| async {
         let ssh = provisioner.fleet.ssh(&provisioner.first_master().name)?;
-        for file in files(provisioner, driver)? {
+        for file in files(provisioner, cgroup_driver)? {
             let command = ssh.command(["kubeadm", "config", "validate", "--config=/dev/stdin"]);
             command
                 .stdin(file.as_str())
@@ -48,12 +49,12 @@ pub(crate) async fn validate(provisioner: &Provisioner, driver: &str) -> Result 
 }
 
 /// Returns one configuration file of each kind. Machines with the same role get the same patches.
-fn files(provisioner: &Provisioner, driver: &str) -> Result<Vec<String>> {
+fn files(provisioner: &Provisioner, cgroup_driver: &str) -> Result<Vec<String>> {
     let cluster = &provisioner.cluster;
     let mut files = vec![config::init(
         provisioner,
         provisioner.first_master(),
-        driver,
+        cgroup_driver,
     )?];
     let joining = [
         cluster.masters().nth(1),

@@ -187,8 +187,10 @@ fn check_size(
                 "this scenario needs {required} {}, but the cluster has {found}",
                 role.plural()
             );
-            let fix = "give the scenario a smaller topology, such as `stacked-3`, or run \
-                       `kill-each-master`, which works with any number of masters";
+            let fix = format!(
+                "add {0} to the cluster, or change the scenario's `topology` to one with fewer {0}",
+                role.plural()
+            );
             problems.error(place, problem).fix(fix);
             return None;
         }

@@ -132,14 +132,14 @@ fn plan_rejects_unsupported_steps_with_position_and_fix() {
             "stacked-5",
             "kill: m1",
             "needs 5 masters, but the cluster has 3",
-            "a smaller topology",
+            "add masters to the cluster",
         ),
         (
             "kubeadm",
             "stacked-3-workers",
             "kill: m1",
             "needs 2 workers, but the cluster has 0",
-            "a smaller topology",
+            "add workers to the cluster",
         ),
     ] {
         let (code, printed) = plan(distribution, topology, step);

@@ -15,8 +15,13 @@ pub(super) const COMMENT: &str = "# Proposed thresholds are twice the measured o
 
 /// Returns entries for `always`: one for the API, unless the scenario already has an API threshold,
 /// and one for each client started in the session.
-pub(super) fn propose(scenario: &Scenario, typed: &[TypedStep], history: &History) -> Vec<String> {
+pub(super) fn propose(
+    scenario: &Scenario,
+    entered: &[TypedStep],
+    history: &History,
+) -> Vec<String> {
     let invariants = scenario.invariants();
+    // Invariants about individual writes, such as `none-lost`, do not limit outages.
     let has_api_threshold = invariants
         .iter()
         .filter(|invariant| !invariant.is_about_each_write())
@@ -28,18 +33,18 @@ pub(super) fn propose(scenario: &Scenario, typed: &[TypedStep], history: &Histor
         clients.push(App::API);
         lines.extend(threshold("api", Vec::new(), &clients, history));
     }
-    // Skip clients started after a `run` step. The command may have created their target, and
-    // invariants apply from before the first step.
-    let before_commands = typed
+    // Skip clients started after a `run` step. Invariants start before the first step, so they
+    // would fail if the `run` step is what creates the client's target.
+    let before_commands = entered
         .iter()
-        .take_while(|typed| !matches!(typed.step.action, Action::Run(_)));
-    let added = before_commands.filter(|typed| typed.adds_client && typed.has_passed);
-    lines.extend(added.filter_map(|typed| of_added_client(typed, history)));
+        .take_while(|entered| !matches!(entered.step.action, Action::Run(_)));
+    let added = before_commands.filter(|entered| entered.adds_client && entered.has_passed);
+    lines.extend(added.filter_map(|entered| threshold_for_added_client(entered, history)));
     lines
 }
 
-fn of_added_client(typed: &TypedStep, history: &History) -> Option<String> {
-    let clients = typed.step.check()?.spec().apps;
+fn threshold_for_added_client(entered: &TypedStep, history: &History) -> Option<String> {
+    let clients = entered.step.check()?.spec().apps;
     let App::Probe(Probe { to, .. }) = clients.first()? else {
         return None;
     };
@@ -49,7 +54,7 @@ fn of_added_client(typed: &TypedStep, history: &History) -> Option<String> {
         Destination::Tcp(_) => ("tcp", "address"),
         Destination::Lookup(_) => ("lookup", "name"),
     };
-    let client = typed.node.get("expect")?.get(kind)?.or_value_of(address);
+    let client = entered.node.get("expect")?.get(kind)?.or_value_of(address);
     let keys = client.entries()?.iter().filter(|entry| entry.key != "is");
     threshold(kind, keys.map(flow::entry).collect(), clients, history)
 }
@@ -74,7 +79,8 @@ fn threshold(
     ))
 }
 
-/// Returns `None` if the client first succeeded after a fault began, or is still in an outage.
+/// Returns the client's longest outage, or `None` if the client had no success before the first
+/// fault or is still failing.
 fn longest_outage(client: &App, history: &History) -> Option<Duration> {
     let requests = history.app(client);
     let from = Request::first_answered(requests)?;

@@ -13,7 +13,7 @@ use super::{play, scenario};
 
 /// Scenario templates for each position in which a check can appear. Each starts with a harmless
 /// fault, because some checks require an earlier one.
-const PLACES: [(&str, &str); 3] = [
+const TEMPLATES: [(&str, &str); 3] = [
     (
         "expect",
         "steps: [FAULT, { hold: 1s }, { expect: { CHECK, within: 30s } }]",
@@ -24,11 +24,12 @@ const PLACES: [(&str, &str); 3] = [
         "always: [{ CHECK }]\nsteps: [FAULT, { hold: TIME }]",
     ),
 ];
-/// This fault stays active to skip the final health check, which would mask a check's mistakes.
+/// Never reverted, so the engine skips its final health check, which could otherwise hide a wrong
+/// verdict from the check under test.
 const FAULT: &str = "{ stop-service: { on: master1, service: cron } }";
 
-/// Returns the variants of a field: one per keyword (or else its example), and an empty one if the
-/// field is optional.
+/// Returns a YAML fragment for each keyword of `field`, or the field's example if it has no
+/// keywords. Optional fields also get an empty fragment.
 fn variants(field: &Field) -> Vec<String> {
     let schema = (field.schema)();
     let words = schema["enum"]
@@ -68,7 +69,7 @@ fn checks() -> Vec<[String; 2]> {
         checks
             .iter_mut()
             .for_each(|check| check.truncate(check.len() - ", ".len()));
-        checks.retain(|check| scenario(&text(PLACES[0].1, check, "1s")).is_ok());
+        checks.retain(|check| scenario(&text(TEMPLATES[0].1, check, "1s")).is_ok());
         assert!(
             !checks.is_empty(),
             "`{}` needs an example that works with cluster.yaml",
@@ -83,16 +84,21 @@ fn checks() -> Vec<[String; 2]> {
     all
 }
 
-fn text(place: &str, check: &str, time: &str) -> String {
-    place
+fn text(template: &str, check: &str, time: &str) -> String {
+    template
         .replace("CHECK", check)
         .replace("FAULT", FAULT)
         .replace("TIME", time)
 }
 
 /// Returns the verdict and reason, or `None` if the check is not allowed in this position.
-fn verdict(place: &str, check: &str, time: &str, timeline: &Timeline) -> Option<(Verdict, String)> {
-    let scenario = match scenario(&text(place, check, time)) {
+fn verdict(
+    template: &str,
+    check: &str,
+    time: &str,
+    timeline: &Timeline,
+) -> Option<(Verdict, String)> {
+    let scenario = match scenario(&text(template, check, time)) {
         Err(problem) if problem.contains("cannot be an invariant") || problem.contains("`for`") => {
             return None;
         }
@@ -102,10 +108,10 @@ fn verdict(place: &str, check: &str, time: &str, timeline: &Timeline) -> Option<
     Some((summary.verdict, summary.reason))
 }
 
-/// Orders each check and its negation as `[true, false]` for a healthy cluster.
-fn true_and_false() -> impl Iterator<Item = [String; 2]> {
+/// Returns each check and its negation as `[passing, failing]`, as evaluated on a healthy cluster.
+fn passing_and_failing_checks() -> impl Iterator<Item = [String; 2]> {
     checks().into_iter().map(
-        |[check, negation]| match verdict(PLACES[0].1, &check, "", &[]) {
+        |[check, negation]| match verdict(TEMPLATES[0].1, &check, "", &[]) {
             Some((Passed, _)) => [check, negation],
             _ => [negation, check],
         },
@@ -115,16 +121,16 @@ fn true_and_false() -> impl Iterator<Item = [String; 2]> {
 #[test]
 fn checks_and_negations_are_opposite_on_healthy_cluster() {
     let mut are_true = String::new();
-    for [right, wrong] in true_and_false() {
-        for (name, place) in PLACES {
-            for (check, expected) in [(&right, Passed), (&wrong, Failed)] {
-                let Some((verdict, reason)) = verdict(place, check, "1s", &[]) else {
+    for [passing, failing] in passing_and_failing_checks() {
+        for (name, template) in TEMPLATES {
+            for (check, expected) in [(&passing, Passed), (&failing, Failed)] {
+                let Some((verdict, reason)) = verdict(template, check, "1s", &[]) else {
                     continue;
                 };
                 assert_eq!(verdict, expected, "{name}: {check}: {reason}");
             }
         }
-        are_true += &format!("{right}\n");
+        are_true += &format!("{passing}\n");
     }
     insta::assert_snapshot!("true-of-a-healthy-cluster", are_true);
 }
@@ -132,9 +138,9 @@ fn checks_and_negations_are_opposite_on_healthy_cluster() {
 #[test]
 fn checks_error_without_observers() {
     for check in checks().into_iter().flatten() {
-        for (name, place) in PLACES {
+        for (name, template) in TEMPLATES {
             let Some((verdict, reason)) =
-                verdict(place, &check, "1s", &[(0.0..f64::MAX, Anomaly::Silent)])
+                verdict(template, &check, "1s", &[(0.0..f64::MAX, Anomaly::Silent)])
             else {
                 continue;
             };
@@ -145,14 +151,17 @@ fn checks_error_without_observers() {
 
 #[test]
 fn held_checks_error_if_observers_go_silent() {
-    for [check, _] in true_and_false() {
-        for (name, place) in &PLACES[1..] {
+    for [check, _] in passing_and_failing_checks() {
+        for (name, template) in &TEMPLATES[1..] {
             // One silence lasts until the end of the run, and one is temporary.
             for (time, silence) in [("3s", 22.0..f64::MAX), ("45s", 22.0..60.0)] {
-                let place = place.replace("FAULT, ", "FAULT, { hold: 21s }, ");
-                let Some((verdict, reason)) =
-                    verdict(&place, &check, time, &[(silence.clone(), Anomaly::Silent)])
-                else {
+                let template = template.replace("FAULT, ", "FAULT, { hold: 21s }, ");
+                let Some((verdict, reason)) = verdict(
+                    &template,
+                    &check,
+                    time,
+                    &[(silence.clone(), Anomaly::Silent)],
+                ) else {
                     continue;
                 };
                 assert_eq!(
@@ -167,7 +176,7 @@ fn held_checks_error_if_observers_go_silent() {
 #[test]
 fn thresholds_pass_on_healthy_cluster_in_short_scenario() {
     for threshold in invariant::examples() {
-        let (verdict, reason) = verdict(PLACES[2].1, &threshold, "1ms", &[]).unwrap();
+        let (verdict, reason) = verdict(TEMPLATES[2].1, &threshold, "1ms", &[]).unwrap();
         assert_eq!(verdict, Passed, "{threshold}: {reason}");
     }
 }
@@ -182,13 +191,14 @@ fn thresholds_error_if_client_goes_silent() {
             ("45s", 5.0..40.0),
         ] {
             let (verdict, reason) = verdict(
-                PLACES[2].1,
+                TEMPLATES[2].1,
                 &threshold,
                 time,
                 &[(silence.clone(), Anomaly::Silent)],
             )
             .unwrap();
-            // Pod status includes the last crash, so the final listing covers an earlier gap.
+            // `none-crashed` survives a temporary silence, because the next pod status still shows
+            // the last crash.
             let has_caught_up = threshold.contains("none-crashed") && silence.end < f64::MAX;
             let expected = if has_caught_up { Passed } else { Error };
             assert_eq!(
@@ -276,14 +286,13 @@ proptest! {
     #[test]
     fn report_metrics_agree_with_verdict(timeline in anomalies()) {
         for threshold in invariant::examples() {
-            let scenario = scenario(&text(PLACES[2].1, &threshold, "20s")).unwrap();
+            let scenario = scenario(&text(TEMPLATES[2].1, &threshold, "20s")).unwrap();
             let summary = play(&scenario, &timeline);
             let expected = if is_exceeded(&scenario.always[0].invariant, &summary) { Failed } else { Passed };
-            // An inconclusive threshold has neither a metric to compare nor a violation. That
-            // includes an outage too close to the threshold for the client's request rate to
-            // resolve.
-            let lacks_evidence = summary.verdict == Failed || summary.reason.contains("`rate` is low");
-            let is_evaluated = !(lacks_evidence && summary.reason.starts_with("cannot evaluate"));
+            // Skip inconclusive results. They are failures if the cluster prevented the observation,
+            // and errors if the client sent requests too rarely to measure the outage.
+            let may_be_inconclusive = summary.verdict == Failed || summary.reason.contains("`rate` is low");
+            let is_evaluated = !(may_be_inconclusive && summary.reason.starts_with("cannot evaluate"));
             if is_evaluated {
                 prop_assert_eq!(summary.verdict, expected, "{}: {}", threshold, summary.reason);
             }
@@ -300,7 +309,7 @@ proptest! {
         prop_assume!((lasts - 5.0).abs() > 0.5);
         let timeline = [(at..at + lasts, if hangs { Anomaly::ApiFrozen } else { Anomaly::ApiDown })];
         for threshold in ["api: { connection: new, outage-below: 5s }", "writes: { outage-below: 5s }"] {
-            let (verdict, reason) = verdict(PLACES[2].1, threshold, "12s", &timeline).unwrap();
+            let (verdict, reason) = verdict(TEMPLATES[2].1, threshold, "12s", &timeline).unwrap();
             prop_assert_eq!(verdict, if lasts > 5.0 { Failed } else { Passed }, "{}: {}", threshold, reason);
         }
     }

@@ -294,7 +294,7 @@ impl Writer {
             .endpoint
             .tunnel
             .as_ref()
-            .and_then(|tunnel| tunnel.relay.unknown_since(started));
+            .and_then(|tunnel| tunnel.relay.problem_since(started));
         (answer, unknown.map(|unknown| unknown.reason))
     }
 

@@ -124,7 +124,7 @@ impl AppClients {
             }
             Some(relay) => {
                 let local_balancer = (Ipv4Addr::LOCALHOST, cluster.api_port);
-                relay.carry(&self.connector.at(local_balancer.into()))
+                relay.wrap_connector(&self.connector.at(local_balancer.into()))
             }
         }
     }

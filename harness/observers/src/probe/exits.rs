@@ -21,8 +21,9 @@ pub(super) async fn record(client: Client, context: ObserverContext) {
     watch(CONTAINERS, Api::all(client), exits, context).await;
 }
 
-/// The last state of each container whose exit has not been reported yet, by pod and container
-/// name. This is needed because kubelet forgets a lost container as soon as its replacement runs.
+/// The last observed state of each container for which kubelet has not yet shown an exit, by pod
+/// and container name. If the runtime loses track of a container, kubelet drops it from the pod
+/// status once its replacement starts, so its exit can only be inferred from this state.
 #[derive(Default)]
 struct SeenContainers(BTreeMap<String, BTreeMap<String, ContainerState>>);
 
@@ -46,7 +47,8 @@ impl SeenContainers {
             let mut last = seen.remove(name);
             let forgotten = last.take_if(|state| is_forgotten(state, container));
             let is_expected_to_exit = is_init_container(pod, container);
-            // Instead of a lost container, kubelet may report its predecessor.
+            // After a container is lost, kubelet may show an older instance, so remember the
+            // instance that started last.
             let candidates = last.into_iter().chain(container.state.clone());
             if let Some(latest) = candidates
                 .filter(|state| start(state).is_some())
@@ -96,7 +98,8 @@ fn memory_limit(pod: &Pod, name: &str) -> Option<String> {
     Some(resources.limits.as_ref()?.get("memory")?.0.clone())
 }
 
-/// Reports a force-deleted pod, whose kubelet had no chance to report a final crash.
+/// Returns an event if the pod was force-deleted. A crash just before the deletion would never
+/// appear in the pod's status.
 fn forced_deletion(pod: &Pod) -> Option<EventKind> {
     let node = pod.spec.as_ref()?.node_name.as_deref()?;
     let is_forced = pod.metadata.deletion_grace_period_seconds == Some(0);
@@ -270,17 +273,17 @@ mod tests {
     #[test]
     fn exits_reports_a_forgotten_container_once() {
         let none = || json!({});
-        let missed = || json!({ "terminated": { "exitCode": LOST_EXIT_CODE } });
+        let lost = || json!({ "terminated": { "exitCode": LOST_EXIT_CODE } });
         for (later, expected) in [
             (vec![(none(), none()), (none(), running(1))], &[][..]),
             (vec![(none(), running(5))], &[LOST_EXIT_CODE]),
-            (vec![(missed(), none())], &[LOST_EXIT_CODE]),
+            (vec![(lost(), none())], &[LOST_EXIT_CODE]),
             (
                 vec![(none(), ended(1, 0)), (none(), running(5))],
                 &[1, LOST_EXIT_CODE],
             ),
             (
-                vec![(missed(), none()), (missed(), running(5))],
+                vec![(lost(), none()), (lost(), running(5))],
                 &[LOST_EXIT_CODE],
             ),
             (vec![(none(), ended(1, 1)), (none(), running(5))], &[1]),

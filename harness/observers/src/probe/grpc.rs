@@ -16,7 +16,7 @@ const METHOD: &str = "/etcdserverpb.Maintenance/HashKV";
 pub(super) struct KeysHash {
     pub(super) hash: u32,
     /// The revision up to which the member had compacted its history.
-    pub(super) compacted: u64,
+    pub(super) compact_revision: u64,
 }
 
 /// Asks a member for the hash of its keys at a revision.
@@ -55,13 +55,11 @@ fn check_status(trailers: &HeaderMap) -> Result<(), RequestError> {
     };
     match text("grpc-status").as_deref() {
         Some("0") => Ok(()),
-        status => {
+        Some(status) => {
             let message = text("grpc-message").unwrap_or_default();
-            Err(RequestError::Grpc(format!(
-                "status {}: {message}",
-                status.unwrap_or("none")
-            )))
+            Err(RequestError::Grpc(format!("status {status}: {message}")))
         }
+        None => Err(RequestError::Grpc("the response has no status".into())),
     }
 }
 
@@ -84,7 +82,7 @@ fn decode(mut message: &[u8]) -> Option<KeysHash> {
         let tag = read_varint(&mut message)?;
         match (tag >> 3, tag & 7) {
             (2, 0) => decoded.hash = u32::try_from(read_varint(&mut message)?).ok()?,
-            (3, 0) => decoded.compacted = read_varint(&mut message)?,
+            (3, 0) => decoded.compact_revision = read_varint(&mut message)?,
             (_, 0) => _ = read_varint(&mut message)?,
             (_, 1) => message = message.get(8..)?,
             (_, 2) => {
@@ -138,7 +136,7 @@ mod tests {
             decode(&response),
             Some(KeysHash {
                 hash: 4_000_000_000,
-                compacted: 77
+                compact_revision: 77
             })
         );
         assert_eq!(decode(&response[..response.len() - 1]), None);
@@ -152,7 +150,7 @@ mod tests {
             check_status(&trailers)
                 .unwrap_err()
                 .to_string()
-                .contains("status none")
+                .contains("has no status")
         );
         trailers.insert("grpc-status", "11".parse().unwrap());
         trailers.insert(
@@ -175,7 +173,7 @@ mod tests {
         #[test]
         fn varint_fields_round_trip(value: u64) {
             let bytes = encode_field(3, value);
-            prop_assert_eq!(decode(&bytes), Some(KeysHash { hash: 0, compacted: value }));
+            prop_assert_eq!(decode(&bytes), Some(KeysHash { hash: 0, compact_revision: value }));
         }
 
         #[test]

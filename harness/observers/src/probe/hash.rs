@@ -79,14 +79,14 @@ async fn collect_hashes(members: &[Member], timeout: Duration) -> Option<EtcdHas
             }
         }
         // Hashes are only comparable if the members have compacted to the same revision.
-        let compacted = hashes.values().map(|hash| hash.compacted).max();
+        let compacted = hashes.values().map(|hash| hash.compact_revision).max();
         let same = hashes
             .values()
-            .all(|hash| Some(hash.compacted) == compacted);
+            .all(|hash| Some(hash.compact_revision) == compacted);
         if same || Instant::now() + RETRY >= deadline {
             let comparable = hashes
                 .into_iter()
-                .filter(|(_, hash)| Some(hash.compacted) == compacted);
+                .filter(|(_, hash)| Some(hash.compact_revision) == compacted);
             let hashes = comparable
                 .map(|(machine, hash)| (machine, hash.hash))
                 .collect();

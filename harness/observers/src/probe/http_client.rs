@@ -33,7 +33,9 @@ impl HttpClient {
             .iter()
             .filter_map(|(name, header)| Some((name.parse().ok()?, header.value.parse().ok()?)));
         Ok(Self {
-            connector: relay.map(|relay| relay.carry(&direct)).unwrap_or(direct),
+            connector: relay
+                .map(|relay| relay.wrap_connector(&direct))
+                .unwrap_or(direct),
             path: uri
                 .path_and_query()
                 .map_or("/", |path| path.as_str())

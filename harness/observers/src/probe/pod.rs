@@ -45,7 +45,7 @@ impl InClusterClient {
                 .map_err(io::Error::other)?;
             let connector = Connector::trusting(&uri, self.read("ca.crt").await?.as_bytes());
             connector
-                .map(|connector| self.relay.carry(&connector))
+                .map(|connector| self.relay.wrap_connector(&connector))
                 .map_err(io::Error::other)
         });
         // kubelet rotates the token, so read it for every request.

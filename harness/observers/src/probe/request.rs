@@ -116,7 +116,7 @@ pub async fn failures(
         Request::new(&probe, Some(from)).map_err(|error| NoAnswer::own(&error).unknown())?;
     let _ = tokio::time::timeout(START_TIMEOUT * slowness(), from.start()).await;
     let started = Instant::now();
-    from.unknown_since(started).map_or(Ok(()), Err)?;
+    from.problem_since(started).map_or(Ok(()), Err)?;
     let send = async || match request.send(&mut None).await? {
         status if probe.to != Destination::Api || is_success(&probe.to, status) => Ok(()),
         status => Err(RequestError::Status(status)),
@@ -129,7 +129,7 @@ pub async fn failures(
         .find(|error| error.was_not_sent())
         .cloned()
         .map(NoAnswer::unknown);
-    from.unknown_since(started)
+    from.problem_since(started)
         .or(unsent)
         .map_or(Ok(errors), Err)
 }

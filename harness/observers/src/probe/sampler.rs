@@ -128,7 +128,7 @@ impl Sampler {
         if let Some(unknown) = self
             .relay
             .as_ref()
-            .and_then(|relay| relay.unknown_since(started))
+            .and_then(|relay| relay.problem_since(started))
             .or(unsent)
         {
             return recorder.record(EventKind::Unsent {

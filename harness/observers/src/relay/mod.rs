@@ -1,4 +1,5 @@
-//! Relays make the host's connections originate from a machine or pod.
+//! A relay forwards Quorate's connections through a cluster machine or pod, so that they originate
+//! there.
 //!
 //! Traffic is tunneled over ssh, which network faults do not block, to `relay.pl` on the machine.
 //! From there, a connection is subject to the same faults as any other from that machine or pod.
@@ -23,7 +24,7 @@ use self::session::{Channel, Session};
 
 const PROGRAM: &str = include_str!("relay.pl");
 /// The minimum interval between attempts to start the relay process.
-const RESTART: Duration = Duration::from_secs(1);
+const MIN_RESTART_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A machine or pod from which connections can originate. The relay process starts on demand,
 /// restarts after it exits, and is shared between clones.
@@ -83,6 +84,7 @@ impl Relay {
     /// Starts the relay process if necessary. Call this before a request, so that the startup time
     /// does not count as latency.
     pub(crate) async fn start(&self) {
+        // The `starting` token is canceled when startup ends.
         self.session().starting.cancelled().await;
     }
 
@@ -90,7 +92,7 @@ impl Relay {
         let mut session = lock(&self.session);
         if let Some(last) = session
             .as_ref()
-            .filter(|last| !last.has_ended() || last.started.elapsed() < RESTART)
+            .filter(|last| !last.has_ended() || last.started.elapsed() < MIN_RESTART_INTERVAL)
         {
             return Arc::clone(last);
         }
@@ -100,7 +102,7 @@ impl Relay {
     }
 
     /// Returns the relay problem that invalidates a request sent at `start`, if there is one.
-    pub(crate) fn unknown_since(&self, start: Instant) -> Option<Unknown> {
+    pub(crate) fn problem_since(&self, start: Instant) -> Option<Unknown> {
         let unknown = self.health.problem_since(start)?;
         let reason = format!(
             "Quorate cannot send requests from {}: {}",
@@ -121,7 +123,7 @@ impl Relay {
     }
 
     /// Returns a copy of `connector` whose connections go through this relay.
-    pub(crate) fn carry(&self, connector: &Connector) -> Connector {
+    pub(crate) fn wrap_connector(&self, connector: &Connector) -> Connector {
         let relay = self.clone();
         connector.through(move |host, port| {
             let relay = relay.clone();

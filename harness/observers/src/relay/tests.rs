@@ -81,7 +81,7 @@ async fn connection_errors_count_only_if_the_relay_is_healthy() {
         assert_eq!(relay.connect(LOOPBACK, 1).await.err().unwrap().kind(), kind);
         assert_eq!(
             relay
-                .unknown_since(Instant::now())
+                .problem_since(Instant::now())
                 .map(|unknown| unknown.obstacle),
             obstacle
         );
@@ -102,7 +102,7 @@ async fn pod_exit_is_not_blamed_on_the_server() {
     drop((process, server));
     rest(client).await.unwrap_err();
     assert_eq!(
-        relay.unknown_since(start).unwrap().obstacle,
+        relay.problem_since(start).unwrap().obstacle,
         Obstacle::Cluster
     );
 }

@@ -1,8 +1,8 @@
 //! Selects the Kubernetes version for users who specify neither a version nor a source.
 //!
 //! The default is the newest tested release from the official download site, or from conda-forge if
-//! that site is unavailable. An earlier download takes precedence, so the version stays stable
-//! between runs.
+//! that site is unavailable. A version that is already cached takes precedence, so the default
+//! stays stable between runs.
 
 use quorate_model::record::Recorder;
 use quorate_model::{KubernetesVersion, Release};
@@ -21,7 +21,7 @@ use super::{cache, conda, download};
 /// The default Kubernetes version and its source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DefaultKubernetes {
-    /// The version, such as `1.37.2`, or `1.34` for its newest patch release.
+    /// An exact version (`1.37.2`), or a minor version (`1.34`), which means the newest patch.
     pub version: KubernetesVersion,
     /// `upstream` or `conda-forge`.
     pub source: SoftwareSource,
@@ -71,15 +71,15 @@ struct DefaultSources<'a> {
 
 impl DefaultSources<'_> {
     async fn decide(&self, context: &Context) -> Result<DefaultKubernetes> {
-        if let Some(earlier) = self.downloaded_earlier(context).await? {
-            return Ok(earlier);
+        if let Some(cached) = self.find_cached_default(context).await? {
+            return Ok(cached);
         }
         let newest = Release::newest(|_| true);
         match self.newest_patch(newest, &context.cancel).await {
             Ok(version) => Ok(DefaultKubernetes {
                 version: version.into(),
                 source: SoftwareSource::Upstream,
-                reason: format!("the default version, from {}", self.kubernetes),
+                reason: format!("the newest supported release, from {}", self.kubernetes),
             }),
             Err(ArtifactError::Unavailable(error)) => {
                 self.without_upstream(&format!("{newest} cannot be downloaded ({error})"))
@@ -87,8 +87,10 @@ impl DefaultSources<'_> {
             Err(ArtifactError::Temporary(error)) => Err(ArtifactError::new(
                 format!("cannot look up the latest patch release of Kubernetes {newest}: {error}"),
                 format!(
-                    "try again. If this host is not allowed to reach that site, set \
+                    "try again. If access to {} or {} is blocked, set \
                      QUORATE_SOURCE=kubernetes=conda-forge to get {} with micromamba",
+                    self.kubernetes,
+                    self.etcd,
                     newest_on_conda()
                 ),
             )),
@@ -98,7 +100,7 @@ impl DefaultSources<'_> {
 
     /// Returns a cached copy of the newest upstream release, or else of the newest conda-forge
     /// release.
-    async fn downloaded_earlier(&self, context: &Context) -> Result<Option<DefaultKubernetes>> {
+    async fn find_cached_default(&self, context: &Context) -> Result<Option<DefaultKubernetes>> {
         let site = cache::site_name(self.kubernetes);
         for (source, directory, release) in [
             (
@@ -116,7 +118,7 @@ impl DefaultSources<'_> {
                 release,
                 exact: None,
             };
-            if let Some(version) = downloaded(&wanted, directory, context).await? {
+            if let Some(version) = newest_cached_patch(&wanted, directory, context).await? {
                 let reason = format!(
                     "downloaded earlier from {source}. To check for a newer version, run \
                      `quorate setup fetch --source kubernetes=upstream`"
@@ -173,7 +175,7 @@ fn newest_on_conda() -> &'static Release {
 }
 
 /// Returns the newest cached patch release, provided that a compatible etcd needs no download.
-async fn downloaded(
+async fn newest_cached_patch(
     wanted: &KubernetesVersion,
     origin: &str,
     context: &Context,

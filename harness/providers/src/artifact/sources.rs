@@ -17,7 +17,7 @@ pub struct Sources {
     pub containerd: Vec<SoftwareSource>,
     /// The sources of CoreDNS.
     pub coredns: Vec<SoftwareSource>,
-    /// The sources of crictl. `Debian` selects Quorate's shim.
+    /// The sources of crictl. Debian has no crictl package, so `Debian` selects Quorate's shim.
     pub crictl: Vec<SoftwareSource>,
     /// The sources of Calico.
     pub calico: Vec<SoftwareSource>,
@@ -61,14 +61,14 @@ impl Sources {
                 item.split_once('=').filter(|(name, _)| !name.contains(':'))
             {
                 (component, item) = (name, source);
-                self.of(component)?.clear();
+                self.component_mut(component)?.clear();
             }
-            self.of(component)?.push(item.parse()?);
+            self.component_mut(component)?.push(item.parse()?);
         }
         Ok(())
     }
 
-    fn of(&mut self, component: &str) -> Result<&mut Vec<SoftwareSource>, Problem> {
+    fn component_mut(&mut self, component: &str) -> Result<&mut Vec<SoftwareSource>, Problem> {
         let names = self.components().map(|(name, _)| name).join(", ");
         let found = self
             .components()
@@ -76,7 +76,7 @@ impl Sources {
             .find(|(name, _)| *name == component);
         found.map(|(_, sources)| sources).ok_or_else(|| {
             Problem::new(
-                format!("a source must begin with one of these names: {names}"),
+                format!("expected `COMPONENT=SOURCE`, where COMPONENT is one of: {names}"),
                 "for example, write `kubernetes=upstream`",
             )
         })

@@ -1,7 +1,8 @@
 //! A permutation test that computes the probability of metrics differing this much by chance.
 //!
-//! If nothing changed, any subset of the runs is equally likely to be the new ones. The test
-//! enumerates the subsets ("picks") and counts those that differ at least as much as the real one.
+//! The test compares baseline runs with new runs. If nothing changed, the two labels are
+//! interchangeable, so the test tries every way of labeling runs as new (a "pick") and counts the
+//! picks that differ at least as much as the real one.
 //! Each pick is scored by its largest difference across metrics, which corrects for multiple
 //! comparisons (step-down maxT; Westfall and Young, Resampling-Based Multiple Testing, 1993).
 //!
@@ -18,41 +19,46 @@ use serde_saphyr::FlowSeq;
 
 use super::baseline::BaselineEntry;
 
-/// Above this many picks, the test samples this many at random. The error is then about 0.001 at a
-/// p-value of 0.02.
+/// The maximum number of picks to evaluate. If there are more, the test uses a random sample, with
+/// an error of about 0.001 at a p-value of 0.02.
 const MAX_PICKS: usize = 20_000;
 /// A fixed seed makes results reproducible.
 const SEED: u64 = 0x0051_756f_7261_7465;
 /// Relative differences below this are rounding errors.
 const EPSILON: f64 = 1e-9;
 
-/// Returns the adjusted p-value of each metric. Of the `runs` samples, the last `after` are new.
-pub fn p_values(metrics: &IndexMap<String, BaselineEntry>, runs: usize, after: usize) -> Vec<f64> {
+/// Returns the adjusted p-value of each metric. The last `new_runs` samples of each are the new ones.
+pub fn p_values(
+    metrics: &IndexMap<String, BaselineEntry>,
+    total_runs: usize,
+    new_runs: usize,
+) -> Vec<f64> {
     let columns: Vec<Centered> = metrics.values().map(Centered::of).collect();
-    let new: Vec<usize> = (runs - after..runs).collect();
+    let new: Vec<usize> = (total_runs - new_runs..total_runs).collect();
     let observed: Vec<f64> = columns
         .iter()
         .map(|column| column.difference(&new))
         .collect();
     let mut order: Vec<usize> = (0..columns.len()).collect();
     order.sort_by(|one, other| observed[*one].total_cmp(&observed[*other]));
-    let mut reached = vec![0_usize; columns.len()];
+    let mut extreme_counts = vec![0_usize; columns.len()];
     let mut picks = 0_usize;
-    each_pick(runs, after, |picked| {
+    each_pick(total_runs, new_runs, |picked| {
         picks += 1;
         let mut largest: f64 = 0.0;
         for column in &order {
             largest = largest.max(columns[*column].difference(picked));
             if largest >= observed[*column] * (1.0 - EPSILON) {
-                reached[*column] += 1;
+                extreme_counts[*column] += 1;
             }
         }
     });
     let mut values = vec![0.0; columns.len()];
-    let mut least: f64 = 0.0;
+    // Make the p-values monotonic: a smaller difference never gets a lower p-value.
+    let mut running_max: f64 = 0.0;
     for column in order.into_iter().rev() {
-        least = least.max(reached[column] as f64 / picks as f64);
-        values[column] = least;
+        running_max = running_max.max(extreme_counts[column] as f64 / picks as f64);
+        values[column] = running_max;
     }
     values
 }
@@ -60,8 +66,8 @@ pub fn p_values(metrics: &IndexMap<String, BaselineEntry>, runs: usize, after: u
 /// Returns the lowest p-value that is attainable with these numbers of runs.
 pub(super) fn lowest_p_value(before: usize, after: usize) -> f64 {
     // If both sides have the same size, a pick and its complement differ equally.
-    let equal = if before == after { 2.0 } else { 1.0 };
-    equal / (binomial(before + after, after) as f64).min(MAX_PICKS as f64)
+    let tied_picks = if before == after { 2.0 } else { 1.0 };
+    tied_picks / (binomial(before + after, after) as f64).min(MAX_PICKS as f64)
 }
 
 /// A metric's samples minus their mean. Centering makes the sum of the picked values sufficient to
@@ -116,14 +122,14 @@ impl Centered {
             sum += value;
         }
         let other_count = self.count - count;
-        let freedom = self.count - 2.0;
-        if count < 1.0 || other_count < 1.0 || freedom < 1.0 || self.squares <= 0.0 {
+        let degrees_of_freedom = self.count - 2.0;
+        if count < 1.0 || other_count < 1.0 || degrees_of_freedom < 1.0 || self.squares <= 0.0 {
             return 0.0;
         }
         // The values sum to zero, so the unpicked values sum to `-sum`.
         let weight = 1.0 / count + 1.0 / other_count;
-        let within = (self.squares - sum * sum * weight).max(0.0);
-        let error = (within / freedom * weight).sqrt();
+        let within_group_squares = (self.squares - sum * sum * weight).max(0.0);
+        let error = (within_group_squares / degrees_of_freedom * weight).sqrt();
         let scale = error + self.allowed;
         let difference = sum.abs() * weight;
         if scale <= difference * EPSILON {

@@ -8,7 +8,7 @@ use quorate_model::history::Log;
 use quorate_model::text::time;
 
 use super::describe::highlights;
-use super::explanation::{details as text_sections, explanation, next_steps};
+use super::explanation::{details as explanation_sections, explanation, next_steps};
 use super::rows::{metrics, run_info};
 use super::table::aligned;
 use super::{Summary, style};
@@ -70,7 +70,7 @@ pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
             step.title.clone(),
         ]
     });
-    let mut sections = text_sections(summary);
+    let mut sections = explanation_sections(summary);
     sections.extend([
         ("Main events", aligned(events)),
         ("Steps", aligned(steps)),

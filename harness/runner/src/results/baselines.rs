@@ -33,7 +33,8 @@ impl Baselines {
                     "several scenarios need a directory of baselines, but {} is not a directory",
                     path.display()
                 ),
-                "run them with `-n 5 --fresh`, which prints the command that creates one",
+                "pass a directory with one SCENARIO.yaml per scenario. To create it, run the \
+                 scenarios with `-n 5 --fresh`, then run the command printed at the end",
             )
             .into());
         }
@@ -43,7 +44,7 @@ impl Baselines {
             if scenario.has_known_failure() {
                 let _ = writeln!(
                     output::stderr(),
-                    "warning: ignoring the baseline of {name}: it has a known failure, and only runs that pass can be compared"
+                    "warning: ignoring the baseline of {name}: the scenario has a known failure, and only runs that pass can be compared"
                 );
                 continue;
             }
@@ -55,8 +56,8 @@ impl Baselines {
         Ok(Self(baselines))
     }
 
-    /// Returns the number of runs for a scenario. The default is one, or as many as its baseline
-    /// comparison needs. Fails if `wanted` is too few for the comparison.
+    /// Returns the number of runs for a scenario. Defaults to 1 without a baseline, and otherwise
+    /// to the number that the comparison needs. Fails if `wanted` is too few for the comparison.
     pub fn count(&self, scenario: &Scenario, wanted: Option<usize>) -> Result<usize, Problem> {
         match (
             self.0

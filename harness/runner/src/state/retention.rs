@@ -37,9 +37,10 @@ impl Retention {
         })
     }
 
-    /// Deletes runs that exceed the limits, except those in `needed`. Returns a message for each.
-    pub fn apply(self, needed: &[PathBuf]) -> Result<Vec<String>, StoreError> {
-        prune_in(&runs(), self.age, self.size, needed, Timestamp::now())
+    /// Deletes runs that exceed the limits, except those in `keep`. Returns one message per deleted
+    /// run.
+    pub fn apply(self, keep: &[PathBuf]) -> Result<Vec<String>, StoreError> {
+        prune_in(&runs(), self.age, self.size, keep, Timestamp::now())
     }
 }
 
@@ -80,13 +81,13 @@ fn prune_in(
     runs: &Path,
     max_age: Duration,
     max_size: u64,
-    needed: &[PathBuf],
+    keep: &[PathBuf],
     now: Timestamp,
 ) -> Result<Vec<String>, StoreError> {
     let mut directories = RunDirectory::all_in(runs)?;
     let mut total = size_of(runs);
     directories.pop(); // Always keep the newest run.
-    directories.retain(|directory| !needed.iter().any(|path| path == directory.path()));
+    directories.retain(|directory| !keep.iter().any(|path| path == directory.path()));
     let mut deleted = Vec::new();
     for directory in directories {
         // Skip directories that Quorate did not create.
@@ -95,7 +96,7 @@ fn prune_in(
         };
         let reason = match Duration::try_from(now.duration_since(started)) {
             Ok(age) if age > max_age => "too old",
-            _ if total > max_size => "over the size limit",
+            _ if total > max_size => "the total size of all runs exceeds QUORATE_RETENTION_SIZE",
             _ => continue,
         };
         let run_size = size_of(directory.path());

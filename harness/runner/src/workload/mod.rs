@@ -81,13 +81,13 @@ async fn install_scenario_workload(testbed: &Testbed) -> Result<()> {
     }
     let installer = Installer::new(testbed).await?;
     for (index, rendered) in testbed.workloads.own.iter().enumerate() {
-        owned::claim(&installer, rendered).await?;
-        owned::claim_rest_of_chart(&installer, rendered).await?;
+        owned::register(&installer, rendered).await?;
+        owned::register_rest_of_chart(&installer, rendered).await?;
         let name = format!("scenario-workload-{}", index + 1);
         let installed = installer.install(&name, rendered).await;
-        let claimed = owned::claim_release(&installer, &rendered.part).await;
+        let registered = owned::register_release(&installer, &rendered.part).await;
         let recorded = owned::record_uids(&installer).await;
-        installed.and(claimed).and(recorded)?;
+        installed.and(registered).and(recorded)?;
     }
     Ok(())
 }

@@ -32,7 +32,7 @@ const PARALLEL: usize = 16;
 const RELEASE_PREFIX: &str = "sh.helm.release.v1.";
 const FIRST_REVISION: &str = ".v1";
 
-/// Describes the objects that a part creates, one line each.
+/// Describes the objects that a workload part (a chart or manifests) creates, one line each.
 pub(crate) fn describe(rendered: &RenderedPart) -> Vec<String> {
     let namespaces = missing_namespaces(rendered)
         .into_iter()
@@ -63,7 +63,7 @@ async fn exists(installer: &Installer<'_>, object: &Object) -> Result<bool> {
 }
 
 /// Records the objects that a part is about to create. Fails if any of them already exists.
-pub(super) async fn claim(installer: &Installer<'_>, rendered: &RenderedPart) -> Result<()> {
+pub(super) async fn register(installer: &Installer<'_>, rendered: &RenderedPart) -> Result<()> {
     let mut new = created_by(&rendered.part, &rendered.manifest);
     reject_existing(installer, &rendered.part, &new).await?;
     for name in missing_namespaces(rendered) {
@@ -75,9 +75,9 @@ pub(super) async fn claim(installer: &Installer<'_>, rendered: &RenderedPart) ->
     record(installer.testbed, new)
 }
 
-/// Like [`claim`], for objects that a chart renders only against a live cluster. This check matters
+/// Like [`register`], for objects that a chart renders only against a live cluster. This check matters
 /// because Helm deletes any existing object that has the same name as a hook.
-pub(super) async fn claim_rest_of_chart(
+pub(super) async fn register_rest_of_chart(
     installer: &Installer<'_>,
     rendered: &RenderedPart,
 ) -> Result<()> {
@@ -86,9 +86,9 @@ pub(super) async fn claim_rest_of_chart(
         return Ok(());
     };
     let work = async {
-        let claimed = created_by(part, manifest);
+        let registered = created_by(part, manifest);
         let mut new = created_by(part, &installer.dry_run(chart, rendered).await?);
-        new.retain(|object| !claimed.contains(object));
+        new.retain(|object| !registered.contains(object));
         reject_existing(installer, part, &new).await?;
         record(installer.testbed, new)
     };
@@ -118,7 +118,7 @@ async fn reject_existing(
 }
 
 /// Records the objects that Helm actually installed, since a chart may generate random names.
-pub(super) async fn claim_release(installer: &Installer<'_>, part: &WorkloadPart) -> Result<()> {
+pub(super) async fn register_release(installer: &Installer<'_>, part: &WorkloadPart) -> Result<()> {
     let (WorkloadSource::Chart(chart), Some(secret)) = (&part.source, release_secret(part)) else {
         return Ok(());
     };
@@ -202,8 +202,9 @@ fn record(testbed: &Testbed, mut objects: Vec<Object>) -> Result<()> {
         .map_err(run_error)
 }
 
-/// Returns an object's removal priority, highest first. For example, custom resources go before
-/// their operator, and pods go before the claims that they mount.
+/// Objects with a higher priority are removed first: `record` sorts in ascending order, and `remove`
+/// iterates in reverse. For example, custom resources go before their operator, and pods go before
+/// the PersistentVolumeClaims that they mount.
 fn removal_priority(object: &Object) -> u8 {
     match object.kind.as_str() {
         "Namespace" => 0,
@@ -218,8 +219,8 @@ fn removal_priority(object: &Object) -> u8 {
 
 /// Deletes objects in reverse order and waits until they are gone. The caller must set a timeout.
 ///
-/// Objects that may belong to someone else are kept, and a note is returned for each. This includes
-/// objects created after `ended`, the end of the run.
+/// Keeps objects that may belong to someone else, such as those created after `ended`, the end of
+/// the run. Returns a note for each kept object.
 pub(crate) async fn remove(
     client: &Client,
     owned: &OwnedObjects,

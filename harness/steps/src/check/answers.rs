@@ -58,7 +58,7 @@ fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
 
 /// Builds the check for `probe`, applying the `from` and `is` keys.
 pub(super) fn check_of(probe: Probe, yaml: &CheckYaml<'_>, problems: &mut Problems) -> Check {
-    let from = yaml.machines("from", NODES, problems);
+    let from = yaml.read_machine_target("from", NODES, problems);
     let (name, clients) = match &from {
         None => (probe.to_string(), vec![App::Probe(probe)]),
         Some(from) => {

@@ -74,7 +74,7 @@ fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     let state = yaml
         .read_keyword("is", &STATES, problems)
         .or(STATES.get("reachable"))?;
-    let on = yaml.machines("on", key::MASTERS, problems);
+    let on = yaml.read_machine_target("on", key::MASTERS, problems);
     Some(Check::new(state(on, yaml.scope)))
 }
 

@@ -51,7 +51,7 @@ pub(super) static KEY: Key = Key {
 
 fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     let machines = yaml.get("on").filter(|node| node.scalar() != Some(HOST));
-    let on = machines.and_then(|_| yaml.machines("on", &Role::ALL, problems));
+    let on = machines.and_then(|_| yaml.read_machine_target("on", &Role::ALL, problems));
     let runs = machines.map_or(CommandLocation::OnHost, |_| CommandLocation::OnMachines);
     let command = yaml.read("command", problems, |node, problems| {
         command::decode(node, runs, problems)

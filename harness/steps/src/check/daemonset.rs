@@ -38,7 +38,7 @@ pub(super) static KEY: Key = Key {
     ],
     doc: "",
     decode: |yaml, problems| {
-        let name = yaml.object("daemonset", "DaemonSet", problems);
+        let name = yaml.read_object_name("daemonset", "DaemonSet", problems);
         let pods = yaml.read_keyword("pods", &PLACEMENTS, problems);
         let is_on_workers = name.as_deref() == Some(DEFAULT_WORKLOAD)
             && yaml

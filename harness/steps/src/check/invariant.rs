@@ -580,7 +580,8 @@ fn decode_threshold(
 pub fn schema() -> Json {
     let thresholds = THRESHOLDS.iter().map(|key| mapping(key).schema());
     let all: Vec<_> = thresholds.chain([syntax::INVARIANT.schema()]).collect();
-    let entry = common_keys::allowed_in(json!({ "anyOf": all }), except::KEY, &except::schema());
+    let entry =
+        common_keys::add_key_to_schema(json!({ "anyOf": all }), except::KEY, &except::schema());
     json!({ "type": "array", "items": known_failure::allowed_in(entry) })
 }
 

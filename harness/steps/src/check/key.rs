@@ -12,7 +12,7 @@ use super::statement::Check;
 pub struct Key {
     /// The YAML keys, each with an example and a summary. The first key is the name of the check.
     pub fields: &'static [Field],
-    /// The text of the check's section in `docs/reference/checks.md`, as Markdown. Without text, the
+    /// The text of the check's section in `docs/reference/checks.md`, as Markdown. If empty, the
     /// check appears only in the table of keys.
     pub doc: &'static str,
     /// Validates the values of the keys, and builds the check.
@@ -60,7 +60,7 @@ impl<'a> CheckYaml<'a> {
     }
 
     /// Decodes the name of an object, and verifies that the scenario's manifests define it.
-    pub(super) fn object(
+    pub(super) fn read_object_name(
         &self,
         key: &'static str,
         kind: &str,
@@ -75,7 +75,7 @@ impl<'a> CheckYaml<'a> {
 
     /// Decodes a target whose machines must all have one of `roles`. Selectors such as `one-master`
     /// are rejected, because only steps that act on machines can resolve them.
-    pub(super) fn machines(
+    pub(super) fn read_machine_target(
         &self,
         key: &'static str,
         roles: &[Role],

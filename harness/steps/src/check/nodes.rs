@@ -51,7 +51,7 @@ pub(super) static SOME: Key = Key {
     ],
     doc: "",
     decode: |yaml, problems| {
-        let node = yaml.machines("node", key::NODES, problems);
+        let node = yaml.read_machine_target("node", key::NODES, problems);
         let is = yaml.read_keyword("is", &STATES, problems);
         Some(Check::new(NodesAre {
             node: Some(node?),

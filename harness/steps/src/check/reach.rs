@@ -51,7 +51,7 @@ pub(super) static KEY: Key = Key {
         receive a response with any status within 4 s. Paused pods, and pods on machines that \
         are off or paused, are excluded. The check keeps working while the API is down.",
     decode: |yaml, problems| {
-        let of = yaml.object("of", "DaemonSet", problems);
+        let of = yaml.read_object_name("of", "DaemonSet", problems);
         let port = yaml
             .read("port", problems, |node, problems| {
                 number(node, 1, 65_535, problems)

@@ -56,9 +56,9 @@ pub(super) static STATEFUL_SET: Key = Key {
 };
 
 fn decode(kind: Replicated, yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
-    let name = yaml.object(yaml.key, kind.as_str(), problems);
+    let name = yaml.read_object_name(yaml.key, kind.as_str(), problems);
     let pods = yaml.read("pods", problems, decode_count);
-    let on = yaml.machines("on", key::NODES, problems);
+    let on = yaml.read_machine_target("on", key::NODES, problems);
     let (pods, is_minimum) = pods?;
     Some(Check::new(Replicas {
         kind,

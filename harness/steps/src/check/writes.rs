@@ -73,7 +73,7 @@ fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     Some(Check::new(WritesTo {
         state,
         of,
-        on: yaml.machines("from", NODES, problems),
+        on: yaml.read_machine_target("from", NODES, problems),
         clients: clients.to_vec(),
     }))
 }

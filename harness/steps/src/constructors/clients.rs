@@ -340,7 +340,7 @@ impl Containers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::constructors::tests::{Written, assert_documented};
+    use crate::constructors::tests::{ScenarioFragment, assert_documented};
 
     #[test]
     fn constructors_equal_their_yaml() {

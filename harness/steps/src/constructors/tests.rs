@@ -16,79 +16,79 @@ use crate::constructors::*;
 
 /// The prefix of the YAML line in a constructor's doc comment.
 const YAML: &str = "/// YAML: `";
-/// Keys whose values are checks or enums, and so need no separate constructors.
-const TYPED: [&str; 5] = ["expect", "hold", "not", "service", "certificate"];
+/// Keys whose Rust argument is a `Check` or an enum. The coverage test does not look inside them.
+const KEYS_COVERED_BY_TYPES: [&str; 5] = ["expect", "hold", "not", "service", "certificate"];
 /// Keywords that are equivalent to omitting their key.
 const DEFAULTS: [&str; 3] = ["all", "both", "new"];
 
 /// A value that can be embedded in a scenario.
-pub(crate) trait Written: serde::Serialize {
-    /// Returns the top-level scenario key and value that embed this value.
-    fn in_scenario(&self) -> (&'static str, Json);
+pub(crate) trait ScenarioFragment: serde::Serialize {
+    /// Returns a top-level scenario entry that contains `self`.
+    fn scenario_entry(&self) -> (&'static str, Json);
 
     fn sample(&self) -> Sample {
         Sample {
             value: json!(self),
-            in_scenario: self.in_scenario(),
+            scenario_entry: self.scenario_entry(),
         }
     }
 }
 
-/// A type-erased [`Written`] value, so that one list can hold several types.
+/// A type-erased [`ScenarioFragment`] value, so that one list can hold several types.
 #[derive(serde::Serialize)]
 #[serde(transparent)]
 pub(crate) struct Sample {
     value: Json,
     #[serde(skip)]
-    in_scenario: (&'static str, Json),
+    scenario_entry: (&'static str, Json),
 }
 
-impl Written for Sample {
-    fn in_scenario(&self) -> (&'static str, Json) {
-        self.in_scenario.clone()
+impl ScenarioFragment for Sample {
+    fn scenario_entry(&self) -> (&'static str, Json) {
+        self.scenario_entry.clone()
     }
 }
 
-impl<K> Written for Threshold<K> {
-    fn in_scenario(&self) -> (&'static str, Json) {
+impl<K> ScenarioFragment for Threshold<K> {
+    fn scenario_entry(&self) -> (&'static str, Json) {
         ("always", json!([self]))
     }
 }
 
-impl Written for Fault {
-    fn in_scenario(&self) -> (&'static str, Json) {
+impl ScenarioFragment for Fault {
+    fn scenario_entry(&self) -> (&'static str, Json) {
         ("steps", json!([self]))
     }
 }
 
-impl<K> Written for Procedure<K> {
-    fn in_scenario(&self) -> (&'static str, Json) {
+impl<K> ScenarioFragment for Procedure<K> {
+    fn scenario_entry(&self) -> (&'static str, Json) {
         ("steps", json!([self]))
     }
 }
 
-impl Written for Check {
-    fn in_scenario(&self) -> (&'static str, Json) {
+impl ScenarioFragment for Check {
+    fn scenario_entry(&self) -> (&'static str, Json) {
         let mut check = json!(self);
         check["within"] = json!("1m");
         ("steps", json!([{ "expect": check }]))
     }
 }
 
-impl Written for Invariant {
-    fn in_scenario(&self) -> (&'static str, Json) {
+impl ScenarioFragment for Invariant {
+    fn scenario_entry(&self) -> (&'static str, Json) {
         ("always", json!([self]))
     }
 }
 
-impl Written for Clients {
-    fn in_scenario(&self) -> (&'static str, Json) {
+impl ScenarioFragment for Clients {
+    fn scenario_entry(&self) -> (&'static str, Json) {
         ("clients", json!({ "db": self }))
     }
 }
 
-impl Written for Load {
-    fn in_scenario(&self) -> (&'static str, Json) {
+impl ScenarioFragment for Load {
+    fn scenario_entry(&self) -> (&'static str, Json) {
         ("load", json!(self))
     }
 }
@@ -96,13 +96,13 @@ impl Written for Load {
 /// Asserts that `values` match the YAML lines in `source`, in order, and that the decoders accept
 /// them.
 #[track_caller]
-pub(crate) fn assert_documented(source: &str, values: &[impl Written]) {
+pub(crate) fn assert_documented(source: &str, values: &[impl ScenarioFragment]) {
     let written: Vec<Json> = values.iter().map(|value| json!(value)).collect();
-    assert_eq!(written, documented(source));
+    assert_eq!(written, parse_yaml_doc_lines(source));
     values.iter().for_each(assert_valid);
 }
 
-fn documented(source: &str) -> Vec<Json> {
+fn parse_yaml_doc_lines(source: &str) -> Vec<Json> {
     source
         .lines()
         .filter_map(|line| line.trim().strip_prefix(YAML)?.strip_suffix('`'))
@@ -110,16 +110,16 @@ fn documented(source: &str) -> Vec<Json> {
         .collect()
 }
 
-pub(crate) fn assert_valid(value: &impl Written) {
+pub(crate) fn assert_valid(value: &impl ScenarioFragment) {
     let mut scenario = json!({
         "name": "written",
         "topology": "stacked-3-workers",
         "clients": { "db": { "redis": "redis://master1", "from": "workers" } },
         "steps": [{ "hold": "1s" }],
     });
-    let (key, value) = value.in_scenario();
+    let (key, value) = value.scenario_entry();
     scenario[key] = value;
-    // A scenario with a command may refer to objects that are missing from its workload.
+    // Add a `run` step, which turns off the check that referenced objects exist in the workload.
     let command = json!(Procedure::command("true"));
     scenario["steps"].as_array_mut().unwrap().push(command);
     let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
@@ -135,12 +135,12 @@ fn documented_in(directory: &str) -> Vec<Json> {
     let mut all = Vec::new();
     for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
-        // The targets in `constructors.rs` have a test of their own.
+        // Skip `constructors.rs`: its `Target` constructors are tested separately.
         if path.extension().is_some_and(|extension| extension == "rs")
             && !path.ends_with("constructors.rs")
         {
             let source = std::fs::read_to_string(&path).unwrap();
-            let yaml = documented(&source);
+            let yaml = parse_yaml_doc_lines(&source);
             assert!(
                 yaml.is_empty() || source.contains("assert_documented("),
                 "{path:?} needs a test that calls `assert_documented`"
@@ -190,7 +190,7 @@ fn combinations() -> Vec<Json> {
     all.extend(checks_and_thresholds(http.reused_connection()));
     all.extend(checks_and_thresholds(Requests::tcp("master1:80")));
     all.extend(checks_and_thresholds(Requests::lookup("master1")));
-    // Short forms have no Rust equivalent.
+    // The YAML shorthands for `writes` have no constructor, so mark them as covered by hand.
     all.extend(["acknowledged", "stopped", "present"].map(|state| json!({ "writes": state })));
     all
 }
@@ -214,18 +214,18 @@ fn checks_and_thresholds<K: Clone>(requests: Requests<K>) -> [Json; 5] {
 }
 
 /// Returns the keys and keywords in `schema` that none of `values` uses.
-fn missing(schema: &Json, values: &[&Json], path: &str) -> Vec<String> {
+fn uncovered_keys(schema: &Json, values: &[&Json], path: &str) -> Vec<String> {
     let list = |key: &str| schema[key].as_array().into_iter().flatten();
-    let mut found: Vec<String> = list("oneOf")
+    let mut uncovered: Vec<String> = list("oneOf")
         .chain(list("anyOf"))
-        .flat_map(|alternative| missing(alternative, values, path))
+        .flat_map(|alternative| uncovered_keys(alternative, values, path))
         .collect();
     let is_default = |word: &Json| DEFAULTS.iter().any(|default| word == default);
     let words = list("enum").filter(|word| !values.contains(word) && !is_default(word));
-    found.extend(words.map(|word| format!("{path}{word}")));
+    uncovered.extend(words.map(|word| format!("{path}{word}")));
 
     let Some(properties) = schema["properties"].as_object() else {
-        return found;
+        return uncovered;
     };
     let fits = |value: &&Json| {
         value.as_object().is_some_and(|mapping| {
@@ -237,12 +237,12 @@ fn missing(schema: &Json, values: &[&Json], path: &str) -> Vec<String> {
         let fitting = values.iter().copied().filter(fits);
         let values: Vec<&Json> = fitting.filter_map(|value| value.get(key)).collect();
         if values.is_empty() {
-            found.push(format!("{path}{key}"));
-        } else if !TYPED.contains(&key.as_str()) {
-            found.extend(missing(schema, &values, &format!("{path}{key}: ")));
+            uncovered.push(format!("{path}{key}"));
+        } else if !KEYS_COVERED_BY_TYPES.contains(&key.as_str()) {
+            uncovered.extend(uncovered_keys(schema, &values, &format!("{path}{key}: ")));
         }
     }
-    found
+    uncovered
 }
 
 #[test]
@@ -261,15 +261,15 @@ fn constructors_cover_every_key_and_keyword() {
     ];
     let link = "https://example.com/1";
     assert_valid(&Writes::to_api().none_lost().known_failure(link));
-    let found: Vec<String> = schemas
+    let uncovered: Vec<String> = schemas
         .into_iter()
-        .flat_map(|schema| missing(schema, &values, ""))
+        .flat_map(|schema| uncovered_keys(schema, &values, ""))
         // Methods add these keys to any invariant or step.
         .filter(|key| key != "known-failure" && key != "except")
         .collect();
     // These two steps are methods of `quorate::Cluster`.
     assert_eq!(
-        found,
+        uncovered,
         ["expect", "hold"],
         "add a constructor whose docs end with {YAML}…`"
     );

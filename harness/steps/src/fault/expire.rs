@@ -51,12 +51,12 @@ fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> 
         .read("certificate", problems, |node, problems| {
             CERTIFICATE.decode(node, problems)
         })?;
-    let is_possible =
+    let has_ca_key =
         yaml.scope.roles().etcd == Role::Master || service_using(certificate) != Service::Etcd;
     let problem = "external etcd machines do not have the key of the etcd CA";
     yaml.check(
         "certificate",
-        is_possible,
+        has_ca_key,
         problem,
         "expire an API server certificate instead, such as `apiserver-etcd-client`",
         problems,
@@ -103,7 +103,7 @@ fn spec(certificate: Certificate) -> FaultSpec {
         },
         needs_to_restore: &[Service::Kubelet, Service::Containerd],
         programs: &["openssl"],
-        // Only an API server needs etcd to start again.
+        // The API server cannot restart unless etcd is healthy. etcd itself needs no such check.
         check_preconditions: match service {
             Service::Etcd => None,
             _ => Some(|tools, on| Box::pin(check_preconditions(tools, on))),
@@ -117,7 +117,8 @@ fn spec(certificate: Certificate) -> FaultSpec {
                 undo: args(&[&"renew", &certificate, &address]),
             }
         })),
-        // The component could not start with two expired certificates.
+        // Reject a second `expire` on this machine: a component cannot start with two expired
+        // certificates.
         excludes: Some(Box::new(|next, _| next.name == KEY.name())),
         ..FaultSpec::on_machine("replaces the certificate and restarts the component that uses it")
     }

@@ -11,7 +11,7 @@ use super::testing::action;
 use super::*;
 
 /// The action of each step's example, in registry order.
-pub(super) fn all() -> Vec<FaultAction> {
+pub(super) fn example_actions() -> Vec<FaultAction> {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("scenario.yaml");
     let steps: String = KEYS
@@ -39,7 +39,10 @@ fn registry_has_no_duplicate_names() {
 
 #[test]
 fn registered_faults_implement_inject_and_revert() {
-    for fault in all().into_iter().filter(|fault| !fault.reverts()) {
+    for fault in example_actions()
+        .into_iter()
+        .filter(|fault| !fault.reverts())
+    {
         let spec = spec(&fault);
         assert!(spec.script.is_some() || spec.inject.is_some(), "{fault}");
         assert_eq!(inverse(&fault).is_some(), fault.lasts(), "{fault}");
@@ -60,7 +63,7 @@ fn recorded_faults_keep_their_effects_and_their_spec() {
         "skew-clock: { by: -5m }",
         "stop-service: { service: cron }",
     ];
-    for mut fault in all().into_iter().chain(others.map(action)) {
+    for mut fault in example_actions().into_iter().chain(others.map(action)) {
         let text = serde_json::to_string(&fault).unwrap();
         let recorded: FaultAction = serde_json::from_str(&text).unwrap();
         fault.commands = None;

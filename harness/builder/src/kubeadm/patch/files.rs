@@ -13,13 +13,13 @@ use crate::recipe::UploadedFile;
 /// The directory that kubeadm mounts into the API server without an extra volume.
 const PKI: &str = "/etc/kubernetes/pki";
 
-/// Returns whether a flag in the list at `path` refers to a user-provided file. Certificates, keys
-/// and kubeconfigs are excluded: kubeadm generates them, and production credentials must not be
-/// copied.
-pub(super) fn is_upload(path: &str, flag: &str, value: &str) -> bool {
+/// Returns whether a flag in the list at `yaml_path`, such as `apiServer.extraArgs`, refers to a
+/// user-provided file. Certificates, keys and kubeconfigs are excluded: kubeadm generates them, and
+/// production credentials must not be copied.
+pub(super) fn is_upload(yaml_path: &str, flag: &str, value: &str) -> bool {
     let is_control_plane = ["apiServer.", "controllerManager.", "scheduler."]
         .iter()
-        .any(|component| path.starts_with(component));
+        .any(|component| yaml_path.starts_with(component));
     let names_file =
         value.starts_with('/') && (flag.ends_with("-file") || flag.ends_with("config"));
     let is_credential = flag.ends_with("kubeconfig")
@@ -36,13 +36,13 @@ pub(super) fn read_for_flag(
     component: &Node,
     problems: &mut Problems,
 ) -> Option<UploadedFile> {
-    let written = value.scalar()?;
+    let container_path = value.scalar()?;
     let place = &value.place;
-    let Some(path) = host_path(Path::new(written), component) else {
+    let Some(path) = host_path(Path::new(container_path), component) else {
         problems
-            .error(place, format!("no volume contains {}", quoted(written)))
+            .error(place, format!("no volume contains {}", quoted(container_path)))
             .fix(format!(
-                "add `{{ name: {flag}, hostPath: {written}, mountPath: {written} }}` to `extraVolumes`"
+                "add `{{ name: {flag}, hostPath: {container_path}, mountPath: {container_path} }}` to `extraVolumes`"
             ));
         return None;
     };
@@ -50,7 +50,7 @@ pub(super) fn read_for_flag(
         problems
             .error(place, format!("cannot find the file for `{flag}`"))
             .fix(format!(
-                "copy {} into the directory of this file, or remove the flag",
+                "copy {} into the directory of this YAML file, or remove the flag",
                 path.display()
             ));
         return None;

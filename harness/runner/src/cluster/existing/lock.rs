@@ -126,19 +126,21 @@ impl Lock {
     /// Runs `lock.sh`. Returns a problem if another run holds the lock.
     async fn run_on(&self, machine: &Ssh, verb: &str) -> Result<Option<Problem>, Error> {
         let script = machine.script(SCRIPT, &[verb, &self.holder, &LEASE.as_secs().to_string()]);
-        let label = format!("{verb} the lock on {}", machine.machine());
+        let action = if verb == "look" { "check" } else { verb };
+        let label = format!("{action} the lock on {}", machine.machine());
         let stdout = script
             .label(label)
             .deadline(TIMEOUT * quorate_model::slowness::slowness())
             .output()
             .await?
             .stdout;
-        Ok(stdout.trim().split_once(' ').map(|(seconds, holder)| {
+        // `lock.sh` prints `SECONDS_LEFT HOLDER` if another run holds the lock.
+        Ok(stdout.trim().split_once(' ').map(|(seconds_left, holder)| {
             Problem::new(
                 format!("another run is using the cluster: {holder}"),
                 format!(
                     "wait for that run to finish. If it was killed, run `quorate clean` on its \
-                     host, or wait {seconds} s for the lock to expire"
+                     host, or wait {seconds_left} s for the lock to expire"
                 ),
             )
         }))
@@ -162,11 +164,11 @@ mod tests {
             for directory in ["var/lib", "proc/sys/kernel/random"] {
                 fs::create_dir_all(machine.0.path().join(directory)).unwrap();
             }
-            machine.at("first-boot", 1000);
+            machine.set_boot_id_and_uptime("first-boot", 1000);
             machine
         }
 
-        fn at(&self, boot: &str, uptime: u32) {
+        fn set_boot_id_and_uptime(&self, boot: &str, uptime: u32) {
             fs::write(
                 self.0.path().join("proc/sys/kernel/random/boot_id"),
                 format!("{boot}\n"),
@@ -216,11 +218,11 @@ mod tests {
     fn lock_expires_unless_renewed() {
         let machine = FakeMachine::new();
         machine.run_on("take", "run a");
-        machine.at("first-boot", 1200);
+        machine.set_boot_id_and_uptime("first-boot", 1200);
         machine.run_on("renew", "run a");
-        machine.at("first-boot", 1499);
+        machine.set_boot_id_and_uptime("first-boot", 1499);
         assert_eq!(machine.run_on("take", "run b"), "1 run a");
-        machine.at("first-boot", 1500);
+        machine.set_boot_id_and_uptime("first-boot", 1500);
         assert_eq!(machine.run_on("take", "run b"), "");
         assert_eq!(machine.run_on("renew", "run a"), "300 run b");
     }
@@ -229,9 +231,9 @@ mod tests {
     fn lock_survives_a_reboot_and_then_expires() {
         let machine = FakeMachine::new();
         machine.run_on("take", "run a");
-        machine.at("second-boot", 20);
+        machine.set_boot_id_and_uptime("second-boot", 20);
         assert_eq!(machine.run_on("take", "run b"), "280 run a");
-        machine.at("second-boot", 300);
+        machine.set_boot_id_and_uptime("second-boot", 300);
         assert_eq!(machine.run_on("take", "run b"), "");
     }
 

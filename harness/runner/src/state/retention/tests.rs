@@ -61,7 +61,7 @@ fn prune_deletes_the_oldest_runs_over_the_size_limit() {
     assert_left(&temp, &[5, 4, 3, 2]);
     let deleted = prune_in(temp.path(), Duration::MAX, 39_999, &[], now()).unwrap();
     assert!(
-        deleted.len() == 1 && deleted[0].ends_with("over the size limit"),
+        deleted.len() == 1 && deleted[0].ends_with("exceeds QUORATE_RETENTION_SIZE"),
         "{deleted:?}"
     );
     assert_left(&temp, &[4, 3, 2]);

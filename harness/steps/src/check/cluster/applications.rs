@@ -1,5 +1,6 @@
-//! The replica part of `cluster: working`. Each Deployment, StatefulSet, DaemonSet and ReplicaSet
-//! must have as many ready pods as it declares, minus those affected by an active fault.
+//! Verifies replica counts for the `cluster: working` check. Each Deployment, StatefulSet,
+//! DaemonSet and ReplicaSet must have as many ready pods as it declares, minus those affected by an
+//! active fault.
 //!
 //! For example, if a Deployment has three replicas and one of them was on a killed machine, it
 //! needs two ready pods on other machines.
@@ -27,8 +28,8 @@ pub(super) fn evaluate(cluster: &Cluster, history: &History) -> Evaluation {
         .filter_map(|(controller, declared)| shortfall(controller, *declared, &impact, history))
         .take(MAX_CONTROLLERS);
     let mut evaluation = Evaluation::all(shortfalls.map(Evaluation::False));
-    // Before the first step, the likely cause is an application with standbys, or a problem
-    // unrelated to the test.
+    // Before the first step, no fault has been injected, so the pods are probably unready by design
+    // (standbys) or were already broken. Suggest excluding them.
     if let Evaluation::False(Mismatch { reason, .. }) = &mut evaluation
         && history.clock.first_step().is_none()
     {

@@ -145,7 +145,7 @@ async fn inject_untracks_a_fault_whose_lease_fails() {
 async fn inject_untracks_faults_that_fail_before_their_first_change() {
     let cancel = CancellationToken::new();
     cancel.cancel();
-    for fault in crate::fault::tests::all()
+    for fault in crate::fault::tests::example_actions()
         .into_iter()
         .filter(FaultAction::lasts)
     {
