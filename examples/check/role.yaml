@@ -8,7 +8,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: { name: quorate-check }
 rules:
-  # Quorate reads the content of only one ConfigMap, kube-system/kube-proxy, and the names of the others.
+  # Quorate reads the kube-proxy ConfigMap. For other ConfigMaps, it uses only the names.
   - apiGroups: [""]
     resources: [configmaps, endpoints, namespaces, nodes, persistentvolumes, pods, services]
     verbs: [list]
