@@ -98,7 +98,7 @@ impl BuildArgs {
 #[derive(Debug, Parser)]
 #[group(skip)]
 pub(super) struct ClusterArgs {
-    /// Name or path of a topology, or of a scenario whose cluster and workload to use
+    /// Topology or scenario, by name or path. For a scenario, uses its topology and workload
     ///
     /// Defaults to the configuration of the persistent cluster if there is one, otherwise to
     /// stacked-3.

@@ -18,7 +18,8 @@ use crate::{Exit, run};
 
 /// Preview a run without executing it
 ///
-/// Prints the machines, invariants and steps of each scenario. Accepts the same options as
+/// Prints the machines, invariants and steps of each scenario. With Docker, also tests the kernel's
+/// support for network faults in a temporary network namespace. Accepts the same options as
 /// `quorate run`.
 #[derive(Debug, clap::Args)]
 #[group(skip)]

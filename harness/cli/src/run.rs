@@ -66,9 +66,9 @@ pub(crate) struct Args {
     count: Option<usize>,
     /// Run up to N scenarios in parallel, each on its own cluster
     ///
-    /// Defaults to between 1 and 4, depending on the host's cores and free memory, or to 1 with
-    /// --count. Runs are always sequential with variants, --baseline, a fixed network, or an
-    /// existing or persistent cluster.
+    /// By default, Quorate picks 1 to 4 to fit the host's cores and free memory. With --count, the
+    /// default is 1. Runs are always sequential with variants, --baseline, an explicitly set
+    /// network, or an existing or persistent cluster.
     #[arg(short = 'j', long, env = "QUORATE_JOBS", value_name = "N", help_heading = BATCH)]
     jobs: Option<NonZeroUsize>,
     /// Compare the runs with a baseline created by `quorate compare --save`

@@ -10,15 +10,14 @@ use quorate_providers::artifact::Sources;
 pub(super) struct SoftwareArgs {
     /// Kubernetes version, such as 1.34.3, or 1.34 for the latest patch release
     ///
-    /// Defaults to the topology's version. If the topology sets none, uses 1.37, or 1.34 if it
-    /// cannot be downloaded.
+    /// Defaults to the topology's version, or else 1.37 (1.34 if 1.37 cannot be downloaded).
     #[arg(long, env = "QUORATE_KUBERNETES_VERSION", value_name = "VERSION")]
     pub(super) kubernetes_version: Option<KubernetesVersion>,
     /// Download sources for a component, such as kubernetes=upstream or etcd=cache,debian
     ///
     /// NAME is kubernetes, etcd, containerd, coredns, crictl or calico. SOURCE is cache, upstream,
     /// mirror:URL, directory:PATH, conda-forge or debian. Quorate uses the first source that has
-    /// the required version. Set QUORATE_SOURCE to change the default.
+    /// the required version. QUORATE_SOURCE sets the default, in the same format.
     #[arg(long, value_name = "NAME=SOURCE,…", hide_short_help = true)]
     source: Vec<String>,
 }

@@ -19,7 +19,8 @@ use crate::{Exit, driver, print_text};
 /// instead of building their own, if its configuration matches theirs.
 ///
 /// Run `quorate down` and recreate the cluster if you change its workload, if it becomes unhealthy,
-/// or if the host reboots. Rebuilding a container image does not require a new cluster.
+/// or if the host reboots. You can keep the cluster after rebuilding an image listed under
+/// `images`.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:

@@ -38,7 +38,7 @@ pub struct Stop {
     #[serde(rename = "seconds", with = "quorate_model::seconds")]
     #[schemars(with = "f64")]
     pub duration: Duration,
-    /// The failed machine that ran the last ready pod, if its failure started the outage.
+    /// If the application lost its last ready pod when a machine failed, the name of that machine.
     pub machine: Option<String>,
     /// How the outage ended.
     pub recovery: Recovery,

@@ -44,7 +44,7 @@ const COMMON: [Field; 5] = [
     ),
     Field::optional(
         "from: workers",
-        "Nodes that each run a client. Default: one client on the host",
+        "Nodes to connect through, with one client for each. Default: one client on the host",
         target::schema,
     ),
     Field::optional(

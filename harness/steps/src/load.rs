@@ -28,8 +28,8 @@ pub static LOAD: Table = Table {
     what: "`load`",
     fields: &[Field::optional(
         "writes: 200",
-        "Background writes per second to the API, through the load balancer, in addition to the \
-         four that Quorate verifies. At most 100 on an existing cluster",
+        "Extra API writes per second, sent through the load balancer and not verified. At most \
+         100 on an existing cluster",
         || number_schema(1, 2000),
     )],
 };

@@ -94,14 +94,14 @@ pub static PROCEDURE: Table = Table {
         ),
         Field::optional(
             "repairs: master2",
-            "Machines whose faults the command reverts. The step fails if a fault is still active \
-             afterward",
+            "Declares that your command repairs the faults on these machines. The step fails \
+             if a fault is still active afterward",
             target::schema,
         ),
         Field::optional(
             "snapshot: restored",
-            "`saved`: the command saves an etcd snapshot. `restored`: the command restores the \
-             latest snapshot, so API writes made between the two steps must be gone",
+            "Declares that your command `saved` or `restored` an etcd snapshot. After \
+             `restored`, Quorate expects the API writes since the `saved` step to be gone",
             || SNAPSHOTS.schema(),
         ),
         PARALLEL,

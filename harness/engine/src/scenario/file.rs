@@ -72,7 +72,7 @@ pub static SCENARIO: Table = Table {
         ),
         Field::optional(
             "load: { writes: 200 }",
-            "Background load to generate while the steps run. Default: only Quorate's own probes",
+            "Background load to generate while the steps run. Default: none",
             || load::LOAD.schema(),
         ),
         Field::optional(

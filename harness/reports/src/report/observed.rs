@@ -16,7 +16,7 @@ use super::requests::{Latency, Requests};
 pub struct Observations {
     /// Writes to the API.
     pub writes: Option<Writes>,
-    /// The long-running watch on those writes.
+    /// The results of the watch on the ConfigMaps that Quorate writes.
     pub watch: Option<Watch>,
     /// The number of etcd leader elections.
     pub leader_elections: usize,

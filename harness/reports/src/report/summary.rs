@@ -63,7 +63,8 @@ pub struct Summary {
     pub faults: Vec<FaultSummary>,
     /// The API requests sent through the load balancer during the steps.
     pub api: Option<Requests>,
-    /// The requests of the scenario's application clients and additional API clients.
+    /// The results of `http`, `tcp`, `lookup` and additional `api` clients. For database clients,
+    /// see `applications`.
     #[serde(default)]
     pub apps: Vec<ClientRequests>,
     /// The applications that the scenario's clients write to.
@@ -90,9 +91,10 @@ pub struct Failure {
     /// The index in `always` of the invariant that failed the run, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub invariant: Option<usize>,
-    /// The cluster's symptoms. Empty if the problem was in Quorate or on the host.
+    /// What went wrong in the cluster, such as an unavailable API. Empty if the problem was in
+    /// Quorate or on the host.
     pub symptoms: BTreeSet<SymptomKind>,
-    /// The failed expectation, or the task in progress if the verdict is not `failed`.
+    /// For `failed`, the unmet expectation. For `error` or `interrupted`, what Quorate was doing.
     pub expected: String,
     /// The observed result.
     pub actual: String,
@@ -119,7 +121,7 @@ pub struct KnownFailure {
     pub of: String,
     /// The URL of the bug report.
     pub link: String,
-    /// Whether the run reproduced the failure.
+    /// Whether the run reproduced the failure. `gone` is an unexpected pass.
     pub outcome: Reproduction,
 }
 

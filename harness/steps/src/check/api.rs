@@ -51,7 +51,7 @@ static STATES: Keywords<fn(Option<Target>, &Scope) -> ApiIs> = Keywords {
 pub(super) static KEY: Key = Key {
     fields: &[Field::required(
         "api: reachable",
-        "The API is `reachable`, `unreachable` or `balanced`",
+        "The API is `reachable`, `unreachable` or `balanced` (every master serves requests)",
         || clients::API.schema(),
     )],
     doc: "",

@@ -38,10 +38,10 @@ pub(super) static KEY: Key = Key {
         ),
     ],
     doc: "\
-        Quorate opens a new connection to every API server and etcd member, and reads the expiry \
-        date of the certificate that it receives. The files on the machines are ignored. The \
-        result is unknown if a server is unreachable, even over ssh. An API server may need a \
-        minute to load a renewed certificate, unless you restart it.",
+        Quorate opens a new connection to every API server and etcd member, and reads the \
+        expiry date of the certificate that it receives. The result is unknown if a server is \
+        unreachable, even over ssh. An API server may need a minute to load a renewed \
+        certificate, unless you restart it.",
     decode: |yaml, problems| {
         let days = yaml
             .read("valid-for", problems, duration::decode_days)

@@ -55,14 +55,14 @@ const ONE_PRIMARY: Field = Field::optional(
 );
 const STALENESS: Field = Field::optional(
     "staleness-below: 5s",
-    "Reads see every write that was acknowledged at least this long before they began. Requires \
-     `of`",
+    "Maximum read lag. With `5s`, a read must return every write acknowledged five or more \
+     seconds earlier. Requires `of`",
     duration::schema,
 );
 const FROM: Field = Field::optional(
     "from: worker1",
-    "Nodes that each run a client in a pod. A node sends no requests while it is off. Default: \
-     one client on the host",
+    "Nodes to connect through, with one client for each. A client pauses while its node is \
+     off. Default: one client on the host",
     target::schema,
 );
 const RATE: Field = Field::optional(
@@ -192,7 +192,8 @@ const OF: Field = Field::optional(
 );
 const WRITERS: Field = Field::optional(
     "from: worker1",
-    "Consider only the clients on these nodes. Requires `of`. Default: all clients",
+    "Consider only the clients that connect through these nodes. Requires `of`. Default: all \
+     clients",
     target::schema,
 );
 pub(super) static WRITES: Shape = Shape {

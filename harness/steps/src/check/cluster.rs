@@ -46,10 +46,12 @@ pub(super) static KEY: Key = Key {
         || WORKING.schema(),
     )],
     doc: "\
-        Verifies, on all nodes without an active fault, that the nodes and API servers are \
-        ready, API requests succeed, Services avoid lost machines, a new pod starts and is \
-        reachable through its Service, and every controller has its replicas. Lost nodes must \
-        be NotReady.\n\n\
+        Ignoring machines with an active fault, this check requires that:\n\n\
+        - All nodes and API servers are ready, and API requests succeed.\n\
+        - A new pod starts, and is reachable through its Service.\n\
+        - Every controller has its replicas.\n\n\
+        If a fault has taken a node down, the node must also be NotReady, and Services must no \
+        longer route to it.\n\n\
         Kubernetes takes about a minute to detect a dead node, so give an `expect` step two \
         minutes.",
     decode: |yaml, problems| {

@@ -37,15 +37,15 @@ pub(super) static KEY: Key = Key {
         ),
     ],
     doc: "\
-        The script runs in the same way as a `run` step. It runs repeatedly, so it should \
-        have no side effects. Failure messages include the last line of its output.\n\n\
-        The result is unknown if the script exits with a status other than 0 or 1, or uses an \
-        unset variable. If that persists, the verdict is `error`. The result is also unknown \
-        if the script takes more than 20 s or its machine is down, and in those cases the \
-        verdict is `failed`.\n\n\
-        Pay attention to the exit statuses of the programs that you call. For example, `curl` \
-        reports failures as 7 or 22, so append `|| exit 1`. `kubectl` exits with 1 even if \
-        the API is down, so append `|| exit 2` if an outage should not make the check false.",
+        The script runs in the same way as a `run` step. It runs repeatedly, so it should have \
+        no side effects. Failure messages include the last line of its output.\n\n\
+        If the result stays unknown, the verdict depends on the cause:\n\n\
+        - `error`: the script exits with neither 0 nor 1, or uses an unset variable.\n\
+        - `failed`: the script takes more than 20 s, or its machine is down.\n\n\
+        Translate exit statuses where necessary. `curl` reports failures as 7 or 22, so append \
+        `|| exit 1`. `kubectl` exits with 1 even if the API is down, so append `|| exit 2` if \
+        an outage should not make the check false. Only a custom fault's `verify` detects this \
+        case automatically.",
     decode,
 };
 

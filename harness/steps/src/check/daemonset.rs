@@ -26,7 +26,7 @@ pub(super) static KEY: Key = Key {
     fields: &[
         Field::required(
             "daemonset: sh-cgi",
-            "Name of a DaemonSet. Outside the `default` namespace, write `NAMESPACE/NAME`",
+            "This DaemonSet has one ready pod on each master, or on each node",
             name::object_schema,
         ),
         Field::required(

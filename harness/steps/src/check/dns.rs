@@ -37,9 +37,9 @@ pub(super) static KEY: Key = Key {
         || RESOLVES.schema(),
     )],
     doc: "\
-        Quorate's observer pod on each running node looks up `kubernetes.default.svc` eight \
-        times, with a timeout of 4 s. Every lookup must succeed, so a single dead DNS server \
-        that still receives traffic makes the check false.",
+        A Quorate pod on each running node looks up `kubernetes.default.svc` eight times, with \
+        a timeout of 4 s. Every lookup must succeed, so a single dead DNS server that still \
+        receives traffic makes the check false.",
     decode: |yaml, problems| {
         yaml.read_keyword("dns", &RESOLVES, problems)
             .map(Check::new)

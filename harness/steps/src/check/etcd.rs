@@ -47,8 +47,8 @@ pub(super) static KEY: Key = Key {
     doc: "\
         Quorate queries every member four times per second, and compares their data every 10 \
         s. If the host cannot reach a member, Quorate queries it locally over ssh, so `block` \
-        and `isolate` do not hide its state. A member that does not respond locally either is \
-        unhealthy. Detecting that takes about 5 s.",
+        and `isolate` do not hide its state. If the local query fails too, the member counts \
+        as unhealthy after about 5 s.",
     decode,
 };
 

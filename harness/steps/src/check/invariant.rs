@@ -74,7 +74,8 @@ pub enum Invariant {
     WritesNoneRepeated(Traffic),
     /// Two primaries of the application never acknowledge writes at the same time.
     OnePrimary(Traffic),
-    /// Reads see every write that was acknowledged at least this long before they began.
+    /// Maximum read lag. With `5s`, a read must return every write acknowledged five or more
+    /// seconds earlier.
     StalenessBelow(Traffic, Duration),
     /// The watch through the load balancer delivers every acknowledged write.
     WatchNoneMissed,

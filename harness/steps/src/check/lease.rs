@@ -34,8 +34,7 @@ pub(super) static KEY: Key = Key {
     fields: &[
         Field::required(
             "lease: kube-scheduler",
-            "`kube-scheduler`, `kube-controller-manager`, or the name of any Lease. Outside the \
-             `default` namespace, write `NAMESPACE/NAME`",
+            "This Lease has changed holder since the latest fault",
             schema,
         ),
         Field::required(
@@ -48,11 +47,11 @@ pub(super) static KEY: Key = Key {
         The check compares the current holder with the holder before the latest fault, \
         including transient faults such as `reboot`. If the Lease had no holder before that \
         fault, the verdict is `error`.\n\n\
-        The Leases of the scheduler and the controller manager must move to another machine. \
-        For any other Lease, the holder's identity must change. A restarted process is not a \
-        new holder if its identity begins with the name of its pod, or has the form \
-        `HOST_UUID`. A replacement pod with the same name is a new holder if its identity \
-        differs.",
+        The `kube-scheduler` and `kube-controller-manager` Leases must move to another \
+        machine. Any other Lease must move to another pod or host. A replacement pod counts, \
+        even if it has the same name.\n\n\
+        A restart within the same pod is not a move. Quorate recognizes such a restart if \
+        `holderIdentity` starts with the pod's name, or consists of a host name and a UUID.",
     decode,
 };
 

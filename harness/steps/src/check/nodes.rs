@@ -39,7 +39,7 @@ pub(super) static SOME: Key = Key {
     fields: &[
         Field::required(
             "node: master2",
-            "Masters or workers to check, such as `master2`, `workers` or `chosen`",
+            "These masters or workers are `ready`, or are `not-ready`",
             target::schema,
         ),
         Field::required(

@@ -31,8 +31,8 @@ pub(super) static KEY: Key = Key {
     fields: &[
         Field::required(
             "object: deployment/web",
-            "Object of any kind, as `KIND/NAME`, or a kind and a label selector, as in `pods \
-             app=db`",
+            "This object meets a condition. Write `KIND/NAME`, or a kind and a selector, as in \
+             `pods app=db`",
             text_schema,
         ),
         Field::required(
@@ -54,10 +54,10 @@ pub(super) static KEY: Key = Key {
         while the API is unreachable, or while the status has an outdated \
         `observedGeneration`.\n\n\
         Name the kind as you would for kubectl, and add the API group if the kind is \
-        ambiguous: `cluster.postgresql.cnpg.io/db`. An unknown kind or namespace results in \
-        the verdict `error`, even with `delete`. A label selector must match at least one \
-        object, and all matching objects must meet the condition. With `delete`, it must \
-        match none.\n\n\
+        ambiguous: `cluster.postgresql.cnpg.io/db`. If the kind or namespace does not exist, \
+        the verdict is `error`. A label selector must match at least one object, and all \
+        matches must meet the condition. With `has: delete`, the selector must match \
+        nothing.\n\n\
         Quote a JSONPath condition, as in `has: \"jsonpath={.status.readyInstances}=2\"`. If \
         the path selects several values, all of them must equal the expected value.\n\n\
         Quorate trusts the phase, readiness and `containerStatuses` of a pod only after its \

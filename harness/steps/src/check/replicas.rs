@@ -31,7 +31,7 @@ pub(super) static DEPLOYMENT: Key = Key {
     fields: &[
         Field::required(
             "deployment: web",
-            "Name of a Deployment. Outside the `default` namespace, write `NAMESPACE/NAME`",
+            "This Deployment has the given number of ready pods",
             name::object_schema,
         ),
         COUNT,
@@ -45,7 +45,7 @@ pub(super) static STATEFUL_SET: Key = Key {
     fields: &[
         Field::required(
             "statefulset: db",
-            "Name of a StatefulSet. Outside the `default` namespace, write `NAMESPACE/NAME`",
+            "This StatefulSet has the given number of ready pods",
             name::object_schema,
         ),
         COUNT,

@@ -39,13 +39,13 @@ static STATES: Keywords<WritesAre> = Keywords {
 pub(super) static KEY: Key = Key {
     fields: &[Field::required(
         "writes: acknowledged",
-        "Writes to the API or to an application are `acknowledged`, `stopped` or `present`",
+        "Writes to the API or to an application are `acknowledged`, `stopped` (all fail) or \
+         `present` (none is lost)",
         || clients::WRITES.schema(),
     )],
     doc: "\
-        An application's client sends one write at a time. `acknowledged` is therefore also \
-        false if a write from before the step hangs for the first 2 s of the step and then \
-        fails.\n\n\
+        An application's client sends one write at a time, so a hanging write blocks the next \
+        one. If it blocks the first 2 s of a step and then fails, `acknowledged` is false.\n\n\
         `stopped` becomes true when all writes have failed for 2 s. In a `hold`, a single \
         acknowledged write fails the step. For example, `hold: { writes: stopped, for: 30s }` \
         verifies that a cluster without quorum accepts no writes.",

@@ -33,16 +33,15 @@ pub(super) static KEY: Key = Key {
         `verify` exits with 0 while the fault is active and with 1 otherwise. Custom faults \
         with different names can be active on the same machine.\n\n\
         Quorate runs `verify` before and after each of the other commands, and allows 30 s for \
-        a change to show. An unexpected result ends the run with the verdict `error`. Any other \
-        exit status, or a `kubectl` error about an unreachable API, means that the state is \
-        unknown. Once `inject` has started, Quorate always runs `revert`, and retries at the \
-        end of the run if the fault is still active.\n\n\
+        a change to show. An unexpected result ends the run with the verdict `error`. If \
+        `verify` exits with neither 0 nor 1, or `kubectl` cannot reach the API, the fault's \
+        state is unknown. Once `inject` has started, Quorate always runs `revert`, and retries \
+        at the end of the run if the fault is still active.\n\n\
         `inject` and `verify` run with `bash -euo pipefail`. `revert` continues after errors, \
         but must exit with 0. `inject` and `revert` each time out after two minutes.\n\n\
         The commands get the same environment variables as a `run` step, with the values from \
-        the time of injection. They share a working directory that exists until the fault is \
-        reverted. Files that a command references as `./NAME` are copied there from the \
-        scenario's directory. They must be text files, at most 64 KiB in total per command.",
+        the time of injection. They share a working directory, to which Quorate copies any \
+        text files that they reference as `./NAME` (up to 64 KiB per command).",
     what: "`fault`",
     fields: &[
         Field::required(

@@ -45,9 +45,9 @@ pub(super) static FILL: Key = Key {
         have a volume of Quorate's storage class `standard`, so this form works only on \
         clusters that Quorate builds.\n\n\
         The disk stays full, because Quorate claims any freed space within half a second. If \
-        etcd has crashed, `restore` restarts kubelet to skip the restart back-off. The \
-        exception is a kubelet that uses its own machine's API server: in that case, etcd \
-        restarts after the back-off.",
+        etcd crashes, it may stay down after `restore` until kubelet's restart back-off \
+        expires. Where kubelet uses a load balancer, `restore` restarts kubelet to skip that \
+        wait.",
     what: "`fill-disk`",
     fields: &[
         ON,
@@ -68,9 +68,8 @@ pub(super) static SLOW: Key = Key {
         || SLOW.schema(),
     ),
     doc: "\
-        Quorate throttles writes through the cgroups of the etcd pod, and verifies the limit \
-        with a test write. If the pod is replaced while the fault is active, the limit is lost \
-        and the verdict is `error`.",
+        Quorate throttles writes through the cgroups of the etcd pod. If the pod is replaced \
+        while the fault is active, the limit is lost and the verdict is `error`.",
     what: "`slow-disk`",
     fields: &[
         key::ON,

@@ -43,10 +43,9 @@ pub(super) static KEY: Key = Key {
         If a PodDisruptionBudget, a webhook or a stuck pod blocks the drain, the run fails and \
         the report names the pod.\n\n\
         To test that a budget protects an application, set `expect-refusal: true`. The step \
-        then passes only if, on each node, a PodDisruptionBudget still refuses an eviction when \
-        `within` expires. Other pods are evicted as usual.\n\n\
-        The node stays cordoned until `restore`, even across a `reboot`. A node that was \
-        already cordoned before the drain is not uncordoned.",
+        then passes only if, on each node, a PodDisruptionBudget still refuses an eviction \
+        when `within` expires. Other pods are evicted as usual.\n\n\
+        The node stays cordoned until `restore`, even across a `reboot`.",
     what: "`drain`",
     fields: &[
         Field::required("on: worker1", "Nodes to drain", target::schema),

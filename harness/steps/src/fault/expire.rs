@@ -25,8 +25,7 @@ pub(super) static KEY: Key = Key {
     ),
     doc: "\
         The replacement has the same key and subject names as the original, but expired in \
-        2020. Quorate restarts the component that uses the certificate. For serving \
-        certificates, it also waits until the component presents the expired one.\n\n\
+        2020. Quorate restarts the component that uses the certificate.\n\n\
         The fault needs a kubeadm master with OpenSSL 3 and the CA keys. Quorate refuses to \
         expire an API server certificate while etcd is unhealthy, because the API server could \
         not restart.",

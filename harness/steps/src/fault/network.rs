@@ -45,14 +45,12 @@ pub(super) static PARTITION: Key = Key {
         no error. Because TCP needs both directions, a one-way partition also prevents new \
         connections.\n\n\
         `partition`, `block`, and `isolate` with `pods` need at least `nft` 1.0.1 and Linux \
-        5.16, which Quorate checks before the run. Machines that are containers use the host's \
-        kernel.\n\n\
-        Quorate matches a machine in `from` by its IP address, its pod network and its MAC \
-        address. The MAC address covers secondary, virtual and link-local addresses, unless \
-        there is a router in between. Outgoing IPv4 multicast, such as VRRP, does not reach the \
-        machines in `from`.\n\n\
-        If a machine in `on` has a global IPv6 address on the private network, all machines in \
-        `from` must be running, so that Quorate can query their addresses.",
+        5.16.\n\n\
+        Quorate filters by each machine's IP address and pod network. If the machines share a \
+        link, it also filters by MAC address, which blocks their other addresses, such as a \
+        virtual IP. IPv4 multicast, such as VRRP, is blocked too.\n\n\
+        On a network with global IPv6 addresses, all machines in `from` must be running, so \
+        that Quorate can look up their addresses.",
     what: "`partition`",
     fields: &[
         ON,

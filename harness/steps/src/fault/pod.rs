@@ -54,10 +54,11 @@ pub(super) static DELETE: Key = Key {
         || schema(&DELETE),
     ),
     doc: "\
-        Pods are deleted gracefully, as with `kubectl delete`. The step does not wait for their \
-        replacements. If a pod is still terminating after five minutes, the run fails. If the \
-        pod's grace period has not expired by then, the verdict is `error` instead. Static pods \
-        cannot be deleted through the API; use `kill-pod` for them.\n\n\
+        Pods are deleted gracefully, as with `kubectl delete`. The step does not wait for \
+        their replacements. To delete just one pod, set `mode: one`. For static pods, use \
+        `kill-pod` instead.\n\n\
+        The step times out after five minutes. The verdict is then `failed` if a pod has \
+        outlived its grace period, and `error` otherwise.\n\n\
         Without `on`, the step selects the nodes that run the pods. Later steps can refer to \
         these nodes as `chosen`.",
     what: "`delete-pod`",

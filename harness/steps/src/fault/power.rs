@@ -39,8 +39,8 @@ pub(super) static START: Key = Key::machines(
     "start: master2",
     "Power machines on after `kill` or `stop`",
     "\
-    Unlike `restore`, this step leaves the machine's other faults active. The exception is a \
-    systemd unit stopped by `stop-service`, which starts again at boot.",
+    Booting also starts any systemd unit that `stop-service` stopped, which counts as \
+    reverting that fault. Other faults stay active.",
     |_| Some(start()),
 );
 pub(super) static REBOOT: Key = Key::machines(

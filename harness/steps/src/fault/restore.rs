@@ -16,19 +16,19 @@ pub(super) static KEY: Key = Key {
     ),
     doc: "\
         At least one of the machines must have an active fault. If a fault ended before \
-        `restore`, the verdict is `error`, because the scenario did not test what it describes. \
-        If a `run` step is meant to end a fault, declare that with the step's `repairs` key.\n\n\
-        Two named selections, such as `first` and `second`, can share a node. `restore: first` \
-        then leaves the pod faults of `second` active. If `first` has only pod faults itself, \
-        all faults of `second` stay active. If no step has injected a fault into `first`, all \
-        faults on its machines are reverted. `repairs` follows the same rules.",
+        `restore`, the verdict is `error`, because the scenario did not test what it \
+        describes. If a `run` step is meant to end a fault, declare that with the step's \
+        `repairs` key.\n\n\
+        Pod faults on named selections are reverted separately. For example, suppose that you \
+        isolate two pods as `first` and `second`, and both run on the same node. `restore: \
+        first` reconnects only the first pod.",
     what: "`restore`",
     fields: &[
         ON,
         Field::optional(
             "only: pause",
-            "Revert only one fault, identified by its step name, stopped service, expired \
-             certificate or custom fault name",
+            "Revert only one fault. Name its step (such as `pause`), its service, its \
+             certificate, or the custom fault",
             text_schema,
         ),
     ],

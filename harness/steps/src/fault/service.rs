@@ -25,8 +25,7 @@ pub(super) static STOP: Key = on_service(
     of the manifest directory. After a reboot, a stopped unit runs again, but a stopped static \
     pod stays down until `restore`. Stopping kubelet or containerd leaves the machine's \
     containers running.\n\n\
-    Other processes and pods with the same name as the service are not affected. For static \
-    pods, kubelet must write pod logs to the default location, `/var/log/pods`.",
+    For static pods, kubelet must write pod logs to the default location, `/var/log/pods`.",
     decode_stop,
     stop,
 );
@@ -82,8 +81,9 @@ const fn on_service(
     const FIELDS: &[Field] = &[
         Field::required(
             "service: etcd",
-            "`etcd`, `kube-apiserver`, `kube-controller-manager`, `kube-scheduler`, `kubelet`, `containerd`, `haproxy`, `nginx`, \
-             or any other systemd unit, such as `keepalived`. On a cluster that Quorate builds with nginx, `haproxy` is an alias for `nginx`",
+            "`etcd`, `kube-apiserver`, `kube-controller-manager`, `kube-scheduler`, or any \
+             systemd unit, such as `kubelet`, `containerd` or `keepalived`. If Quorate \
+             installed nginx, `haproxy` is an alias for `nginx`",
             || json!({ "type": "string", "pattern": "^[A-Za-z0-9:_.@-]+$", "examples": Service::all() }),
         ),
         ON,

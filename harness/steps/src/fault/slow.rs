@@ -25,9 +25,9 @@ pub(super) static KEY: Key = Key {
         schema,
     ),
     doc: "\
-        Set at least one of `rate`, `delay` and `loss`. `delay` and `loss` need a kernel with \
-        netem. On a machine, the fault affects traffic to the private network. With `pods`, it \
-        affects all traffic that the matching pods send.",
+        Set at least one of `rate`, `delay` and `loss`. `delay` and `loss` need the kernel's \
+        network emulator, netem. On a machine, the fault affects traffic to the private \
+        network. With `pods`, it affects all traffic that the matching pods send.",
     what: "`slow`",
     fields: &[
         in_pods::ON,

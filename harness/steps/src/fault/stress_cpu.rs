@@ -19,13 +19,12 @@ pub(super) static KEY: Key = Key {
         || KEY.short_schema(),
     ),
     doc: "\
-        Each worker is a process that runs a busy loop, and can saturate one CPU. The workers run \
-        at normal priority in one systemd unit, so pods and other services still get their share \
-        of CPU time. Quorate verifies that every worker uses CPU time, and reports the total.\n\n\
-        If the machines are containers, they share the host's CPUs, so the load also affects the \
-        other machines and Quorate itself. A container usually sees all of the host's CPUs, \
-        regardless of `cpus` in the topology. To limit the load, set `workers`, for example \
-        `stress-cpu: { on: master2, workers: 1 }`.",
+        Quorate starts busy-loop processes, each of which can saturate one CPU. They run at \
+        normal priority in one systemd unit, so pods and other services still get their share \
+        of CPU time.\n\n\
+        If the machines are containers, they share the host's CPUs, so the load also affects \
+        the other machines and Quorate itself. To limit the load, set `workers`, because a \
+        container usually sees all of the host's CPUs.",
     what: "`stress-cpu`",
     fields: &[
         ON,

@@ -17,12 +17,12 @@ pub(super) static KEY: Key = Key::machines(
     "wipe: master2",
     "Stop etcd members and delete their data",
     "\
-    `restore` removes the wiped member from the etcd cluster and adds a new one in its place.\n\n\
+    `restore` removes the wiped member from the etcd cluster and adds a new one in its \
+    place.\n\n\
     etcd accepts a new member only if it has a quorum and all other members are running. \
-    Quorate therefore checks every member before it deletes anything. It refuses the fault, \
-    with the verdict `error`, if etcd would lose its quorum or a member is unhealthy for a \
-    reason other than an active fault. If another fault has taken a member down, revert that \
-    fault before you restore the wiped member.",
+    Quorate therefore refuses the fault, with the verdict `error`, if etcd would lose its \
+    quorum or a member is unhealthy for a reason other than an active fault. If another fault \
+    has taken a member down, revert that fault before you restore the wiped member.",
     |_| Some(spec()),
 );
 

@@ -114,7 +114,7 @@ pub(crate) static POWER: Table = Table {
         ),
         Field::required(
             "state: virsh domstate m1",
-            "Command that prints whether the machine is on or off",
+            "Command that prints the power state, such as `on`, `off`, `running` or `shut off`",
             text_schema,
         ),
     ],
