@@ -28,7 +28,7 @@ const PORTS: [u16; 3] = [2379, 2380, 6443];
 pub(crate) fn causes(case: &Case<'_>) -> Vec<Cause> {
     let mut causes = Vec::new();
     let mut add = |component, finding: Option<Finding>| {
-        causes.extend(finding.map(|finding| (component, finding)))
+        causes.extend(finding.map(|finding| (component, finding)));
     };
     for (name, machine) in case.survivors() {
         add(Component::Machine, closed_port(case, name, machine));

@@ -25,7 +25,7 @@ const TOLERANCE: f64 = 10.0;
 pub(super) async fn check(rig: &Rig, findings: &mut Findings) {
     if let Some(problem) = rig.provider().lacks(Capability::OwnClock).await {
         REQUIREMENTS.into_iter().for_each(|requirement| {
-            findings.record(requirement, Finding::Unsupported(problem.what.clone()))
+            findings.record(requirement, Finding::Unsupported(problem.what.clone()));
         });
     } else if let Err(reason) = observe(rig, findings).await {
         findings.not_reached(&REQUIREMENTS, &reason);

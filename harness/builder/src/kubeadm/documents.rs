@@ -41,11 +41,9 @@ pub(super) fn patched(generated: &str, user: &Kubeadm, role: Role) -> Result<Vec
     let mut documents: Vec<Json> = serde_saphyr::from_multiple(generated)?;
     for document in &mut documents {
         match document["kind"].as_str().unwrap_or_default() {
-            "InitConfiguration" | "JoinConfiguration" => {
-                // An etcd machine's kubelet does not join the cluster.
-                if role != Role::Etcd {
-                    merge(document, user.node(role));
-                }
+            // An etcd machine's kubelet does not join the cluster.
+            "InitConfiguration" | "JoinConfiguration" if role != Role::Etcd => {
+                merge(document, user.node(role));
             }
             "ClusterConfiguration" => {
                 merge(document, &user.cluster);

@@ -271,7 +271,7 @@ async fn examine_reports_virtualbox_problems() {
             fake.remove("bin/VBoxManage");
         }),
         ("VirtualBox", unusable, "reinstall VirtualBox", &|fake| {
-            fake.vboxmanage("no version at all", "")
+            fake.vboxmanage("no version at all", "");
         }),
         ("vboxdrv", unusable, "modprobe vboxdrv`", &|fake| {
             fake.remove("dev/vboxdrv");

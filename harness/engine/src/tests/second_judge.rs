@@ -268,7 +268,7 @@ fn longer_outage_never_turns_failure_into_pass() {
         |case| {
             case.timeline
                 .iter_mut()
-                .for_each(|entry| entry.0.end += 3.0)
+                .for_each(|entry| entry.0.end += 3.0);
         },
         is_no_better,
     );

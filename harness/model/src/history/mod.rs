@@ -588,7 +588,7 @@ impl History {
                 }
             }
             EventKind::Runtime { machine, responds } => {
-                self.apply_runtime(event.at, machine, *responds)
+                self.apply_runtime(event.at, machine, *responds);
             }
             EventKind::StaleRead(read) => self.stale_reads.push(LastSeen::new(event.at, read)),
             EventKind::WritesAudit(audit) => {

@@ -474,10 +474,10 @@ mod tests {
             }),
             software(|software| software.kubernetes.images = vec!["r/pause:3.6".into()]),
             software(|software| {
-                software.etcd.sha256 = [("etcd".to_owned(), "ac".to_owned())].into()
+                software.etcd.sha256 = [("etcd".to_owned(), "ac".to_owned())].into();
             }),
             software(|software| {
-                software.containerd.sha256 = [("ctr".to_owned(), "ad".to_owned())].into()
+                software.containerd.sha256 = [("ctr".to_owned(), "ad".to_owned())].into();
             }),
         ];
         assert!(

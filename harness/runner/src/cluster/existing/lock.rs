@@ -116,7 +116,7 @@ impl Lock {
                 Ok(Some(held)) => return Err(held),
                 Ok(None) => {}
                 Err(error) => {
-                    tracing::debug!(%error, "a machine did not respond to a lock request")
+                    tracing::debug!(%error, "a machine did not respond to a lock request");
                 }
             }
         }
