@@ -56,8 +56,11 @@ fn shortfall(
     }
     let cause = match unready.first() {
         Some(pod) => {
-            let node = pod.node.as_deref().unwrap_or("no node");
-            Mismatch::new(format!("{} on {node} is not ready", pod.pod))
+            let reason = match &pod.node {
+                Some(node) => format!("{} on {node} is not ready", pod.pod),
+                None => format!("{} is not scheduled", pod.pod),
+            };
+            Mismatch::new(reason)
                 .with(SymptomKind::PodsNotReady)
                 .with(pods::symptom_of(pod))
         }
