@@ -102,10 +102,14 @@ impl CheckReport {
         } else {
             &self.api
         };
+        let pods = format_count(self.pods, "pod");
+        // Snapshots from older runs do not list nodes.
+        let objects = match self.nodes {
+            0 => pods,
+            nodes => format!("{} and {pods}", format_count(nodes, "node")),
+        };
         format!(
-            "Read {} and {} from {api}, and {} over ssh",
-            format_count(self.nodes, "node"),
-            format_count(self.pods, "pod"),
+            "Read {objects} from {api}, and {} over ssh",
             format_count(self.machines, "machine")
         )
     }
