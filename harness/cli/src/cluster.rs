@@ -67,7 +67,7 @@ impl BuildArgs {
         let options = options
             .into_iter()
             .chain(overrides)
-            .chain(self.software.written()?);
+            .chain(self.software.written(load)?);
         Ok(options
             .filter_map(|(name, value)| Some([name.to_owned(), value?]))
             .flatten()

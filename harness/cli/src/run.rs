@@ -171,8 +171,8 @@ impl Args {
             }
         }
         let mut named: Vec<Variant> = Vec::new();
-        for (mut name, load) in variants {
-            check_overrides(&load)?;
+        for (mut name, mut load) in variants {
+            prefer_version_override(&mut load)?;
             if named.iter().any(|variant| variant.name == name) {
                 name = format!("{name} ({})", named.len() + 1);
             }
@@ -189,16 +189,22 @@ impl Args {
     }
 }
 
-/// Fails if `--kubernetes-version` would silently override `--set` or `--vary`.
-fn check_overrides(load: &LoadOptions) -> Result<(), Problem> {
+/// Gives `kubernetes.version` in `--set` or `--vary` precedence over `QUORATE_KUBERNETES_VERSION`.
+/// Fails if `--kubernetes-version` also selects a version.
+fn prefer_version_override(load: &mut LoadOptions) -> Result<(), Problem> {
     let sets_version = load
         .overrides
         .iter()
         .any(|change| change.key == "kubernetes.version");
-    if load.kubernetes_version.is_some() && sets_version {
+    // Clap stores the flag and the variable in one field.
+    let from_environment = std::env::var("QUORATE_KUBERNETES_VERSION").unwrap_or_default();
+    if sets_version
+        && let Some(version) = load.kubernetes_version.take()
+        && from_environment.parse::<KubernetesVersion>().ok() != Some(version)
+    {
         return Err(Problem::new(
             "--kubernetes-version overrides `kubernetes.version`",
-            "remove `--kubernetes-version` and unset QUORATE_KUBERNETES_VERSION",
+            "remove `--kubernetes-version`",
         ));
     }
     Ok(())

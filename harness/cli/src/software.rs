@@ -38,11 +38,15 @@ impl SoftwareArgs {
         }
     }
 
-    /// Returns each flag with its value, or with `None` if it is unset.
-    pub(super) fn written(&self) -> Result<Vec<(&'static str, Option<String>)>, Problem> {
+    /// Returns each flag with its value, or with `None` if it is unset. The version comes from
+    /// `load`, because `--set` or `--vary` may have replaced it.
+    pub(super) fn written(
+        &self,
+        load: &LoadOptions,
+    ) -> Result<Vec<(&'static str, Option<String>)>, Problem> {
         let mut options = vec![(
             "--kubernetes-version",
-            self.kubernetes_version.as_ref().map(ToString::to_string),
+            load.kubernetes_version.as_ref().map(ToString::to_string),
         )];
         let sources = self.sources()?.into_options();
         options.extend(sources.into_iter().map(|source| ("--source", Some(source))));
