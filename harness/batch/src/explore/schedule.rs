@@ -53,7 +53,7 @@ pub(super) enum FaultTarget {
     ControllerManagerLeader,
     VipHolder,
     Worker,
-    /// The same machine as the previous fault.
+    /// The machine that the previous fault targeted.
     Same,
 }
 
@@ -372,7 +372,8 @@ impl Schedule {
             format!("{}-{target}", fault.kind.word())
         });
         let words = fault_names.collect::<Vec<_>>().join("-");
-        let hash = Sha256::digest(self.to_string());
+        let json = serde_json::to_vec(self).expect("a schedule contains only plain data");
+        let hash = Sha256::digest(json);
         format!(
             "{}-{hash:.4x}",
             format!("{words:.56}").trim_end_matches('-')
