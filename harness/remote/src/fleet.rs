@@ -160,7 +160,7 @@ impl Fleet {
         ssh.ok_or_else(|| {
             MachineError::new(
                 format!("there is no SSH connection to {name}"),
-                "check logs/vagrant.log in the run directory",
+                "check that the machine is running and accepts SSH logins",
             )
         })
     }
