@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
 use quorate_model::source::Source;
-use quorate_model::text::quoted;
+use quorate_model::text::{format_size, quoted};
 
 use super::{quote, words};
 
@@ -23,10 +23,16 @@ pub fn files(command: &str, directory: &Path) -> Result<Files, String> {
         if files.contains_key(&path) || !directory.join(&path).exists() {
             continue;
         }
-        let remaining = MAX_TEXT_BYTES - files.values().map(String::len).sum::<usize>();
-        let text = read(&path, directory, remaining)
+        let text = read(&path, directory)
             .map_err(|reason| format!("cannot copy {} to the machines: {reason}", quoted(word)))?;
         files.insert(path, text);
+        if files.values().map(String::len).sum::<usize>() > MAX_TEXT_BYTES {
+            return Err(format!(
+                "cannot copy {} to the machines: the command's files exceed {} in total",
+                quoted(word),
+                format_size(MAX_TEXT_BYTES as u64)
+            ));
+        }
     }
     Ok(files)
 }
@@ -50,11 +56,11 @@ fn path_of(word: &str) -> Option<PathBuf> {
     (word.starts_with("./") && path.file_name().is_some()).then_some(path)
 }
 
-fn read(path: &Path, directory: &Path, max_bytes: usize) -> Result<String, String> {
+fn read(path: &Path, directory: &Path) -> Result<String, String> {
     if path.components().any(|part| part == Component::ParentDir) {
         return Err("the path is outside this file's directory".to_owned());
     }
-    match Source::open_up_to(&directory.join(path), directory, max_bytes as u64) {
+    match Source::open_up_to(&directory.join(path), directory, MAX_TEXT_BYTES as u64) {
         Ok(file) if file.text.contains('\0') => Err("only text files can be copied".to_owned()),
         Ok(file) => Ok(file.text.clone()),
         Err(error) => Err(error.to_string()),
