@@ -126,15 +126,9 @@ fn pod_count_excludes_paused_machines() {
 
 #[test]
 fn stopped_containerd_makes_pod_status_stale() {
-    for fault in [
-        "stop-service: { service: containerd, on: worker1 }",
-        "stop-service: { service: containerd, on: worker1 }",
-    ] {
-        let text = format!(
-            "steps: [{{ {fault} }}, {{ expect: {{ deployment: web, pods: 4, within: 28s }} }}]"
-        );
-        assert_verdict(&text, &[], Failed, "no confirmed status from");
-    }
+    let text = "steps: [{ stop-service: { service: containerd, on: worker1 } }, \
+                { expect: { deployment: web, pods: 4, within: 28s } }]";
+    assert_verdict(text, &[], Failed, "no confirmed status from");
 }
 
 #[test]
