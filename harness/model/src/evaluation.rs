@@ -22,7 +22,7 @@ pub enum Evaluation {
 /// The reason why a check could not be decided.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Unknown {
-    /// What prevented a decision. This determines the verdict.
+    /// The kind of problem that prevented a decision, which determines the verdict.
     pub obstacle: Obstacle,
     /// A human-readable explanation.
     pub reason: String,

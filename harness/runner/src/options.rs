@@ -14,7 +14,7 @@ pub struct Options {
     pub sources: Sources,
     /// Whether to use the persistent cluster if it matches the scenario. A run never removes it.
     pub uses_persistent: bool,
-    /// What to do with the cluster when the run ends.
+    /// The action to take on the cluster when the run ends.
     pub ending: Ending,
     /// The test name, if this run is a Rust test. Tests share clusters only with other tests.
     pub test: Option<String>,

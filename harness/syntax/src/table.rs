@@ -1,6 +1,6 @@
 //! Declarative descriptions of YAML mappings: their keys, documentation and allowed values.
 //!
-//! The same [`Table`] drives both decoding and the JSON Schema, so the two cannot diverge. A
+//! One [`Table`] drives both decoding and the JSON Schema, so the two cannot diverge. A
 //! decoder calls [`Table::open`] to validate the keys, then [`Fields::read`] for each value.
 
 use quorate_model::text::quoted;

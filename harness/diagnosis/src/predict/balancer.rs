@@ -224,7 +224,8 @@ impl Backend<'_> {
             let value = pairs.rfind(|pair| pair[0] == name).map(|pair| pair[1]);
             value.unwrap_or(default)
         };
-        let (interval, fall) = (option("inter", "2s"), option("fall", "3"));
+        let interval = option("inter", "2s");
+        let fall = option("fall", "3");
         let failures = u64::from(fall.parse::<u8>().ok()?);
         // `fastinter` applies after the first failure.
         let later = parse_milliseconds(option("fastinter", "")).or(parse_milliseconds(interval))?;

@@ -58,7 +58,8 @@ fn by_program(files: &[ProgramFile]) -> BTreeMap<&str, Vec<&str>> {
 
 fn unit_predictions(machine: &MachineSnapshot) -> Vec<Prediction> {
     let predictions = machine.units.iter().filter_map(|(name, unit)| {
-        let (state, at_boot) = (unit.state.as_str(), unit.at_boot.as_str());
+        let state = unit.state.as_str();
+        let at_boot = unit.at_boot.as_str();
         let (severity, consequence, fix) = match (state, at_boot) {
             ("active", _) if NOT_AT_BOOT.contains(&at_boot) => (
                 Critical,

@@ -87,8 +87,9 @@ impl Reading {
                     peers.extend(seconds.parse().map(|seconds: f64| (url, seconds > 0.0)));
                 }
                 ["backend", address, status, _] => {
-                    let (address, status) = (address.to_owned(), status.to_owned());
-                    machine.backends.insert(address, status);
+                    machine
+                        .backends
+                        .insert(address.to_owned(), status.to_owned());
                 }
                 ["call", program, pod, to] => machine.calls.push(UnansweredConnection {
                     program: program.to_owned(),

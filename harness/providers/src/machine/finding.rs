@@ -33,7 +33,7 @@ pub struct Finding {
     pub part: String,
     /// The outcome of the check.
     pub status: Status,
-    /// What the check observed, such as `Docker 28.5.2`.
+    /// The observed state, such as `Docker 28.5.2`.
     pub found: String,
     /// How to fix the problem. `None` only if the status is [`Status::Ok`].
     pub fix: Option<String>,

@@ -91,7 +91,7 @@ pub struct Failure {
     /// The index in `always` of the invariant that failed the run, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub invariant: Option<usize>,
-    /// What went wrong in the cluster, such as an unavailable API. Empty if the problem was in
+    /// The cluster's symptoms, such as an unavailable API. Empty if the problem was in
     /// Quorate or on the host.
     pub symptoms: BTreeSet<SymptomKind>,
     /// For `failed`, the unmet expectation. For `error` or `interrupted`, what Quorate was doing.

@@ -120,7 +120,7 @@ pub enum Traffic {
     App(App),
     /// The writers or readers of the named application.
     Clients(String, Vec<App>),
-    /// The same requests from several clients, with a display name for the group.
+    /// Identical requests from several clients, with a display name for the group.
     Several(String, Vec<Traffic>),
 }
 
