@@ -10,7 +10,8 @@ use quorate_providers::artifact::Sources;
 pub(super) struct SoftwareArgs {
     /// Kubernetes version, such as 1.34.3, or 1.34 for the latest patch release
     ///
-    /// Defaults to the topology's version, or else 1.37, or 1.34 if it cannot be downloaded.
+    /// Defaults to the topology's version, or else 1.37. If 1.37 cannot be downloaded, Quorate uses
+    /// 1.34.
     #[arg(long, env = "QUORATE_KUBERNETES_VERSION", value_name = "VERSION")]
     pub(super) kubernetes_version: Option<KubernetesVersion>,
     /// Download sources for a component, such as kubernetes=upstream or etcd=cache,debian

@@ -100,8 +100,8 @@ pub static PROCEDURE: Table = Table {
         ),
         Field::optional(
             "snapshot: restored",
-            "Declares that your command `saved` or `restored` an etcd snapshot. After \
-             `restored`, Quorate expects the API writes since the `saved` step to be gone",
+            "Declares that your command `saved` or `restored` an etcd snapshot. After a restore, \
+             Quorate expects all API writes made since the snapshot to be gone",
             || SNAPSHOTS.schema(),
         ),
         PARALLEL,
@@ -116,8 +116,8 @@ pub(super) const PARALLEL: Field = Field::optional(
 );
 pub(super) const FAILS_WITH: Field = Field::optional(
     "fails-with: no space left",
-    "Expect the command to fail with this text in the last lines of its output, then continue \
-     with the next step",
+    "Expect the command to fail, with this text in the last lines of its output. The scenario \
+     then continues with the next step",
     text_schema,
 );
 

@@ -18,8 +18,8 @@ pub(super) static KUBERNETES: Table = Table {
         Field::optional(
             "version: 1.34.3",
             "Kubernetes version, such as `1.34.3`, or `1.34` for the latest patch release. \
-             Default: `kubernetesVersion` from the `kubeadm` patches, or else 1.37, or 1.34 \
-             if it cannot be downloaded",
+             Default: `kubernetesVersion` from the `kubeadm` patches, or else 1.37. If 1.37 \
+             cannot be downloaded, Quorate uses 1.34",
             version::schema,
         ),
         Field::optional(
@@ -30,8 +30,9 @@ pub(super) static KUBERNETES: Table = Table {
         ),
         Field::optional(
             "network-plugin: bridge",
-            "CNI plugin: `bridge`, `calico`, `calico:VERSION` or `calico:VERSION@sha256:SUM`. Use \
-             `workload` if your workload installs its own plugin. Default: bridge",
+            "CNI plugin: `bridge`, `calico`, `calico:VERSION` or `calico:VERSION@sha256:SUM`. For \
+             any other plugin, set `network-plugin: workload`, and make the plugin the first \
+             entry under `workload`. Default: bridge",
             network_plugin::schema,
         ),
         Field::optional(

@@ -113,9 +113,10 @@ pub(super) static LOAD_BALANCER: Table = Table {
         Field::optional(
             "keepalived: keepalived.conf",
             "Path of a keepalived configuration template, or a list with one per load balancer. \
-             Requires `virtual-ip`. Put check scripts in the template's directory. On masters, \
-             keepalived runs without a proxy unless `haproxy` or `nginx` is also set. Default: \
-             the built-in template",
+             Requires `virtual-ip`. Put check scripts in the template's directory. If you set \
+             this key and the masters hold the virtual IP, clients connect directly to the API \
+             server. To put a proxy in front, also set `haproxy` or `nginx`. Default: the \
+             built-in template",
             || json!({ "oneOf": [text_schema(), { "type": "array", "items": text_schema(), "minItems": 1 }] }),
         ),
         Field::optional(

@@ -73,7 +73,7 @@ const RATE: Field = Field::optional(
 const CONNECTION: Field = Field::optional(
     "connection: reused",
     "`new` opens a connection for each request. `reused` keeps one connection open for as long as \
-     possible. Default: both for `api` thresholds, otherwise `new`",
+     possible. Default: `new`, except that `api` thresholds cover both kinds",
     || IS_REUSED.schema(),
 );
 const HEADERS: Field = Field::optional(

@@ -49,7 +49,7 @@ pub(super) static KEY: Key = Key {
         Ignoring machines with an active fault, this check requires that:\n\n\
         - All nodes and API servers are ready, and API requests succeed.\n\
         - A new pod starts, and is reachable through its Service.\n\
-        - Every controller has its replicas.\n\n\
+        - Every controller, such as a Deployment, has all of its replicas ready.\n\n\
         If a fault has taken a node down, the node must also be NotReady, and Services must no \
         longer route to it.\n\n\
         Kubernetes takes about a minute to detect a dead node, so give an `expect` step two \

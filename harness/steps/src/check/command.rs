@@ -42,10 +42,9 @@ pub(super) static KEY: Key = Key {
         If the result stays unknown, the verdict depends on the cause:\n\n\
         - `error`: the script exits with neither 0 nor 1, or uses an unset variable.\n\
         - `failed`: the script takes more than 20 s, or its machine is down.\n\n\
-        Translate exit statuses where necessary. `curl` reports failures as 7 or 22, so append \
-        `|| exit 1`. `kubectl` exits with 1 even if the API is down, so append `|| exit 2` if \
-        an outage should not make the check false. Only a custom fault's `verify` detects this \
-        case automatically.",
+        Some programs need their exit status translated. `curl` reports failures as 7 or 22, so \
+        append `|| exit 1`. `kubectl` exits with 1 when the API is down, which makes the check \
+        false. To treat `kubectl` errors as unknown instead, append `|| exit 2`.",
     decode,
 };
 

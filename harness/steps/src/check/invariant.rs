@@ -152,8 +152,8 @@ static WATCH: Table = Table {
         ),
         Field::optional(
             "outage-below: 30s",
-            "Every interruption or delay of the watch must be shorter than this, including API \
-             outages",
+            "Every interruption or delay of the watch must be shorter than this. An API outage \
+             counts as an interruption",
             duration::schema,
         ),
     ],

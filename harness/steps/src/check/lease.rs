@@ -50,8 +50,9 @@ pub(super) static KEY: Key = Key {
         The `kube-scheduler` and `kube-controller-manager` Leases must move to another \
         machine. Any other Lease must move to another pod or host. A replacement pod counts, \
         even if it has the same name.\n\n\
-        A restart within the same pod is not a move. Quorate recognizes such a restart if \
-        `holderIdentity` starts with the pod's name, or consists of a host name and a UUID.",
+        If the holder's container restarts and reacquires the Lease, the Lease has not moved. \
+        Quorate can detect this case if `holderIdentity` starts with the pod's name, or consists \
+        of a host name and a UUID.",
     decode,
 };
 

@@ -39,7 +39,7 @@ pub(super) static SOME: Key = Key {
     fields: &[
         Field::required(
             "node: master2",
-            "These masters or workers are `ready`, or are `not-ready`",
+            "These masters or workers are in the state given by `is`",
             target::schema,
         ),
         Field::required(

@@ -60,9 +60,10 @@ pub(super) static KEY: Key = Key {
         nothing.\n\n\
         Quote a JSONPath condition, as in `has: \"jsonpath={.status.readyInstances}=2\"`. If \
         the path selects several values, all of them must equal the expected value.\n\n\
-        Quorate trusts the phase, readiness and `containerStatuses` of a pod only after its \
-        kubelet has confirmed or updated them since the last step. For other kinds, it trusts \
-        the API. For example, a Deployment on a dead node stays Available for 40 s or more.",
+        The status of a pod can be stale after a fault. After each step, Quorate therefore waits \
+        for kubelet to confirm or update the pod's phase, readiness and `containerStatuses`. For \
+        other kinds, Quorate uses the status in the API even if it is stale. For example, a \
+        Deployment on a dead node stays Available for 40 s or more.",
     decode,
 };
 

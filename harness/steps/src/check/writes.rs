@@ -45,7 +45,8 @@ pub(super) static KEY: Key = Key {
     )],
     doc: "\
         An application's client sends one write at a time, so a hanging write blocks the next \
-        one. If it blocks the first 2 s of a step and then fails, `acknowledged` is false.\n\n\
+        one. A write sent before the step can therefore affect the check: if that write hangs for \
+        at least 2 s into the step and then fails, `acknowledged` is false.\n\n\
         `stopped` becomes true when all writes have failed for 2 s. In a `hold`, a single \
         acknowledged write fails the step. For example, `hold: { writes: stopped, for: 30s }` \
         verifies that a cluster without quorum accepts no writes.",

@@ -33,10 +33,12 @@ pub(super) static KEY: Key = Key {
         `verify` exits with 0 while the fault is active and with 1 otherwise. Custom faults \
         with different names can be active on the same machine.\n\n\
         Quorate runs `verify` before and after each of the other commands, and allows 30 s for \
-        a change to show. An unexpected result ends the run with the verdict `error`. If \
-        `verify` exits with neither 0 nor 1, or `kubectl` cannot reach the API, the fault's \
-        state is unknown. Once `inject` has started, Quorate always runs `revert`, and retries \
-        at the end of the run if the fault is still active.\n\n\
+        a change to show. An unexpected result ends the run with the verdict `error`. Once \
+        `inject` has started, Quorate always runs `revert`. If the fault is still active \
+        afterward, Quorate tries again at the end of the run.\n\n\
+        A result of `verify` is inconclusive if the exit code is neither 0 nor 1, or if the \
+        output shows that `kubectl` could not reach the API. An inconclusive result confirms \
+        neither the injection nor the revert.\n\n\
         `inject` and `verify` run with `bash -euo pipefail`. `revert` continues after errors, \
         but must exit with 0. `inject` and `revert` each time out after two minutes.\n\n\
         The commands get the same environment variables as a `run` step, with the values from \

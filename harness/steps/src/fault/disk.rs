@@ -46,8 +46,8 @@ pub(super) static FILL: Key = Key {
         clusters that Quorate builds.\n\n\
         The disk stays full, because Quorate claims any freed space within half a second. If \
         etcd crashes, it may stay down after `restore` until kubelet's restart back-off \
-        expires. Where kubelet uses a load balancer, `restore` restarts kubelet to skip that \
-        wait.",
+        expires. `restore` restarts kubelet to skip that wait, unless kubelet connects to its own \
+        machine's API server, as it does on masters since Kubernetes 1.33.",
     what: "`fill-disk`",
     fields: &[
         ON,

@@ -42,9 +42,10 @@ pub(super) static KEY: Key = Key {
         would be lost.\n\n\
         If a PodDisruptionBudget, a webhook or a stuck pod blocks the drain, the run fails and \
         the report names the pod.\n\n\
-        To test that a budget protects an application, set `expect-refusal: true`. The step \
-        then passes only if, on each node, a PodDisruptionBudget still refuses an eviction \
-        when `within` expires. Other pods are evicted as usual.\n\n\
+        To test that a budget protects an application, set `expect-refusal: true`. The step then \
+        keeps trying to evict pods until `within` expires. It passes only if a \
+        PodDisruptionBudget is still refusing an eviction on every node in `on`. Other pods are \
+        evicted as usual.\n\n\
         The node stays cordoned until `restore`, even across a `reboot`.",
     what: "`drain`",
     fields: &[

@@ -44,11 +44,11 @@ pub(super) static PARTITION: Key = Key {
         machines' own firewall rules cannot override it. As on a real network, the sender gets \
         no error. Because TCP needs both directions, a one-way partition also prevents new \
         connections.\n\n\
-        `partition`, `block`, and `isolate` with `pods` need at least `nft` 1.0.1 and Linux \
-        5.16.\n\n\
+        The machines need at least `nft` 1.0.1 and Linux 5.16. The same requirement applies to \
+        `block`, and to isolating pods with `isolate`.\n\n\
         Quorate filters by each machine's IP address and pod network. If the machines share a \
-        link, it also filters by MAC address, which blocks their other addresses, such as a \
-        virtual IP. IPv4 multicast, such as VRRP, is blocked too.\n\n\
+        link, it also filters by MAC address, so the partition covers any additional addresses, \
+        such as a virtual IP. IPv4 multicast, such as VRRP, is blocked too.\n\n\
         On a network with global IPv6 addresses, all machines in `from` must be running, so \
         that Quorate can look up their addresses.",
     what: "`partition`",
@@ -79,9 +79,9 @@ pub(super) static BLOCK: Key = Key {
     doc: "\
         Packets are dropped silently, including those of established connections. Connections \
         within the machine are not affected.\n\n\
-        With `pods`, the rules apply inside the matching pods. For traffic through a Service, \
-        list its `targetPort` to block incoming packets, and its `port` to block outgoing \
-        packets.",
+        With `pods`, the rules apply inside the matching pods. To block requests that these pods \
+        receive through a Service, list the Service's `targetPort`. To block requests that they \
+        send to a Service, list its `port`.",
     what: "`block`",
     fields: &[
         in_pods::ON,

@@ -15,20 +15,21 @@ pub(super) static KEY: Key = Key {
         || KEY.short_schema(),
     ),
     doc: "\
-        At least one of the machines must have an active fault. If a fault ended before \
-        `restore`, the verdict is `error`, because the scenario did not test what it \
-        describes. If a `run` step is meant to end a fault, declare that with the step's \
+        At least one of the machines must have an active fault. If a fault has already ended by \
+        the time `restore` runs, the verdict is `error`, because the scenario did not test what \
+        it describes. If a `run` step is meant to end a fault, declare that with the step's \
         `repairs` key.\n\n\
-        Pod faults on named selections are reverted separately. For example, suppose that you \
-        isolate two pods as `first` and `second`, and both run on the same node. `restore: \
-        first` reconnects only the first pod.",
+        To revert pod faults one at a time, [name each \
+        selection](scenario.md#referring-to-a-selection) with `as`. For example, suppose that you \
+        isolate two pods on the same node, and name the selections `first` and `second`. \
+        `restore: first` then reconnects only the first pod.",
     what: "`restore`",
     fields: &[
         ON,
         Field::optional(
             "only: pause",
-            "Revert only one fault. Name its step (such as `pause`), its service, its \
-             certificate, or the custom fault",
+            "Revert only one fault, identified by the name of a step (such as `pause`), a stopped \
+             service, an expired certificate or a custom fault",
             text_schema,
         ),
     ],

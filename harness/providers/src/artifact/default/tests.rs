@@ -156,7 +156,7 @@ async fn decide_does_not_fall_back_on_temporary_errors() {
 fn help_text_names_the_default_versions() {
     let newest = Release::newest(|_| true);
     let conda = Release::newest(|release| release.conda_forge);
-    let expected = format!("{newest}, or {conda} if it cannot be downloaded");
+    let expected = format!("{newest}. If {newest} cannot be downloaded, Quorate uses {conda}");
     for file in [
         "../cli/src/software.rs",
         "../builder/src/topology/kubernetes.rs",
