@@ -13,7 +13,7 @@ use serde_json::json;
 
 use crate::{
     Field, MapEntry, Node, Problems, Scope, Table, boolean, boolean_schema, finish, listed,
-    machine, name, network, number, number_schema, text, text_schema, yaml,
+    machine, name, network, number_schema, port_number, text, text_schema, yaml,
 };
 
 /// The value of `api` for clusters without a load balancer.
@@ -155,7 +155,7 @@ pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option
         })
     });
     let api_port = fields
-        .read("api-port", problems, |n, p| number(n, 1, 65_535, p))
+        .read("api-port", problems, port_number)
         .unwrap_or(API_PORT);
     let network = fields.read("network", problems, |n, p| network::decode(n, 31, p));
     let file = std::path::absolute(&node.place.source.path).unwrap_or_default();

@@ -13,7 +13,14 @@ const MAX_DURATION: Duration = Duration::from_secs(24 * 3600);
 
 /// Decodes a duration from 1 ms to 24 h.
 pub fn decode(node: &Node, problems: &mut Problems) -> Option<Duration> {
-    let fix = "use the units `h`, `m`, `s` or `ms`, such as `30s` or `1m30s`";
+    let unchecked = node
+        .scalar()
+        .and_then(|text| SpanParser::new().parse_unsigned_duration(text).ok());
+    let fix = if unchecked == Some(Duration::ZERO) {
+        "use a nonzero duration, such as `30s`"
+    } else {
+        "use the units `h`, `m`, `s` or `ms`, such as `30s` or `1m30s`"
+    };
     node.parse("a duration from `1ms` to `24h`", fix, problems, parse)
 }
 

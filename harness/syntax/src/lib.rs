@@ -44,6 +44,6 @@ pub use resolver::Resolver;
 pub use scope::Scope;
 pub use table::{
     Field, Keywords, Table, TableUnion, at_most, boolean, boolean_schema, list, number,
-    number_schema, text, text_schema,
+    number_schema, port_number, text, text_schema,
 };
 pub use yaml::{MapEntry, Node, Value};

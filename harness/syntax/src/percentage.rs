@@ -38,8 +38,8 @@ pub fn decode_whole(node: &Node, problems: &mut Problems) -> Option<u32> {
             .filter(|percent| (1..=100).contains(percent))
     };
     node.parse(
-        "a whole percentage",
-        "use an integer from 1 to 100 followed by `%`, such as `5%`",
+        "a percentage from `1%` to `100%`",
+        "use an integer followed by `%`, such as `5%`",
         problems,
         parse,
     )

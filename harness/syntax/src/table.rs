@@ -172,7 +172,14 @@ fn not_a_mapping(what: &str, example: &str, node: &Node, problems: &mut Problems
 /// Reports an unknown key. Suggests the closest known key, or else lists all known keys.
 fn unknown_key(entry: &MapEntry, what: &str, known: &[Field], problems: &mut Problems) {
     let names = known.iter().map(|field| field.name);
-    let nearest = nearest(&entry.key, names.clone());
+    let nearest = match entry.key.as_str() {
+        // Other tools use these names for Quorate's steps.
+        "shutdown" => Some("stop"),
+        "freeze" => Some("pause"),
+        "disconnect" => Some("isolate"),
+        "heal" | "unpause" => Some("restore"),
+        key => nearest(key, names.clone()),
+    };
     let fix = match known.iter().find(|field| Some(field.name) == nearest) {
         _ if entry.key.contains(':') => "put a space after the colon".to_owned(),
         _ if entry.key.replace('_', "-") == known_failure::KEY => {
@@ -183,6 +190,9 @@ fn unknown_key(entry: &MapEntry, what: &str, known: &[Field], problems: &mut Pro
         }
         _ if entry.key == "except" => {
             "put `except` below an entry of `always`, aligned with the entry's first key".to_owned()
+        }
+        _ if entry.key == "within" && names.clone().eq(["expect"]) => {
+            "move `within` inside `expect`, as in `expect: { nodes: ready, within: 2m }`".to_owned()
         }
         Some(Field { name, example, .. }) => {
             format!("did you mean `{name}`? For example: `{example}`")
@@ -317,12 +327,15 @@ impl<T: Clone> Keywords<T> {
 
 /// Decodes a string that is not blank.
 pub fn text<'a>(node: &'a Node, problems: &mut Problems) -> Option<&'a str> {
-    node.parse(
-        "a string",
-        "add a non-empty value after the key",
-        problems,
-        |text| Some(text).filter(|text| !text.trim().is_empty()),
-    )
+    let fix = match node.value {
+        Value::List(_) | Value::Map(_) => {
+            "write a single value, and quote it if it contains brackets, braces or a colon"
+        }
+        Value::Null | Value::Scalar(_) => "add a non-empty value after the key",
+    };
+    node.parse("a string", fix, problems, |text| {
+        Some(text).filter(|text| !text.trim().is_empty())
+    })
 }
 
 /// Decodes an integer in `min..=max`.
@@ -341,6 +354,14 @@ pub fn number<T: TryFrom<u32>>(
             .ok()
     };
     node.parse(&what, "use a number in this range", problems, parse)
+}
+
+/// Decodes a TCP or UDP port.
+pub fn port_number(node: &Node, problems: &mut Problems) -> Option<u16> {
+    let fix = "use a port number, such as `443`";
+    node.parse("an integer from 1 to 65535", fix, problems, |text| {
+        text.parse::<u16>().ok().filter(|port| *port != 0)
+    })
 }
 
 /// Returns the items of a list, or reports an error if the value is not a list.

@@ -15,7 +15,7 @@ use quorate_observers::probe::ANSWER_TIMEOUT;
 use quorate_syntax::Scope;
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::percentage::Percentage;
-use quorate_syntax::table::{Field, Fields, Keywords, Table, list};
+use quorate_syntax::table::{Field, Fields, Table, list};
 use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, common_keys, duration, known_failure, name, percentage};
 use serde_json::{Value as Json, json};
@@ -132,10 +132,13 @@ const APPLICATION_THRESHOLDS: [&str; 4] = [
     "staleness-below",
 ];
 
-static TRUE: Keywords<()> = Keywords {
-    what: "`true`",
-    keywords: &[("true", ())],
-};
+/// Decodes the value of a threshold such as `none-lost`, which can only be `true`.
+fn decode_true(node: &Node, problems: &mut Problems) -> Option<()> {
+    let fix = "use `true`, or remove the key";
+    node.parse("`true`", fix, problems, |text| {
+        (text == "true").then_some(())
+    })
+}
 
 static WATCH: Table = Table {
     what: "`watch`",
@@ -536,19 +539,17 @@ fn decode_threshold(
             }
             Invariant::LatencyBelow(on, bound)
         }
-        "none-lost" => TRUE
-            .decode(node, problems)
-            .map(|()| Invariant::WritesNoneLost(on))?,
+        "none-lost" => decode_true(node, problems).map(|()| Invariant::WritesNoneLost(on))?,
         "refused-absent" => {
-            TRUE.decode(node, problems)?;
+            decode_true(node, problems)?;
             Invariant::RefusedAbsent(on)
         }
         "none-repeated" if on != Traffic::Watch => {
-            TRUE.decode(node, problems)?;
+            decode_true(node, problems)?;
             Invariant::WritesNoneRepeated(on)
         }
         "one-primary" => {
-            TRUE.decode(node, problems)?;
+            decode_true(node, problems)?;
             if matches!(&on, Traffic::Clients(_, all) if all.len() == 1) {
                 problems
                     .error(
@@ -563,17 +564,13 @@ fn decode_threshold(
             Invariant::StalenessBelow(on.readers(), duration::decode(node, problems)?)
         }
         "none-crashed" => {
-            TRUE.decode(node, problems)?;
+            decode_true(node, problems)?;
             Invariant::NoneCrashed(fields.read("namespace", problems, |node, problems| {
                 name::decode_label(node, "a namespace", problems)
             }))
         }
-        "none-missed" => TRUE
-            .decode(node, problems)
-            .map(|()| Invariant::WatchNoneMissed)?,
-        _ => TRUE
-            .decode(node, problems)
-            .map(|()| Invariant::WatchNoneRepeated)?,
+        "none-missed" => decode_true(node, problems).map(|()| Invariant::WatchNoneMissed)?,
+        _ => decode_true(node, problems).map(|()| Invariant::WatchNoneRepeated)?,
     })
 }
 

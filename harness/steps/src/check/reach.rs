@@ -12,7 +12,7 @@ use quorate_model::{
 use quorate_observers::Relay;
 use quorate_observers::probe::{ANSWER_TIMEOUT, NoAnswer, failures};
 use quorate_syntax::name;
-use quorate_syntax::table::{Field, Keywords, number, number_schema};
+use quorate_syntax::table::{Field, Keywords, number_schema, port_number};
 use serde_json::json;
 
 use super::attempts::{self, Attempt};
@@ -52,11 +52,7 @@ pub(super) static KEY: Key = Key {
         are off or paused, are excluded. The check keeps working while the API is down.",
     decode: |yaml, problems| {
         let of = yaml.read_object_name("of", "DaemonSet", problems);
-        let port = yaml
-            .read("port", problems, |node, problems| {
-                number(node, 1, 65_535, problems)
-            })
-            .unwrap_or(PORT);
+        let port = yaml.read("port", problems, port_number).unwrap_or(PORT);
         yaml.read_keyword("pods", &CONNECTED, problems)?;
         Some(Check::new(PodsConnected { of: of?, port }))
     },

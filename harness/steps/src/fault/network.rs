@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use futures::FutureExt;
 use quorate_model::{Direction, Effect, FaultAction, MachineName, Peers, Role, Target};
 use quorate_remote::capability::Capability;
-use quorate_syntax::table::{Field, Keywords, list, number, number_schema};
+use quorate_syntax::table::{Field, Keywords, list, number_schema, port_number};
 use quorate_syntax::{Problems, target};
 use serde_json::json;
 
@@ -146,7 +146,7 @@ fn decode_block(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAc
     )?;
     let ports: Vec<Option<u16>> = items
         .iter()
-        .map(|item| number(item, 1, u16::MAX.into(), problems))
+        .map(|item| port_number(item, problems))
         .collect();
     let ports: Vec<u16> = ports.into_iter().collect::<Option<_>>()?;
     let fault = yaml.fault(json!({ "ports": ports, "direction": direction }));
