@@ -136,14 +136,33 @@ fn select_parts(
     notes
 }
 
+/// Explains why two batches cannot be merged.
+fn describe_mismatch(one: &BatchKind, other: &BatchKind) -> String {
+    let describe = |kind: &BatchKind| match kind {
+        BatchKind::List(_) => "a batch of scenarios",
+        BatchKind::Variants(_) => "a comparison of variants",
+        BatchKind::Explore(_) => "an exploration",
+    };
+    let batches = match (one, other) {
+        (BatchKind::Variants(_), BatchKind::Variants(_)) => {
+            "comparisons that differ in their scenario, variants or number of runs".to_owned()
+        }
+        (BatchKind::Explore(_), BatchKind::Explore(_)) => {
+            "explorations that differ in their scenario or options".to_owned()
+        }
+        _ => format!("{} with {}", describe(one), describe(other)),
+    };
+    format!("cannot merge {batches}")
+}
+
 fn add_batch(results: &mut Results, ledger: Ledger) -> Result<(), Problem> {
     let done = ledger.completed_tasks();
     match (&mut results.plan.kind, ledger.plan.kind) {
         (BatchKind::List(names), BatchKind::List(other_names)) => names.extend(other_names),
         (kind, other) if *kind == other => {}
-        _ => {
+        (kind, other) => {
             return Err(Problem::new(
-                "cannot merge batches with different kinds, variants or explored scenarios",
+                describe_mismatch(kind, &other),
                 "pass only the parts of one batch",
             ));
         }
