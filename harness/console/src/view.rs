@@ -161,7 +161,7 @@ impl MachineRow {
         let halted = history.halted(name);
         // While a watch is disconnected, node and Lease states may be stale.
         let stale_mark = if history
-            .listed
+            .watches
             .values()
             .any(|listing| listing.cut.is_some_and(|cut| history.now - cut > SILENCE))
         {
@@ -190,8 +190,11 @@ impl MachineRow {
         let leases = leases.map(|(lease, _)| {
             lease.trim_start_matches("kube-").replace("-manager", "s") + stale_mark
         });
-        let has_virtual_ip =
-            halted.is_none() && history.addressed.get(name).is_some_and(|held| **held);
+        let has_virtual_ip = halted.is_none()
+            && history
+                .holds_virtual_ip
+                .get(name)
+                .is_some_and(|held| **held);
         let leads = Vec::from_iter(
             has_virtual_ip
                 .then(|| "VIP".to_owned())
@@ -228,7 +231,7 @@ impl MachineRow {
 
 impl Lane {
     fn of(client: &App, history: &History) -> Self {
-        let requests = history.app(client);
+        let requests = history.requests_of(client);
         let from = Moment::from_secs(history.now.since_start().floor())
             - Duration::from_secs(LANE_SECONDS as u64);
         let mut marks = vec![NO_DATA; LANE_SECONDS + 1];

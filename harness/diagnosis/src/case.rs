@@ -181,7 +181,7 @@ impl<'a> Case<'a> {
             .nodes
             .get(node)
             .into_iter()
-            .flat_map(|node| &node.turns);
+            .flat_map(|node| &node.transitions);
         transitions
             .rfind(|(at, _)| *at <= self.at)
             .is_some_and(|(_, ready)| *ready == Ready::True)
@@ -239,7 +239,7 @@ impl<'a> Case<'a> {
     /// Whether Quorate's API requests pass through the machine. A load balancer on a node may serve
     /// only local clients.
     pub(crate) fn is_on_api_path(&self, name: &str) -> bool {
-        match self.history.addressed.get(name) {
+        match self.history.holds_virtual_ip.get(name) {
             Some(holds_virtual_ip) => **holds_virtual_ip,
             None => {
                 !self.history.nodes.contains_key(name)

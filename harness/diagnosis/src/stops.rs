@@ -147,17 +147,17 @@ impl ObservedRun<'_> {
     }
 
     fn ready_times(&self, node: &str) -> Periods {
-        let turns = self
+        let transitions = self
             .history
             .nodes
             .get(node)
-            .map_or(&[][..], |status| &status.turns);
-        let ends = turns
+            .map_or(&[][..], |status| &status.transitions);
+        let ends = transitions
             .iter()
             .skip(1)
             .map(|(at, _)| *at)
             .chain([Moment::NEVER]);
-        turns
+        transitions
             .iter()
             .zip(ends)
             .filter(|((_, ready), _)| *ready == Ready::True)

@@ -90,8 +90,9 @@ fn stranded_by(fault: &FaultRecord, stops: &[Stop], history: &History) -> Vec<Fi
 
 /// Reports an application whose requests failed until the faulted node became NotReady.
 fn slow_detection(node: &str, time: &Range<Moment>, history: &History) -> Option<Finding> {
-    let mut turns = history.nodes.get(node)?.turns.iter();
-    let (noticed, _) = turns.find(|(at, ready)| time.contains(at) && *ready != Ready::True)?;
+    let mut transitions = history.nodes.get(node)?.transitions.iter();
+    let (noticed, _) =
+        transitions.find(|(at, ready)| time.contains(at) && *ready != Ready::True)?;
     // The fault must still be active, or the recovery could be due to the revert.
     let later = Some(*noticed + 2 * WINDOW).filter(|at| time.contains(at))?;
     // API requests do not depend on node status.

@@ -569,8 +569,8 @@ impl<'a> Engine<'a> {
     /// the timeout `within`. The timeout then says nothing about the cluster.
     fn require_no_stall(&self, deadline: Moment, within: Duration) -> Result<()> {
         let history = self.monitor.history();
-        let stall_time = history.stalled(deadline - within, deadline);
-        if history.has_stalled(deadline, deadline) || stall_time > within / 4 {
+        let stall_time = history.stall_duration(deadline - within, deadline);
+        if history.overlaps_stall(deadline, deadline) || stall_time > within / 4 {
             return Err(run_error(
                 "Quorate was stalled on the host for part of this step",
             ));

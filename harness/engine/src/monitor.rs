@@ -109,7 +109,7 @@ impl Monitor {
             if now - before > STALL * slowness() {
                 // Apply the stall immediately, because requests that timed out during the stall may
                 // precede its event in the log.
-                history.stall(before, now);
+                history.record_stall(before, now);
                 self.recorder.record(EventKind::Stall {
                     from: before,
                     to: now,

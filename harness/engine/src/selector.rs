@@ -688,7 +688,7 @@ fn most_pods(
 /// Returns the virtual IP holder. An isolated machine keeps the IP, so prefer one without a fault.
 fn virtual_ip_holder(history: &History, since: Moment) -> Option<String> {
     let has_fault = |machine: &str| history.faults_of(machine).any(|fault| fault.over.is_none());
-    let holders = history.addressed.iter().filter(|(_, held)| ***held);
+    let holders = history.holds_virtual_ip.iter().filter(|(_, held)| ***held);
     let (machine, held) =
         holders.min_by_key(|(machine, held)| (has_fault(machine), held.at < since))?;
     (held.at >= since).then(|| machine.clone())

@@ -82,7 +82,7 @@ fn threshold(
 /// Returns the client's longest outage, or `None` if the client had no success before the first
 /// fault or is still failing.
 fn longest_outage(client: &App, history: &History) -> Option<Duration> {
-    let requests = history.app(client);
+    let requests = history.requests_of(client);
     let from = Request::first_answered(requests)?;
     let outages = Outage::across(&history.client_off(client), requests, from, history.now);
     if history.injected().any(|fault| fault.begun < from)

@@ -114,7 +114,7 @@ fn unable_since(machine: &str, history: &History) -> Option<Moment> {
         .nodes
         .get(machine)
         .filter(|node| node.ready != Ready::True)
-        .and_then(|node| node.turns.last())
+        .and_then(|node| node.transitions.last())
         .map(|(since, _)| *since);
     stopped.or(unresponsive).or(not_ready)
 }
@@ -156,7 +156,7 @@ fn explain_silence(
         .any(|fault| fault.verb.disables(Service::Kubelet));
     // A renewal can be declared missing only as of the Lease watch's last report or error.
     let observed = history
-        .listed
+        .watches
         .get(LEASES)
         .and_then(|watch| watch.error.as_ref().map(|error| error.at).or(watch.at));
     let limit = renewal_interval(cluster).mul_f64(OVERDUE) * slowness();

@@ -112,7 +112,7 @@ pub struct History {
     /// The reads that missed an acknowledged write to an application, in order of completion.
     pub stale_reads: Vec<LastSeen<StaleRead>>,
     /// The delivery record of the long-lived watch on [`writes`](Self::writes).
-    pub stream: WatchDeliveries,
+    pub deliveries: WatchDeliveries,
     /// The latest on-demand test of each check, keyed by [`Test::id`].
     pub tests: BTreeMap<String, LastSeen<Test>>,
     /// When a step last changed the cluster: a fault was verified, a revert began, or a user
@@ -129,9 +129,9 @@ pub struct History {
     /// The successive holders of every other Lease, with the time each was seen, oldest first.
     holders: BTreeMap<String, Vec<(Timestamp, Option<LeaseHolder>)>>,
     /// Whether each machine holds the virtual IP.
-    pub addressed: BTreeMap<String, LastSeen<bool>>,
+    pub holds_virtual_ip: BTreeMap<String, LastSeen<bool>>,
     /// Every move of the virtual IP, as (time, new holder). Includes the initial holder.
-    pub moves: Vec<(Moment, String)>,
+    pub virtual_ip_moves: Vec<(Moment, String)>,
     /// The latest fault.
     pub last_fault: Option<LastFault>,
     /// Every selection of machines, oldest first.
@@ -139,10 +139,10 @@ pub struct History {
     /// The machines of each selection that was named with `as`.
     pub named_selections: BTreeMap<String, Vec<String>>,
     /// The state of each watch, keyed by a name from [`crate::event::names`].
-    pub listed: BTreeMap<String, WatchState>,
+    pub watches: BTreeMap<String, WatchState>,
     /// The total number of watch disconnections.
     pub watch_cuts: usize,
-    /// The requests of all other clients, in order of completion. See [`History::app`].
+    /// The requests of all other clients, in order of completion. See [`History::requests_of`].
     pub apps: BTreeMap<App, Vec<Request>>,
     /// The reasons why each client was unable to send requests, oldest first.
     pub unsent: BTreeMap<App, Vec<LastSeen<Unknown>>>,
@@ -224,7 +224,7 @@ pub struct NodeStatus {
     /// The condition's reason.
     pub reason: String,
     /// Every transition of the Ready condition, as (time, new status), oldest first.
-    pub turns: Vec<(Moment, Ready)>,
+    pub transitions: Vec<(Moment, Ready)>,
     /// Every renewal of the node Lease, as (run clock, host clock), oldest first.
     pub renewals: Vec<(Moment, Timestamp)>,
 }
@@ -358,7 +358,7 @@ impl History {
     }
 
     /// Returns the requests of any client, in order of completion.
-    pub fn app(&self, app: &App) -> &[Request] {
+    pub fn requests_of(&self, app: &App) -> &[Request] {
         match app {
             App::ApiWriter => &self.writes,
             _ if *app == App::API => &self.requests,
@@ -390,7 +390,7 @@ impl History {
     }
 
     /// Returns the periods in which Quorate itself was suspended.
-    pub fn stalls(&self) -> Periods {
+    pub fn stall_periods(&self) -> Periods {
         self.stalls
             .iter()
             .map(|(start, end)| *start..*end)
@@ -398,14 +398,14 @@ impl History {
     }
 
     /// Returns true if a stall overlaps `from..to`.
-    pub fn has_stalled(&self, from: Moment, to: Moment) -> bool {
+    pub fn overlaps_stall(&self, from: Moment, to: Moment) -> bool {
         self.stalls
             .iter()
             .any(|(start, end)| from < *end && to > *start)
     }
 
     /// Returns the total time that Quorate was stalled within `from..to`.
-    pub fn stalled(&self, from: Moment, to: Moment) -> Duration {
+    pub fn stall_duration(&self, from: Moment, to: Moment) -> Duration {
         self.stalls
             .iter()
             .map(|(start, end)| end.min(to) - start.max(from))
@@ -416,12 +416,12 @@ impl History {
     /// deliver.
     pub fn watch_gaps(&self, from: Moment, to: Moment) -> Periods {
         let ongoing_gap = self
-            .stream
+            .deliveries
             .gap_since
-            .filter(|_| self.stream.begun)
+            .filter(|_| self.deliveries.begun)
             .map(|start| (start, to));
         let mut gaps: Vec<_> = self
-            .stream
+            .deliveries
             .gaps
             .iter()
             .copied()
@@ -497,10 +497,15 @@ impl History {
                 holders.push((event.wall, holder));
             }
             EventKind::VirtualIp { machine, held } => {
-                self.addressed
+                self.holds_virtual_ip
                     .insert(machine.clone(), LastSeen::new(event.at, held));
-                if *held && self.moves.last().is_none_or(|(_, last)| last != machine) {
-                    self.moves.push((event.at, machine.clone()));
+                if *held
+                    && self
+                        .virtual_ip_moves
+                        .last()
+                        .is_none_or(|(_, last)| last != machine)
+                {
+                    self.virtual_ip_moves.push((event.at, machine.clone()));
                 }
             }
             EventKind::Selection {
@@ -532,7 +537,7 @@ impl History {
                     .or_default()
                     .push(LastSeen::new(event.at, unknown));
             }
-            EventKind::Stall { from, to } => self.stall(*from, *to),
+            EventKind::Stall { from, to } => self.record_stall(*from, *to),
             EventKind::Etcd(etcd) => self.apply_etcd(event.at, etcd),
             EventKind::EtcdHash(hash) => self.hash = Some(LastSeen::new(event.at, hash)),
             EventKind::Readyz(server) => {
@@ -596,7 +601,7 @@ impl History {
                     .insert(audit.of.clone(), LastSeen::new(event.at, audit));
             }
             EventKind::Stream { .. } => self.apply_stream(event.at, &event.what),
-            EventKind::Test(test) if !self.has_stalled(test.began, event.at) => {
+            EventKind::Test(test) if !self.overlaps_stall(test.began, event.at) => {
                 self.apply_test(event.at, test);
             }
             EventKind::Machine { machine, state, .. } => {
@@ -621,7 +626,7 @@ impl History {
 
     /// Records that Quorate was suspended during `from..to`, and discards the failures and
     /// latencies that clients measured in that period.
-    pub fn stall(&mut self, from: Moment, to: Moment) {
+    pub fn record_stall(&mut self, from: Moment, to: Moment) {
         // The engine's monitor calls this directly, before the `Stall` event arrives.
         if self.stalls.contains(&(from, to)) {
             return;
@@ -664,20 +669,20 @@ impl History {
     }
 
     fn apply_watch(&mut self, at: Moment, resource: &str, connected: bool, error: Option<&String>) {
-        let listing = self.listed.entry(resource.to_owned()).or_default();
+        let watch = self.watches.entry(resource.to_owned()).or_default();
         if connected {
-            *listing = WatchState {
+            *watch = WatchState {
                 at: Some(at),
                 ..WatchState::default()
             };
             return;
         }
         // Every failed reconnection reports an error, so count only the first.
-        if listing.cut.is_none() {
-            listing.cut = Some(at);
+        if watch.cut.is_none() {
+            watch.cut = Some(at);
             self.watch_cuts += 1;
         }
-        listing.error = error.map(|error| LastSeen::new(at, error));
+        watch.error = error.map(|error| LastSeen::new(at, error));
     }
 
     fn apply_app_request(&mut self, event: &Event, app: &App) {
@@ -718,8 +723,12 @@ impl History {
 
     fn apply_node(&mut self, at: Moment, name: &str, ready: Ready, reason: &str) {
         let node = self.nodes.entry(name.to_owned()).or_default();
-        if node.turns.last().is_none_or(|(_, before)| *before != ready) {
-            node.turns.push((at, ready));
+        if node
+            .transitions
+            .last()
+            .is_none_or(|(_, before)| *before != ready)
+        {
+            node.transitions.push((at, ready));
         }
         node.ready = ready;
         reason.clone_into(&mut node.reason);
@@ -832,7 +841,7 @@ impl History {
         else {
             return;
         };
-        let stream = &mut self.stream;
+        let stream = &mut self.deliveries;
         stream.reported = at;
         stream.missed = *missed;
         stream.repeated = *repeated;

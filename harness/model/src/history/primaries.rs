@@ -59,7 +59,7 @@ impl History {
         let new = self.first_writes.get(application).map(Vec::as_slice);
         let clients = self
             .clients(application)
-            .map(|client| self.app(client))
+            .map(|client| self.requests_of(client))
             .chain(new);
         clients.flat_map(move |writes| between(writes, from, to))
     }

@@ -48,8 +48,12 @@ pub(super) fn applications(
 ) -> Vec<Application> {
     let application = |name: &str| {
         let client = |client: &quorate_model::App| {
-            let requests =
-                Requests::across(&history.client_off(client), history.app(client), from, to)?;
+            let requests = Requests::across(
+                &history.client_off(client),
+                history.requests_of(client),
+                from,
+                to,
+            )?;
             Some(ClientRequests::new(client, requests))
         };
         Application {

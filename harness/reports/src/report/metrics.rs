@@ -103,7 +103,12 @@ pub(super) fn metrics(
             add(MetricName::FaultToNotReady, ready, Some(fault));
             let leader = time_to_another(&leaders(history), &fault.machine, fault.begun, until);
             add(MetricName::FaultToNewLeader, leader, Some(fault));
-            let holder = time_to_another(&history.moves, &fault.machine, fault.begun, until);
+            let holder = time_to_another(
+                &history.virtual_ip_moves,
+                &fault.machine,
+                fault.begun,
+                until,
+            );
             add(MetricName::FaultToNewHolder, holder, Some(fault));
         }
     }
@@ -175,8 +180,8 @@ fn time_to_status(
     ready: bool,
 ) -> Option<Duration> {
     let is_ready = |(_, status): &(Moment, Ready)| *status == Ready::True;
-    let turns = &history.nodes.get(node)?.turns;
-    let transition = turns.windows(2).find(|pair| {
+    let transitions = &history.nodes.get(node)?.transitions;
+    let transition = transitions.windows(2).find(|pair| {
         (from..=until).contains(&pair[1].0)
             && is_ready(&pair[0]) != ready
             && is_ready(&pair[1]) == ready
@@ -444,7 +449,7 @@ mod tests {
         let history = History::of(&log.finish());
         assert_eq!(
             time_to_another(
-                &history.moves,
+                &history.virtual_ip_moves,
                 "lb1",
                 Moment::from_secs(10.0),
                 Moment::from_secs(60.0)
@@ -453,7 +458,7 @@ mod tests {
         );
         assert_eq!(
             time_to_another(
-                &history.moves,
+                &history.virtual_ip_moves,
                 "lb1",
                 Moment::from_secs(10.0),
                 Moment::from_secs(12.0)
@@ -463,7 +468,7 @@ mod tests {
         );
         assert_eq!(
             time_to_another(
-                &history.moves,
+                &history.virtual_ip_moves,
                 "lb2",
                 Moment::from_secs(10.0),
                 Moment::from_secs(60.0)

@@ -95,7 +95,7 @@ pub(super) fn observed(
             ..writes
         }),
         watch: history
-            .stream
+            .deliveries
             .begun
             .then(|| summarize_watch(history, from, to)),
         leader_elections: elections.count(),
@@ -127,8 +127,10 @@ fn summarize_writes(all: &[Request], from: Moment, to: Moment) -> Option<Writes>
 }
 
 fn summarize_watch(history: &History, from: Moment, to: Moment) -> Watch {
-    let stream = &history.stream;
-    let gaps = history.watch_gaps(from, to).without(&history.stalls());
+    let stream = &history.deliveries;
+    let gaps = history
+        .watch_gaps(from, to)
+        .without(&history.stall_periods());
     let longest = gaps.iter().max_by_key(|gap| gap.end - gap.start);
     Watch {
         cuts: stream

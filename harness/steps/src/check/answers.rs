@@ -154,7 +154,7 @@ impl Answers {
         since: Moment,
     ) -> Result<Evaluation, Unknown> {
         let what = format!("request to {app}");
-        let (last, sent) = observations::requests(&what, history.app(app), history, since)
+        let (last, sent) = observations::requests(&what, history.requests_of(app), history, since)
             .map_err(|unknown| explain(app, unknown, history, since))?;
         Ok(match self.is_reachable {
             true => {

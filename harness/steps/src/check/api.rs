@@ -201,7 +201,7 @@ fn from_workers(
         let since = observations::running_since(&client, history, since)?;
         let evaluated = evaluate(
             &format!("{BALANCER} on {name}"),
-            history.app(&client),
+            history.requests_of(&client),
             history,
             since,
         );

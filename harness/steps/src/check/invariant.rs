@@ -797,7 +797,7 @@ impl Traffic {
         match self {
             Self::Api => &history.requests,
             Self::Writes => &history.writes,
-            Self::App(app) => history.app(app),
+            Self::App(app) => history.requests_of(app),
             Self::Watch | Self::Clients(..) | Self::Several(..) => &[],
         }
     }

@@ -135,7 +135,10 @@ pub(super) fn has_state(
         return fails_if(Some(format!("{name} is not a node of the cluster")));
     };
     if node.ready != Ready::True {
-        let since = node.turns.last().map_or(Moment::START, |(since, _)| *since);
+        let since = node
+            .transitions
+            .last()
+            .map_or(Moment::START, |(since, _)| *since);
         let reason = || {
             format!(
                 "{name} has been NotReady since {} ({})",

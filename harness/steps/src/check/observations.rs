@@ -107,7 +107,7 @@ pub(super) fn require_current_watch(
     history: &History,
     since: Moment,
 ) -> Result<(), Unknown> {
-    let listing = history.listed.get(of).cloned().unwrap_or_default();
+    let listing = history.watches.get(of).cloned().unwrap_or_default();
     let why = listing
         .error
         .as_ref()

@@ -150,7 +150,7 @@ impl PodsConnected {
         history: &History,
     ) -> Result<Vec<PodAddress>, Evaluation> {
         if history
-            .listed
+            .watches
             .get(PODS)
             .is_none_or(|listing| listing.at.is_none())
         {

@@ -853,7 +853,7 @@ fn daemonset_follows_kubelet_reports_in_recorded_run() {
     let log = quorate_model::history::log::parse(std::io::BufReader::new(text), path).unwrap();
     for event in log.events {
         // This recording predates the events that mark a watch as up to date.
-        builder = if builder.0.listed.is_empty() {
+        builder = if builder.0.watches.is_empty() {
             builder
         } else {
             builder.listed(event.at.since_start())

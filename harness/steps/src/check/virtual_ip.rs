@@ -62,7 +62,7 @@ impl Definition for VirtualIpHeld {
             let what = format!("the virtual IP on {name}");
             match observations::latest(
                 &what,
-                history.addressed.get(name),
+                history.holds_virtual_ip.get(name),
                 observations::MAX_RESPONSE_AGE,
                 history,
                 since,

@@ -213,7 +213,7 @@ impl Definition for WritesTo {
         });
         let each = clients.filter_map(|client| {
             let what = format!("write of {client}");
-            let all = history.app(client);
+            let all = history.requests_of(client);
             let from = observations::running_since(client, history, since)?;
             let last = self.state.last_write(&what, all, history, from);
             Some(last.map_or_else(Evaluation::Unknown, |last| {

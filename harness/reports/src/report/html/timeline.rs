@@ -111,7 +111,7 @@ pub(super) fn clients(summary: &Summary, history: &History, axis: &Range<Moment>
 
 /// Builds a client's row. The row has no gaps, so "ok" is distinguishable from "not measured".
 fn client_row(name: &str, app: &App, history: &History, axis: &Range<Moment>) -> Row {
-    let requests = history.app(app);
+    let requests = history.requests_of(app);
     let client_downtime = history.client_off(app);
     let unmeasured = idle(requests, axis.start, axis.end)
         .into_iter()
@@ -475,7 +475,7 @@ fn with_error(title: String, error: Option<&str>) -> String {
 }
 
 fn address_bar(history: &History, machine: &str) -> Option<Bar> {
-    let is_held = **history.addressed.get(machine)? && history.halted(machine).is_none();
+    let is_held = **history.holds_virtual_ip.get(machine)? && history.halted(machine).is_none();
     let title = format!("{machine} holds the virtual IP");
     is_held.then(|| bar("up leads", "holder", title))
 }

@@ -107,8 +107,12 @@ impl Threshold<'_> {
     ) -> Result<(), Unknown> {
         let writers = self.history.clients(on.application().unwrap_or_default());
         let writes = writers.filter_map(|writer| {
-            between(self.history.app(writer), self.window.from, self.window.to)
-                .find(|write| write.ok)
+            between(
+                self.history.requests_of(writer),
+                self.window.from,
+                self.window.to,
+            )
+            .find(|write| write.ok)
         });
         let first_write_done = writes
             .map(|write| write.done)

@@ -19,7 +19,7 @@ use crate::check::observations::TOLERANCE;
 impl Threshold<'_> {
     /// True once every client has succeeded. False if a client has had only failures.
     pub fn all_clients_succeeded(&self) -> Evaluation {
-        if self.is_about_watch() && !self.history.stream.begun {
+        if self.is_about_watch() && !self.history.deliveries.begun {
             return Evaluation::unknown(Obstacle::TooEarly, "the watch never worked");
         }
         let clients = self.clients();
@@ -102,7 +102,7 @@ impl Threshold<'_> {
             between(client.requests, self.window.steps_ended, to).any(|request| request.ok);
         if self.is_about_watch() {
             let mut reads = between(&self.history.requests, self.window.steps_ended, to);
-            return self.history.stream.gap_since.is_some()
+            return self.history.deliveries.gap_since.is_some()
                 || !(has_succeeded || reads.any(|read| read.ok));
         }
         !has_succeeded
@@ -151,7 +151,7 @@ impl Threshold<'_> {
                 .is_none()
                 .then_some("the writes were not read back"),
             Invariant::WatchNoneMissed | Invariant::WatchNoneRepeated => {
-                (self.history.stream.reported < self.window.to)
+                (self.history.deliveries.reported < self.window.to)
                     .then_some("the watch has not reported what it delivered")
             }
             Invariant::OnePrimary(_) => self.lacks_primaries(&clients),
@@ -273,7 +273,7 @@ impl Threshold<'_> {
             Some(unknown) => Some(Unknown::clone(unknown)),
             None => self
                 .history
-                .has_stalled(time.start, time.end)
+                .overlaps_stall(time.start, time.end)
                 .then(|| Unknown::new(Obstacle::Quorate, "Quorate was stalled on the host")),
         }
     }

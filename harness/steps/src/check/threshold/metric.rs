@@ -70,7 +70,7 @@ impl Threshold<'_> {
     /// Like [`measure`](Self::measure), but skips outages that ended before `checked`.
     fn measure_since(&self, checked: Moment) -> Option<Metric> {
         const WATCH: &str = "the watch through the load balancer";
-        let stream = &self.history.stream;
+        let stream = &self.history.deliveries;
         match &self.always.invariant {
             Invariant::OutageBelow(Traffic::Watch, bound) => {
                 self.worst_metric(|client| Some(self.gap_metric(client, *bound, checked)))
@@ -201,7 +201,7 @@ impl Threshold<'_> {
         let gaps = self
             .history
             .watch_gaps(from, self.window.to)
-            .without(&self.history.stalls());
+            .without(&self.history.stall_periods());
         let gaps = gaps.iter().map(|gap| Outage {
             start: gap.start,
             end: gap.end,
@@ -209,7 +209,7 @@ impl Threshold<'_> {
             ..Outage::default()
         });
         let (gap, measurement) = writer.longest(gaps, "longest gap", bound);
-        let error = self.history.stream.error.as_deref();
+        let error = self.history.deliveries.error.as_deref();
         Metric::new(measurement, |amount| Violation {
             message: format!(
                 "the watch through the load balancer delivered nothing for {amount} (threshold \
