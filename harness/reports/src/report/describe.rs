@@ -43,6 +43,13 @@ pub(super) struct EventLine {
     pub(super) text: String,
 }
 
+impl EventLine {
+    /// Returns true if the line describes an observed change in the cluster.
+    pub(super) fn is_observed_change(&self) -> bool {
+        self.class.is_empty()
+    }
+}
+
 /// Returns a line for each notable event, step and API outage, in chronological order.
 pub(super) fn event_lines(events: &[Event], summary: &Summary) -> Vec<EventLine> {
     let mut describer = Describer {
@@ -108,7 +115,7 @@ pub(super) fn highlights(events: &[Event], summary: &Summary) -> Vec<EventLine> 
         lines.partition_point(|line| line.at <= failure.at)
     });
     let last = failure.saturating_sub(EVENTS_BEFORE_FAILURE)..failure;
-    let is_important = |line: &EventLine| !["", "outage"].contains(&line.class);
+    let is_important = |line: &EventLine| !line.is_observed_change() && line.class != "outage";
     let listed = lines
         .into_iter()
         .enumerate()

@@ -56,7 +56,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
     };
     let mut event_lines = event_lines(&log.events, &summary);
     let complete = event_lines.len() <= MAX_LINES;
-    event_lines.retain(|line| complete || !line.class.is_empty());
+    event_lines.retain(|line| complete || !line.is_observed_change());
     let faults = timeline::clipped(timeline::faults(&history, end), &axis);
     let outages = summary.api.iter();
     let outages: Vec<_> = outages
