@@ -6,6 +6,7 @@ use quorate_engine::scenario::{Scenario, Step};
 use quorate_model::problem::{Error, Problem};
 use quorate_model::{Direction, FaultAction, MachineName, Service};
 use quorate_providers::machine::existing::ExistingMachines;
+use quorate_providers::machine::provider::Provider;
 use quorate_providers::machine::providers;
 use quorate_remote::capability::Capability;
 use quorate_remote::power::Power;
@@ -14,7 +15,7 @@ use quorate_steps::fault::{self, Fault};
 use quorate_syntax::Problems;
 use tokio_util::sync::CancellationToken;
 
-use crate::attach::{Needs, lacks};
+use crate::attach::{Needs, unmet_requirements};
 
 const SSH: u16 = 22;
 /// The `attach/lacks.sh` requirement that containers do not meet.
@@ -30,6 +31,28 @@ struct FaultStepRequirements<'a> {
     machines: Vec<MachineName>,
     /// The `attach/lacks.sh` requirements to check on an existing cluster.
     needed: Vec<&'static str>,
+}
+
+/// Collects the errors about missing capabilities, and reports each reason once. For example,
+/// `start` has the same requirements as `kill`.
+#[derive(Default)]
+struct CapabilityErrors {
+    problems: Problems,
+    reasons: Vec<String>,
+}
+
+impl CapabilityErrors {
+    fn add(&mut self, platform: &str, fault_step: &FaultStepRequirements<'_>, problem: Problem) {
+        let Problem { what: reason, fix } = problem;
+        if self.reasons.contains(&reason) {
+            return;
+        }
+        let message = format!("{platform} cannot `{}`: {reason}", fault_step.verb.name);
+        self.problems
+            .error(&fault_step.step.place, message)
+            .fix(fix);
+        self.reasons.push(reason);
+    }
 }
 
 /// Returns an error for each unsupported step, and a warning for each fault that is milder than on
@@ -49,8 +72,16 @@ pub async fn unsupported(
         .attachment()
         .map(|attachment| ExistingMachines::new(attachment, scenario.cluster.network))
         .transpose()?;
-    let mut problems = Problems::default();
-    let mut reported = Vec::new();
+    let fault_steps = fault_requirements(scenario);
+    match (existing, provider) {
+        (Some(existing), _) => check_existing(scenario, &existing, fault_steps, cancel).await,
+        (None, Some(provider)) => Ok(check_provider(provider, &fault_steps).await),
+        (None, None) => Ok(Problems::default()),
+    }
+}
+
+/// Returns the requirements of each fault step.
+fn fault_requirements(scenario: &Scenario) -> Vec<FaultStepRequirements<'_>> {
     let mut planner = Planner::new(&scenario.cluster);
     let mut fault_steps = Vec::new();
     for step in &scenario.steps {
@@ -60,59 +91,12 @@ pub async fn unsupported(
         };
         let spec = fault::spec(verb);
         let mut needed = spec.programs.to_vec();
-        let optional = spec
+        // Not every existing cluster runs these services.
+        let service = spec
             .acts_on
             .filter(|service| service.is_balancer() || *service == Service::Containerd);
-        needed.extend(optional.map(Service::as_str));
+        needed.extend(service.map(Service::as_str));
         needed.extend(spec.milder_in_containers.map(|_| DEDICATED_KERNEL));
-        let (platform, lacks) = match (&existing, provider, spec.requires) {
-            (_, _, None) | (None, None, _) => ("", None),
-            (None, Some(provider), Some(capability)) => {
-                (provider.name(), provider.lacks(capability).await)
-            }
-            // Whether etcd has a dedicated disk can be checked only on the machine.
-            (Some(_), _, Some(Capability::SeparateDisk)) => {
-                needed.push("etcd-disk");
-                ("", None)
-            }
-            (Some(_), _, Some(Capability::Volumes)) => (
-                "this cluster",
-                Some(Problem::new(
-                    "a volume may be shared, or may move to another node while the fault is active",
-                    "run this scenario on a cluster that Quorate builds",
-                )),
-            ),
-            (Some(existing), _, Some(capability)) => {
-                // Without external power control, a machine must be able to reboot itself.
-                if capability == Capability::Restart
-                    && existing.lacks(&machines, Capability::Power).await.is_some()
-                {
-                    needed.push("restart");
-                }
-                ("this cluster", existing.lacks(&machines, capability).await)
-            }
-        };
-        // Report each reason once. For example, `start` has the same requirements as `kill`.
-        if let Some(Problem { what: reason, fix }) = lacks
-            && !reported.contains(&reason)
-        {
-            problems
-                .error(
-                    &step.place,
-                    format!("{platform} cannot `{}`: {reason}", verb.name),
-                )
-                .fix(fix);
-            reported.push(reason);
-        }
-        if existing.is_some()
-            && let Some((ports, Direction::Both | Direction::In)) = verb.blocked_ports()
-            && ports.contains(&SSH)
-        {
-            let problem = format!("blocking port {SSH} would cut off Quorate's ssh connection");
-            problems
-                .error(&step.place, problem)
-                .fix("block other ports");
-        }
         fault_steps.push(FaultStepRequirements {
             step,
             verb,
@@ -120,26 +104,96 @@ pub async fn unsupported(
             needed,
         });
     }
-    if !problems.is_empty() {
-        return Ok(problems);
+    fault_steps
+}
+
+/// Checks the fault steps against the provider that will build the cluster.
+async fn check_provider(
+    provider: &dyn Provider,
+    fault_steps: &[FaultStepRequirements<'_>],
+) -> Problems {
+    let mut errors = CapabilityErrors::default();
+    for fault_step in fault_steps {
+        if let Some(capability) = fault::spec(fault_step.verb).requires
+            && let Some(problem) = provider.lacks(capability).await
+        {
+            errors.add(provider.name(), fault_step, problem);
+        }
     }
-    if existing.is_some() {
-        return missing(scenario, &fault_steps, cancel).await;
+    let mut problems = errors.problems;
+    if !problems.is_empty() {
+        return problems;
     }
     for FaultStepRequirements { step, verb, .. } in fault_steps {
-        if let Some(provider) = provider
-            && let Some((capability, difference)) = fault::spec(verb).milder_without
+        if let Some((capability, difference)) = fault::spec(verb).milder_without
             && let Some(Problem { what, fix }) = provider.lacks(capability).await
         {
             let warning = format!("`{}` {difference}: {what}", verb.name);
             problems.warning(&step.place, warning).fix(fix);
         }
     }
-    Ok(problems)
+    problems
+}
+
+/// Checks the fault steps against an existing cluster: first its cluster file, then its machines.
+async fn check_existing(
+    scenario: &Scenario,
+    existing: &ExistingMachines,
+    mut fault_steps: Vec<FaultStepRequirements<'_>>,
+    cancel: &CancellationToken,
+) -> Result<Problems> {
+    let mut errors = CapabilityErrors::default();
+    for fault_step in &mut fault_steps {
+        if let Some(problem) = check_capability(existing, fault_step).await {
+            errors.add("this cluster", fault_step, problem);
+        }
+        if let Some((ports, Direction::Both | Direction::In)) = fault_step.verb.blocked_ports()
+            && ports.contains(&SSH)
+        {
+            let problem = format!("blocking port {SSH} would cut off Quorate's ssh connection");
+            errors
+                .problems
+                .error(&fault_step.step.place, problem)
+                .fix("block other ports");
+        }
+    }
+    if !errors.problems.is_empty() {
+        return Ok(errors.problems);
+    }
+    inspect_cluster(scenario, &fault_steps, cancel).await
+}
+
+/// Returns why an existing cluster lacks the capability that a step requires, if it does.
+/// Requirements that can be checked only on the machines are added to the step's `needed`.
+async fn check_capability(
+    existing: &ExistingMachines,
+    fault_step: &mut FaultStepRequirements<'_>,
+) -> Option<Problem> {
+    let capability = fault::spec(fault_step.verb).requires?;
+    match capability {
+        Capability::SeparateDisk => {
+            fault_step.needed.push("etcd-disk");
+            None
+        }
+        Capability::Volumes => Some(Problem::new(
+            "a volume may be shared, or may move to another node while the fault is active",
+            "run this scenario on a cluster that Quorate builds",
+        )),
+        _ => {
+            let machines = &fault_step.machines;
+            // Without external power control, a machine must be able to reboot itself.
+            if capability == Capability::Restart
+                && existing.lacks(machines, Capability::Power).await.is_some()
+            {
+                fault_step.needed.push("restart");
+            }
+            existing.lacks(machines, capability).await
+        }
+    }
 }
 
 /// Checks that an existing cluster has the programs, disks and workloads that the steps require.
-async fn missing(
+async fn inspect_cluster(
     scenario: &Scenario,
     fault_steps: &[FaultStepRequirements<'_>],
     cancel: &CancellationToken,
@@ -167,7 +221,7 @@ async fn missing(
                 .extend(needed);
         }
     }
-    let lacks = lacks(&scenario.cluster, needs, cancel).await?;
+    let unmet = unmet_requirements(&scenario.cluster, needs, cancel).await?;
     let mut problems = Problems::default();
     for FaultStepRequirements {
         step,
@@ -177,7 +231,7 @@ async fn missing(
     } in fault_steps
     {
         let name = &verb.name;
-        let (kernels, others): (Vec<_>, Vec<_>) = lacks
+        let (kernels, others): (Vec<_>, Vec<_>) = unmet
             .machines
             .iter()
             .filter(|((on, need), _)| machines.contains(on) && needed.contains(&need.as_str()))
@@ -200,7 +254,7 @@ async fn missing(
         }
     }
     for (step, (kind, name)) in workloads {
-        if lacks.workloads.contains(&(kind, name.clone())) {
+        if unmet.workloads.contains(&(kind, name.clone())) {
             let problem = format!("this cluster has no {kind} `{name}`");
             problems
                 .error(&step.place, problem)

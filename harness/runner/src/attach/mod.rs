@@ -29,7 +29,7 @@ use quorate_providers::machine::vagrant;
 use quorate_remote::access::Access;
 use quorate_remote::capability::Capability;
 use quorate_remote::fleet::Fleet;
-pub(crate) use requirements::{Needs, lacks};
+pub(crate) use requirements::{Needs, unmet_requirements};
 
 /// Discovers the cluster at the given `ssh` destinations or, if there are none, the cluster whose
 /// Vagrantfile is in `directory`. `kubeconfig` defaults to the admin kubeconfig on a master.

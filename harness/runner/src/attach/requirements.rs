@@ -32,14 +32,14 @@ pub(crate) struct UnmetRequirements {
 }
 
 /// Returns the `needs` that the cluster does not meet. Read-only.
-pub(crate) async fn lacks(
+pub(crate) async fn unmet_requirements(
     cluster: &Cluster,
     needs: Needs,
     cancel: &CancellationToken,
 ) -> Result<UnmetRequirements, Error> {
-    let mut lacks = UnmetRequirements::default();
+    let mut unmet = UnmetRequirements::default();
     let Some(attachment) = cluster.attachment() else {
-        return Ok(lacks);
+        return Ok(unmet);
     };
     let temp = tempfile::tempdir()?;
     let fleet = read_only_fleet(
@@ -62,7 +62,7 @@ pub(crate) async fn lacks(
                 .stdout
                 .lines()
                 .filter_map(|line| line.split_once(' '));
-            lacks.machines.extend(
+            unmet.machines.extend(
                 lines.map(|(need, reason)| ((machine.clone(), need.to_owned()), reason.to_owned())),
             );
         }
@@ -81,7 +81,7 @@ pub(crate) async fn lacks(
                 let workloads: Api<DynamicObject> =
                     Api::namespaced_with(client.clone(), namespace, &resource);
                 if workloads.get_opt(short).await?.is_none() {
-                    lacks.workloads.insert((kind, name));
+                    unmet.workloads.insert((kind, name));
                 }
             }
         }
@@ -89,5 +89,5 @@ pub(crate) async fn lacks(
     };
     let result: Result<(), Error> = check.await;
     fleet.close().await;
-    result.map(|()| lacks)
+    result.map(|()| unmet)
 }

@@ -308,9 +308,17 @@ fn difference(one: &BTreeMap<String, String>, other: &BTreeMap<String, String>) 
         .keys()
         .chain(other.keys())
         .filter(|name| one.get(*name) != other.get(*name));
-    differing
-        .min_by_key(|name| (!name.starts_with("machines."), !name.contains('.')))
-        .cloned()
+    differing.min_by_key(|name| rank(name)).cloned()
+}
+
+/// Orders settings for reporting: machines, then single keys such as `load-balancer.fall`, then
+/// top-level settings such as `load-balancer`.
+fn rank(setting: &str) -> u8 {
+    match setting.split_once('.') {
+        Some(("machines", _)) => 0,
+        Some(_) => 1,
+        None => 2,
+    }
 }
 
 /// Returns shell commands that select `kubeconfig` and bypass any HTTP proxy for the cluster.
