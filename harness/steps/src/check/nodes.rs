@@ -39,7 +39,7 @@ pub(super) static SOME: Key = Key {
     fields: &[
         Field::required(
             "node: master2",
-            "These masters or workers are in the state given by `is`",
+            "These masters or workers are in the given state, `ready` or `not-ready`",
             target::schema,
         ),
         Field::required(
