@@ -38,7 +38,7 @@ pub trait Power: std::fmt::Debug + Send + Sync {
         current: &Ssh,
     ) -> Result<Option<(String, HostKeys)>, MachineError>;
 
-    /// Reads the machine's power state. See [`PowerReport::proof`] for how restarts are detected.
+    /// Reads the machine's power state. See [`PowerReport`] for how restarts are detected.
     async fn state(&self, machine: &MachineName) -> Result<PowerReport, MachineError>;
 
     /// Powers the machine on. Succeeds if the machine is already running.
@@ -103,13 +103,13 @@ impl PowerCutBarrier {
     }
 }
 
-/// A machine's power state, as reported by its provider.
-#[derive(Debug, Clone)]
+/// A machine's power state, as reported by its provider. Quorate detects restarts by comparing
+/// reports, so `since` or `proof` must differ between boots.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PowerReport {
     /// The power state.
     pub state: State,
-    /// The provider's raw output. Quorate detects restarts by comparing this text, so it must
-    /// differ between boots, for example by including a start time.
+    /// The provider's description of the state.
     pub proof: String,
     /// When the machine entered this state, on the host clock, if the provider reports it.
     pub since: Option<Timestamp>,

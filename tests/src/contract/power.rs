@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use quorate_model::State;
-use quorate_remote::power::PowerCutBarrier;
+use quorate_remote::power::{PowerCutBarrier, PowerReport};
 
 use super::findings::{Finding, Findings, Requirement};
 use super::peer;
@@ -89,7 +89,7 @@ async fn observe_kill(rig: &Rig, findings: &mut Findings) -> Result<(), String> 
     let token = format!("before the kill of {}", rig.site.run);
     prepare(rig, &token).await?;
     rig.wait_for_reachable(true, Duration::from_secs(5)).await?;
-    let before = rig.expect_state(State::Running).await?;
+    let before = rig.expect_report(State::Running).await?;
     let started = Instant::now();
     rig.fleet
         .kill(rig.subject(), PowerCutBarrier::default(), &rig.cancel)
@@ -209,18 +209,19 @@ async fn expect_immediate_kill(rig: &Rig, call: Duration) -> Result<String, Stri
 
 async fn expect_restart_reported(
     rig: &Rig,
-    before: &str,
+    before: &PowerReport,
     new_boot: bool,
 ) -> Result<String, String> {
     if !new_boot {
         return Err("the machine's /run was not cleared".to_owned());
     }
-    let after = rig.expect_state(State::Running).await?;
-    match after == before {
+    let after = rig.expect_report(State::Running).await?;
+    match after == *before {
         true => Err(format!(
-            "the provider reports the same as before the kill: {after}"
+            "the provider reports the same as before the kill: {}",
+            after.proof
         )),
-        false => Ok(after),
+        false => Ok(after.proof),
     }
 }
 

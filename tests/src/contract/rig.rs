@@ -19,6 +19,7 @@ use quorate_providers::machine::site::{MachineSite, VmBox};
 use quorate_providers::machine::vagrant::{Vagrant, render as render_vagrantfile};
 use quorate_remote::error::MachineError;
 use quorate_remote::fleet::Fleet;
+use quorate_remote::power::PowerReport;
 use quorate_remote::process::{Command, ProcessError};
 use quorate_remote::ssh::Ssh;
 use quorate_runner::state::{Entry, RunDirectory, RunLock};
@@ -251,6 +252,11 @@ impl Rig {
 
     /// Checks that the provider reports the subject as `state` within one second.
     pub(super) async fn expect_state(&self, state: State) -> Result<String, String> {
+        Ok(self.expect_report(state).await?.proof)
+    }
+
+    /// Like [`expect_state`](Self::expect_state), but returns the whole report.
+    pub(super) async fn expect_report(&self, state: State) -> Result<PowerReport, String> {
         let started = Instant::now();
         loop {
             let observed = self
@@ -259,7 +265,7 @@ impl Rig {
                 .await
                 .map_err(message)?;
             if observed.state == state {
-                return Ok(observed.proof);
+                return Ok(observed);
             }
             if started.elapsed() > Duration::from_secs(1) {
                 return Err(format!(

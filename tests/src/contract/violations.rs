@@ -320,11 +320,11 @@ impl Provider for FaultyProvider {
         Ok(if self.has(Violation::ReportsRunning) {
             PowerReport {
                 state: State::Running,
-                since: None,
                 ..observed
             }
         } else if self.has(Violation::HidesRestarts) {
             PowerReport {
+                since: None,
                 proof: format!("container is {}", observed.state),
                 ..observed
             }

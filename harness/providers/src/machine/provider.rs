@@ -69,7 +69,7 @@ pub trait Provider: std::fmt::Debug + Send + Sync {
         None
     }
 
-    /// Reads a machine's power state. [`PowerReport::proof`] must differ between boots.
+    /// Reads a machine's power state. The report must differ between boots.
     async fn state(&self, id: &str) -> Result<PowerReport, MachineError>;
 
     /// Changes a machine's power state.

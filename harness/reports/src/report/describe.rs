@@ -197,9 +197,11 @@ impl Describer {
                 ..
             } => {
                 let kind = if verb.reverts() { "revert" } else { "fault" };
-                let title = title(verb, machine, reverted);
-                // A custom fault's title already starts with "fault".
-                format!("{kind}: {}", title.strip_prefix("fault ").unwrap_or(&title))
+                match &verb.subject {
+                    // A custom fault's YAML key is `fault`, which would repeat the prefix.
+                    Some(name) if verb.name == "fault" => format!("{kind}: {name} on {machine}"),
+                    _ => format!("{kind}: {}", title(verb, machine, reverted)),
+                }
             }
             EventKind::Selection {
                 rule,
@@ -386,8 +388,7 @@ pub(super) fn shorten(error: &str) -> String {
         "client error (Connect): ",
         "client error (SendRequest): ",
     ];
-    // The last suffix comes from Docker's description of a container.
-    const SUFFIXES: [&str; 3] = [" (Status {", ": https://docs.rs/", ", started 2"];
+    const SUFFIXES: [&str; 2] = [" (Status {", ": https://docs.rs/"];
     let end = SUFFIXES
         .iter()
         .filter_map(|suffix| error.find(suffix))

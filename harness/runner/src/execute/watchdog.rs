@@ -8,13 +8,14 @@ use futures::future::join_all;
 use quorate_engine::failure::{Failure, Result};
 use quorate_model::event::EventKind;
 use quorate_model::{MachineName, State};
+use quorate_remote::power::PowerReport;
 
 use crate::testbed::Testbed;
 
 /// The polling interval. It affects only how soon a run stops, not its verdict.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// The time of each machine's last check, and its power state proof, which differs between boots.
-type LastChecked<'a> = BTreeMap<&'a MachineName, (Instant, String)>;
+/// The time of each machine's last check, and its power report, which differs between boots.
+type LastChecked<'a> = BTreeMap<&'a MachineName, (Instant, PowerReport)>;
 
 /// Awaits `work`, but fails on an unexpected power state change or when `host_failure` completes.
 pub(super) async fn guard(
@@ -68,10 +69,10 @@ async fn unexpected_change<'a>(
     });
     // Skip states that cannot be read. The next check tries again.
     for (name, observed) in join_all(states).await.into_iter().flatten() {
-        let before = last_checked.insert(name, (now, observed.proof.clone()));
-        let is_explained = before.as_ref().is_some_and(|(at, proof)| {
-            *proof == observed.proof || active.touched(name, at.elapsed())
-        });
+        let before = last_checked.insert(name, (now, observed.clone()));
+        let is_explained = before
+            .as_ref()
+            .is_some_and(|(at, report)| *report == observed || active.touched(name, at.elapsed()));
         let expected = is_explained
             || match observed.state {
                 State::Running => before.is_none(),

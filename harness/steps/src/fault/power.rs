@@ -227,22 +227,22 @@ async fn set_power(
     if let Some(observed) = observed
         .as_ref()
         .ok()
-        .filter(|observed| observed.proof != before.proof)
+        .filter(|observed| **observed != before)
     {
         tools.fleet.record_state(machine, observed.clone());
     }
     let power_cut_details = outcome?;
-    let PowerReport { state, proof, .. } = observed?;
-    // `proof` is the provider's description of the state. It changes with every boot, so it also
-    // reveals a reboot that did not happen.
-    if state != to || proof == before.proof {
+    let observed = observed?;
+    // The report changes with every boot, so it also reveals a reboot that did not happen.
+    if observed.state != to || observed == before {
         return Err(FaultError::Other(format!(
-            "`{operation}` had no effect on {machine}: {proof}"
+            "`{operation}` had no effect on {machine}: {}",
+            observed.proof
         )));
     }
     let proof = power_cut_details
         .into_iter()
-        .chain([proof])
+        .chain([observed.proof])
         .collect::<Vec<_>>()
         .join("; ");
     Ok(Confirmation { begun, proof })
