@@ -17,12 +17,20 @@ const KUBECONFIGS: [(&str, &str); 4] = [
     (SCHEDULER, "/scheduler.conf"),
     ("kube-proxy", "/kubeproxy.kubeconfig"),
 ];
-const PODS: &str = "every pod";
-const USER: &str = "your kubeconfig";
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum ClientKind {
+    /// The kubeconfig through which the snapshot was taken.
+    User,
+    /// Pods that use the Service `default/kubernetes`.
+    Pods,
+    /// A Kubernetes component, such as `kubelet`.
+    Program(&'static str),
+}
 
 /// A client that is configured with a single server address.
 struct Client<'a> {
-    name: &'static str,
+    kind: ClientKind,
     /// Empty if the setting applies to the whole cluster.
     machine: &'a str,
     /// The file, flag or object that sets the address.
@@ -32,26 +40,41 @@ struct Client<'a> {
 
 fn clients<'a>(snapshot: &'a Snapshot, api_servers: &'a [Instance]) -> Vec<Client<'a>> {
     let mut clients = Vec::new();
-    let mut add = |name: &'static str, machine: &'a str, source: &'a str, url: &'a str| {
+    let mut add = |kind: ClientKind, machine: &'a str, source: &'a str, url: &'a str| {
         if !url.is_empty() && !url.contains(',') {
             clients.push(Client {
-                name,
+                kind,
                 machine,
                 source,
                 url,
             });
         }
     };
-    add(USER, "", "kubeconfig", &snapshot.api);
+    add(ClientKind::User, "", "kubeconfig", &snapshot.api);
     if let Some(url) = &snapshot.kube_proxy_server {
-        add("kube-proxy", "", "ConfigMap kube-system/kube-proxy", url);
+        add(
+            ClientKind::Program("kube-proxy"),
+            "",
+            "ConfigMap kube-system/kube-proxy",
+            url,
+        );
     }
     if let [address] = api_endpoints(snapshot) {
-        add(PODS, "", "the only endpoint of default/kubernetes", address);
+        add(
+            ClientKind::Pods,
+            "",
+            "the only endpoint of default/kubernetes",
+            address,
+        );
     }
     for server in api_servers {
         if let Some(urls) = server.flags.get("--etcd-servers") {
-            add(API_SERVER, &server.machine, "--etcd-servers", urls);
+            add(
+                ClientKind::Program(API_SERVER),
+                &server.machine,
+                "--etcd-servers",
+                urls,
+            );
         }
     }
     for (machine, state) in &snapshot.machines {
@@ -61,7 +84,12 @@ fn clients<'a>(snapshot: &'a Snapshot, api_servers: &'a [Instance]) -> Vec<Clien
                 && let [line] = &lines[..]
                 && let Some(url) = line.strip_prefix("server: ")
             {
-                add(name, machine, path, url.trim_matches(['"', '\'', ' ']));
+                add(
+                    ClientKind::Program(name),
+                    machine,
+                    path,
+                    url.trim_matches(['"', '\'', ' ']),
+                );
             }
         }
     }
@@ -82,7 +110,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     let has_virtual_ip =
         machines.any(|machine| runs(machine, "keepalived") || runs(machine, "kube-vip"));
     let mut by_balancer: BTreeMap<&str, Vec<Client<'_>>> = BTreeMap::new();
-    let mut by_server: BTreeMap<(&str, &str), Vec<Client<'_>>> = BTreeMap::new();
+    let mut by_server: BTreeMap<(&str, ClientKind), Vec<Client<'_>>> = BTreeMap::new();
     for client in clients(snapshot, &api_servers) {
         let (host, _) = host_and_port(client.url);
         let Some(server) = resolve(snapshot, client.machine, host) else {
@@ -102,7 +130,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         // `control_plane` reports clusters with a single master.
         } else if masters.iter().any(|master| *master != server) {
             by_server
-                .entry((server, client.name))
+                .entry((server, client.kind))
                 .or_default()
                 .push(client);
         }
@@ -121,30 +149,34 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
                 ),
         );
     }
-    for ((server, name), clients) in by_server {
-        let (component, target, fix) = match name {
-            API_SERVER => (
+    for ((server, kind), clients) in by_server {
+        let (name, component, target, fix) = match kind {
+            ClientKind::Program(API_SERVER) => (
+                API_SERVER,
                 Component::ApiServer,
                 "etcd",
                 "list all etcd members in `--etcd-servers`",
             ),
-            PODS => (
+            ClientKind::Pods => (
+                "every pod",
                 Component::ApiServer,
                 "the API",
                 "give each API server its own `--advertise-address`",
             ),
-            USER => (
+            ClientKind::User => (
+                "your kubeconfig",
                 Component::LoadBalancer,
                 "the API",
                 "use the load balancer's address",
             ),
-            _ => (
-                component(name),
+            ClientKind::Program(program) => (
+                program,
+                component(program),
                 "the API",
                 "use the load balancer's address",
             ),
         };
-        let severity = if name == USER {
+        let severity = if kind == ClientKind::User {
             Severity::Warning
         } else {
             Severity::Critical
