@@ -29,15 +29,18 @@ pub(crate) struct Trial {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Outcome {
     Passed,
-    /// The run violated the named invariant.
-    Failed(String),
+    /// The run failed. Holds the index in `always` of the violated invariant, if there is one.
+    Failed(Option<usize>),
     Error,
 }
 
 impl Trial {
     pub(crate) fn of(schedule: &Schedule, summary: &Summary) -> Self {
         let violated = summary.decisive_invariant();
-        let invariant = violated.map_or("the cluster recovers", |always| &always.invariant);
+        let invariant = summary
+            .failure
+            .as_ref()
+            .and_then(|failure| failure.invariant);
         let failed_at = violated
             .and_then(|always| always.violation.as_ref())
             .map_or(Moment::NEVER, |violation| violation.at);
@@ -56,7 +59,7 @@ impl Trial {
             outcome: match summary.verdict {
                 Verdict::Passed => Outcome::Passed,
                 Verdict::Failed if faults > 0 || schedule.0.is_empty() => {
-                    Outcome::Failed(invariant.to_owned())
+                    Outcome::Failed(invariant)
                 }
                 // A failure before the first fault is unrelated to the schedule.
                 Verdict::Failed | Verdict::Error | Verdict::Interrupted => Outcome::Error,
@@ -91,17 +94,15 @@ impl<'a> Tally<'a> {
         self.runs < runs && self.all.len() - self.runs < MAX_ERRORS
     }
 
-    fn failures(&self, invariant: &str) -> Vec<&'a Trial> {
+    fn failures(&self, invariant: Option<usize>) -> Vec<&'a Trial> {
         let all = self.all.iter().copied();
-        all.filter(
-            |trial| matches!(&trial.outcome, Outcome::Failed(violated) if violated == invariant),
-        )
-        .collect()
+        all.filter(|trial| trial.outcome == Outcome::Failed(invariant))
+            .collect()
     }
 
     /// Whether the schedule repeatedly violates `invariant`, or `None` if more runs are needed. A
     /// schedule that does not fail within `tries` runs counts as passing.
-    fn reproduces(&self, invariant: &str, tries: usize) -> Option<bool> {
+    fn reproduces(&self, invariant: Option<usize>, tries: usize) -> Option<bool> {
         let failures = self.failures(invariant).len();
         let required_runs = match failures {
             0 => tries,
@@ -120,7 +121,8 @@ impl<'a> Tally<'a> {
 
 /// The state of the investigation into one failure.
 pub(super) struct Investigation {
-    invariant: String,
+    /// The index of the violated invariant, as in [`Outcome::Failed`].
+    invariant: Option<usize>,
     /// The original failing schedule, followed by each smaller one that reproduces the failure.
     trail: Vec<Schedule>,
     /// Other schedules that violated the same invariant and resemble the smallest one.
@@ -173,7 +175,7 @@ impl Investigation {
             ..
         } in trials
         {
-            let Outcome::Failed(invariant) = outcome else {
+            let Outcome::Failed(invariant) = *outcome else {
                 continue;
             };
             match all
@@ -186,7 +188,7 @@ impl Investigation {
                 Some(known) => known.similar.push(schedule.clone()),
                 None => {
                     let mut new = Self {
-                        invariant: invariant.clone(),
+                        invariant,
                         trail: vec![schedule.clone()],
                         similar: Vec::new(),
                         state: State::Rare,
@@ -216,7 +218,7 @@ impl Investigation {
         self.smallest().0.is_empty()
     }
 
-    fn covers(&self, schedule: &Schedule, invariant: &str) -> bool {
+    fn covers(&self, schedule: &Schedule, invariant: Option<usize>) -> bool {
         let is_own = self.trail.contains(schedule) || self.next() == Some(schedule);
         let is_similar = self.state != State::Rare && schedule.resembles(self.smallest());
         self.invariant == invariant && (is_own || is_similar)
@@ -224,23 +226,23 @@ impl Investigation {
 
     /// Shrinks the schedule as far as the completed runs allow.
     fn shrink(&mut self, trials: &[Trial], allows: &dyn Fn(&Schedule) -> bool) -> State {
-        match Tally::of(self.smallest(), trials).reproduces(&self.invariant, 1) {
+        match Tally::of(self.smallest(), trials).reproduces(self.invariant, 1) {
             None => return State::Needs(self.smallest().clone()),
             Some(false) => return State::Rare,
             Some(true) => {}
         }
         let tally = Tally::of(self.smallest(), trials);
         // Run often enough to expect two failures at the observed rate.
-        let tries = (2 * tally.runs).div_ceil(tally.failures(&self.invariant).len());
+        let tries = (2 * tally.runs).div_ceil(tally.failures(self.invariant).len());
         let mut state = State::Smallest;
         for smaller in self.smallest().smaller().into_iter().filter(allows) {
             let tally = Tally::of(&smaller, trials);
-            match tally.reproduces(&self.invariant, tries) {
+            match tally.reproduces(self.invariant, tries) {
                 None => return State::Needs(smaller),
                 // A rare failure without faults does not explain a frequent failure with them.
                 Some(true)
                     if smaller.0.is_empty()
-                        && 2 * tally.failures(&self.invariant).len() <= tally.runs =>
+                        && 2 * tally.failures(self.invariant).len() <= tally.runs =>
                 {
                     state = State::Stuck;
                 }
@@ -263,7 +265,7 @@ impl Investigation {
     ) -> Finding {
         let schedule = self.smallest();
         let tally = Tally::of(schedule, trials);
-        let failures = tally.failures(&self.invariant);
+        let failures = tally.failures(self.invariant);
         let state = match self.state {
             State::Needs(_) => {
                 "The search ended before this schedule was fully repeated and shrunk."

@@ -52,7 +52,7 @@ fn search(
 
 fn fails_if(condition: bool) -> Outcome {
     if condition {
-        Outcome::Failed("the API answers".to_owned())
+        Outcome::Failed(Some(0))
     } else {
         Outcome::Passed
     }
@@ -281,7 +281,8 @@ fn template_keeps_everything_before_the_first_fault() {
         .unwrap()
         .fill("new", "Why.", &["pause: master3".to_owned()]);
     let filled = load(&text);
-    assert_eq!(filled.invariants(), scenario.invariants());
+    let invariants = |scenario: &Scenario| format!("{:?}", scenario.invariants());
+    assert_eq!(invariants(&filled), invariants(&scenario));
     assert_eq!(filled.steps.len(), 2);
     assert!(
         text.contains(r#"command: "echo \"a: b\" # c\ntrue\n""#),

@@ -58,7 +58,7 @@ impl fmt::Display for Always {
 }
 
 /// A statement that must be true for the whole scenario.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub enum Invariant {
     /// Every outage is shorter than the duration.
     OutageBelow(Traffic, Duration),

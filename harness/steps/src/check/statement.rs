@@ -86,18 +86,6 @@ impl Not for Check {
     }
 }
 
-/// Two checks are equal if they assert the same thing.
-impl PartialEq for Check {
-    fn eq(&self, other: &Self) -> bool {
-        let this = self.spec();
-        let that = other.spec();
-        self.is_negated == other.is_negated
-            && this.description == that.description
-            && this.workload == that.workload
-            && this.test == that.test
-    }
-}
-
 impl fmt::Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let CheckSpec {
