@@ -18,9 +18,14 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Cause> {
 }
 
 /// Returns the confirmed predictions that are only risks, such as a file edited before a reboot.
-/// Most are harmless, so they are reported only if nothing else explains the failure.
+/// Most are harmless, so they are reported only if nothing else explains the failure. If a
+/// component crashed, its own error is better evidence than a risk in another component.
 pub(crate) fn suspects(case: &Case<'_>) -> Vec<Cause> {
-    confirmed_predictions(case, true)
+    let crashed = case.history.crashed_components.iter();
+    let first_crashed = crashed.map(|name| component(name)).min();
+    let mut suspects = confirmed_predictions(case, true);
+    suspects.retain(|(suspect, _)| first_crashed.is_none_or(|crashed| *suspect == crashed));
+    suspects
 }
 
 fn confirmed_predictions(case: &Case<'_>, wants_risks: bool) -> Vec<Cause> {
@@ -127,10 +132,16 @@ fn broken_component(
         .nodes
         .keys()
         .any(|node| is_affected(node) && !case.is_ready(node));
+    let is_server_down = history
+        .servers
+        .iter()
+        .any(|(name, server)| is_affected(name) && !server.ready);
     let is_broken = match component {
         // A critical restart problem can prevent the whole node from recovering.
         _ if has_restarted && is_node_down && prediction.severity == Severity::Critical => true,
-        Component::Machine | Component::ContainerRuntime | Component::Kubelet => is_node_down,
+        // Without another API server, nothing reports the node as NotReady.
+        Component::Machine => is_node_down || is_server_down,
+        Component::ContainerRuntime | Component::Kubelet => is_node_down,
         Component::Etcd if prediction.trigger == Trigger::Fails => case.is_etcd_down(),
         Component::Etcd => {
             history
@@ -144,10 +155,7 @@ fn broken_component(
         Component::ApiServer if prediction.trigger == Trigger::Fails && on.is_empty() => {
             has_bad_routing && case.involves_service("default/kubernetes")
         }
-        Component::ApiServer => history
-            .servers
-            .iter()
-            .any(|(name, server)| is_affected(name) && !server.ready),
+        Component::ApiServer => is_server_down,
         Component::LoadBalancer => {
             case.is_api_path_broken()
                 && (on.is_empty() || on.iter().any(|name| case.is_on_api_path(name)))

@@ -77,8 +77,16 @@ pub fn is_error(line: &str) -> bool {
         ])
 }
 
-/// Returns the errors that began after the fault and are still being logged, most frequent first.
-/// Each item of `lines` is `(age, process name, line)`.
+/// Whether a service may have exited after logging the line. systemd stops restarting a service
+/// that keeps failing, so such an error is relevant even if it is no longer repeated.
+fn is_fatal(line: &str) -> bool {
+    ["[ALERT]", "[emerg]", "level=fatal", "\"level\":\"fatal\""]
+        .iter()
+        .any(|level| line.contains(level))
+}
+
+/// Returns the repeated errors that began after the fault and are fatal or still being logged, most
+/// frequent first. Each item of `lines` is `(age, process name, line)`.
 pub fn new_errors<'a>(
     lines: impl Iterator<Item = (Duration, &'a str, &'a str)>,
     age_of_fault: Duration,
@@ -94,7 +102,7 @@ pub fn new_errors<'a>(
     for ((program, _), mut lines) in groups {
         lines.sort_by_key(|(age, _)| *age);
         if let [(newest, line), .., (oldest, _)] = lines[..]
-            && newest <= REPEAT_WINDOW
+            && (newest <= REPEAT_WINDOW || is_fatal(line))
             && oldest <= age_of_fault
             && !ROUTINE
                 .iter()
@@ -219,6 +227,14 @@ mod tests {
         assert_eq!(condense(log), "it exited:\nport 51842: broken pipe");
         let etcd = r#"{"level":"fatal","msg":"no port","stacktrace":"main"}"#;
         assert_eq!(condense(etcd), r#""no port""#);
+    }
+
+    #[test]
+    fn new_errors_keeps_a_fatal_error_that_is_no_longer_repeated() {
+        let line = "[ALERT] could not resolve address";
+        let lines = [90, 80].map(|age| (Duration::from_secs(age), "haproxy", line));
+        let found = new_errors(lines.into_iter(), Duration::from_secs(100));
+        assert_eq!(found[0].message, line);
     }
 
     #[test]

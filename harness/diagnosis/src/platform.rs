@@ -81,7 +81,9 @@ fn stopped_unit(
         .differences
         .iter()
         .filter(|difference| difference.with.contains(&vec![name.to_owned()]));
-    let error = machine.errors.iter().find(|error| error.program == unit);
+    let errors = machine.errors.iter().filter(|error| error.program == unit);
+    let logged = Vec::from_iter(errors.map(|error| format!("{unit} logged `{}`", error.message)));
+    let fix = (!logged.is_empty()).then(|| REMOVE_CAUSE.to_owned());
     let finding = Finding::new(
         FindingKind::UnitStopped,
         format!("{unit} is not running on {name}"),
@@ -91,11 +93,8 @@ fn stopped_unit(
         machine.units[unit].state
     )])
     .evidence(edits.chain(only_here.map(describe)).take(MAX_FINDINGS))
-    .evidence(error.map(|error| format!("{unit} logged `{}`", error.message)));
-    Some(Finding {
-        fix: error.map(|_| REMOVE_CAUSE.to_owned()),
-        ..finding
-    })
+    .evidence(logged.into_iter().take(MAX_FINDINGS));
+    Some(Finding { fix, ..finding })
 }
 
 /// Reports etcd members that came back from a reboot as single-member clusters.

@@ -214,6 +214,26 @@ fn prediction_is_confirmed_only_if_triggered_and_broken() {
 }
 
 #[test]
+fn edited_file_is_not_blamed_if_a_dependency_crashed() {
+    let edited = json!([{ "program": "kube-apiserver", "path": "/etc/ca.crt" }]);
+    let machines = json!({ "master1": { "edited": edited } });
+    for (crashed, is_cause) in [("etcd", false), ("kube-apiserver", true)] {
+        let mut run = Run::new().with_start().with_first_snapshot(&machines);
+        run.add(
+            30.0,
+            json!({ "kind": "readyz", "machine": "master1", "ready": false }),
+        );
+        let since = "1970-01-01T00:00:00Z";
+        run.add(
+            40.0,
+            json!({ "kind": "crash", "machine": "master1", "name": crashed, "since": since, "message": "" }),
+        );
+        let kinds = run.kinds(40.0, API_FAILS, &machines);
+        assert_eq!(kinds.contains(&RESTART), is_cause, "{crashed}");
+    }
+}
+
+#[test]
 fn first_broken_component_hides_dependent_ones() {
     let machines = json!({ "master1": {
         "misnamed": [{ "program": "etcd", "path": "/etc/peer.crt" }],
@@ -314,6 +334,21 @@ fn single_replica_explains_only_its_own_outage() {
             Subject::workload("Deployment", "shop")
         )
         .is_empty()
+    );
+}
+
+#[test]
+fn volume_error_explains_a_pod_that_does_not_start() {
+    let mut run = evicted(true);
+    let pod =
+        json!({ "api_version": "v1", "kind": "Pod", "namespace": "default", "name": "web-2" });
+    run.add(
+        40.0,
+        json!({ "kind": "warning", "object": pod, "reason": "FailedMount", "message": "configmap not found", "since": "1970-01-01T00:00:00Z" }),
+    );
+    assert_eq!(
+        explain(&run, SymptomKind::RequestsFailed, web()),
+        [FindingKind::NotReplaced]
     );
 }
 

@@ -153,6 +153,14 @@ fn obstacle_finding(case: &Case<'_>, owner: &str, pods: &[&Pod]) -> Option<Findi
     if let Some(refusal) = refusal {
         return Some(not_replaced(owner, describe_refusal(refusal)).fix(REMOVE_CAUSE));
     }
+    let mut waiting = pods.iter().filter(|pod| !pod.ready && !pod.terminating);
+    let volume_error = waiting.find_map(|pod| {
+        let error = history.volume_errors.get(pod.pod.rsplit('/').next()?)?;
+        Some(format!("{} cannot mount a volume: {error}", pod.pod))
+    });
+    if let Some(error) = volume_error {
+        return Some(not_replaced(owner, error).fix(REMOVE_CAUSE));
+    }
     let mut current = history
         .snapshot
         .pods

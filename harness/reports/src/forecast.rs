@@ -133,6 +133,9 @@ impl CheckReport {
 
     /// Lists what could not be checked, with one line per reason.
     fn not_checked(&self) -> Vec<String> {
+        if self.forecast.not_checked.is_empty() {
+            return Vec::new();
+        }
         let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for unknown in &self.forecast.not_checked {
             by_reason

@@ -28,18 +28,33 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         for prediction in after_reboot.into_iter().flatten() {
             forecast.add(prediction.when(Trigger::Reboots, [name]));
         }
-        // etcd reloads its certificates for each connection, so restarting any peer exposes this.
+        // Both programs reload their certificates, so any new connection exposes the problem.
         for (program, paths) in by_program(&machine.misnamed) {
-            let summary = format!(
-                "{program} cannot reconnect to its peers: its certificate is for another machine"
-            );
-            forecast.add(
-                boot_risk(Critical, component(program), summary)
-                    .when(Trigger::Now, [name])
-                    .evidence(paths)
-                    .fix("issue a certificate for the address that this machine advertises"),
-            );
+            let prediction = misnamed_certificate(program).evidence(paths);
+            forecast.add(prediction.when(Trigger::Now, [name]));
         }
+    }
+}
+
+fn misnamed_certificate(program: &str) -> Prediction {
+    match component(program) {
+        // The server itself stays ready. Only requests through the load balancer fail.
+        Component::ApiServer => boot_risk(
+            Critical,
+            Component::LoadBalancer,
+            "clients reject kube-apiserver: its certificate does not cover the cluster's endpoint",
+        )
+        .fix(
+            "add the load balancer's address to `apiServer.certSANs`, and reissue the certificate",
+        ),
+        other => boot_risk(
+            Critical,
+            other,
+            format!(
+                "{program} cannot reconnect to its peers: its certificate is for another machine"
+            ),
+        )
+        .fix("issue a certificate for the address that this machine advertises"),
     }
 }
 

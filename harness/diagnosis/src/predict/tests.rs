@@ -397,11 +397,6 @@ fn obstacles_depend_on_whether_other_pods_remain() {
             stuck,
             Some("Warning NotReplaced Fails worker1 worker2"),
         ),
-        (
-            Obstacle::MissingConfigMap(String::new()),
-            stuck,
-            Some("Critical NotReplaced Reboots worker1 worker2"),
-        ),
     ] {
         let mut snapshot = with_web(&["worker1"]);
         snapshot.obstacles.insert(WEB.to_owned(), [obstacle].into());
@@ -434,6 +429,22 @@ fn single_node_cluster_gets_one_finding_for_all_workloads() {
         &snapshot,
         &["Critical SingleInstance Machine Fails worker1"],
     );
+}
+
+#[test]
+fn deleted_config_map_is_critical_after_a_reboot() {
+    let mut snapshot = with_web(&["worker1"]);
+    let obstacle = Obstacle::MissingConfigMap(String::new());
+    snapshot.obstacles.insert(WEB.to_owned(), [obstacle].into());
+    assert_findings(
+        &snapshot,
+        &[
+            "Critical NotReplaced Fails worker1",
+            "Critical NotReplaced Reboots worker1",
+        ],
+    );
+    snapshot.pods.push(pod(WEB, "shop/web", "worker2"));
+    assert_findings(&snapshot, &["Critical NotReplaced Reboots worker1 worker2"]);
 }
 
 #[test]

@@ -31,6 +31,8 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         return forecast.unknown("workloads, DNS and webhooks", "no pods could be read");
     }
     let workloads = workloads(snapshot, forecast);
+    let without_config = workloads.iter().flat_map(missing_config_maps);
+    forecast.findings.extend(without_config);
     let mut nodes = BTreeSet::from_iter(snapshot.nodes.iter().map(|node| node.name.as_str()));
     nodes.extend(
         workloads
@@ -333,33 +335,44 @@ fn to_blocker(obstacle: &Obstacle) -> Option<Blocker> {
     })
 }
 
+/// Reports deleted ConfigMaps, without which a running pod cannot start again.
+fn missing_config_maps(workload: &Workload<'_>) -> Vec<Prediction> {
+    let obstacles = workload.obstacles.iter().copied();
+    let missing = obstacles.filter(|obstacle| matches!(obstacle, Obstacle::MissingConfigMap(_)));
+    let predictions = missing.filter_map(to_blocker).map(|(reason, fix)| {
+        let name = application(workload.owner);
+        let summary = format!("{name} loses a pod and cannot start a replacement");
+        let subject = workload.subject(None);
+        Prediction::new(Severity::Critical, Rule::NotReplaced, subject, summary)
+            .when(Trigger::Reboots, workload.nodes.iter().copied())
+            .evidence([reason])
+            .fix(fix)
+    });
+    predictions.collect()
+}
+
 /// Checks a workload that spans several nodes. It stays up, but may not recover fully.
 fn on_several_nodes(workload: &Workload<'_>, context: &Context<'_>) -> Vec<Prediction> {
     let name = application(workload.owner);
-    let finding = |severity: Severity, rule: Rule, trigger: Trigger, summary: String| {
-        Prediction::new(severity, rule, workload.subject(None), summary)
-            .when(trigger, workload.nodes.iter().copied())
+    let warning = |rule: Rule, summary: String| {
+        Prediction::new(Severity::Warning, rule, workload.subject(None), summary)
+            .when(Trigger::Fails, workload.nodes.iter().copied())
     };
-    let not_replaced = workload.obstacles.iter().filter_map(|obstacle| {
-        let (severity, trigger) = match obstacle {
-            Obstacle::MissingConfigMap(_) => (Severity::Critical, Trigger::Reboots),
-            // A policy may treat the controller differently from the user who sent the dry run.
-            Obstacle::Rejected(_) => (Severity::Warning, Trigger::Fails),
-            _ => return None,
-        };
-        let (reason, fix) = to_blocker(obstacle)?;
+    // Only a warning, because a policy may treat the controller differently from the user who sent
+    // the dry run.
+    let obstacles = workload.obstacles.iter().copied();
+    let rejections = obstacles.filter(|obstacle| matches!(obstacle, Obstacle::Rejected(_)));
+    let not_replaced = rejections.filter_map(to_blocker).map(|(reason, fix)| {
         let summary = format!("{name} loses a pod and cannot start a replacement");
-        Some(
-            finding(severity, Rule::NotReplaced, trigger, summary)
-                .evidence([reason])
-                .fix(fix),
-        )
+        warning(Rule::NotReplaced, summary)
+            .evidence([reason])
+            .fix(fix)
     });
     let services = workload.services.iter();
     let unready = services.filter(|service| context.unready_services.contains(**service));
     let unready = unready.map(|service| {
         let summary = format!("the Service {service} keeps sending requests to the lost pod");
-        finding(Severity::Warning, Rule::NoFailover, Trigger::Fails, summary)
+        warning(Rule::NoFailover, summary)
             .evidence(["the Service has `publishNotReadyAddresses: true`"])
             .fix("remove that setting, or give clients a second Service without it")
     });

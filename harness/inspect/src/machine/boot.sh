@@ -130,6 +130,10 @@ check_firewall() {
       change lost-firewall-rule "$rule" "$file"
     done < <(echo "$running" | rules "$accepts" | grep -vxF -f <(rules "$accepts" < "$file"))
   done
+  # nft reformats rules when it lists them, so compare only the policy.
+  if is_enabled nftables && grep -q '^[^#]*policy drop' ./etc/nftables.conf && running=$(nft list chains); then
+    [[ $running == *'policy drop'* ]] || change new-firewall-rule 'policy drop' /etc/nftables.conf
+  fi
   if is_enabled firewalld && saved=$(timeout 5 firewall-cmd --permanent --list-ports); then
     for rule in $(timeout 5 firewall-cmd --list-ports); do
       [[ " $saved " == *" $rule "* ]] || change lost-firewall-rule "$rule" /etc/firewalld

@@ -86,6 +86,11 @@ add_references() { # PROGRAM PATH
   done < ".$2"
 }
 
+# Prints the URL at which clients reach the API, unless a separate certificate may cover it.
+api_endpoint() {
+  [ -n "${flags["kube-apiserver --tls-sni-cert-key"]-}" ] || sed -n 's/^ *server: //p' ./etc/kubernetes/admin.conf | head -n 1
+}
+
 add_flag() { # PROGRAM FLAG VALUE
   [[ $3 == /* ]] || return
   case $2 in
@@ -96,6 +101,7 @@ add_flag() { # PROGRAM FLAG VALUE
   case "$1 $2" in
   *' --kubeconfig' | 'kubelet --config') add_references "$1" "$3" ;;
   'etcd --peer-cert-file') certificate "$1" "$3" "${flags["etcd --initial-advertise-peer-urls"]-}" < ".$3" ;;
+  'kube-apiserver --tls-cert-file') certificate "$1" "$3" "$(api_endpoint)" < ".$3" ;;
   *' --cert-file' | *' --tls-cert-file' | *' --etcd-certfile' | *-client-cert-file | *-client-certificate) certificate "$1" "$3" < ".$3" ;;
   # These files must match on all masters. Their digests are compared like flags, but not stored.
   'kube-apiserver --'@(encryption-provider-config|service-account-key-file|client-ca-file) | 'etcd --peer-trusted-ca-file') shared+=("$1 $3") ;;

@@ -144,6 +144,29 @@ fn programs_script_reports_expired_and_misnamed_certificates() {
 }
 
 #[test]
+fn api_server_certificate_must_cover_the_cluster_endpoint() {
+    for (address, is_valid) in [("192.0.2.10", true), ("192.0.2.200", false)] {
+        let machine = programs(&format!(
+            "write var/log/pods/kube-system_kube-apiserver-master1_1/0.log ''
+             process 12 kube-apiserver --tls-cert-file=/pki/peer.pem
+             write etc/kubernetes/admin.conf '    server: https://{address}:6443'"
+        ));
+        assert_eq!(machine.misnamed.is_empty(), is_valid, "{address}");
+    }
+}
+
+#[test]
+fn boot_script_reports_an_nftables_policy_that_is_not_loaded_yet() {
+    for (running, changes) in [("policy accept", 1), ("policy drop", 0)] {
+        let change = format!(
+            "enable_unit nftables; write etc/nftables.conf 'policy drop;'; nft() {{ echo {running}; }}"
+        );
+        let machine = read(&change, &[BOOT_SCRIPT]).machine;
+        assert_eq!(machine.boot_changes.len(), changes, "{running}");
+    }
+}
+
+#[test]
 fn scripts_report_differences_from_boot_configuration() {
     use BootChangeKind as Kind;
 

@@ -120,6 +120,10 @@ pub struct History {
     pub last_step: Option<Timestamp>,
     /// When each machine last booted during the run.
     pub booted: BTreeMap<String, Timestamp>,
+    /// The node and control plane components that were found in a crash loop, such as `etcd`.
+    pub crashed_components: BTreeSet<String>,
+    /// The latest error from mounting a pod's volumes, by pod name without the namespace.
+    pub volume_errors: BTreeMap<String, String>,
     /// The periods in which each machine's container runtime was unresponsive, oldest first.
     runtime_outages: BTreeMap<String, Vec<Range<Moment>>>,
     /// The machine that holds each control plane component's leader Lease, by component.
@@ -573,6 +577,9 @@ impl History {
                 });
             }
             EventKind::InjectionEnded => self.injection = None,
+            EventKind::Crash(crash) if crash.pod.is_none() => {
+                self.crashed_components.insert(crash.name.clone());
+            }
             EventKind::Warning {
                 object,
                 reason,
@@ -583,6 +590,15 @@ impl History {
                 controller: object.name.clone(),
                 message: message.clone(),
             }),
+            EventKind::Warning {
+                object,
+                reason,
+                message,
+                ..
+            } if reason == "FailedMount" || reason == "FailedAttachVolume" => {
+                self.volume_errors
+                    .insert(object.name.clone(), message.clone());
+            }
             EventKind::PodsHit { machine, pods } => {
                 if let Some(fault) = self
                     .faults

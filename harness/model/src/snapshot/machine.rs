@@ -35,7 +35,7 @@ pub struct MachineSnapshot {
     pub edited: Vec<ProgramFile>,
     /// The expired certificates that running programs use.
     pub expired: Vec<ProgramFile>,
-    /// The certificates that are not valid for the address that their program advertises.
+    /// The certificates that are not valid for the address at which clients reach their program.
     pub misnamed: Vec<ProgramFile>,
     /// The files that a running program needs at startup, but that no longer exist.
     pub missing: Vec<ProgramFile>,

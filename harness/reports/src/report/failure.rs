@@ -114,16 +114,17 @@ impl Failure {
     }
 }
 
-/// Returns the history up to the failure, plus the snapshot and warnings collected afterward.
+/// Returns the history up to the failure, plus the snapshot, warnings and crashes collected
+/// afterward.
 fn history_before_revert(events: &[Event], failed: Moment) -> History {
     let snapshot = events
         .iter()
         .find(|event| event.at > failed && matches!(event.what, EventKind::Snapshot(_)));
-    let warnings = events
-        .iter()
-        .filter(|event| event.at > failed && matches!(event.what, EventKind::Warning { .. }));
+    let collected = events.iter().filter(|event| {
+        event.at > failed && matches!(event.what, EventKind::Warning { .. } | EventKind::Crash(_))
+    });
     let before = events.iter().take_while(|event| event.at <= failed);
-    History::of(before.chain(warnings).chain(snapshot))
+    History::of(before.chain(collected).chain(snapshot))
 }
 
 /// Returns the invariant at `index` and its violation. If no violation was recorded, for example

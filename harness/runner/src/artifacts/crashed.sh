@@ -15,12 +15,13 @@ recovered=60
 # kubelet's restart backoff is at most five minutes, so an older exit will not be restarted.
 abandoned=360
 
-# Prints a Go panic or fatal error, else the last error lines, else the last lines. The end of the
-# log alone is not enough, because a usage message or stack trace may follow the error.
+# Prints a fatal log entry, else a Go panic, else the last error lines, else the last lines. The end
+# of the log alone is not enough, because a usage message or stack trace may follow the error.
 errors() {
   local text
   text=$(grep --text '[^[:space:]]' | cut --characters -400 || true)
-  grep -E '^(panic|fatal error): |"level":"fatal"' <<< "$text" | tail -n 1 ||
+  grep -E '"level":"(fatal|panic)"' <<< "$text" | tail -n 1 ||
+    grep -E '^(panic|fatal error): ' <<< "$text" | tail -n 1 ||
     grep -v '"level":"info"' <<< "$text" |
     grep -iE 'error|fail|fatal|panic|invalid|unknown|unable|cannot|not (defined|found)|no such|refused|denied' | tail -n 5 ||
     tail -n 5 <<< "$text"

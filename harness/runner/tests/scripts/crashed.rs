@@ -165,6 +165,14 @@ fn crashed_omits_stack_traces() {
 }
 
 #[test]
+fn crashed_prefers_the_log_entry_that_explains_a_panic() {
+    let entry = r#"{"level":"panic","msg":"failed to open database","error":"permission denied"}"#;
+    let log = format!("{entry}\npanic: failed to open database\n");
+    let expected = format!("etcd exited with 2 after 3 restarts:\n{entry}\n");
+    assert_eq!(crashed(&[("etcd", "EXITED", 3)], &log, "", 0), expected);
+}
+
+#[test]
 fn crashed_reports_workload_containers_only_while_crashing() {
     let crashes = "shop in pod shop-x2x exited with 2 after 3 restarts:\nno database\n";
     for (attempts, expected) in [
