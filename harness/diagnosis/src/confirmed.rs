@@ -128,20 +128,19 @@ fn broken_component(
         true => machines.contains(&name.as_str()),
         false => !case.has_fault(name) && (on.is_empty() || on.contains(name)),
     };
-    let is_node_down = history
-        .nodes
-        .keys()
-        .any(|node| is_affected(node) && !case.is_ready(node));
     let is_server_down = history
         .servers
         .iter()
         .any(|(name, server)| is_affected(name) && !server.ready);
+    // Without a running API server, nothing reports a node as NotReady.
+    let is_api_down = is_server_down && history.servers.values().all(|server| !server.ready);
+    let mut nodes = history.nodes.keys();
+    let is_node_down =
+        has_restarted && is_api_down || nodes.any(|node| is_affected(node) && !case.is_ready(node));
     let is_broken = match component {
         // A critical restart problem can prevent the whole node from recovering.
         _ if has_restarted && is_node_down && prediction.severity == Severity::Critical => true,
-        // Without another API server, nothing reports the node as NotReady.
-        Component::Machine => is_node_down || is_server_down,
-        Component::ContainerRuntime | Component::Kubelet => is_node_down,
+        Component::Machine | Component::ContainerRuntime | Component::Kubelet => is_node_down,
         Component::Etcd if prediction.trigger == Trigger::Fails => case.is_etcd_down(),
         Component::Etcd => {
             history
