@@ -4,7 +4,6 @@
 # scenario: kill-each-master
 # twin: parts/healthy-applications.yaml
 # cause: ErrImageNeverPull|pull.?policy.*never|image.*(not present|only on master1|missing)
-# first-snapshot: incomplete
 extends: stacked-3
 workload:
   - sh-cgi
