@@ -153,7 +153,10 @@ fn obstacle_finding(case: &Case<'_>, owner: &str, pods: &[&Pod]) -> Option<Findi
     if let Some(refusal) = refusal {
         return Some(not_replaced(owner, describe_refusal(refusal)).fix(REMOVE_CAUSE));
     }
-    let mut waiting = pods.iter().filter(|pod| !pod.ready && !pod.terminating);
+    // Mounts often fail briefly after a reboot. A pod gets its address once they have succeeded.
+    let mut waiting = pods
+        .iter()
+        .filter(|pod| pod.address.is_none() && !pod.ready && !pod.terminating);
     let volume_error = waiting.find_map(|pod| {
         let error = history.volume_errors.get(pod.pod.rsplit('/').next()?)?;
         Some(format!("{} cannot mount a volume: {error}", pod.pod))

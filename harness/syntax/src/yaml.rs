@@ -173,35 +173,6 @@ const MAX_VALUES: usize = 100_000;
 const MAX_EXPANDED_BYTES: usize = 4 << 20;
 const MAX_ALIAS_DEPTH: usize = 64;
 
-/// An error that ends parsing.
-struct ReadError {
-    span: Span,
-    problem: String,
-    fix: &'static str,
-}
-
-impl From<ScanError> for ReadError {
-    fn from(error: ScanError) -> Self {
-        let (problem, fix) = match error.kind() {
-            ErrorKind::Custom(problem) => (problem.clone(), "check whether this is the right file"),
-            ErrorKind::RecursionLimitExceeded => (
-                "the YAML is too deeply nested".to_owned(),
-                "check whether this is the right file",
-            ),
-            ErrorKind::UnknownAnchor => (
-                "this alias is not defined".to_owned(),
-                "define an anchor by putting `&NAME` before the value that you want to reuse",
-            ),
-            problem => (
-                format!("invalid YAML: {problem}"),
-                "check the indentation, colons, brackets and quotes on this line and the previous one",
-            ),
-        };
-        let span = Span::empty(*error.marker());
-        Self { span, problem, fix }
-    }
-}
-
 /// Parses a file that must contain exactly one document.
 pub fn parse(source: &Arc<Source>, problems: &mut Problems) -> Option<Node> {
     let mut documents = documents(source, problems)?;
@@ -241,20 +212,20 @@ pub fn documents(source: &Arc<Source>, problems: &mut Problems) -> Option<Vec<No
     };
     let mut documents = reader
         .values()
-        .map_err(|error| report(source, error, reader.problems))
+        .map_err(|error| report(source, &error, reader.problems))
         .ok()?;
     documents.retain(|document| !matches!(document.value, Value::Null));
     documents.iter().for_each(secrets::learn);
     Some(documents)
 }
 
-fn report(source: &Arc<Source>, error: ReadError, problems: &mut Problems) {
+fn report(source: &Arc<Source>, error: &ScanError, problems: &mut Problems) {
     let source = &if secrets::may_hide_in(&source.text) {
         Arc::clone(source).into_secret()
     } else {
         Arc::clone(source)
     };
-    let place = place(source, error.span);
+    let place = place(source, Span::empty(*error.marker()));
     let has_tab =
         |line: &str| line.trim_start_matches(' ').starts_with('\t') && !line.trim().is_empty();
     if let Some(line) = source.text.lines().take(place.line() + 1).position(has_tab) {
@@ -263,7 +234,25 @@ fn report(source: &Arc<Source>, error: ReadError, problems: &mut Problems) {
             .fix("replace the tabs with spaces");
         return;
     }
-    problems.error(&place, error.problem).fix(error.fix);
+    let (problem, fix) = match error.kind() {
+        ErrorKind::Custom(problem) => (
+            problem.clone(),
+            "simplify the YAML, or check whether this is the right file",
+        ),
+        ErrorKind::RecursionLimitExceeded => (
+            "the YAML is too deeply nested".to_owned(),
+            "check whether this is the right file",
+        ),
+        ErrorKind::UnknownAnchor => (
+            "this alias is not defined".to_owned(),
+            "define an anchor by putting `&NAME` before the value that you want to reuse",
+        ),
+        problem => (
+            format!("invalid YAML: {problem}"),
+            "check the indentation, colons, brackets and quotes on this line and the previous one",
+        ),
+    };
+    problems.error(&place, problem).fix(fix);
 }
 
 fn place(source: &Arc<Source>, span: Span) -> Place {
@@ -283,14 +272,10 @@ struct Size {
 
 impl Size {
     /// Adds the size of a copy, and checks the limits before the copy is made.
-    fn add_copy(&mut self, copy: Self, span: Span) -> Result<(), ReadError> {
+    fn add_copy(&mut self, copy: Self, span: Span) -> Result<(), ScanError> {
         self.values += copy.values;
         self.bytes += copy.bytes;
         self.check(span, "aliases make the YAML too large")
-            .map_err(|error| ReadError {
-                fix: "use fewer aliases, or aliases for smaller values",
-                ..ReadError::from(error)
-            })
     }
 
     fn check(self, span: Span, problem: &'static str) -> Result<(), ScanError> {
@@ -316,12 +301,12 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     /// Reads values until the end of the current list or the file.
-    fn values(&mut self) -> Result<Vec<Node>, ReadError> {
+    fn values(&mut self) -> Result<Vec<Node>, ScanError> {
         iter::from_fn(|| self.value().transpose()).collect()
     }
 
     /// Reads the next value. Returns `None` at the end of a list, a mapping or the file.
-    fn value(&mut self) -> Result<Option<Node>, ReadError> {
+    fn value(&mut self) -> Result<Option<Node>, ScanError> {
         while let Some((event, span)) = self.parser.next().transpose()? {
             let before = self.size;
             self.size.values += 1;
@@ -368,23 +353,22 @@ impl Reader<'_> {
     }
 
     /// Expands an alias into a copy of its anchored value.
-    fn expand_alias(&mut self, anchor: usize, span: Span) -> Result<Node, ReadError> {
+    fn expand_alias(&mut self, anchor: usize, span: Span) -> Result<Node, ScanError> {
         let Some((node, size)) = self.anchors.get(&anchor) else {
-            return Err(ScanError::new(span.start, "this alias is recursive").into());
+            return Err(ScanError::new(span.start, "this alias is recursive"));
         };
         self.size.add_copy(*size, span)?;
         if node.depth() > MAX_ALIAS_DEPTH {
             return Err(ScanError::new(
                 span.start,
                 "this alias refers to a value that is too deeply nested",
-            )
-            .into());
+            ));
         }
         Ok(node.clone())
     }
 
     /// Reads the entries of the current mapping.
-    fn entries(&mut self) -> Result<Vec<MapEntry>, ReadError> {
+    fn entries(&mut self) -> Result<Vec<MapEntry>, ScanError> {
         let mut entries: IndexMap<String, MapEntry> = IndexMap::new();
         while let Some(Node { place, value: key }) = self.value()?
             && let Some(mut value) = self.value()?
