@@ -21,7 +21,7 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Cause> {
 /// Most are harmless, so they are reported only if nothing else explains the failure. If a
 /// component crashed, its own error is better evidence than a risk in another component.
 pub(crate) fn suspects(case: &Case<'_>) -> Vec<Cause> {
-    let crashed = case.history.crashed_components.iter();
+    let crashed = case.history.crashed_components.keys();
     let first_crashed = crashed.map(|name| component(name)).min();
     let mut suspects = confirmed_predictions(case, true);
     suspects.retain(|(suspect, _)| first_crashed.is_none_or(|crashed| *suspect == crashed));

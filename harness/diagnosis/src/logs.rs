@@ -178,7 +178,7 @@ pub fn condense(text: &str) -> String {
 }
 
 /// Connection errors are usually a consequence of another error, so they rank last.
-fn is_connection_error(error: &LoggedError) -> bool {
+pub(crate) fn is_connection_error(error: &LoggedError) -> bool {
     error.message.contains("dial tcp")
 }
 

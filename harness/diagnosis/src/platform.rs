@@ -14,6 +14,7 @@ use quorate_model::snapshot::{MachineSnapshot, host_and_port};
 
 use crate::case::{Case, lost};
 use crate::finding::REMOVE_CAUSE;
+use crate::logs::{condense, is_connection_error};
 use crate::predict::{Component, component};
 use crate::text::{describe, list};
 use crate::{Cause, Finding, FindingKind, MAX_FINDINGS, stalls};
@@ -49,10 +50,15 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Cause> {
     add(Component::LoadBalancer, stalls::behind_violation(case));
     for node in undetected_node_failures(case) {
         let cause = format!("{node} is down, but Kubernetes still reports it as Ready");
-        add(
-            Component::ControllerManager,
-            Some(Finding::new(FindingKind::LossUnnoticed, cause).fix(FASTER_DETECTION_FIX)),
-        );
+        let finding = Finding::new(FindingKind::LossUnnoticed, cause);
+        let crashes = &case.history.crashed_components;
+        let finding = match crashes.get("kube-controller-manager") {
+            Some(crash) => finding
+                .evidence([condense(&crash.to_string())])
+                .fix(REMOVE_CAUSE),
+            None => finding.fix(FASTER_DETECTION_FIX),
+        };
+        add(Component::ControllerManager, Some(finding));
     }
     causes
 }
@@ -81,7 +87,8 @@ fn stopped_unit(
         .differences
         .iter()
         .filter(|difference| difference.with.contains(&vec![name.to_owned()]));
-    let errors = machine.errors.iter().filter(|error| error.program == unit);
+    let errors = machine.errors.iter();
+    let errors = errors.filter(|error| error.program == unit && !is_connection_error(error));
     let logged = Vec::from_iter(errors.map(|error| format!("{unit} logged `{}`", error.message)));
     let fix = (!logged.is_empty()).then(|| REMOVE_CAUSE.to_owned());
     let finding = Finding::new(

@@ -214,6 +214,20 @@ fn prediction_is_confirmed_only_if_triggered_and_broken() {
 }
 
 #[test]
+fn crashed_controller_manager_explains_an_undetected_node_failure() {
+    let mut run = Run::new();
+    run.add(
+        40.0,
+        json!({ "kind": "crash", "machine": "master2", "name": "kube-controller-manager", "since": "1970-01-01T00:00:00Z", "message": "no ca.key" }),
+    );
+    let lines = run.lines(40.0, STILL_READY, &json!({}));
+    assert!(
+        lines.contains("no ca.key") && !lines.contains("grace-period"),
+        "{lines}"
+    );
+}
+
+#[test]
 fn edited_file_is_not_blamed_if_a_dependency_crashed() {
     let edited = json!([{ "program": "kube-apiserver", "path": "/etc/ca.crt" }]);
     let machines = json!({ "master1": { "edited": edited } });

@@ -31,8 +31,8 @@ pub use primaries::SplitBrain;
 pub use step_clock::StepClock;
 
 use crate::event::{
-    Etcd, EtcdHash, Event, EventKind, Exit, ForcedDeletion, Pod, Ready, Readyz, Silence, StaleRead,
-    StreamState, Test, WritesAudit,
+    Crash, Etcd, EtcdHash, Event, EventKind, Exit, ForcedDeletion, Pod, Ready, Readyz, Silence,
+    StaleRead, StreamState, Test, WritesAudit,
 };
 use crate::slowness::slowness;
 use crate::snapshot::Snapshot;
@@ -120,8 +120,8 @@ pub struct History {
     pub last_step: Option<Timestamp>,
     /// When each machine last booted during the run.
     pub booted: BTreeMap<String, Timestamp>,
-    /// The node and control plane components that were found in a crash loop, such as `etcd`.
-    pub crashed_components: BTreeSet<String>,
+    /// The node and control plane components that were found in a crash loop, by name.
+    pub crashed_components: BTreeMap<String, Crash>,
     /// The latest error from mounting a pod's volumes, by pod name without the namespace.
     pub volume_errors: BTreeMap<String, String>,
     /// The periods in which each machine's container runtime was unresponsive, oldest first.
@@ -578,7 +578,8 @@ impl History {
             }
             EventKind::InjectionEnded => self.injection = None,
             EventKind::Crash(crash) if crash.pod.is_none() => {
-                self.crashed_components.insert(crash.name.clone());
+                self.crashed_components
+                    .insert(crash.name.clone(), crash.clone());
             }
             EventKind::Warning {
                 object,
