@@ -15,7 +15,8 @@ use crate::{Exit, fail};
 /// By default, only cleans up after runs that were killed. Reports and logs are kept.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Full IDs of the runs to clean up, including any persistent or reusable clusters they created
+    /// Full IDs of the runs to clean up. Clusters that they created are removed too, even if
+    /// persistent or kept for reuse
     #[arg(value_name = "RUN")]
     runs: Vec<String>,
     /// Also remove the persistent cluster and clusters that tests kept for reuse

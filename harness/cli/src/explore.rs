@@ -36,9 +36,10 @@ Exit codes:
 pub(crate) struct Args {
     /// Scenario that provides the topology, clients and invariants
     ///
-    /// The scenario's steps before its first fault also run. The default uses stacked-3 with these
-    /// invariants: API outages stay below 30s for new connections and 3m for open ones, no write is
-    /// lost, and containers do not crash unless their machine has a fault.
+    /// Quorate keeps the steps before the first fault as setup, and replaces the rest with
+    /// generated faults. The default scenario uses stacked-3 with these invariants: API outages
+    /// stay below 30s for new connections and 3m for open ones, no write is lost, and containers do
+    /// not crash unless their machine has a fault.
     #[arg(value_name = "SCENARIO")]
     scenario: Option<PathBuf>,
     /// Stop starting new runs after this duration

@@ -60,8 +60,8 @@ pub(crate) struct Args {
 
     /// Run each scenario or variant N times
     ///
-    /// Defaults to 1. With --baseline, defaults to enough runs to detect a regression. Variants are
-    /// repeated until the comparison is conclusive, for at most two hours.
+    /// Without this option, a scenario runs once. With --baseline, it runs often enough to detect a
+    /// regression. Variants run until their comparison is conclusive, for at most two hours.
     #[arg(short = 'n', long, value_name = "N", value_parser = count, help_heading = BATCH)]
     count: Option<usize>,
     /// Run up to N scenarios in parallel, each on its own cluster

@@ -19,8 +19,8 @@ use crate::{Exit, driver, print_text};
 /// instead of building their own, if its configuration matches theirs.
 ///
 /// Run `quorate down` and recreate the cluster if you change its workload, if it becomes unhealthy,
-/// or if the host reboots. You can keep the cluster after rebuilding an image listed under
-/// `images`.
+/// or if the host reboots. If you rebuild an image listed under the topology's `images`, you can
+/// keep the cluster: the next run replaces the pods that use the image.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:

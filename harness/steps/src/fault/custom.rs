@@ -42,8 +42,9 @@ pub(super) static KEY: Key = Key {
         `inject` and `verify` run with `bash -euo pipefail`. `revert` continues after errors, \
         but must exit with 0. `inject` and `revert` each time out after two minutes.\n\n\
         The commands get the same environment variables as a `run` step, with the values from \
-        the time of injection. They share a working directory, to which Quorate copies any \
-        text files that they reference as `./NAME` (up to 64 KiB per command).",
+        the time of injection. All three commands share a working directory. If a command \
+        mentions a text file as `./NAME`, Quorate copies it there from the scenario's directory \
+        (up to 64 KiB per command).",
     what: "`fault`",
     fields: &[
         Field::required(

@@ -46,8 +46,9 @@ pub(super) static FILL: Key = Key {
         clusters that Quorate builds.\n\n\
         The disk stays full, because Quorate claims any freed space within half a second. If \
         etcd crashes, it may stay down after `restore` until kubelet's restart back-off \
-        expires. `restore` restarts kubelet to skip that wait, unless kubelet connects to its own \
-        machine's API server, as it does on masters since Kubernetes 1.33.",
+        expires. Since Kubernetes 1.33, a master's kubelet uses the local API server and takes \
+        minutes to restart without etcd, so `restore` leaves it alone. If kubelet uses another \
+        API server, `restore` restarts kubelet to skip the back-off.",
     what: "`fill-disk`",
     fields: &[
         ON,

@@ -39,8 +39,8 @@ pub(super) static START: Key = Key::machines(
     "start: master2",
     "Power machines on after `kill` or `stop`",
     "\
-    Booting also starts any systemd unit that `stop-service` stopped, which counts as \
-    reverting that fault. Other faults stay active.",
+    If `stop-service` stopped a systemd unit, the unit starts again at boot. Quorate then \
+    considers that fault reverted. Other faults stay active.",
     |_| Some(start()),
 );
 pub(super) static REBOOT: Key = Key::machines(

@@ -17,8 +17,8 @@ pub(super) static KEY: Key = Key {
     doc: "\
         At least one of the machines must have an active fault. If a fault has already ended by \
         the time `restore` runs, the verdict is `error`, because the scenario did not test what \
-        it describes. If a `run` step is meant to end a fault, declare that with the step's \
-        `repairs` key.\n\n\
+        it describes. If your own command ends the fault, omit `restore` and list the machine in \
+        that `run` step, as in `repairs: master2`.\n\n\
         To revert pod faults one at a time, [name each \
         selection](scenario.md#referring-to-a-selection) with `as`. For example, suppose that you \
         isolate two pods on the same node, and name the selections `first` and `second`. \
