@@ -15,12 +15,12 @@ use super::requests::Requests;
 const EXTRA_OUTAGE: Duration = Duration::from_secs(2);
 
 /// Returns one line per API or application client, such as
-/// `API: longest outage 2.5 s, 36 of 542 requests failed`.
+/// `the API over new connections: longest outage 2.5 s, 36 of 542 requests failed`.
 pub fn client_results(summary: &Summary) -> Vec<String> {
     let Some(api) = &summary.api else {
         return Vec::new();
     };
-    let mut lines = vec![describe_requests("API", api)];
+    let mut lines = vec![describe_requests("the API over new connections", api)];
     let is_worse = |outage: Duration| outage > api.longest_outage + EXTRA_OUTAGE;
     if let Some(writes) = &summary.observed.writes
         && is_worse(writes.longest_gap)

@@ -118,7 +118,11 @@ fn api_rows(api: &Requests) -> Vec<[String; 3]> {
         ""
     };
     let mut rows = vec![
-        row("API: longest outage", api.longest(), details),
+        row(
+            "the API over new connections: longest outage",
+            api.longest(),
+            details,
+        ),
         row(
             "API: failed requests",
             format!("{:.2} %", api.failed_percent),
