@@ -21,8 +21,9 @@ steps:
   - expect: { etcd: healthy, within: 1m }
   - stop-service: { service: etcd, on: not-etcd-leader }
   - hold: 30s
-  # A DNS pod that is connected to this master's API server can miss new Services for minutes.
-  - expect: { cluster: working, within: 4m }
+  # A pod that watches this master's API server, such as CoreDNS, gets no updates until kubelet restarts the server or
+  # the watch expires. client-go renews a watch after at most ten minutes. Stale DNS is reported as a warning.
+  - expect: { cluster: working, within: 11m }
   - restore: chosen
   - expect: { etcd: healthy, within: 2m }
   - expect: { nodes: ready, within: 2m }

@@ -13,7 +13,21 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  check:
+  # Gives quick feedback: lints, `cargo deny` and all tests that need no cluster.
+  fast:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      # ci/offline needs a user namespace.
+      - run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
+      - run: sudo bash harness/providers/src/machine/setup/setup.sh install iputils-ping nftables shellcheck
+      - uses: mamba-org/setup-micromamba@v2
+      - run: ci/check
+
+  clusters:
     runs-on: ubuntu-24.04
     timeout-minutes: 150
     steps:

@@ -1,6 +1,6 @@
-# Runs the scenario suite on VirtualBox every night, without root. To enable the job, set the
-# repository variable QUORATE_NIGHTLY to `true`. The runner needs Rust and the setup described in
-# docs/guides/ci.md.
+# Runs the suite and failover.rs on VirtualBox every night, without root, and compares the results
+# with the runner's baseline. To enable the job, set the repository variable QUORATE_NIGHTLY to
+# `true`. Prepare the runner as described in CONTRIBUTING.md.
 #
 # Attach self-hosted runners only to a private repository or mirror.
 name: nightly
@@ -20,12 +20,24 @@ jobs:
     timeout-minutes: 480
     env:
       QUORATE_PROVIDER: virtualbox
-      QUORATE_KUBERNETES_VERSION: "1.37.2"
+      QUORATE_STATE: ${{ github.workspace }}/quorate-state
     steps:
+      # Keep the state until `quorate clean` has removed the machines of a canceled job.
       - uses: actions/checkout@v6
         with:
+          clean: false
           persist-credentials: false
-      - run: cargo build --release --locked --package quorate-cli
-      - run: target/release/quorate clean
-      # Full reports stay on the runner. List them with `quorate runs`.
-      - run: target/release/quorate run --suite --summary "$GITHUB_STEP_SUMMARY"
+      - run: cargo build --locked --package quorate-cli
+      - run: target/debug/quorate clean --all && rm -rf quorate-state
+      - run: QUORATE_BASELINES=~/baselines cargo nextest run --locked --workspace --profile nightly
+      - if: always()
+        run: target/debug/quorate report --batch quorate-state --out quorate-state --format markdown >> "$GITHUB_STEP_SUMMARY"
+      - uses: actions/upload-artifact@v7
+        if: always()
+        with:
+          name: reports
+          path: |
+            target/nextest/nightly/junit.xml
+            quorate-state
+            !quorate-state/runs/*/credentials
+            !quorate-state/runs/*/ssh

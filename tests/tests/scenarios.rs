@@ -22,6 +22,9 @@ use tokio_util::sync::CancellationToken;
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
 
+/// Slow scenarios that `clusters/operations.rs` runs with further assertions.
+const TESTED_ELSEWHERE: [&str; 2] = ["renewed-certificates.yaml", "upgrade.yaml"];
+
 #[tokio::main]
 async fn main() {
     let mut tests = ProviderTests::from_env();
@@ -50,6 +53,7 @@ fn scenarios() -> Vec<PathBuf> {
         .map(|entry| entry.unwrap().path());
     let mut files: Vec<PathBuf> = entries
         .filter(|path| path.extension().is_some_and(|end| end == "yaml"))
+        .filter(|path| !TESTED_ELSEWHERE.iter().any(|name| path.ends_with(name)))
         .collect();
     files.sort();
     assert!(!files.is_empty(), "there are no scenarios");

@@ -45,30 +45,7 @@ fn save_file(file: &Path, runs: &[String]) -> Exit {
         )
         .into());
     }
-    let mut baseline = run_lookup::baseline(runs.iter().map(String::as_str))?;
-    if file.exists() {
-        let existing = Baseline::read(file)?;
-        if existing.scenario != baseline.scenario {
-            let file = file.display();
-            let existing = existing.scenario;
-            let new = baseline.scenario;
-            return Err(Problem::new(
-                format!("{file} is a baseline for scenario {existing}, but the runs are of {new}"),
-                "save the baseline to a different file",
-            )
-            .into());
-        }
-        baseline = baseline.with_tolerances_of(&existing);
-    }
-    baseline.write(file)?;
-    let file = file.display();
-    let runs = baseline.runs.len();
-    let scenario = &baseline.scenario;
-    let s = if runs == 1 { "" } else { "s" };
-    writeln!(
-        output::stdout(),
-        "saved {file}: {} metrics from {runs} run{s} of {scenario}",
-        baseline.metrics.len()
-    )?;
+    let baseline = run_lookup::baseline(runs.iter().map(String::as_str))?;
+    writeln!(output::stdout(), "{}", baseline.save(file)?)?;
     Ok(ExitCode::SUCCESS)
 }

@@ -22,7 +22,8 @@ pub(super) const CLUSTER: &str = "Cluster";
 pub(super) struct BuildArgs {
     /// Provider that creates the machines: docker, libvirt or virtualbox
     ///
-    /// Defaults to the first provider that works on this host.
+    /// Defaults to the provider that `quorate setup` prepared, or else the first one that works on
+    /// this host.
     #[arg(long, env = "QUORATE_PROVIDER", value_name = "NAME", value_parser = crate::provider, help_heading = CLUSTER)]
     pub(super) provider: Option<String>,
     /// Private network for the machines, such as 172.27.12.0/24

@@ -124,6 +124,9 @@ async fn run(batch: Batch, selection: &[String], output: &Output) -> Exit {
     for spec in batch.specs() {
         spec.scenario.check_disruption_allowed()?;
     }
+    if let Some(estimate) = batch.baseline_estimate() {
+        let _ = writeln!(output::stderr(), "{estimate}");
+    }
     boxes::build_all(&batch.specs(), selection, output.mode).await?;
     let cancel = CancellationToken::new();
     let listener = tokio::spawn(handle_signals(Signals::listen()?, cancel.clone()));

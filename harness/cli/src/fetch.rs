@@ -43,13 +43,10 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TOPOLOGY")]
     topology: Option<PathBuf>,
     /// Provider to fetch for: docker, libvirt or virtualbox
-    #[arg(
-        long,
-        env = "QUORATE_PROVIDER",
-        value_name = "NAME",
-        default_value = "docker"
-    )]
-    provider: String,
+    ///
+    /// Defaults to the provider that `quorate setup` prepared, or else docker.
+    #[arg(long, env = "QUORATE_PROVIDER", value_name = "NAME")]
+    provider: Option<String>,
     /// Download this Vagrant box instead of building one
     #[arg(
         long = "box",
@@ -66,7 +63,11 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
-    let provider = providers::by_name(&args.provider)?;
+    let name = args
+        .provider
+        .clone()
+        .unwrap_or_else(crate::default_provider);
+    let provider = providers::by_name(&name)?;
     let requests = if args.suite || !args.scenarios.is_empty() || args.topology.is_some() {
         scenario_requests(&args)?
     } else {

@@ -93,6 +93,12 @@ enum Command {
 /// The outcome of a subcommand: an exit code, or an error for [`fail`] to print.
 type Exit = Result<ExitCode, Box<dyn Error>>;
 
+/// Returns the provider that `quorate setup` prepared, or else the one that it would prepare.
+fn default_provider() -> String {
+    let prepared = quorate_providers::machine::host::Host::here().prepared_provider();
+    prepared.unwrap_or_else(|| "docker".to_owned())
+}
+
 /// Parses `--provider`.
 fn provider(name: &str) -> Result<String, MachineError> {
     providers::by_name(name).map(|provider| provider.name().to_owned())

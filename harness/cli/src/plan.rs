@@ -7,10 +7,11 @@ use std::process::ExitCode;
 
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Verdict;
-use quorate_model::output;
+use quorate_model::{DEFAULT_KUBERNETES, Release, output};
 use quorate_providers::machine::host::Host;
 use quorate_providers::machine::{network, providers};
 use quorate_runner::outline::Outline;
+use quorate_runner::preview_workloads;
 use quorate_runner::support::unsupported;
 use tokio_util::sync::CancellationToken;
 
@@ -18,9 +19,9 @@ use crate::{Exit, run};
 
 /// Preview a run without executing it
 ///
-/// Prints the machines, invariants and steps of each scenario. With Docker, also tests the kernel's
-/// support for network faults in a temporary network namespace. Accepts the same options as
-/// `quorate run`.
+/// Prints the machines, invariants and steps of each scenario, and renders its workload, which may
+/// download charts and manifests. With Docker, also tests the kernel's support for network faults
+/// in a temporary network namespace. Accepts the same options as `quorate run`.
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 #[command(after_long_help = "")]
@@ -38,11 +39,13 @@ pub(crate) async fn run(Args { run: args }: Args) -> Exit {
     let Some(batch) = args.batch().await? else {
         return Ok(ExitCode::from(Verdict::Error.exit_code()));
     };
+    let requested = args.common.build.provider.clone();
+    let provider = requested.or_else(|| Host::here().prepared_provider());
     let mut versions = BTreeSet::new();
     for (index, spec) in batch.specs().into_iter().enumerate() {
         let mut scenario = spec.scenario.clone();
         let disposable = scenario.cluster.disposable;
-        let outline = outline(&mut scenario, args.common.build.provider.as_deref()).await?;
+        let outline = outline(&mut scenario, provider.as_deref()).await?;
         if disposable {
             versions.insert(outline.kubernetes_version());
         }
@@ -51,12 +54,12 @@ pub(crate) async fn run(Args { run: args }: Args) -> Exit {
             None => crate::print_text(&format!("{outline}\n")),
         }?;
     }
+    if let Some(estimate) = batch.baseline_estimate() {
+        crate::print_text(&format!("{estimate}\n"))?;
+    }
     // The provider and version do not apply to existing clusters.
     if !versions.is_empty() {
-        crate::print_text(&format_pins(
-            args.common.build.provider.as_deref(),
-            &versions,
-        ))?;
+        crate::print_text(&format_pins(provider.as_deref(), &versions))?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -65,10 +68,13 @@ pub(crate) async fn run(Args { run: args }: Args) -> Exit {
 /// selected at run time, and can therefore change between runs.
 fn format_pins(provider: Option<&str>, versions: &BTreeSet<Option<String>>) -> String {
     let provider = provider.unwrap_or("not pinned (set --provider or QUORATE_PROVIDER)");
-    let unpinned = "not pinned (set --kubernetes-version or QUORATE_KUBERNETES_VERSION)";
+    let default = format!(
+        "{DEFAULT_KUBERNETES}, or {} if that cannot be downloaded",
+        Release::newest_on_conda_forge()
+    );
     let versions: Vec<&str> = versions
         .iter()
-        .map(|version| version.as_deref().unwrap_or(unpinned))
+        .map(|version| version.as_deref().unwrap_or(&default))
         .collect();
     format!(
         "Provider: {provider}\nKubernetes: {}\n",
@@ -77,7 +83,7 @@ fn format_pins(provider: Option<&str>, versions: &BTreeSet<Option<String>>) -> S
 }
 
 /// Returns the outline of one scenario. Fails if the selected provider or the existing cluster does
-/// not support one of its steps.
+/// not support one of its steps, or if its workload cannot be rendered.
 async fn outline<'a>(
     scenario: &'a mut Scenario,
     provider: Option<&str>,
@@ -96,6 +102,11 @@ async fn outline<'a>(
             );
         }
         Err(error) => return Err(error.to_string().into()),
+    }
+    let in_containers = scenario.cluster.disposable && machines.name() == "docker";
+    let previewed = preview_workloads(scenario, in_containers).await;
+    for warning in previewed.map_err(|error| error.to_string())? {
+        let _ = writeln!(output::stderr(), "warning: {warning}");
     }
     // Show the addresses that a run would use now.
     drop(network::reserve(&Host::here(), machines.as_ref(), &mut scenario.cluster).await);

@@ -33,6 +33,7 @@ Examples:
   quorate run --console my-test.yaml                           # debug a failure interactively
   quorate run -n 10 kill-master2                               # repeat a scenario 10 times
   quorate run --suite --topology topology.yaml                 # run the suite on your topology
+  quorate run --suite --save-baseline baselines                # record a baseline for nightly runs
   quorate run --suite --jobs 2                                 # use two clusters in parallel
   quorate run stop-etcd --vary load-balancer.check=tcp,readyz  # compare two health checks
 
@@ -71,9 +72,12 @@ pub(crate) struct Args {
     /// network, or an existing or persistent cluster.
     #[arg(short = 'j', long, env = "QUORATE_JOBS", value_name = "N", help_heading = BATCH)]
     jobs: Option<NonZeroUsize>,
-    /// Compare the runs with a baseline created by `quorate compare --save`
+    /// Run each scenario five times on new clusters, and save the metrics as a baseline
     ///
-    /// For multiple scenarios, pass a directory that contains a SCENARIO.yaml file for each.
+    /// Writes one SCENARIO.yaml file per scenario. Existing files keep their tolerances.
+    #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["baseline", "partition", "vary", "console"], help_heading = BATCH)]
+    save_baseline: Option<PathBuf>,
+    /// Compare the runs with a baseline: a directory from --save-baseline, or one of its files
     #[arg(long, value_name = "PATH", conflicts_with = "partition", help_heading = BATCH)]
     baseline: Option<PathBuf>,
     /// Compare variants of one topology or workload value, such as load-balancer.fall=3,1
@@ -233,7 +237,7 @@ async fn build_list_batch(
 ) -> Result<Option<Batch>, Box<dyn Error>> {
     let options = Options {
         // Baseline comparisons are only meaningful on newly built clusters.
-        uses_persistent: !args.fresh && args.baseline.is_none(),
+        uses_persistent: !args.fresh && args.baseline.is_none() && args.save_baseline.is_none(),
         ..args.options(load)?
     };
     let suite = if args.suite {
@@ -260,6 +264,7 @@ async fn build_list_batch(
         options,
         count: args.count,
         baseline: args.baseline.clone(),
+        save_baseline: args.save_baseline.clone(),
         partition: args.common.partition,
         skipped: suite.skipped,
     })?;
@@ -271,7 +276,7 @@ fn build_comparison_batch(
     args: &Args,
     variants: &[Variant],
 ) -> Result<Option<Batch>, Box<dyn Error>> {
-    let is_plain = !args.console && args.baseline.is_none();
+    let is_plain = !args.console && args.baseline.is_none() && args.save_baseline.is_none();
     let ([file], true) = (&args.scenarios[..], is_plain) else {
         return Err(Problem::new(
             "comparing variants requires exactly one scenario, without `--console` or `--baseline`",

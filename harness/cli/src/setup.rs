@@ -38,9 +38,10 @@ pub(crate) struct Args {
     yes: bool,
     /// Provider to install dependencies for: docker, libvirt or virtualbox
     ///
-    /// VirtualBox itself is not installed; Quorate tells you where to download it.
-    #[arg(long, env = "QUORATE_PROVIDER", value_name = "NAME", default_value = "docker", value_parser = provider)]
-    provider: SetupProvider,
+    /// Later commands use this provider by default. Defaults to the provider of the previous setup,
+    /// or else docker. VirtualBox itself is not installed; Quorate tells you where to download it.
+    #[arg(long, env = "QUORATE_PROVIDER", value_name = "NAME", value_parser = parse_provider)]
+    provider: Option<SetupProvider>,
     /// Stop the Docker daemon that an earlier `quorate setup` started, and exit
     #[arg(long)]
     stop: bool,
@@ -57,7 +58,7 @@ enum Extra {
 }
 
 /// Parses `--provider`.
-fn provider(name: &str) -> Result<SetupProvider, &'static str> {
+fn parse_provider(name: &str) -> Result<SetupProvider, &'static str> {
     let mut providers = [
         SetupProvider::Docker,
         SetupProvider::Libvirt,
@@ -85,9 +86,13 @@ async fn install(args: Args) -> Exit {
             "nothing to stop: `quorate setup` has not started a Docker daemon\n"
         });
     }
-    let plan = Plan::new(&Host::here(), args.provider, User::current().as_ref()).await?;
+    let provider = match args.provider {
+        Some(provider) => provider,
+        None => parse_provider(&crate::default_provider())?,
+    };
+    let plan = Plan::new(&Host::here(), provider, User::current().as_ref()).await?;
     let approval = Approval::of_user();
-    let run_changes = approval.pending(args.provider.name());
+    let run_changes = approval.pending(provider.name());
     if !plan.is_empty() {
         write!(output::stderr(), "This will change your system:\n{plan}")?;
     }
@@ -101,12 +106,14 @@ async fn install(args: Args) -> Exit {
         approval.grant()?;
     }
     if plan.is_empty() {
-        return report_readiness(args.provider).await;
+        Host::here().set_prepared_provider(provider.name())?;
+        return report_readiness(provider).await;
     }
     plan.carry_out().await?;
+    Host::here().set_prepared_provider(provider.name())?;
     // Run the check in a new process, which picks up any group that the user was just added to.
     let doctor = Command::new(std::env::current_exe()?);
-    let doctor = doctor.args(["doctor", "--provider", args.provider.name()]);
+    let doctor = doctor.args(["doctor", "--provider", provider.name()]);
     Err(doctor.exec().into())
 }
 

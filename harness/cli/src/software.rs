@@ -2,17 +2,19 @@
 
 use ipnet::Ipv4Net;
 use quorate_builder::topology::LoadOptions;
-use quorate_model::KubernetesVersion;
 use quorate_model::problem::Problem;
+use quorate_model::{DEFAULT_KUBERNETES, KubernetesVersion, Release};
 use quorate_providers::artifact::Sources;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct SoftwareArgs {
-    /// Kubernetes version, such as 1.34.3, or 1.34 for the latest patch release
-    ///
-    /// Defaults to the topology's version, or else 1.37. If 1.37 cannot be downloaded, Quorate uses
-    /// 1.34.
-    #[arg(long, env = "QUORATE_KUBERNETES_VERSION", value_name = "VERSION")]
+    #[arg(
+        long,
+        env = "QUORATE_KUBERNETES_VERSION",
+        value_name = "VERSION",
+        help = version_help(),
+        long_help = version_long_help()
+    )]
     pub(super) kubernetes_version: Option<KubernetesVersion>,
     /// Download sources for a component, such as kubernetes=upstream or etcd=cache,debian
     ///
@@ -21,6 +23,22 @@ pub(super) struct SoftwareArgs {
     /// the required version. QUORATE_SOURCE sets the default, in the same format.
     #[arg(long, value_name = "NAME=SOURCE,…", hide_short_help = true)]
     source: Vec<String>,
+}
+
+fn version_help() -> String {
+    format!(
+        "Kubernetes version, such as {DEFAULT_KUBERNETES}, or {} for the latest patch release",
+        Release::newest()
+    )
+}
+
+fn version_long_help() -> String {
+    format!(
+        "{}\n\nDefaults to the topology's version, or else {DEFAULT_KUBERNETES}. If that cannot be \
+         downloaded, Quorate uses {} from conda-forge.",
+        version_help(),
+        Release::newest_on_conda_forge()
+    )
 }
 
 impl SoftwareArgs {

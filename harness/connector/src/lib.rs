@@ -20,6 +20,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use quorate_model::slowness::slowness;
 use rustls::client::{Resumption, verify_server_name};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -46,7 +47,7 @@ pub fn choose_crypto_provider() {
 /// A complete response body with its trailers.
 pub type Collected = http_body_util::Collected<Bytes>;
 
-/// The timeout for opening a TCP connection.
+/// The timeout for opening a TCP connection, before the timeout multiplier is applied.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The idle time after which Kubernetes clients send an HTTP/2 ping. See
 /// `staging/src/k8s.io/apimachinery/pkg/util/net/http.go` in Kubernetes.
@@ -61,8 +62,8 @@ pub enum RequestError {
     #[error("cannot connect: {0}")]
     Connect(#[source] std::io::Error),
     /// The TCP connection timed out.
-    #[error("connection timed out after {CONNECT_TIMEOUT:?}")]
-    ConnectTimeout,
+    #[error("connection timed out after {0:?}")]
+    ConnectTimeout(Duration),
     /// The TLS handshake failed.
     #[error("TLS handshake failed: {0}")]
     Tls(std::io::Error),
@@ -247,7 +248,7 @@ impl Connector {
     /// Opens a new HTTP/1.1 connection.
     ///
     /// # Errors
-    /// Fails if the connection is refused or times out after three seconds, or if a handshake
+    /// Fails if the connection is refused or times out, or if a handshake
     /// fails.
     pub async fn connect(&self) -> Result<HttpConnection, RequestError> {
         let Some(tls) = &self.tls else {
@@ -358,13 +359,11 @@ impl Connector {
                 .await
                 .map_err(RequestError::Connect);
         }
-        let tcp = tokio::time::timeout(
-            CONNECT_TIMEOUT,
-            TcpStream::connect((self.host.as_str(), self.port)),
-        )
-        .await;
-        let tcp = tcp
-            .map_err(|_| RequestError::ConnectTimeout)?
+        let timeout = CONNECT_TIMEOUT * slowness();
+        let connecting = TcpStream::connect((self.host.as_str(), self.port));
+        let tcp = tokio::time::timeout(timeout, connecting)
+            .await
+            .map_err(|_| RequestError::ConnectTimeout(timeout))?
             .map_err(RequestError::Connect)?;
         tcp.set_nodelay(true).map_err(RequestError::Connect)?;
         Ok(Box::new(tcp))

@@ -32,6 +32,8 @@ pub enum FindingKind {
     HealthCheck,
     /// The load balancer does not close connections to a failed API server.
     StalledConnection,
+    /// Cluster DNS did not learn about new Services.
+    StaleDns,
     /// Kubernetes was slow to mark a failed node as NotReady.
     LossUnnoticed,
     /// The API server cannot call a required webhook.

@@ -141,6 +141,24 @@ fn slow_detection_applies_only_to_application_clients() {
 }
 
 #[test]
+fn stale_dns_is_a_weakness_only_if_the_address_was_reachable() {
+    for (symptom, expected) in [
+        ("stale-dns", vec![FindingKind::StaleDns]),
+        ("requests-failed", vec![]),
+    ] {
+        let mut run = Run::new();
+        let reason = json!({ "reason": "", "symptom": { "kinds": [symptom] } });
+        run.add(60.0, json!({ "kind": "test", "id": "cluster", "check": "", "began": 38.0, "result": "false", "reason": reason }));
+        let history = History::of(&run.0);
+        let findings = weaknesses(&run.0, &history, &[], history.now);
+        assert_eq!(
+            Vec::from_iter(findings.iter().map(|finding| finding.kind)),
+            expected
+        );
+    }
+}
+
+#[test]
 fn etcd_split_is_reported_unless_a_procedure_followed_the_boot() {
     for has_procedure in [false, true] {
         let mut run = Run::new().with_start();

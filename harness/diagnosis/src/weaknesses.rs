@@ -5,10 +5,10 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use quorate_model::Moment;
-use quorate_model::event::{Event, Ready};
+use quorate_model::event::{Event, EventKind, Ready, Test};
 use quorate_model::history::{FaultRecord, History};
 use quorate_model::text::whole_seconds;
+use quorate_model::{Evaluation, Moment, Service, SymptomKind};
 
 use crate::case::Case;
 use crate::predict::Component;
@@ -43,6 +43,7 @@ pub fn weaknesses(
             causes.retain(|(component, _)| *component == Component::LoadBalancer);
             findings.extend(causes.into_iter().map(|(_, finding)| finding));
         }
+        findings.extend(stale_dns(fault, &time, events));
         findings.extend(slow_detection(&fault.machine, &time, history));
     }
     findings.extend(stalls::longest(history, ended, CONNECTION_CLOSE_TIME));
@@ -86,6 +87,37 @@ fn stranded_by(fault: &FaultRecord, stops: &[Stop], history: &History) -> Vec<Fi
             )])
     });
     findings.collect()
+}
+
+/// Reports that `cluster: working` could reach new Services only by IP address during a fault.
+fn stale_dns(fault: &FaultRecord, time: &Range<Moment>, events: &[Event]) -> Option<Finding> {
+    let mut failed_tests = events.iter().filter_map(|event| match &event.what {
+        EventKind::Test(Test {
+            began,
+            evaluation: Evaluation::False(mismatch),
+            ..
+        }) if time.contains(began) && mismatch.symptom.kinds.contains(&SymptomKind::StaleDns) => {
+            Some(event.at)
+        }
+        _ => None,
+    });
+    let last_failure = failed_tests.next_back()?;
+    let machine = &fault.machine;
+    let finding = Finding::new(
+        FindingKind::StaleDns,
+        format!("cluster DNS did not resolve new Services during the fault on {machine}"),
+    )
+    .evidence([format!(
+        "{} after the fault, a new Service was reachable only by its IP address",
+        whole_seconds(last_failure - time.start)
+    )]);
+    if !fault.verb.takes_etcd() || fault.verb.disables(Service::KubeApiserver) {
+        return Some(finding);
+    }
+    Some(finding.fix(
+        "stop a master's API server before its etcd member. An API server without etcd keeps its \
+         watches open, but sends no updates",
+    ))
 }
 
 /// Reports an application whose requests failed until the faulted node became NotReady.

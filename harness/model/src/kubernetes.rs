@@ -24,10 +24,10 @@ pub struct Release {
 ///
 /// To support a new release, add it here, test it, and record the result in
 /// `docs/reference/support.md`.
-pub static RELEASES: [Release; 8] = [V31, V32, V33, V34, V35, V36, V37, V38];
+pub static RELEASES: [Release; 7] = [V31, V32, V33, V34, V35, V36, V37];
 
-/// The newest release that has been tested successfully. See `docs/reference/support.md`.
-pub(crate) const LATEST_TESTED: u64 = 37;
+/// The version to build if the user chooses none: a tested patch of the newest release.
+pub const DEFAULT_KUBERNETES: Version = Version::new(1, 37, 2);
 
 const V31: Release = Release {
     minor: 31,
@@ -51,11 +51,6 @@ const V36: Release = Release {
     ..V35
 };
 const V37: Release = Release { minor: 37, ..V36 };
-const V38: Release = Release {
-    minor: 38,
-    containerd: "2.0.0",
-    ..V37
-};
 
 impl Release {
     /// Returns the release that `version` belongs to, or `None` if it is unsupported.
@@ -72,15 +67,17 @@ impl Release {
             .find(|release| release.minor + 1 == self.minor)
     }
 
-    /// Returns the newest tested release that satisfies `condition`, or else the oldest release.
-    pub fn newest(condition: impl Fn(&Self) -> bool) -> &'static Self {
-        let mut tested = RELEASES
-            .iter()
-            .rev()
-            .filter(|release| release.minor <= LATEST_TESTED);
-        tested
-            .find(|release| condition(release))
-            .unwrap_or(&RELEASES[0])
+    /// Returns the newest supported release.
+    pub fn newest() -> &'static Self {
+        let [.., newest] = &RELEASES;
+        newest
+    }
+
+    /// Returns the newest release on conda-forge, which replaces [`DEFAULT_KUBERNETES`] if that
+    /// cannot be downloaded.
+    pub fn newest_on_conda_forge() -> &'static Self {
+        let newest = RELEASES.iter().rfind(|release| release.conda_forge);
+        newest.unwrap_or(&RELEASES[0])
     }
 
     /// Returns the error for an unsupported version.
@@ -153,9 +150,10 @@ impl FromStr for KubernetesVersion {
                 .filter(|version| version.pre.is_empty())
         });
         let Some(version) = version.filter(|version| version.build.is_empty()) else {
-            let newest = Release::newest(|_| true);
             let fix = format!(
-                "use an exact version such as {newest}.2, or {newest} for the newest patch release"
+                "use an exact version such as {DEFAULT_KUBERNETES}, or {} for the newest patch \
+                 release",
+                Release::newest()
             );
             return Err(Problem {
                 what: format!("`{text}` is not a valid Kubernetes version"),
@@ -232,7 +230,12 @@ mod tests {
         for text in ["1.14.10", "1.29", "1.99", "2.1", "0.20.2"] {
             assert_eq!(refusal(text), Release::unsupported(text));
         }
-        assert_eq!(refusal("1.25").fix, "use Kubernetes 1.31 to 1.38");
+        assert_eq!(refusal("1.25").fix, "use Kubernetes 1.31 to 1.37");
+    }
+
+    #[test]
+    fn default_version_belongs_to_the_newest_release() {
+        assert_eq!(Release::of(&DEFAULT_KUBERNETES), Some(Release::newest()));
     }
 
     #[test]

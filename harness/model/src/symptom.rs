@@ -60,6 +60,8 @@ pub enum SymptomKind {
     PodsNotReady,
     /// A Service still sent traffic to a lost machine.
     StaleEndpoints,
+    /// A new Service was reachable by its IP address, but not by its DNS name.
+    StaleDns,
     /// Requests to an application or to cluster DNS failed or were slow.
     RequestsFailed,
     /// A certificate had expired or was about to expire.

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::num::NonZeroUsize;
+use std::path::PathBuf;
 use std::str::FromStr;
 
 use quorate_builder::topology::LoadOptions;
@@ -20,6 +21,8 @@ pub(crate) struct Environment {
     /// The maximum number of concurrent tests. `None` derives it from the host's resources.
     pub(crate) jobs: Option<NonZeroUsize>,
     pub(crate) retention: Retention,
+    /// The directory of the baselines to compare scenarios with, if any.
+    pub(crate) baselines: Option<PathBuf>,
 }
 
 impl Environment {
@@ -44,7 +47,20 @@ impl Environment {
             options,
             jobs: parse_variable("QUORATE_JOBS")?,
             retention: Retention::from_environment().map_err(Error::run_error)?,
+            baselines: baselines_directory(),
         })
+    }
+}
+
+/// Returns `QUORATE_BASELINES`, or `baselines` in nextest's `nightly` profile. Other profiles do
+/// not compare, because a baseline is valid only on the host that recorded it.
+pub(crate) fn baselines_directory() -> Option<PathBuf> {
+    match std::env::var_os("QUORATE_BASELINES") {
+        Some(directory) if !directory.is_empty() => Some(directory.into()),
+        _ if std::env::var("NEXTEST_PROFILE").is_ok_and(|name| name == "nightly") => {
+            Some("baselines".into())
+        }
+        _ => None,
     }
 }
 

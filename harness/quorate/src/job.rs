@@ -47,7 +47,7 @@ pub(crate) struct Job {
     /// Whether the test needs a new, dedicated cluster.
     pub(crate) is_fresh: bool,
     /// The baseline file to compare the results with.
-    pub(crate) baseline: Option<PathBuf>,
+    baseline: Option<PathBuf>,
 }
 
 impl Job {
@@ -79,6 +79,22 @@ impl Job {
             is_fresh: false,
             baseline: None,
         })
+    }
+
+    /// Compares the results with the scenario's baseline, if this test run uses baselines. Without
+    /// the file, the scenario still runs, so that a first nightly job gives verdicts.
+    pub(crate) fn use_baseline(&mut self) {
+        let Some(file) = baseline_file(&self.scenario, &self.environment) else {
+            return;
+        };
+        if file.exists() {
+            self.baseline = Some(file);
+        } else {
+            print_message(&format!(
+                "warning: regressions are not checked, because {} is missing",
+                file.display()
+            ));
+        }
     }
 
     /// Starts the job on a new thread.
@@ -227,10 +243,10 @@ impl Job {
         }
         match Conclusion::of(runs.iter(), &comparisons) {
             Conclusion::Passed => Ok(()),
-            Conclusion::Regressed => Err(Error::new(
-                Verdict::Failed,
-                "the results regressed against the baseline",
-            )),
+            Conclusion::Regressed => {
+                let regressions = Vec::from_iter(comparisons.iter().flat_map(regression::verdict));
+                Err(Error::new(Verdict::Failed, regressions.join("\n")))
+            }
             Conclusion::NotPassed {
                 verdict,
                 reason,
@@ -238,6 +254,20 @@ impl Job {
             } => Err(Error::new(verdict, reason).with_report(directory.join(HTML_FILE))),
         }
     }
+}
+
+/// Returns the baseline file that a scenario should be compared with. Only runs that pass can be
+/// compared, so a scenario with a known failure has none.
+pub(crate) fn baseline_file(scenario: &Scenario, environment: &Environment) -> Option<PathBuf> {
+    if scenario.has_known_failure() {
+        return None;
+    }
+    Some(
+        environment
+            .baselines
+            .as_ref()?
+            .join(format!("{}.yaml", scenario.name)),
+    )
 }
 
 /// Removes the machines, faults and objects left by earlier tests with this owner.

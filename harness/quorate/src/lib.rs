@@ -39,7 +39,15 @@
 //!
 //! - `postgres` and `redis` enable the built-in database [`Clients`]. A test that needs a disabled
 //!   driver fails before it touches a cluster.
-//! - `scenarios` enables the `scenarios` function, which runs each file in a directory as a test.
+//! - `scenarios` enables the functions `scenarios` and `suite`, which run each file in a directory,
+//!   or each scenario of the built-in suite, as a test.
+//!
+//! # Nightly runs
+//!
+//! Under `cargo nextest run --profile nightly`, each scenario runs several times on new clusters,
+//! and fails if its metrics regress against `baselines/NAME.yaml` in your package. Record these
+//! files with `quorate run SCENARIO... --save-baseline baselines`. Tests written in Rust are not
+//! compared with baselines.
 //!
 //! # Cluster lifecycle
 //!
@@ -60,6 +68,7 @@
 //!
 //! | Variable | Meaning |
 //! |---|---|
+//! | `QUORATE_BASELINES` | Directory of baselines. Enables the comparison in any profile |
 //! | `QUORATE_CLUSTER` | Path of a cluster file. Runs all tests on that existing cluster |
 //! | `QUORATE_JOBS` | Maximum number of concurrent tests, as in `quorate run --jobs` |
 //! | `QUORATE_SEED` | Random seed, to reproduce the machine selections of an earlier run |
@@ -95,5 +104,5 @@ pub use quorate_steps::constructors::{
 };
 pub use scenarios::scenario;
 #[cfg(feature = "scenarios")]
-pub use scenarios::scenarios;
+pub use scenarios::{scenarios, suite};
 pub use test::{Test, test};

@@ -41,4 +41,5 @@ mod workload;
 
 pub use execute::{Link, Ready};
 pub use options::{Ending, Options};
+pub use render::preview_workloads;
 pub use session::Session;

@@ -6,7 +6,7 @@ use quorate_providers::artifact::Sources;
 /// Options that control how a run acquires and releases its cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
-    /// The provider name. Defaults to the first provider that works on this host.
+    /// The provider name. Defaults to the provider that `quorate setup` prepared.
     pub provider: Option<String>,
     /// The Vagrant box to use for virtual machines.
     pub vm_box: Option<String>,

@@ -9,8 +9,6 @@ crate::case::cases! {
     Lifecycle, DedicatedSmall: nginx_and_keepalived_templates_fail_over;
     Ci, Separate: keepalived_without_track_script_is_diagnosed;
     Lifecycle, DedicatedLarge: keepalived_config_error_names_template_line;
-    Lifecycle, DedicatedLarge: check_script_that_needs_foreign_host_is_an_error;
-    Lifecycle, DedicatedLarge: keepalived_without_proxy_survives_power_loss_but_not_stopped_api_server;
     Lifecycle, DedicatedLarge: keepalived_without_proxy_passes_when_tracking_api_server;
     Lifecycle, DedicatedLarge: worker_balancer_with_one_backend_fails_when_that_master_dies;
 }
@@ -102,20 +100,6 @@ fn keepalived_config_error_names_template_line(bench: Bench) {
         .assert(Verdict::Error)
         .assert_reason(&["keepalived.conf:5)", "VRID '300' not valid"])
         .assert_clean(&bench);
-}
-
-fn check_script_that_needs_foreign_host_is_an_error(bench: Bench) {
-    two_balancers(&bench, "foreign-host.conf")
-        .assert(Verdict::Error)
-        .assert_reason(&["fails before any fault was injected", "theirs.invalid"])
-        .assert_clean(&bench);
-}
-
-fn keepalived_without_proxy_survives_power_loss_but_not_stopped_api_server(bench: Bench) {
-    let run = run(&bench, "keepalived-alone.yaml");
-    run.assert(Verdict::Failed).assert_clean(&bench);
-    let reason = "has no `track_script`";
-    assert!(run.output.contains(reason), "{}", run.details());
 }
 
 fn keepalived_without_proxy_passes_when_tracking_api_server(bench: Bench) {

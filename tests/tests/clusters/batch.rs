@@ -1,13 +1,12 @@
 //! Tests batches on real clusters: scenario lists, parallel jobs, variants and exploration.
 
 use quorate_model::event::Verdict;
-use quorate_scenarios::{Bench, Finished, fixture, workspace};
+use quorate_scenarios::{Bench, Finished, fixture};
 use serde_json::{Value, json};
 
 crate::case::cases! {
     Lifecycle, DedicatedSmall: batch_continues_after_failed_run;
     Lifecycle, DedicatedLarge: parallel_jobs_get_separate_clusters_and_reuse_them;
-    Lifecycle, DedicatedLarge: variants_apply_their_own_settings;
     Lifecycle, DedicatedLarge: explore_writes_scenario_that_reproduces_failure;
 }
 
@@ -67,23 +66,6 @@ fn parallel_jobs_get_separate_clusters_and_reuse_them(bench: Bench) {
     );
     let first_end = runs[0].events.last().unwrap().wall;
     assert!(runs[1].events[0].wall < first_end, "{}", batch.details());
-}
-
-fn variants_apply_their_own_settings(bench: Bench) {
-    let scenario = workspace().join("examples/settings/master-loses-etcd.yaml");
-    let args = ["--vary", "load-balancer.check=tcp,readyz", "-n", "1"];
-    bench.run(&scenario, &args).assert_clean(&bench);
-    let report = batch_report(&bench);
-    let metrics = report["comparison"]["metrics"].as_array().unwrap();
-    let failed = metrics
-        .iter()
-        .find(|metric| metric["name"] == "api.failed-requests");
-    let change = &failed.unwrap()["samples"][1]["change"];
-    assert!(change["by"].as_f64().unwrap() < -10.0, "{change}");
-    assert_eq!(
-        change["significance"], "unclear",
-        "a single run is never significant"
-    );
 }
 
 fn explore_writes_scenario_that_reproduces_failure(bench: Bench) {

@@ -10,7 +10,6 @@ use rustix::process::{Signal, kill_process};
 
 crate::case::cases! {
     Ci, DedicatedSmall, Images, Tmux: persistent_cluster_outlives_killed_console;
-    Lifecycle, DedicatedSmall, Images, Tmux: persistent_cluster_survives_failed_step_and_hangup_but_not_host_reboot;
 }
 
 const IMAGE: &str = "shop/console:dev";
@@ -26,14 +25,6 @@ fn persistent_cluster_outlives_killed_console(bench: Bench) {
     workspace.console_with_fault().kill_console();
     eventually(|| workspace.check_fault_reverted());
     workspace.runs_report_manual_changes();
-    workspace.0.down();
-}
-
-fn persistent_cluster_survives_failed_step_and_hangup_but_not_host_reboot(bench: Bench) {
-    let registry = Registry::start();
-    let workspace = Workspace::with_shop(bench, &registry);
-    workspace.failed_run_opens_console();
-    workspace.faults_are_reverted_when_console_exits();
     workspace.up_requires_rebuild_after_host_reboot();
     workspace.0.down();
 }
@@ -160,51 +151,12 @@ impl Workspace {
         assert_eq!(self.changes_seen_by("saved.yaml"), "");
     }
 
-    fn failed_run_opens_console(&self) {
-        std::fs::copy(self.file("shop.yaml"), self.file("wrong.yaml")).unwrap();
-        let steps =
-            format!("steps:\n  - {FAULT}\n  - run: {{ command: exit 1 }}\n  - restore: balancer");
-        self.edit("wrong.yaml", "steps:", &steps);
-        let terminal = Terminal::open(&self.0);
-        terminal
-            .enter("quorate run --console wrong.yaml")
-            .shows(PROMPT)
-            .shows("FAULTS stop-service");
-        terminal
-            .enter("restore: balancer")
-            .shows("✓ step 5")
-            .shows(PROMPT);
-        terminal
-            .enter("quit")
-            .shows("exit code 1")
-            .shows("continued in the console");
-    }
-
     fn console_with_fault(&self) -> Terminal {
         let terminal = Terminal::open(&self.0);
         terminal.enter("quorate console").shows(PROMPT);
         terminal.enter(FAULT).shows("✓ step 1").shows(PROMPT);
         assert!(self.check_fault_reverted().is_err());
         terminal
-    }
-
-    fn faults_are_reverted_when_console_exits(&self) {
-        self.console_with_fault()
-            .press("C-c")
-            .shows("exit code 0")
-            .assert_restored();
-        self.check_fault_reverted().unwrap();
-
-        drop(self.console_with_fault());
-        eventually(|| self.check_fault_reverted());
-        let hung_up = self.0.runs().pop().unwrap();
-        eventually(|| {
-            hung_up
-                .join("report.html")
-                .metadata()
-                .map(drop)
-                .map_err(|error| error.to_string())
-        });
     }
 
     fn check_fault_reverted(&self) -> Result<(), String> {

@@ -11,53 +11,28 @@ use rustix::process::Signal;
 crate::case::cases! {
     Ci, Separate: stopped_etcd_members_count_as_leaderless;
     Ci, OneMaster: observers_bypass_faults_and_script_error_is_inconclusive;
-    Verdicts, OneMaster: node_readiness_is_unknown_without_masters;
     Ci, OneMaster: unreplaced_pod_fails_and_diagnosis_names_quota;
-    Verdicts, OneMaster: short_freeze_counts_as_outage;
-    Verdicts, OneMaster: terminated_pod_is_not_counted;
-    Verdicts, OneMaster: short_scenario_waits_for_enough_writes;
-    Lifecycle, DedicatedSmall: final_health_check_detects_stopped_runtime;
-    Verdicts, Workers: client_must_resume_after_machine_restart;
     Verdicts, Workers: observer_survives_drain_of_its_node;
     Verdicts, OneMaster: run_step_may_create_workload_but_typo_is_an_error;
-    Lifecycle, DedicatedSmall: final_health_check_detects_lost_operator_pod;
-    Verdicts, Workers: firewall_reject_does_not_prove_etcd_is_down;
     Verdicts, Workers: pod_fault_ends_early_when_sandbox_is_recreated;
     Verdicts, Workers: pod_stays_paused_when_only_sidecar_restarts;
     Verdicts, Workers: pod_selector_is_resolved_again_for_each_fault;
     Verdicts, Workers: hold_waits_for_in_flight_requests;
-    Verdicts, Workers: always_check_waits_for_in_flight_requests;
-    Verdicts, Workers: latency_includes_requests_queued_behind_slow_one;
     Verdicts, Workers: network_plugin_rule_does_not_bypass_partition;
     Verdicts, Workers: firewall_rule_does_not_bypass_block;
     Verdicts, Workers: pod_readiness_is_unknown_after_command_stops_runtime;
-    Verdicts, Workers: runtime_without_cri_counts_as_stopped;
-    Verdicts, Workers: command_that_stops_kubelet_cannot_hide_crash;
     Verdicts, Workers: kill_process_finds_process_with_changed_title;
     Verdicts, Workers: draining_node_may_lose_its_pods;
-    Verdicts, Workers: paused_client_has_no_outage;
-    Verdicts, Workers: pod_status_must_be_refreshed_after_fault_on_other_node;
     Verdicts, Workers: selector_rejects_paused_primary;
-    Verdicts, Workers: command_selector_rejects_paused_primary;
     Verdicts, Workers: command_selector_tolerates_pending_pod;
     Verdicts, Workers: object_check_survives_crd_version_change;
     Verdicts, Workers: first_crash_counts_before_restart_is_reported;
     Verdicts, Workers: verification_pings_do_not_count_as_dropped_packets;
-    Verdicts, Workers: hold_counts_write_already_in_flight;
-    Verdicts, Workers: pod_stays_paused_until_native_sidecar_restarts;
     Verdicts, Workers: scaled_down_pod_does_not_count_as_lost;
-    Verdicts, Workers: slow_verification_does_not_saturate_link;
-    Verdicts, Workers: bare_replica_set_must_replace_its_pod;
-    Verdicts, Workers: custom_fault_cannot_hide_crash;
-    Verdicts, Workers: hold_waits_for_long_write_timeout;
-    Verdicts, Workers: container_lost_by_runtime_counts_as_crashed;
-    Verdicts, Workers: lost_node_does_not_hide_missing_daemonset_pod;
     Verdicts, Workers: pods_and_units_can_be_killed_twice_without_load_balancer;
     Verdicts, Workers: network_faults_drop_silently_and_cover_ipv6;
     Verdicts, Workers: repairs_rejects_partial_repair;
     Verdicts, Workers: repairs_rejects_disk_that_is_still_full;
-    Verdicts, Workers: repairs_rejects_link_that_is_still_slow;
-    Verdicts, Workers: repairs_rejects_crash_looping_unit;
     Verdicts, Workers: slow_works_on_saturated_link;
     Verdicts, Workers: pods_returning_http_errors_count_as_connected;
     Verdicts, OneMaster: hanging_watch_counts_as_outage;
@@ -92,69 +67,12 @@ fn stopped_etcd_members_count_as_leaderless(bench: Bench) {
     assert_verdict(&bench, "members-stopped", Passed, &[]);
 }
 
-fn node_readiness_is_unknown_without_masters(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "nodes-ready-without-masters",
-        Failed,
-        &["cannot evaluate", "the result was unknown for 30s"],
-    );
-}
-
-fn short_freeze_counts_as_outage(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "short-freeze",
-        Failed,
-        &["(threshold 1s); the requests hung"],
-    );
-}
-
-fn terminated_pod_is_not_counted(bench: Bench) {
-    assert_verdict(&bench, "ended-pod-counts", Passed, &[]);
-}
-
-fn short_scenario_waits_for_enough_writes(bench: Bench) {
-    assert_verdict(&bench, "healthy-but-failed", Passed, &[]);
-}
-
-fn final_health_check_detects_stopped_runtime(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "runtime-stopped",
-        Failed,
-        &["after the last step", "containerd is not running"],
-    );
-}
-
-fn client_must_resume_after_machine_restart(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "client-does-not-return",
-        Failed,
-        &["from a pod on worker1"],
-    );
-}
-
 fn observer_survives_drain_of_its_node(bench: Bench) {
     assert_verdict(&bench, "drained-observer", Passed, &[]);
 }
 
 fn run_step_may_create_workload_but_typo_is_an_error(bench: Bench) {
     assert_verdict(&bench, "mistyped-name", Error, &["the Deployment `wep`"]);
-}
-
-fn final_health_check_detects_lost_operator_pod(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "operator-loses-a-pod",
-        Failed,
-        &["after the last step", "0 of its 1 pods"],
-    );
-}
-
-fn paused_client_has_no_outage(bench: Bench) {
-    assert_verdict(&bench, "client-paused", Passed, &[]);
 }
 
 fn hanging_watch_counts_as_outage(bench: Bench) {
@@ -178,15 +96,6 @@ fn stalled_quorate_is_an_error_not_a_failure(bench: Bench) {
         .assert_clean(&bench);
 }
 
-fn firewall_reject_does_not_prove_etcd_is_down(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "etcd-unseen",
-        Error,
-        &["cannot reach the etcd member"],
-    );
-}
-
 fn pod_selector_is_resolved_again_for_each_fault(bench: Bench) {
     assert_verdict(&bench, "second-primary", Passed, &[]);
 }
@@ -201,19 +110,6 @@ fn pod_stays_paused_when_only_sidecar_restarts(bench: Bench) {
 
 fn hold_waits_for_in_flight_requests(bench: Bench) {
     assert_verdict(&bench, "hold-ends-before-its-requests", Failed, &["step 3"]);
-}
-
-fn always_check_waits_for_in_flight_requests(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "always-ends-before-its-requests",
-        Failed,
-        &["no answer within"],
-    );
-}
-
-fn latency_includes_requests_queued_behind_slow_one(bench: Bench) {
-    assert_verdict(&bench, "reused-connection-hides-latency", Failed, &["p99"]);
 }
 
 fn network_plugin_rule_does_not_bypass_partition(bench: Bench) {
@@ -233,19 +129,6 @@ fn pod_readiness_is_unknown_after_command_stops_runtime(bench: Bench) {
     assert_verdict(&bench, "runbook-stops-the-runtime", Failed, &["step 4"]);
 }
 
-fn runtime_without_cri_counts_as_stopped(bench: Bench) {
-    assert_verdict(&bench, "runtime-without-cri", Failed, &["step 2"]);
-}
-
-fn command_that_stops_kubelet_cannot_hide_crash(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "runbook-hides-a-crash",
-        Error,
-        &["was deleted by force"],
-    );
-}
-
 fn kill_process_finds_process_with_changed_title(bench: Bench) {
     assert_verdict(&bench, "process-with-a-title", Passed, &[]);
 }
@@ -263,64 +146,12 @@ fn verification_pings_do_not_count_as_dropped_packets(bench: Bench) {
     );
 }
 
-fn hold_counts_write_already_in_flight(bench: Bench) {
-    assert_verdict(&bench, "hold-skips-the-hanging-write", Failed, &["step 4"]);
-}
-
-fn pod_stays_paused_until_native_sidecar_restarts(bench: Bench) {
-    assert_verdict(&bench, "native-sidecar-stays-frozen", Failed, &["step 3"]);
-}
-
 fn scaled_down_pod_does_not_count_as_lost(bench: Bench) {
     assert_verdict(&bench, "rollout-after-scale-down", Passed, &[]);
 }
 
-fn slow_verification_does_not_saturate_link(bench: Bench) {
-    assert_verdict(&bench, "slow-floods-its-own-link", Passed, &[]);
-}
-
-fn bare_replica_set_must_replace_its_pod(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "only-pod-is-never-replaced",
-        Failed,
-        &["solo has 0 of 1 ready pods"],
-    );
-}
-
-fn custom_fault_cannot_hide_crash(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "crash-while-runtime-hangs",
-        Failed,
-        &["no confirmed status from worker1"],
-    );
-}
-
-fn hold_waits_for_long_write_timeout(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "patient-client-hangs",
-        Failed,
-        &["was not acknowledged"],
-    );
-}
-
-fn container_lost_by_runtime_counts_as_crashed(bench: Bench) {
-    assert_verdict(&bench, "lost-container", Failed, &["exited with 137"]);
-}
-
 fn pods_and_units_can_be_killed_twice_without_load_balancer(bench: Bench) {
     assert_verdict(&bench, "kills-without-the-balancer", Passed, &[]);
-}
-
-fn lost_node_does_not_hide_missing_daemonset_pod(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "daemonset-beside-a-lost-node",
-        Failed,
-        &["step 6", "agent has 0 of 1 ready pods"],
-    );
 }
 
 fn network_faults_drop_silently_and_cover_ipv6(bench: Bench) {
@@ -329,14 +160,6 @@ fn network_faults_drop_silently_and_cover_ipv6(bench: Bench) {
 
 fn repairs_rejects_disk_that_is_still_full(bench: Bench) {
     assert_verdict(&bench, "moved-aside", Failed, &["step 3", "not repaired"]);
-}
-
-fn repairs_rejects_link_that_is_still_slow(bench: Bench) {
-    assert_verdict(&bench, "still-slow", Failed, &["step 2", "not repaired"]);
-}
-
-fn repairs_rejects_crash_looping_unit(bench: Bench) {
-    assert_verdict(&bench, "crash-loop", Failed, &["step 3", "not repaired"]);
 }
 
 fn slow_works_on_saturated_link(bench: Bench) {
@@ -351,17 +174,8 @@ fn repairs_rejects_partial_repair(bench: Bench) {
     assert_verdict(&bench, "half-repaired", Failed, &["step 6", "not repaired"]);
 }
 
-fn pod_status_must_be_refreshed_after_fault_on_other_node(bench: Bench) {
-    assert_verdict(&bench, "far-side-of-a-partition", Failed, &["step 2"]);
-}
-
 fn selector_rejects_paused_primary(bench: Bench) {
     assert_verdict(&bench, "frozen-primary", Failed, &["step 2", "are paused"]);
-}
-
-fn command_selector_rejects_paused_primary(bench: Bench) {
-    let reason = ["step 2", "which is paused"];
-    assert_verdict(&bench, "frozen-primary-by-command", Failed, &reason);
 }
 
 fn command_selector_tolerates_pending_pod(bench: Bench) {

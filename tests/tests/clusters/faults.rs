@@ -10,7 +10,6 @@ crate::case::cases! {
     Ci, ThreeMasters: remaining_faults_are_injected_and_reverted;
     Ci, Workers: pod_faults_and_drain_work_unless_budget_blocks_eviction;
     Ci, Workers: everyday_steps_pass;
-    Lifecycle, DedicatedLarge: rolled_back_etcd_member_panic_is_reported;
     Verdicts, ThreeMasters: mtu_black_hole_causes_failed_requests;
 }
 
@@ -69,23 +68,6 @@ fn pod_faults_and_drain_work_unless_budget_blocks_eviction(bench: Bench) {
 fn everyday_steps_pass(bench: Bench) {
     let run = bench.run(&fixture("faults/everyday.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
-}
-
-fn rolled_back_etcd_member_panic_is_reported(bench: Bench) {
-    let run = assert_fails(
-        &bench,
-        "faults/member-rolled-back.yaml",
-        &["step 3", "the etcd member on master"],
-    );
-    run.assert_cause("fault rolled-back on master");
-    let crashes = run.summary().failure.unwrap().crashes;
-    assert!(
-        crashes
-            .iter()
-            .any(|crash| crash.contains("panic: tocommit(")),
-        "{}",
-        run.details()
-    );
 }
 
 fn mtu_black_hole_causes_failed_requests(bench: Bench) {

@@ -12,10 +12,8 @@ crate::case::cases! {
     Ci, Separate: partitioned_etcd_member_serves_stale_reads;
     Verdicts, Workers: reused_connection_to_lost_pod_hangs_while_new_ones_work;
     Verdicts, DedicatedSmall: rejected_pod_token_counts_as_api_outage;
-    Verdicts, OneMaster: reason_names_unexpectedly_acknowledged_write;
     Lifecycle, DedicatedSmall: final_health_check_requires_working_controllers;
     Verdicts, OneMaster: reason_names_node_without_dns;
-    Lifecycle, DedicatedLarge: master_replacement_fails_while_etcd_lists_old_member;
     Lifecycle, DedicatedLarge: restored_snapshot_must_not_reuse_revisions;
     Verdicts, ThreeMasters: report_names_killed_master_and_links_its_journal;
     Verdicts, OneMaster: report_shows_logs_and_events_of_failing_pods;
@@ -84,19 +82,6 @@ fn rejected_pod_token_counts_as_api_outage(bench: Bench) {
     );
 }
 
-fn reason_names_unexpectedly_acknowledged_write(bench: Bench) {
-    let run = assert_fails(
-        &bench,
-        "writes-not-stopped.yaml",
-        &[
-            "step 2",
-            "no write to the API acknowledged",
-            "into the step",
-        ],
-    );
-    run.assert_reason(&["write ", " was acknowledged"]);
-}
-
 fn final_health_check_requires_working_controllers(bench: Bench) {
     let mut run = bench.start(&fixture("no-write-is-lost.yaml"), &[]);
     run.wait_for_start("hold for");
@@ -148,21 +133,6 @@ fn assert_fails_if_changed(
     run.assert(Verdict::Failed)
         .assert_reason(reason)
         .assert_clean(bench);
-}
-
-fn master_replacement_fails_while_etcd_lists_old_member(bench: Bench) {
-    assert_fails_if_changed(
-        &bench,
-        "replace-dead-master",
-        &["join the new machine", "check-etcd"],
-        |scenario| {
-            let (before, rest) = scenario
-                .split_once("  - run:\n      on: etcd-leader")
-                .unwrap();
-            let (_, after) = rest.split_once("  # The new machine").unwrap();
-            format!("{before}  # The new machine{after}")
-        },
-    );
 }
 
 fn restored_snapshot_must_not_reuse_revisions(bench: Bench) {

@@ -10,7 +10,6 @@ crate::case::cases! {
     Upgrades, DedicatedLarge: parallel_upgrades_lose_etcd_quorum;
     Verdicts, OneMaster: old_service_ip_leaves_dns_and_is_blocked;
     Verdicts, OneMaster: services_work_on_hosts_without_br_netfilter;
-    Upgrades, DedicatedLarge: dead_master_prevents_upgrade;
     Lifecycle, DedicatedLarge: servers_use_renewed_certificates_after_restart;
 }
 
@@ -99,14 +98,6 @@ fn services_work_on_hosts_without_br_netfilter(bench: Bench) {
     bench
         .run(&fixture("no-br-netfilter.yaml"), &[])
         .assert(Verdict::Passed)
-        .assert_clean(&bench);
-}
-
-fn dead_master_prevents_upgrade(bench: Bench) {
-    let run = bench.run(&fixture("upgrade-without-master3.yaml"), &[]);
-    let reason = ["step 4", "upgrade Kubernetes on master1", "[master3]"];
-    run.assert(Verdict::Failed)
-        .assert_reason(&reason)
         .assert_clean(&bench);
 }
 

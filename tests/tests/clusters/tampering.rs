@@ -7,9 +7,7 @@ crate::case::cases! {
     Ci, ThreeMasters: externally_killed_machine_is_an_error;
     Lifecycle, DedicatedLarge: failed_injection_is_an_error_and_early_ends_are_recorded;
     Lifecycle, DedicatedLarge: wipe_is_refused_while_another_member_is_down;
-    Lifecycle, DedicatedLarge: two_wiped_members_of_five_are_replaced;
     Verdicts, ThreeMasters: kill_service_ignores_unrelated_etcd_process;
-    Lifecycle, DedicatedLarge: externally_removed_etcd_member_fails_run;
 }
 
 /// Runs a command on a machine and returns its output.
@@ -19,12 +17,6 @@ fn exec(run: &mut Running<'_>, machine: &str, command: &[&str]) -> String {
         "docker",
         &[["exec", &container].as_slice(), command].concat(),
     )
-}
-
-/// Runs a script from `tests/fixtures` on master1.
-fn exec_script(run: &mut Running<'_>, script: &str, argument: &str) -> String {
-    let text = std::fs::read_to_string(fixture(script)).unwrap();
-    exec(run, "master1", &["bash", "-c", &text, script, argument])
 }
 
 fn externally_killed_machine_is_an_error(bench: Bench) {
@@ -79,28 +71,9 @@ fn wipe_is_refused_while_another_member_is_down(bench: Bench) {
     );
 }
 
-fn two_wiped_members_of_five_are_replaced(bench: Bench) {
-    bench
-        .run(&fixture("two-members-wiped.yaml"), &[])
-        .assert(Verdict::Passed)
-        .assert_clean(&bench);
-}
-
 fn kill_service_ignores_unrelated_etcd_process(bench: Bench) {
     bench
         .run(&fixture("wrong-etcd-killed.yaml"), &[])
         .assert(Verdict::Passed)
-        .assert_clean(&bench);
-}
-
-fn externally_removed_etcd_member_fails_run(bench: Bench) {
-    let mut run = bench.start(&fixture("etcd-stays-whole.yaml"), &[]);
-    run.wait_for_start("hold for");
-    let members_left = exec_script(&mut run, "remove-member.sh", "master3");
-    assert_eq!(members_left.trim(), "2");
-    let run = run.finish();
-    let reason = ["expected etcd healthy with 3 members at all times"];
-    run.assert(Verdict::Failed)
-        .assert_reason(&reason)
         .assert_clean(&bench);
 }

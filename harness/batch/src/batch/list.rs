@@ -6,14 +6,21 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_engine::scenario::{Action, Scenario, Step};
+use quorate_engine::scenario::{Action, Scenario, ShippedScenario, Step};
+use quorate_model::problem::Problem;
+use quorate_reports::compare::evaluate;
 use quorate_runner::cluster::can_share_cluster;
 use quorate_runner::results::Baselines;
 use quorate_runner::{Ending, Options, jobs};
 
-use super::Batch;
 use super::strategy::{Context, RunSpec, Strategy, fingerprint};
+use super::{Batch, NewBaseline};
 use crate::plan::{BatchKind, Partition, Plan, Task};
+
+/// The default number of runs in a new baseline. Each comparison then needs three runs.
+const BASELINE_RUNS: usize = 5;
+/// The typical time to build and remove a cluster on two cores.
+const CLUSTER_TIME: Duration = Duration::from_secs(120);
 
 /// A request to run scenarios.
 #[derive(Debug, Default)]
@@ -27,6 +34,8 @@ pub struct List {
     pub count: Option<usize>,
     /// A baseline file, or a directory with one file per scenario.
     pub baseline: Option<PathBuf>,
+    /// The directory in which to save the runs as baselines.
+    pub save_baseline: Option<PathBuf>,
     /// The partition of the runs that this host executes.
     pub partition: Partition,
     /// `NAME: REASON` for each scenario that was excluded from the list.
@@ -37,14 +46,22 @@ impl Batch {
     /// Plans a list of runs. Fails if a baseline is missing or invalid.
     pub fn list(list: List) -> Result<Self, Box<dyn Error>> {
         let baselines = Baselines::read(&list.scenarios, list.baseline.as_deref())?;
+        let saves_baseline = list.save_baseline.is_some();
+        let count = list.count.or(saves_baseline.then_some(BASELINE_RUNS));
+        if saves_baseline && !count.is_some_and(evaluate::is_comparable) {
+            let fix = format!("use `-n {BASELINE_RUNS}`, or remove `-n`");
+            return Err(
+                Problem::new("a baseline needs more runs to detect a regression", fix).into(),
+            );
+        }
         let mut queue = Queue {
             entries: Vec::new(),
             reuses_clusters: list.scenarios.len() > 1 && list.options.uses_persistent,
-            is_repeated: list.count.is_some_and(|count| count > 1),
-            has_baseline: list.baseline.is_some(),
+            is_repeated: count.is_some_and(|count| count > 1),
+            has_baseline: saves_baseline || list.baseline.is_some(),
         };
         for scenario in list.scenarios {
-            let remaining = baselines.count(&scenario, list.count)?;
+            let remaining = baselines.count(&scenario, count)?;
             let options = list.options.clone();
             let spec = RunSpec { scenario, options };
             queue.entries.push(Entry { spec, remaining });
@@ -59,8 +76,13 @@ impl Batch {
             fingerprint,
             skipped: list.skipped,
         };
+        let duration = queue.estimated_duration();
         let mut batch = Self::new(plan, queue, None);
         batch.baselines = baselines;
+        batch.new_baseline = list.save_baseline.map(|directory| NewBaseline {
+            directory,
+            duration,
+        });
         Ok(batch)
     }
 }
@@ -80,6 +102,15 @@ struct Entry {
 }
 
 impl Queue {
+    /// Roughly estimates how long the runs take in sequence, each on a new cluster.
+    fn estimated_duration(&self) -> Duration {
+        let of_entry = |entry: &Entry| {
+            let runs = u32::try_from(entry.remaining).unwrap_or(u32::MAX);
+            estimated_duration(&entry.spec.scenario) * runs
+        };
+        self.entries.iter().map(of_entry).sum()
+    }
+
     fn sort_longest_first(&mut self) {
         self.entries
             .sort_by_cached_key(|entry| Reverse(estimated_duration(&entry.spec.scenario)));
@@ -148,14 +179,18 @@ impl Strategy for Queue {
     }
 }
 
-/// Roughly estimates how long the steps take. Used only to order the runs.
+/// Roughly estimates how long one run takes on two cores, including its cluster.
 fn estimated_duration(scenario: &Scenario) -> Duration {
+    let is_this = |shipped: &&ShippedScenario| scenario.path.as_os_str() == shipped.name;
+    if let Some(shipped) = ShippedScenario::all().find(is_this) {
+        return Duration::from_secs(60) * shipped.minutes;
+    }
     let estimate = |step: &Step| match &step.action {
         Action::Hold { time, .. } => *time,
         _ if step.upgrade().is_some() => Duration::from_secs(600),
         _ => Duration::from_secs(15),
     };
-    scenario.steps.iter().map(estimate).sum()
+    CLUSTER_TIME + scenario.steps.iter().map(estimate).sum::<Duration>()
 }
 
 #[cfg(test)]

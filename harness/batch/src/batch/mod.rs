@@ -9,7 +9,6 @@ mod search;
 mod strategy;
 mod variants;
 
-use std::collections::BTreeSet;
 use std::error::Error;
 use std::fs::File;
 use std::num::NonZeroUsize;
@@ -20,6 +19,7 @@ pub use list::List;
 pub use pool::OpenSession;
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Verdict;
+use quorate_model::text::format_duration;
 use quorate_reports::report::html::HTML_FILE;
 use quorate_reports::report::regression;
 use quorate_reports::report::terminal::Mode;
@@ -28,7 +28,7 @@ use quorate_runner::state::retention::Retention;
 pub use strategy::RunSpec;
 use strategy::{Context, Strategy};
 
-use crate::plan::{BatchKind, CompletedTask, Plan, Task};
+use crate::plan::{CompletedTask, Plan, Task};
 use crate::report::Report;
 use crate::results::Results;
 use crate::say;
@@ -44,8 +44,16 @@ pub struct Batch {
     /// No new run starts once the finished runs have taken this long in total.
     time_limit: Option<Duration>,
     baselines: Baselines,
+    new_baseline: Option<NewBaseline>,
     /// The maximum number of runs in flight.
     jobs: usize,
+}
+
+/// A baseline that the batch records.
+struct NewBaseline {
+    directory: PathBuf,
+    /// The estimated duration of the batch.
+    duration: Duration,
 }
 
 /// Where a batch reports its progress and results.
@@ -74,6 +82,7 @@ impl Batch {
             store: None,
             time_limit,
             baselines: Baselines::default(),
+            new_baseline: None,
             jobs: 1,
         }
     }
@@ -86,6 +95,17 @@ impl Batch {
     /// Returns the name of the variant at `index`, if the batch compares variants.
     pub fn variant(&self, index: usize) -> Option<&str> {
         self.results.plan.variant(index)
+    }
+
+    /// Says how long the batch will take, if it records a baseline.
+    pub fn baseline_estimate(&self) -> Option<String> {
+        let minutes = self.new_baseline.as_ref()?.duration.as_secs().div_ceil(60);
+        Some(format!(
+            "Recording the baseline takes {} runs and about {} in containers on two cores. Virtual \
+             machines take longer.",
+            self.results.plan.runs()?,
+            format_duration(Duration::from_secs(60 * minutes))
+        ))
     }
 
     /// Allows up to `requested` parallel runs, defaulting to as many as the host can support.
@@ -211,7 +231,11 @@ impl Batch {
                 "\nreport: {}",
                 directory.join(HTML_FILE).display()
             ));
-            self.suggest_baseline();
+        }
+        if let Some(NewBaseline { directory, .. }) = &self.new_baseline {
+            for message in Baselines::save(directory, results.runs())? {
+                say(&message);
+            }
         }
         for comparison in &results.comparisons {
             if output.mode == Mode::Quiet {
@@ -227,22 +251,6 @@ impl Batch {
             return Ok(Verdict::Interrupted.exit_code());
         }
         Ok(Conclusion::of(results.runs(), &results.comparisons).exit_code())
-    }
-
-    /// Prints the command for saving the runs as a baseline, if any scenario passed more than once.
-    fn suggest_baseline(&self) {
-        let summaries = self.results.runs().map(|run| &run.summary);
-        let (scenarios, ids): (BTreeSet<_>, Vec<_>) = summaries
-            .filter(|summary| summary.verdict == Verdict::Passed)
-            .map(|summary| (&summary.run.scenario, summary.run.id.as_str()))
-            .unzip();
-        let is_list = matches!(self.results.plan.kind, BatchKind::List(_));
-        if is_list && self.results.comparisons.is_empty() && ids.len() > scenarios.len() {
-            let ids = ids.join(" ");
-            say(&format!(
-                "to save these runs as a baseline: quorate compare --save baselines/ {ids}"
-            ));
-        }
     }
 
     /// Applies the retention policy, sparing this batch's runs, and deletes batches with no runs

@@ -18,8 +18,8 @@ pub(super) static KUBERNETES: Table = Table {
         Field::optional(
             "version: 1.34.3",
             "Kubernetes version, such as `1.34.3`, or `1.34` for the latest patch release. \
-             Default: `kubernetesVersion` from the `kubeadm` patches, or else 1.37. If 1.37 \
-             cannot be downloaded, Quorate uses 1.34",
+             Default: `kubernetesVersion` from the `kubeadm` patches, or else Quorate's \
+             [default version](../installation.md#downloads)",
             version::schema,
         ),
         Field::optional(

@@ -314,7 +314,7 @@ fn find_conflict(
             "`on: workers` requires at least one worker".to_owned(),
             LOCAL_BALANCER_FIX,
         ))
-    } else if files > 0 && !has_address {
+    } else if files > 0 && !has_address && has(Role::Balancer) {
         let problem = "keepalived requires a `virtual-ip`, but the topology has none";
         let fix = "extend `stacked-3-vip` or `stacked-3-vip-on-masters`";
         Some(("keepalived", problem.to_owned(), fix))

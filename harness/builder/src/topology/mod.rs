@@ -121,8 +121,9 @@ fn decode(
     let virtual_ip = fields.read("virtual-ip", problems, |n, p| {
         Some((network::decode_address(n, p)?, n))
     });
-    let on = fields.get("load-balancer").and_then(|node| node.get("on"));
-    scope.balancers_on_workers = on.is_some();
+    let balancer_setting = |key| fields.get("load-balancer")?.get(key);
+    scope.balancers_on_workers = balancer_setting("on").is_some();
+    let announcer = balancer_setting("kube-vip").or(balancer_setting("keepalived"));
     let machines = fields.read("machines", problems, |node, problems| {
         let shared = virtual_ip.map(|(address, _)| address);
         let machines = machine::decode(node, network, shared, complete, scope, problems);
@@ -131,6 +132,7 @@ fn decode(
             scope,
             machines.as_ref(),
             virtual_ip,
+            announcer,
             network?,
             problems,
         );

@@ -8,12 +8,13 @@ use quorate_model::{Machine, MachineName, Role};
 use quorate_syntax::{Node, Problems, Scope, network};
 
 /// Reports missing or surplus roles, an even number of etcd members, and a virtual IP that has no
-/// machine to fail over to.
+/// machine to fail over to. `announcer` is the `load-balancer` key that needs a virtual IP, if any.
 pub(super) fn check(
     node: &Node,
     scope: &Scope,
     machines: Option<&IndexMap<MachineName, Machine>>,
     virtual_ip: Option<(Ipv4Addr, &Node)>,
+    announcer: Option<&Node>,
     net: Ipv4Net,
     problems: &mut Problems,
 ) {
@@ -40,6 +41,13 @@ pub(super) fn check(
                 .error(&ip_node.place, problem)
                 .fix("extend `stacked-3-vip` or `stacked-3-vip-on-masters`");
         }
+    } else if let Some(announcer) = announcer
+        && balancers.is_empty()
+    {
+        let address = network::address(net, 200);
+        problems
+            .error(&announcer.place, "the masters need a virtual IP to share")
+            .fix(format!("add `virtual-ip: {address}` to the topology"));
     } else if let [first, second, ..] = &balancers[..] {
         let place = node
             .get(second.as_str())
@@ -57,7 +65,9 @@ pub(super) fn check(
     for role in [Role::Balancer, Role::Master] {
         // No balancer machine is needed if the masters share a virtual IP or the workers run
         // proxies.
-        let is_needed = role == Role::Master || virtual_ip.is_none() && !scope.balancers_on_workers;
+        let has_other_balancer =
+            virtual_ip.is_some() || announcer.is_some() || scope.balancers_on_workers;
+        let is_needed = role == Role::Master || !has_other_balancer;
         if is_needed && scope.knows_roles() && scope.of(&[role]).is_empty() {
             let problem = format!("the topology has no {role}");
             problems

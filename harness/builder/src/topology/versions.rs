@@ -90,8 +90,8 @@ mod tests {
                 "cannot upgrade Kubernetes from 1.34.3 to 1.34.1",
             ),
             (
-                ["", "", "", "1.38", ""],
-                "Quorate does not support Kubernetes 1.39",
+                ["", "", "", "1.37", ""],
+                "Quorate does not support Kubernetes 1.38",
             ),
         ] {
             let key = |key: &str, index: usize| {

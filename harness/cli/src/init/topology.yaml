@@ -6,7 +6,7 @@ machines:
   master1:  { role: master }        # optional: ip, memory, cpus, labels, taints
   master2:  { role: master }
   master3:  { role: master }
-# kubernetes: { version: "1.34" }   # in CI, QUORATE_KUBERNETES_VERSION in the workflow overrides this
+# kubernetes: { version: "1.34.3" } # your production version
 load-balancer:                      # API server health checks; or use your own config with `haproxy: FILE`
   check: tcp
   fall: 3

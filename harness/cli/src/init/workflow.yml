@@ -18,8 +18,6 @@ permissions:
 env:
   # URL of the Quorate release to install.
   QUORATE_RELEASE: ""
-  # Overrides the version in your topologies.
-  QUORATE_KUBERNETES_VERSION: "1.37.2"
   QUORATE_STATE: ${{ github.workspace }}/quorate-state
 
 jobs:
@@ -97,12 +95,22 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - run: quorate run failover/scenarios/*.yaml --summary "$GITHUB_STEP_SUMMARY"
+      # With Rust tests (`quorate init --rust`), nextest runs them together with the scenarios.
+      - if: hashFiles('failover/Cargo.toml') != ''
+        run: cargo nextest run --profile nightly
+        working-directory: failover
+      - if: hashFiles('failover/Cargo.toml') == ''
+        run: quorate run failover/scenarios/*.yaml ${BASELINES:+--baseline "$BASELINES"}
+        env:
+          BASELINES: ${{ hashFiles('failover/baselines/*') != '' && 'failover/baselines' || '' }}
+      - if: always()
+        run: quorate report --batch quorate-state --out quorate-state --format markdown >> "$GITHUB_STEP_SUMMARY"
       - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: reports
           path: |
+            failover/target/nextest/nightly/junit.xml
             quorate-state
             !quorate-state/runs/*/credentials
             !quorate-state/runs/*/ssh

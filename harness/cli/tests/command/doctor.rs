@@ -663,3 +663,14 @@ fn run_creates_no_machines_on_an_unusable_host() {
     let calls = std::fs::read_to_string(calls).unwrap();
     assert!(calls.lines().all(|call| call == "--version"), "{calls}");
 }
+
+#[tokio::test]
+async fn choose_uses_the_prepared_provider_unless_another_is_requested() {
+    let fake = FakeHost::docker();
+    let host = fake.host();
+    host.set_prepared_provider("virtualbox").unwrap();
+    assert!(providers::choose(&host, None, &cluster()).await.is_err());
+    assert_eq!(fake.examine(None).await.takes, None);
+    let requested = providers::choose(&host, Some("docker"), &cluster()).await;
+    assert_eq!(requested.unwrap().provider.name(), "docker");
+}

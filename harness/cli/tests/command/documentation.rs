@@ -6,6 +6,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
+use quorate_model::{DEFAULT_KUBERNETES, RELEASES, Release};
+
 #[test]
 fn relative_links_resolve() {
     let mut problems = Vec::new();
@@ -32,6 +34,22 @@ fn examples_are_valid() {
         }
     }
     assert!(problems.is_empty(), "{}", problems.join("\n"));
+}
+
+#[test]
+fn pages_name_the_default_and_supported_kubernetes_versions() {
+    let [oldest, .., newest] = &RELEASES;
+    let default = format!("The default version is Kubernetes {DEFAULT_KUBERNETES}");
+    let fallback = format!("falls back to {}", Release::newest_on_conda_forge());
+    let supported = format!("Kubernetes {oldest} to {newest}");
+    for (page, expected) in [
+        ("docs/installation.md", &default),
+        ("docs/installation.md", &fallback),
+        ("docs/reference/support.md", &supported),
+    ] {
+        let text = fs::read_to_string(root().join(page)).unwrap();
+        assert!(text.contains(expected), "{page} lacks `{expected}`");
+    }
 }
 
 #[test]

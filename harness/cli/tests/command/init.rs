@@ -95,7 +95,7 @@ fn init_needs_no_rust_or_checkout_by_default() {
 }
 
 #[test]
-fn workflow_jobs_run_the_scenarios_with_a_pinned_provider_and_version() {
+fn workflow_jobs_run_the_scenarios_with_a_pinned_provider() {
     let repository = init(&["--from", "https://example.com/releases/v1/"]);
     let workflow = yaml(repository.path(), WORKFLOW);
     let variables = &workflow["env"];
@@ -103,7 +103,6 @@ fn workflow_jobs_run_the_scenarios_with_a_pinned_provider_and_version() {
         variables["QUORATE_RELEASE"],
         "https://example.com/releases/v1"
     );
-    let version = variables["QUORATE_KUBERNETES_VERSION"].as_str().unwrap();
     for (name, provider) in [("containers", "docker"), ("nightly", "virtualbox")] {
         let job = &workflow["jobs"][name];
         assert_eq!(job["env"]["QUORATE_PROVIDER"], provider);
@@ -116,14 +115,14 @@ fn workflow_jobs_run_the_scenarios_with_a_pinned_provider_and_version() {
         let script = format!("\"$0\" plan {arguments}");
         let printed = duct::cmd!("bash", "-c", script, env!("CARGO_BIN_EXE_quorate"))
             .dir(repository.path())
-            .env("GITHUB_STEP_SUMMARY", "summary.md")
             .env("PART", "1/2")
             .env("QUORATE_PROVIDER", provider)
-            .env("QUORATE_KUBERNETES_VERSION", version)
             .read()
             .unwrap();
-        let pins = format!("Provider: {provider}\nKubernetes: {version}");
-        assert!(printed.ends_with(&pins), "{printed}");
+        assert!(
+            printed.contains(&format!("Provider: {provider}")),
+            "{printed}"
+        );
     }
 }
 

@@ -53,29 +53,60 @@ fn plan_applies_run_options() {
 }
 
 #[test]
-fn plan_prints_the_provider_and_version_that_the_nightly_timer_pins() {
-    let unit = std::fs::read_to_string("../../packaging/quorate-nightly@.service").unwrap();
-    let variables = unit
-        .lines()
-        .filter_map(|line| line.strip_prefix("Environment=")?.split_once('='));
-    let command = variables.fold(
-        common::command(["plan", "kill-master2"]),
-        |command, (name, value)| command.env(name, value),
-    );
-    let printed = String::from_utf8(command.run().unwrap().stdout).unwrap();
-    assert!(
-        printed.contains("Provider: virtualbox\nKubernetes: 1."),
-        "{printed}"
-    );
+fn plan_fails_for_a_chart_if_helm_is_missing() {
+    let arguments = [
+        "plan",
+        "--provider",
+        "virtualbox",
+        "../../tests/fixtures/workloads/works.yaml",
+    ];
+    let output = common::command_with_path("", arguments).run().unwrap();
+    let printed = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(2), "{printed}");
+    assert!(printed.contains("`helm`"), "{printed}");
 }
 
 #[test]
-fn plan_reports_a_provider_and_version_that_are_not_pinned() {
-    let command = common::command(["plan", "kill-master2"])
-        .env_remove("QUORATE_PROVIDER")
-        .env_remove("QUORATE_KUBERNETES_VERSION");
-    let printed = String::from_utf8(command.run().unwrap().stdout).unwrap();
-    for text in ["Provider: not pinned", "Kubernetes: not pinned"] {
-        assert!(printed.contains(text), "`{text}` is missing in {printed}");
+fn plan_warns_about_privileged_pods_only_in_containers() {
+    let directory = tempfile::tempdir().unwrap();
+    let [scenario, agent] = ["scenario.yaml", "agent.yaml"].map(|name| directory.path().join(name));
+    let pod = "{ apiVersion: v1, kind: Pod, metadata: { name: agent }, spec: { containers: \
+               [{ name: cilium-agent, image: agent, securityContext: { privileged: true } }] } }";
+    std::fs::write(agent, pod).unwrap();
+    let text = "name: a\ntopology: single\nworkload: agent.yaml\nsteps: [{ hold: 1s }]";
+    std::fs::write(&scenario, text).unwrap();
+    for (provider, warns) in [("docker", true), ("virtualbox", false)] {
+        let arguments = ["plan", "--provider", provider, scenario.to_str().unwrap()];
+        let output = common::command(arguments).run().unwrap();
+        let printed = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.success(), "{printed}");
+        assert_eq!(printed.contains("`cilium-agent`"), warns, "{printed}");
     }
+}
+
+#[test]
+fn plan_uses_the_provider_that_setup_prepared() {
+    let cache = tempfile::tempdir().unwrap();
+    let plan = || {
+        let command = common::command(["plan", "kill-master2"])
+            .env_remove("QUORATE_PROVIDER")
+            .env("QUORATE_CACHE", cache.path());
+        String::from_utf8(command.run().unwrap().stdout).unwrap()
+    };
+    assert!(!plan().contains("libvirt"));
+    std::fs::write(cache.path().join("provider"), "libvirt").unwrap();
+    assert!(plan().contains("libvirt"));
+}
+
+#[test]
+fn plan_says_how_long_a_baseline_takes_and_rejects_too_few_runs() {
+    let plan = |line: &str| common::command(line.split(' ')).run().unwrap();
+    let output = plan("plan kill-master2 single --save-baseline baselines");
+    let printed = String::from_utf8(output.stdout).unwrap();
+    assert!(
+        printed.contains("10 runs") && printed.contains("20m"),
+        "{printed}"
+    );
+    let too_few = plan("plan single --save-baseline baselines -n 2");
+    assert_eq!(too_few.status.code(), Some(2));
 }

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use crate::common;
 
 /// Scenarios that refer to machines by name, or require `sh-cgi` pods or dedicated etcd machines.
-const NOT_PORTABLE: [&str; 11] = [
+const NOT_PORTABLE: [&str; 10] = [
     "balancers-on-masters",
     "failed-upgrade",
     "kill-master2",
@@ -20,7 +20,6 @@ const NOT_PORTABLE: [&str; 11] = [
     "pods-without-api",
     "single",
     "split-balancers",
-    "stop-etcd-on-master2",
     "two-balancers",
     "worker-lost",
 ];

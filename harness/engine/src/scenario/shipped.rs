@@ -201,14 +201,8 @@ pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
                 2,
                 "stop-etcd",
                 "Does the API survive when one etcd member stops?"
-            ),
-            scenario!(
-                3,
-                "stop-etcd-on-master2",
-                "Do the API and a DaemonSet survive when etcd stops on master2?"
             )
-            .in_suite()
-            .or("stop-etcd"),
+            .in_suite(),
             scenario!(
                 5,
                 "pods-without-api",

@@ -113,7 +113,7 @@ fn invalid_invariants_are_explained() {
         ),
         (
             "lookup: { name: web.default.svc, outage-below: 5s }",
-            "is not a machine",
+            "add `from: nodes`",
         ),
         (
             "lookup: { name: example.com, from: worker1, outage-below: 5s }",

@@ -78,8 +78,10 @@ impl HttpClient {
     }
 
     async fn connect(&self) -> Result<HttpConnection, RequestError> {
-        let connected = tokio::time::timeout(ANSWER_TIMEOUT * slowness(), self.connector.connect());
-        connected.await.map_err(|_| RequestError::ConnectTimeout)?
+        let timeout = ANSWER_TIMEOUT * slowness();
+        tokio::time::timeout(timeout, self.connector.connect())
+            .await
+            .map_err(|_| RequestError::ConnectTimeout(timeout))?
     }
 }
 

@@ -1,12 +1,11 @@
 //! Selects the Kubernetes version for users who specify neither a version nor a source.
 //!
-//! The default is the newest tested release from the official download site, or from conda-forge if
-//! that site is unavailable. A version that is already cached takes precedence, so the default
-//! stays stable between runs.
+//! The default is [`DEFAULT_KUBERNETES`] from the official download site. If that site is
+//! unavailable, the newest release on conda-forge replaces it. A version that is already cached
+//! takes precedence, so the default stays stable between runs.
 
 use quorate_model::record::Recorder;
-use quorate_model::{KubernetesVersion, Release};
-use semver::Version;
+use quorate_model::{DEFAULT_KUBERNETES, KubernetesVersion, Release};
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
@@ -74,74 +73,62 @@ impl DefaultSources<'_> {
         if let Some(cached) = self.find_cached_default(context).await? {
             return Ok(cached);
         }
-        let newest = Release::newest(|_| true);
-        match self.newest_patch(newest, &context.cancel).await {
-            Ok(version) => Ok(DefaultKubernetes {
-                version: version.into(),
+        match self.check_upstream(&context.cancel).await {
+            Ok(()) => Ok(DefaultKubernetes {
+                version: DEFAULT_KUBERNETES.into(),
                 source: SoftwareSource::Upstream,
-                reason: format!("the newest supported release, from {}", self.kubernetes),
+                reason: format!("the default version, from {}", self.kubernetes),
             }),
-            Err(ArtifactError::Unavailable(error)) => {
-                self.without_upstream(&format!("{newest} cannot be downloaded ({error})"))
-            }
+            Err(ArtifactError::Unavailable(error)) => self.without_upstream(&format!(
+                "{DEFAULT_KUBERNETES} cannot be downloaded ({error})"
+            )),
             Err(ArtifactError::Temporary(error)) => Err(ArtifactError::new(
-                format!("cannot look up the latest patch release of Kubernetes {newest}: {error}"),
+                format!("cannot download Kubernetes {DEFAULT_KUBERNETES}: {error}"),
                 format!(
                     "try again. If access to {} or {} is blocked, set \
                      QUORATE_SOURCE=kubernetes=conda-forge to get {} with micromamba",
                     self.kubernetes,
                     self.etcd,
-                    newest_on_conda()
+                    Release::newest_on_conda_forge()
                 ),
             )),
             Err(error) => Err(error),
         }
     }
 
-    /// Returns a cached copy of the newest upstream release, or else of the newest conda-forge
-    /// release.
+    /// Returns the cached default version, or else a cached copy of its conda-forge replacement.
     async fn find_cached_default(&self, context: &Context) -> Result<Option<DefaultKubernetes>> {
         let site = cache::site_name(self.kubernetes);
-        for (source, directory, release) in [
-            (
-                SoftwareSource::Upstream,
-                site.as_str(),
-                Release::newest(|_| true),
-            ),
-            (
-                SoftwareSource::CondaForge,
-                conda::CHANNEL,
-                newest_on_conda(),
-            ),
-        ] {
-            let wanted = KubernetesVersion {
-                release,
-                exact: None,
-            };
-            if let Some(version) = newest_cached_patch(&wanted, directory, context).await? {
-                let reason = format!(
-                    "downloaded earlier from {source}. To check for a newer version, run \
-                     `quorate setup fetch --source kubernetes=upstream`"
-                );
-                return Ok(Some(DefaultKubernetes {
-                    version,
-                    source,
-                    reason,
-                }));
-            }
+        if let Some(version) =
+            newest_cached_patch(&DEFAULT_KUBERNETES.into(), &site, context).await?
+        {
+            return Ok(Some(DefaultKubernetes {
+                version,
+                source: SoftwareSource::Upstream,
+                reason: "the default version, downloaded earlier".to_owned(),
+            }));
         }
-        Ok(None)
+        let replacement =
+            newest_cached_patch(&conda_forge_version(), conda::CHANNEL, context).await?;
+        Ok(replacement.map(|version| DefaultKubernetes {
+            version,
+            source: SoftwareSource::CondaForge,
+            reason: format!(
+                "downloaded earlier from conda-forge. To get the default version, run \
+                 `quorate setup fetch --kubernetes-version {DEFAULT_KUBERNETES}`"
+            ),
+        }))
     }
 
     /// Falls back to conda-forge. Fails if no conda client is installed.
     fn without_upstream(&self, why: &str) -> Result<DefaultKubernetes> {
-        let release = newest_on_conda();
+        let version = conda_forge_version();
         if !self.has_conda {
             return Err(ArtifactError::new(
                 format!("no supported Kubernetes release is available: {why}"),
                 format!(
                     "allow access to {} and {}, or install micromamba \
-                     (https://mamba.readthedocs.io) to get {release} from conda-forge. To use your \
+                     (https://mamba.readthedocs.io) to get {version} from conda-forge. To use your \
                      own mirror or binaries, set QUORATE_SOURCE to kubernetes=mirror:URL or \
                      kubernetes=directory:PATH",
                     self.kubernetes, self.etcd
@@ -149,29 +136,27 @@ impl DefaultSources<'_> {
             ));
         }
         Ok(DefaultKubernetes {
-            version: KubernetesVersion {
-                release,
-                exact: None,
-            },
+            version,
             source: SoftwareSource::CondaForge,
             reason: format!("the newest version on conda-forge, because {why}"),
         })
     }
 
-    /// Returns the newest upstream patch release. Fails if the etcd that it needs is unavailable.
-    async fn newest_patch(&self, release: &Release, cancel: &CancellationToken) -> Result<Version> {
-        let version = release::newest_patch(self.kubernetes, release, cancel).await?;
-        download::text(
-            format!("{}/v{}/SHA256SUMS", self.etcd, release.etcd),
-            cancel,
-        )
-        .await?;
-        Ok(version)
+    /// Fails unless the default version, and the etcd that it needs, can be downloaded.
+    async fn check_upstream(&self, cancel: &CancellationToken) -> Result<()> {
+        let kubeadm = release::binary_url(self.kubernetes, &DEFAULT_KUBERNETES, "kubeadm");
+        download::text(format!("{kubeadm}.sha256"), cancel).await?;
+        let etcd = format!("{}/v{}/SHA256SUMS", self.etcd, Release::newest().etcd);
+        download::text(etcd, cancel).await?;
+        Ok(())
     }
 }
 
-fn newest_on_conda() -> &'static Release {
-    Release::newest(|release| release.conda_forge)
+fn conda_forge_version() -> KubernetesVersion {
+    KubernetesVersion {
+        release: Release::newest_on_conda_forge(),
+        exact: None,
+    }
 }
 
 /// Returns the newest cached patch release, provided that a compatible etcd needs no download.

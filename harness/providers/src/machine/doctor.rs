@@ -55,9 +55,12 @@ pub async fn examine(
         .iter()
         .map(|provider| examine_provider(provider.as_ref(), host, cluster));
     let examined = futures::future::join_all(examined).await;
+    let prepared = host.prepared_provider();
+    let selected = requested.or(prepared.as_deref());
     let chosen = providers
         .iter()
         .zip(&examined)
+        .filter(|(provider, _)| selected.is_none_or(|name| name == provider.name()))
         .find(|(_, examined)| examined.usable)
         .map(|(provider, _)| provider);
     let mut findings = tools::findings(host);
@@ -132,7 +135,7 @@ impl fmt::Display for HostFindings {
                 writeln!(
                     f,
                     "\ncannot run scenarios: fix everything marked ✗ under \"this host\" and \
-                     under at least one provider"
+                     under one provider, then run `quorate setup --provider NAME`"
                 )?;
             }
         }

@@ -5,10 +5,16 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_model::paths;
 use quorate_remote::process::{Command, Output, ProcessError};
 use semver::Version;
 
+use crate::artifact::ArtifactError;
+use crate::artifact::cache::Cache;
 use crate::artifact::tools::Tool;
+
+/// The file in the cache that names the provider that `quorate setup` prepared.
+const PREPARED_PROVIDER: &str = "provider";
 
 /// Timeout for running a tool. Vagrant takes several seconds to start on a busy host.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -18,6 +24,8 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 pub struct Host {
     root: PathBuf,
     path: Option<OsString>,
+    /// The directory that holds the user's downloads and the choices of `quorate setup`.
+    cache: PathBuf,
 }
 
 impl Host {
@@ -26,15 +34,32 @@ impl Host {
         Self {
             root: "/".into(),
             path: None,
+            cache: paths::cache(),
         }
     }
 
     /// Returns a fake host whose files are under `root` and whose PATH is `path`.
     pub fn at(root: impl Into<PathBuf>, path: impl Into<OsString>) -> Self {
+        let root = root.into();
         Self {
-            root: root.into(),
+            cache: root.join("cache"),
+            root,
             path: Some(path.into()),
         }
+    }
+
+    /// Returns the name of the provider that `quorate setup` last prepared for this user.
+    pub fn prepared_provider(&self) -> Option<String> {
+        let name = std::fs::read_to_string(self.cache.join(PREPARED_PROVIDER)).ok()?;
+        Some(name.trim().to_owned())
+    }
+
+    /// Makes `name` the provider of later commands that request none. Fails if the cache is not
+    /// writable.
+    pub fn set_prepared_provider(&self, name: &str) -> Result<(), ArtifactError> {
+        Cache::in_directory(&self.cache)?.create()?;
+        let file = self.cache.join(PREPARED_PROVIDER);
+        std::fs::write(&file, name).map_err(ArtifactError::file("write", &file))
     }
 
     /// Resolves an absolute path against the host's root.

@@ -52,6 +52,8 @@ pub async fn usable_hypervisor(
     cluster: &Cluster,
 ) -> Option<Box<dyn Provider>> {
     fail_if_blocking(&tools::findings(host)).ok()?;
+    let prepared = host.prepared_provider();
+    let requested = requested.or(prepared.as_deref());
     for provider in all() {
         if provider.form(false) != ImageFormat::Image
             && requested.is_none_or(|name| name == provider.name())
@@ -74,20 +76,25 @@ pub struct ChosenProvider {
     pub skipped: Vec<String>,
 }
 
-/// Selects the `requested` provider, or else the first one that can run `cluster` on `host`. Fails
-/// with the blocking findings if there is no usable provider.
+/// Selects the `requested` provider, or else the one that `quorate setup` prepared, or else the
+/// first one that can run `cluster` on `host`. Fails with the blocking findings if that provider is
+/// not usable.
 pub async fn choose(
     host: &Host,
     requested: Option<&str>,
     cluster: &Cluster,
 ) -> Result<ChosenProvider, MachineError> {
     fail_if_blocking(&tools::findings(host))?;
-    if let Some(name) = requested {
+    let prepared = host.prepared_provider();
+    if let Some(name) = requested.or(prepared.as_deref()) {
         let provider = by_name(name)?;
         fail_if_blocking(&findings(provider.as_ref(), host, cluster).await)?;
         return Ok(ChosenProvider {
             provider,
-            reason: "as requested",
+            reason: match requested {
+                Some(_) => "as requested",
+                None => "prepared by `quorate setup`",
+            },
             skipped: Vec::new(),
         });
     }

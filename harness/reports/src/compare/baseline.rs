@@ -160,7 +160,7 @@ impl Baseline {
 
     /// Replaces the tolerances with those of `other`, preserving a user's edits.
     #[must_use]
-    pub fn with_tolerances_of(mut self, other: &Self) -> Self {
+    fn with_tolerances_of(mut self, other: &Self) -> Self {
         for (id, entry) in &mut self.metrics {
             if let Some(bounds) = other.metrics.get(id) {
                 entry.worse = bounds.worse;
@@ -176,6 +176,36 @@ impl Baseline {
         let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
         text.and_then(|text| Self::parse(&text))
             .map_err(|problem| file_error(path, &problem))
+    }
+
+    /// Writes the baseline to `path`, keeping the tolerances of a baseline that is already there.
+    /// Returns a message that describes the file.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be written, or is not a baseline of the same scenario.
+    pub fn save(mut self, path: &Path) -> Result<String, String> {
+        if path.exists() {
+            let existing = Self::read(path)?;
+            if existing.scenario != self.scenario {
+                let problem = format!(
+                    "{} is a baseline for scenario {}, but the runs are of {}",
+                    path.display(),
+                    existing.scenario,
+                    self.scenario
+                );
+                return Err(Problem::new(problem, "save the baseline to a different file").into());
+            }
+            self = self.with_tolerances_of(&existing);
+        }
+        self.write(path)?;
+        let runs = self.runs.len();
+        let noun = if runs == 1 { "run" } else { "runs" };
+        Ok(format!(
+            "saved {}: {} metrics from {runs} {noun} of {}",
+            path.display(),
+            self.metrics.len(),
+            self.scenario
+        ))
     }
 
     /// Writes the baseline to `path`, creating parent directories and replacing an existing file.
@@ -217,7 +247,7 @@ impl Baseline {
 }
 
 fn file_error(path: &Path, problem: &str) -> String {
-    let fix = "check the file, or create a baseline with `quorate compare --save FILE RUN…`";
+    let fix = "check the file, or record a baseline with `quorate run SCENARIO --save-baseline DIRECTORY`";
     Problem::new(
         format!("cannot use the baseline {}: {problem}", path.display()),
         fix,

@@ -65,9 +65,14 @@ pub fn default_run_count(baseline: &Baseline) -> Result<usize, Problem> {
     runs_needed(earlier).filter(|needed| *needed <= MAX_DEFAULT_RUNS).ok_or_else(|| {
         Problem::new(
             format!("the baseline has too few runs to detect a regression (found {earlier})"),
-            "create the baseline from at least five runs (`quorate run -n 5 SCENARIO`), or set the number of new runs with `-n`",
+            "record a larger baseline with `quorate run SCENARIO --save-baseline DIRECTORY`, or set the number of new runs with `-n`",
         )
     })
+}
+
+/// Whether a baseline of this many runs is large enough for [`default_run_count`].
+pub fn is_comparable(baseline_runs: usize) -> bool {
+    runs_needed(baseline_runs).is_some_and(|needed| needed <= MAX_DEFAULT_RUNS)
 }
 
 /// Returns `count`, or an error if that many runs could never show a regression.

@@ -124,7 +124,7 @@ fn measurements(summary: &Summary) -> Vec<Line> {
         let is_shown = summary.verdict == Verdict::Passed
             || always.result.outcome == InvariantOutcome::Violated && decisive != Some(index);
         if is_shown {
-            lines.push((always.label(), always.describe()));
+            lines.push((always.label(), always.describe_briefly()));
         }
     }
     lines.extend(labeled("measured", clients::client_results(summary)));

@@ -1,6 +1,6 @@
 //! Formats invariant results. The engine computes all measurements; this module only renders them.
 
-use quorate_model::event::{Exclusion, InvariantOutcome};
+use quorate_model::event::{Exclusion, InvariantOutcome, Unit};
 use quorate_model::text::time;
 
 use super::summary::{Always, Summary};
@@ -13,6 +13,18 @@ impl Always {
             InvariantOutcome::Violated => "violated",
             InvariantOutcome::Held => "held",
         }
+    }
+
+    /// Like [`Self::describe`], but omits an outage that stayed below its threshold, because the
+    /// verdict's `measured` lines give the outage of each client. Exclusions make the two differ.
+    pub(super) fn describe_briefly(&self) -> String {
+        let result = &self.result;
+        let unit = result.measurement.as_ref().map(|measured| measured.unit);
+        let is_plain = result.excluded.is_empty() && result.unobserved.is_zero();
+        if result.outcome == InvariantOutcome::Held && unit == Some(Unit::Seconds) && is_plain {
+            return self.invariant.clone();
+        }
+        self.describe()
     }
 
     /// Describes the invariant with its measurement and any excluded or unobserved time.
@@ -82,11 +94,30 @@ mod tests {
 
     use std::path::Path;
 
-    use quorate_model::event::{EventKind, InvariantResult, Measurement, Unit};
+    use quorate_model::event::{EventKind, InvariantResult, Measurement};
     use quorate_model::history::Log;
 
     use super::*;
+    use crate::report::explanation::explanation;
     use crate::report::{html, junit, markdown, testing, text};
+
+    #[test]
+    fn verdict_gives_each_outage_once() {
+        let mut summary = Summary::of(&testing::passed());
+        let outage = summary.api.as_ref().unwrap().longest_outage;
+        summary.always[0].result.measurement = Some(Measurement {
+            name: "longest outage".to_owned(),
+            unit: Unit::Seconds,
+            value: outage.as_secs_f64(),
+            threshold: 15.0,
+            is_truncated: false,
+        });
+        let lines = explanation(&summary);
+        let mentions = lines
+            .iter()
+            .filter(|(_, text)| text.contains(&time(outage)));
+        assert_eq!(mentions.count(), 1, "{lines:?}");
+    }
 
     #[test]
     fn all_formats_show_measurement_and_exclusions() {

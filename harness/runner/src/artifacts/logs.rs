@@ -93,7 +93,7 @@ async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) ->
         state => return Err(format!("the machine is {state} ({})", observed.proof).into()),
     }
     let session = tokio::time::timeout(
-        CONNECT_TIMEOUT,
+        fleet.timeout(CONNECT_TIMEOUT),
         fleet.connect_to(name, CONNECT_TIMEOUT, &cancel),
     )
     .await??;

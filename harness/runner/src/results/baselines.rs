@@ -1,5 +1,6 @@
 //! Loads the baselines for a command or test, and compares finished runs with them.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -13,6 +14,7 @@ use quorate_model::record::EVENTS;
 use quorate_model::{output, record};
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::compare::evaluate;
+use quorate_reports::report::Summary;
 
 use super::Finished;
 
@@ -34,7 +36,7 @@ impl Baselines {
                     path.display()
                 ),
                 "pass a directory with one SCENARIO.yaml per scenario. To create it, run the \
-                 scenarios with `-n 5 --fresh`, then run the command printed at the end",
+                 scenarios with `--save-baseline DIRECTORY`",
             )
             .into());
         }
@@ -54,6 +56,34 @@ impl Baselines {
             baselines.push((file, baseline));
         }
         Ok(Self(baselines))
+    }
+
+    /// Saves the passed `runs` as one baseline per scenario in `directory`, and returns a message
+    /// for each scenario. Scenarios that passed too rarely for a comparison are not saved.
+    ///
+    /// # Errors
+    /// Fails if a scenario's runs have different settings, or a file cannot be written.
+    pub fn save<'a>(
+        directory: &Path,
+        runs: impl IntoIterator<Item = &'a Finished>,
+    ) -> Result<Vec<String>, String> {
+        let mut passed: BTreeMap<&str, Vec<&Summary>> = BTreeMap::new();
+        for Finished { summary, .. } in runs {
+            let of_scenario = passed.entry(&summary.run.scenario).or_default();
+            if summary.verdict == Verdict::Passed {
+                of_scenario.push(summary);
+            }
+        }
+        let mut messages = Vec::new();
+        for (scenario, runs) in passed {
+            let count = runs.len();
+            messages.push(if evaluate::is_comparable(count) {
+                Baseline::of(runs)?.save(&directory.join(format!("{scenario}.yaml")))?
+            } else {
+                format!("saved no baseline for {scenario}: too few runs passed ({count})")
+            });
+        }
+        Ok(messages)
     }
 
     /// Returns the number of runs for a scenario. Defaults to 1 without a baseline, and otherwise

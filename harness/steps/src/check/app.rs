@@ -142,8 +142,13 @@ fn decode_address(
             .fix("remove the user name; for HTTP authentication, add `Authorization` to `headers`");
         return None;
     }
-    // Clients in pods can also resolve Service names.
-    let is_service = fields.get("from").is_some() && host.contains(".svc");
+    let is_service = host.ends_with(".svc") || host.contains(".svc.");
+    if is_service && fields.get("from").is_none() {
+        let problem = format!("{} resolves only inside the cluster", quoted(host));
+        problems
+            .error(&node.place, problem)
+            .fix("add `from: nodes` to send the requests from a pod on each node");
+    }
     let is_inside = scope.has_machine(host)
         || host == "one-master"
         || host.parse::<IpAddr>().is_ok()

@@ -89,13 +89,14 @@ pub(super) async fn post(
             false => Err(answer["message"].as_str().unwrap_or(status.as_str()).into()),
         }
     };
+    let timeout = tools.fleet.timeout(REQUEST_TIMEOUT);
     let answered: Result<Json, Error> = match tools
         .cancel
-        .run_until_cancelled(tokio::time::timeout(REQUEST_TIMEOUT, request))
+        .run_until_cancelled(tokio::time::timeout(timeout, request))
         .await
     {
         Some(Ok(answered)) => answered,
-        Some(Err(_)) => Err(format!("no answer within {REQUEST_TIMEOUT:?}").into()),
+        Some(Err(_)) => Err(format!("no answer within {timeout:?}").into()),
         None => Err("interrupted".into()),
     };
     answered.map_err(|reason| {

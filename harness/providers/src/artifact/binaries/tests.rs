@@ -130,29 +130,6 @@ async fn directory_source_requires_complete_and_recent_binaries() {
 }
 
 #[tokio::test]
-async fn required_containerd_depends_on_the_kubernetes_version() {
-    let (temp, cache) = cache();
-    let directory = SoftwareSource::Directory(temp.path().join("containerd"));
-    for name in CONTAINERD.binaries {
-        let text =
-            "#!/bin/sh\necho containerd github.com/containerd/containerd/v2 v2.3.8 0f1c2b3\n";
-        create_directory(&temp.path().join("containerd")).unwrap();
-        install(&temp.path().join("containerd").join(name), text.to_owned());
-    }
-    for (kubernetes_version, version) in [("1.37.2", "1.7.24"), ("1.38.0", "2.3.8")] {
-        let needed = RequiredVersion::containerd(&kubernetes(kubernetes_version, &[]));
-        let containerd = obtain_from(
-            &[SoftwareSource::Debian, directory.clone()],
-            &needed,
-            &cache,
-        )
-        .await
-        .unwrap();
-        assert_eq!(containerd.version.to_string(), version);
-    }
-}
-
-#[tokio::test]
 async fn obtain_downloads_a_release_once() {
     let (url, site) = site("3.6.8", &["etcd", "etcdctl", "etcdutl"]).serve();
     let (_temp, cache) = cache();

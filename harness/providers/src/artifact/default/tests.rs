@@ -26,11 +26,10 @@ fn site(is_up: bool) -> String {
 fn flaky_site(failures: usize) -> String {
     let mut site = Site::default();
     site.failures = failures;
-    let newest = Release::newest(|_| true);
-    site.files.insert(
-        format!("/release/stable-{newest}.txt"),
-        format!("v{newest}.4\n").into_bytes(),
-    );
+    let newest = Release::newest();
+    let kubeadm = release::binary_url("", &DEFAULT_KUBERNETES, "kubeadm");
+    site.files
+        .insert(format!("{kubeadm}.sha256"), b"sum".to_vec());
     site.files
         .insert(format!("/v{}/SHA256SUMS", newest.etcd), b"sums".to_vec());
     site.serve().0
@@ -87,9 +86,9 @@ async fn decide_explains_how_to_get_kubernetes_if_no_source_has_it() {
 }
 
 #[tokio::test]
-async fn decide_picks_the_newest_release_of_the_first_usable_source() {
+async fn decide_picks_the_default_version_or_its_replacement() {
     for (kubernetes, etcd, has_conda, cached, expected) in [
-        (true, true, true, &[][..], "upstream 1.37.4"),
+        (true, true, true, &[][..], "upstream 1.37.2"),
         (false, true, true, &[], "conda-forge 1.34"),
         (true, false, true, &[], "conda-forge 1.34"),
         // An earlier download remains the default, with or without network access.
@@ -115,13 +114,14 @@ async fn decide_picks_the_newest_release_of_the_first_usable_source() {
             "conda-forge 1.34.3",
         ),
         (false, false, true, &["upstream 1.37.2"], "conda-forge 1.34"),
-        // Older releases and other mirrors never become the default.
+        // Other releases and other mirrors never become the default.
         (
             false,
             false,
             true,
             &[
                 "mirror-b 1.37.2",
+                "upstream 1.37.3",
                 "upstream 1.35.1",
                 "conda-forge 1.31.4",
                 "etcd 3.6.8",
@@ -149,30 +149,5 @@ async fn decide_does_not_fall_back_on_temporary_errors() {
         };
         let decided = sources.decide(&context(&Cache::at(temp.path()))).await;
         assert_eq!(decided.ok().map(|default| default.source), expected);
-    }
-}
-
-#[test]
-fn help_text_names_the_default_versions() {
-    let newest = Release::newest(|_| true);
-    let conda = Release::newest(|release| release.conda_forge);
-    let expected = format!("{newest}. If {newest} cannot be downloaded, Quorate uses {conda}");
-    for file in [
-        "../cli/src/software.rs",
-        "../builder/src/topology/kubernetes.rs",
-    ] {
-        let text =
-            std::fs::read_to_string(std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join(file))
-                .unwrap();
-        // Ignore line breaks, string continuations and comment markers between the words.
-        let text = text
-            .split_whitespace()
-            .filter(|word| !matches!(*word, "\\" | "///" | "#"))
-            .collect::<Vec<_>>()
-            .join(" ");
-        assert!(
-            text.contains(&expected),
-            "{file} does not contain `{expected}`"
-        );
     }
 }

@@ -119,7 +119,7 @@ fn in_cache(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
 
 /// Installs a release from conda-forge, and returns its cache directory.
 async fn from_conda(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
-    let newest = Release::newest(|release| release.conda_forge);
+    let newest = Release::newest_on_conda_forge();
     let version = wanted.clone().unwrap_or(KubernetesVersion {
         release: newest,
         exact: None,

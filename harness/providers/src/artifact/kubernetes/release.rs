@@ -23,7 +23,7 @@ const REQUIRED_SPACE: u64 = 1 << 30;
 pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> Result<PathBuf> {
     let release = wanted
         .as_ref()
-        .map_or_else(|| Release::newest(|_| true), |wanted| wanted.release);
+        .map_or_else(Release::newest, |wanted| wanted.release);
     let version = match wanted.as_ref().and_then(|wanted| wanted.exact.clone()) {
         Some(version) => version,
         None => {
@@ -35,10 +35,7 @@ pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> R
     };
     let fill = async |part: &Path| {
         for name in BINARIES {
-            let from = format!(
-                "{url}/release/v{version}/bin/linux/{}/{name}",
-                architecture()
-            );
+            let from = binary_url(url, &version, name);
             let sha256 = download::text(format!("{from}.sha256"), &context.cancel).await?;
             let sha256 = sha256
                 .split_whitespace()
@@ -64,12 +61,16 @@ pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> R
         .await
 }
 
+/// Returns the URL of the binary `name` on the site at `url`.
+pub(in crate::artifact) fn binary_url(url: &str, version: &Version, name: &str) -> String {
+    format!(
+        "{url}/release/v{version}/bin/linux/{}/{name}",
+        architecture()
+    )
+}
+
 /// Looks up the newest patch release of a minor release.
-pub(in crate::artifact) async fn newest_patch(
-    url: &str,
-    release: &Release,
-    cancel: &CancellationToken,
-) -> Result<Version> {
+async fn newest_patch(url: &str, release: &Release, cancel: &CancellationToken) -> Result<Version> {
     let url = format!("{url}/release/stable-{release}.txt");
     let text = download::text(url.clone(), cancel).await?;
     parse_version(&text)

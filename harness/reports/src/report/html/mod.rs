@@ -17,7 +17,7 @@ use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
-use minijinja::{Environment, UndefinedBehavior, Value, context};
+use minijinja::{Environment, HtmlEscape, UndefinedBehavior, Value, context};
 use quorate_model::Moment;
 use quorate_model::event::EventKind;
 use quorate_model::history::{History, Log, between};
@@ -143,7 +143,21 @@ pub fn environment() -> Result<Environment<'static>, minijinja::Error> {
     environment.add_filter("time", |seconds: f64| {
         time(Duration::try_from_secs_f64(seconds).unwrap_or_default())
     });
+    environment.add_filter("prose", prose);
     Ok(environment)
+}
+
+/// Escapes a message, and turns each part between two backticks into a `code` element.
+fn prose(message: &str) -> Value {
+    let mut html = String::new();
+    let mut rest = message;
+    while let Some((text, after)) = rest.split_once('`')
+        && let Some((code, after)) = after.split_once('`')
+    {
+        html += &format!("{}<code>{}</code>", HtmlEscape(text), HtmlEscape(code));
+        rest = after;
+    }
+    Value::from_safe_string(format!("{html}{}", HtmlEscape(rest)))
 }
 
 /// Returns the environment with the run report's template and its time filters.

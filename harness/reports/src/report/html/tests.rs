@@ -73,6 +73,49 @@ fn scenario_table_shows_each_result_on_its_line() {
 }
 
 #[test]
+fn prose_renders_code_and_escapes_markup() {
+    assert_eq!(
+        prose("set `<a>` or ` & more").to_string(),
+        "set <code>&lt;a&gt;</code> or ` &amp; more"
+    );
+}
+
+#[test]
+fn messages_show_no_backticks() {
+    for name in ["tcp-check", "worker-lost", "violated", "passed"] {
+        let page = page(testing::recorded(name));
+        let (body, _scripts) = page.split_once("<script").unwrap();
+        // The scenario's text is shown as the user wrote it.
+        let (before, rest) = body.split_once("<table class=\"scenario\"").unwrap();
+        let (_scenario, after) = rest.split_once("</table>").unwrap();
+        let line = before
+            .lines()
+            .chain(after.lines())
+            .find(|line| line.contains('`'));
+        assert_eq!(line, None, "{name}");
+    }
+}
+
+#[test]
+fn legend_explains_the_bars_of_clients() {
+    let events = testing::recorded("tcp-check");
+    let summary = Summary::of(&events);
+    let tracks = timeline::clients(&summary, &History::of(&events), &timeline_range(&summary));
+    let tracks = serde_json::to_value(tracks).unwrap();
+    let page = page(events);
+    let bars = tracks.as_array().unwrap().iter();
+    let bars = bars.flat_map(|track| track["bars"].as_array().unwrap());
+    let classes = Vec::from_iter(bars.map(|bar| bar["class"].as_str().unwrap()));
+    assert!(classes.contains(&"degraded"), "{classes:?}");
+    for class in classes {
+        assert!(
+            page.contains(&format!("<li><i class=\"{class}\">")),
+            "{class}"
+        );
+    }
+}
+
+#[test]
 fn truncated_log_is_marked() {
     let whole = testing::jsonl(&testing::failed());
     // Truncate within the last line, a middle line, and the second line.

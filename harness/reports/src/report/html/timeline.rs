@@ -125,10 +125,10 @@ fn client_row(name: &str, app: &App, history: &History, axis: &Range<Moment>) ->
         .filter(|request| !request.ok && !down.overlaps(request.sent, request.sent));
     let states: [(&str, &str, Periods); 5] = [
         ("unmeasured", "machine off", client_downtime.clone()),
-        ("failed", "down", down.clone()),
+        ("down", "down", down.clone()),
         ("unmeasured", "not measured", unmeasured.collect()),
         (
-            "isolated",
+            "degraded",
             "degraded",
             failed
                 .map(|request| request.sent..request.sent + Duration::from_secs(1))

@@ -16,6 +16,7 @@ use kube::Client;
 use quorate_model::history::log;
 use quorate_model::problem::Error;
 use quorate_model::record::{EVENTS, Recorder};
+use quorate_model::slowness::slowness;
 use quorate_model::{Attachment, Cluster, Login, MachineName, State};
 use quorate_providers::machine::existing::ExistingMachines;
 use quorate_providers::machine::vagrant;
@@ -217,7 +218,7 @@ impl<'a> Restoration<'a> {
         let cleared = clear_until_done(self.client().await?, ClearScope::Namespace, |message| {
             _ = last_error.replace(message);
         });
-        timeout(TIMEOUT, cleared)
+        timeout(TIMEOUT * slowness(), cleared)
             .await
             .map_err(|_| last_error.take())?
     }
@@ -232,7 +233,7 @@ impl<'a> Restoration<'a> {
         let removed = owned::remove(&client, &owned, Some(ended), |message| {
             _ = last_error.replace(message);
         });
-        Ok(timeout(owned::REMOVAL_TIMEOUT, removed)
+        Ok(timeout(owned::REMOVAL_TIMEOUT * slowness(), removed)
             .await
             .map_err(|_| last_error.take())?)
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use quorate_model::problem::Error;
 use quorate_model::record::Recorder;
+use quorate_model::slowness::slowness;
 use quorate_model::{Layout, MachineName, State};
 use quorate_providers::machine::built::BuiltMachines;
 use quorate_remote::fleet::Fleet;
@@ -121,7 +122,7 @@ async fn power_on(
 pub(super) async fn clear_writes(directory: &RunDirectory) {
     if let Ok(client) = ClusterRecord::access(directory).through_balancer().await {
         let _ = timeout(
-            CLEAR_TIMEOUT,
+            CLEAR_TIMEOUT * slowness(),
             clear_until_done(client, ClearScope::Writes, drop),
         )
         .await;

@@ -145,7 +145,7 @@ impl Drop for Canary {
 /// Service is garbage-collected through its owner reference.
 async fn delete(pods: Api<Pod>, name: String) -> bool {
     within(
-        ANSWER_TIMEOUT,
+        ANSWER_TIMEOUT * slowness(),
         "answer",
         pods.delete(&name, &DeleteParams::default().grace_period(0)),
     )

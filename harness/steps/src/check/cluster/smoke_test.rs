@@ -109,20 +109,31 @@ impl<'a> SmokeTest<'a> {
         );
         let canary = Canary::create(client, &observers, &self.survivors).await?;
         self.retry(async || canary.is_ready().await).await;
-        let service = Destination::Tcp(format!("{}:80", self.host_of(&canary).await?));
-        self.pending.replace(
-            Evaluation::fails("timed out connecting to the Service of a new pod")
-                .with(SymptomKind::RequestsFailed),
-        );
+        self.connect_to(&canary.address, SymptomKind::RequestsFailed)
+            .await;
+        if self.has_dns().await? {
+            let name = format!("{}.{NAMESPACE}.svc", canary.name);
+            self.connect_to(&name, SymptomKind::StaleDns).await;
+        }
+        canary.delete().await;
+        Ok(())
+    }
+
+    /// Connects to the canary's Service at `host` until that works from every survivor. Until then,
+    /// the result has `symptom`.
+    async fn connect_to(&self, host: &str, symptom: SymptomKind) {
+        let service = Destination::Tcp(format!("{host}:80"));
+        let timed_out = Evaluation::fails("timed out connecting to the Service of a new pod");
+        self.pending
+            .replace(timed_out.with(SymptomKind::RequestsFailed).with(symptom));
         self.retry(async || {
             self.on_each_node(async |node| {
                 self.send(node, &service, "the Service of a new pod").await
             })
             .await
+            .map_err(|evaluation| evaluation.with(symptom))
         })
         .await;
-        canary.delete().await;
-        Ok(())
     }
 
     /// Retries `part` until it succeeds. The overall timeout bounds the loop.
@@ -226,21 +237,19 @@ impl<'a> SmokeTest<'a> {
         }
     }
 
-    /// Returns the DNS name of the canary's Service, or its IP address if the cluster has no DNS.
-    async fn host_of(&self, canary: &Canary) -> PartResult<String> {
+    async fn has_dns(&self) -> PartResult<bool> {
         let services = Api::<Service>::all(self.context.observers.balancer().clone());
-        let dns = ListParams::default().labels("k8s-app=kube-dns");
-        if call_api(services.list_metadata(&dns))
+        let labels = ListParams::default().labels("k8s-app=kube-dns");
+        let has_dns = !call_api(services.list_metadata(&labels))
             .await?
             .items
-            .is_empty()
-        {
+            .is_empty();
+        if !has_dns {
             self.untried
                 .borrow_mut()
                 .insert("DNS names of Services, because no Service has the label k8s-app=kube-dns");
-            return Ok(canary.address.clone());
         }
-        Ok(format!("{}.{NAMESPACE}.svc", canary.name))
+        Ok(has_dns)
     }
 
     /// Sends requests from the observer pod on `node`. `what` describes the destination in errors.

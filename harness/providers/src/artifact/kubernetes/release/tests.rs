@@ -72,7 +72,7 @@ async fn get_downloads_a_release_once() {
 
 #[tokio::test]
 async fn get_defaults_to_the_newest_tested_release() {
-    let version = format!("{}.3", Release::newest(|_| true));
+    let version = format!("{}.3", Release::newest());
     let (url, _site) = with_release(&version).serve();
     let (_temp, context) = cache();
     let kubernetes = None::<KubernetesVersion>

@@ -1,5 +1,8 @@
 //! Runs YAML scenario files as Rust tests.
 
+#[cfg(feature = "scenarios")]
+mod harness;
+
 use std::path::Path;
 
 use quorate_engine::plan;
@@ -10,9 +13,8 @@ use crate::job::Job;
 
 /// Runs a scenario file as a test. It shares clusters with the other tests.
 ///
-/// `file` is a path relative to your package, or the name of a built-in scenario. If your package
-/// contains `baselines/NAME.yaml`, the scenario runs several times on new clusters, and the test
-/// also fails if the results regress against that baseline.
+/// `file` is a path relative to your package, or the name of a built-in scenario. In a
+/// [nightly run](crate#nightly-runs), the test also fails if the results regress.
 ///
 /// ```no_run
 /// # async fn test() -> quorate::Result {
@@ -27,8 +29,7 @@ pub async fn scenario(file: impl AsRef<Path>) -> Result {
     let environment = Environment::read()?;
     let name = name_of(file);
     let mut job = Job::new(&name, plan::load(file, &environment.load), environment)?;
-    let baseline = Path::new("baselines").join(format!("{name}.yaml"));
-    job.baseline = baseline.exists().then_some(baseline);
+    job.use_baseline();
     job.start()?.end().await
 }
 
@@ -49,27 +50,12 @@ fn name_of(file: &Path) -> String {
 /// ```
 #[cfg(feature = "scenarios")]
 pub fn scenarios(directory: impl AsRef<Path>) -> std::process::ExitCode {
-    use libtest_mimic::{Arguments, Trial};
+    harness::run_directory(directory.as_ref())
+}
 
-    let directory = directory.as_ref();
-    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
-    let mut files: Vec<_> = entries.map(|entry| entry.path()).collect();
-    files.retain(|file| {
-        file.extension()
-            .is_some_and(|extension| extension == "yaml" || extension == "yml")
-    });
-    files.sort();
-
-    let mut trials = Vec::new();
-    for file in files {
-        let name = name_of(&file);
-        trials.push(Trial::test(name, || {
-            Ok(futures::executor::block_on(scenario(file))?)
-        }));
-    }
-    if trials.is_empty() {
-        let problem = format!("no scenarios found in {}", directory.display());
-        trials.push(Trial::test("scenarios", || Err(problem.into())));
-    }
-    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+/// Runs each scenario of `quorate run --suite` as a separate test, using [`scenario`]. Requires the
+/// Cargo feature `scenarios`, and a test target like the one for [`scenarios`].
+#[cfg(feature = "scenarios")]
+pub fn suite() -> std::process::ExitCode {
+    harness::run_suite()
 }
