@@ -10,7 +10,7 @@ unit=quorate-nightly@ada.service
 version=$(printf '%s\n' /home/ada/.cache/quorate/kubernetes/*-v*[0-9] | sed 's/.*-v//' | sort --version-sort | tail -n 1)
 
 ln --symbolic --force /usr/local/bin/quorate /usr/bin/quorate
-install -m 644 -t /etc/systemd/system "$(dirname "$0")"/../../packaging/quorate-nightly@.{service,timer}
+install -m 644 -t /etc/systemd/system "$(dirname "$0")"/../../harness/cli/packaging/quorate-nightly@.{service,timer}
 mkdir -p "/etc/systemd/system/$unit.d"
 cat > "/etc/systemd/system/$unit.d/override.conf" << UNIT
 [Service]

@@ -59,7 +59,7 @@ impl FakeRun {
         self.events.push(Event {
             at: Moment::from_secs(at),
             wall: wall(at),
-            what,
+            kind: what,
         });
     }
 
@@ -105,7 +105,7 @@ impl FakeRun {
     }
 
     /// Adds a fault that started half a second before `at`.
-    pub fn fault(&mut self, at: f64, verb: FaultAction, machine: &str, reverted: &[FaultAction]) {
+    pub fn fault(&mut self, at: f64, action: FaultAction, machine: &str, reverted: &[FaultAction]) {
         let machine = machine.to_owned();
         let proof = "seen".to_owned();
         let reverted = reverted.to_vec();
@@ -113,7 +113,7 @@ impl FakeRun {
             at,
             EventKind::Fault {
                 step: None,
-                verb: Box::new(verb),
+                action: Box::new(action),
                 machine,
                 reverted,
                 begun: wall(at - 0.5),
@@ -194,6 +194,7 @@ impl FakeRun {
                 verdict,
                 reason: reason.to_owned(),
                 symptom: None,
+                error: None,
             },
         );
     }
@@ -266,7 +267,7 @@ pub fn hour() -> Vec<Event> {
     let mut run = short(Verdict::Failed);
     run.events.retain(|event| {
         !matches!(
-            event.what,
+            event.kind,
             EventKind::RunEnded { .. } | EventKind::ApiSample { .. }
         )
     });

@@ -16,14 +16,13 @@ pub mod host;
 pub mod needs;
 pub mod registry;
 pub mod shared;
-pub mod terminal;
 pub mod timing;
 pub mod trials;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, PipeWriter, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
@@ -81,6 +80,16 @@ fn benches() -> PathBuf {
         .create(&directory)
         .unwrap();
     directory
+}
+
+/// Retries `check` until it succeeds. After two minutes, panics with the last error.
+#[track_caller]
+pub fn eventually(mut check: impl FnMut() -> Result<(), String>) {
+    let started = Instant::now();
+    while let Err(error) = check() {
+        assert!(started.elapsed() < Duration::from_secs(120), "{error}");
+        std::thread::sleep(Duration::from_millis(200));
+    }
 }
 
 /// Runs a future to completion from a synchronous test.
@@ -326,10 +335,11 @@ impl Bench {
         let mut environment = self.environment(&self.env);
         environment.extend(env.iter().cloned());
         let program = self.runner.as_ref().unwrap_or(&self.binary);
+        let (stdin, input) = std::io::pipe().unwrap();
         let child = duct::cmd(program, run.iter().chain(args))
             .dir(directory)
             .full_env(environment)
-            .stdin_null()
+            .stdin_file(stdin)
             .stdout_file(file.try_clone().unwrap())
             .stderr_file(file)
             .unchecked()
@@ -338,6 +348,7 @@ impl Bench {
         Running {
             bench: self,
             child: Some(child),
+            input,
             before,
             directory: None,
             output_file,
@@ -377,7 +388,7 @@ impl Drop for Bench {
             return;
         }
         // Remove the machines so that they do not affect other tests, but keep the artifacts. Run
-        // `down` first, because it waits for a console that is still reverting its faults.
+        // `down` first, because it waits until the faults of a killed run are reverted.
         let _ = host::capture(&self.command(&["down"], &[]));
         let clean = self.command(&["clean", "--all"], &[]);
         let cleaned = host::capture(&clean);
@@ -401,6 +412,7 @@ impl Drop for Bench {
 pub struct Running<'a> {
     bench: &'a Bench,
     child: Option<Handle>,
+    input: PipeWriter,
     before: BTreeSet<PathBuf>,
     /// The run directory, cached because another run may start later.
     directory: Option<PathBuf>,
@@ -438,7 +450,7 @@ impl Running<'_> {
         self.wait_for(description, move || {
             while log.read_until(b'\n', &mut line).is_ok() && line.ends_with(b"\n") {
                 let event: Event = serde_json::from_slice(&line).unwrap();
-                if matches(&event.what) {
+                if matches(&event.kind) {
                     return Some(());
                 }
                 line.clear();
@@ -481,6 +493,11 @@ impl Running<'_> {
         let child = self.child.as_ref().unwrap();
         let pid = Pid::from_raw(child.pids()[0].try_into().unwrap()).unwrap();
         kill_process(pid, signal).unwrap();
+    }
+
+    /// Writes a line break to the process's standard input.
+    pub fn press_enter(&mut self) {
+        self.input.write_all(b"\n").unwrap();
     }
 
     /// Waits until the process ends.
@@ -586,7 +603,7 @@ impl Finished {
             .events
             .iter()
             .rev()
-            .find_map(|event| match &event.what {
+            .find_map(|event| match &event.kind {
                 EventKind::SpanEnded {
                     span,
                     verdict,
@@ -628,7 +645,7 @@ impl Finished {
 
     /// Like [`Self::assert`], but ignores the exit code, which covers the whole batch.
     pub fn assert_verdict(&self, verdict: Verdict) -> &Self {
-        match self.events.last().map(|event| &event.what) {
+        match self.events.last().map(|event| &event.kind) {
             Some(EventKind::RunEnded {
                 verdict: logged, ..
             }) => assert_eq!(*logged, verdict, "event log{}", self.details()),
@@ -657,8 +674,19 @@ impl Finished {
         self
     }
 
-    /// Asserts that the reason contains each of `texts`.
+    /// Asserts that the reason contains each of `texts`. If a step of the scenario has the comment
+    /// `# fails here`, also asserts that the run ended in that step.
     pub fn assert_reason(&self, texts: &[&str]) -> &Self {
+        let summary = self.summary();
+        let scenario = std::fs::read_to_string(&summary.run.path).unwrap_or_default();
+        if let Some(index) = scenario
+            .lines()
+            .position(|line| line.ends_with("# fails here"))
+        {
+            let step = summary.failure.and_then(|failure| failure.step);
+            let line = step.map(|step| summary.steps[step].line as usize);
+            assert_eq!(line, Some(index + 1), "failed line{}", self.details());
+        }
         let reason = self.reason();
         for text in texts {
             assert!(
@@ -734,7 +762,7 @@ impl Finished {
 
     /// The provider's name, if the run got as far as choosing one.
     fn provider(&self) -> Option<&str> {
-        self.events.iter().find_map(|event| match &event.what {
+        self.events.iter().find_map(|event| match &event.kind {
             EventKind::Provider(provider) => Some(provider.name.as_str()),
             _ => None,
         })
@@ -763,7 +791,7 @@ impl Finished {
 /// Asserts that the second judge agrees with the results of a run.
 fn assert_judges_agree(directory: &Path) {
     // Events do not record the timeout multiplier, so the second judge cannot account for it.
-    if quorate_model::slowness::slowness() > 1 {
+    if quorate_model::timeouts::timeout_multiplier() > 1 {
         return;
     }
     let path = directory.join("events.jsonl");

@@ -24,8 +24,6 @@ pub enum Need {
     Images,
     /// The Redis binaries.
     Redis,
-    /// tmux.
-    Tmux,
     /// Vagrant.
     Vagrant,
     /// The VirtualBox CLI, which `ci/real-vboxmanage exec` installs.
@@ -50,7 +48,6 @@ impl Need {
             Self::Micromamba => missing(&["micromamba"]),
             Self::Images => missing(&["docker-registry", "skopeo", "busybox"]),
             Self::Redis => missing(&["redis-cli"]),
-            Self::Tmux => missing(&["tmux"]),
             Self::Vagrant => missing(&["vagrant"]),
             Self::VBoxManage => missing(&["VBoxManage"]),
             Self::KubeVip => std::env::var_os("QUORATE_TEST_KUBE_VIP")

@@ -167,7 +167,7 @@ fn assert_used_and_cleaned_up(run: &Path) {
     );
     let mut cleanups = Vec::new();
     for event in &events {
-        match &event.what {
+        match &event.kind {
             EventKind::SpanStarted {
                 span,
                 phase: Phase::CleanUp,

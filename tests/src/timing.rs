@@ -38,12 +38,12 @@ pub(crate) fn has_built_cluster(events: &[Event]) -> bool {
 /// Returns the title, duration in seconds and verdict of each completed span.
 fn ended_spans(events: &[Event]) -> impl Iterator<Item = (&str, f64, Verdict)> {
     let title_of = move |ended| {
-        events.iter().find_map(|event| match &event.what {
+        events.iter().find_map(|event| match &event.kind {
             EventKind::SpanStarted { span, title, .. } if span == ended => Some(title.as_str()),
             _ => None,
         })
     };
-    events.iter().filter_map(move |event| match &event.what {
+    events.iter().filter_map(move |event| match &event.kind {
         EventKind::SpanEnded {
             span,
             took,

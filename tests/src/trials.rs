@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use quorate_providers::machine::finding::Finding;
+use quorate_providers::machine::finding::HostCheck;
 use quorate_providers::machine::host::Host;
 use quorate_providers::machine::provider::Provider;
 use quorate_providers::machine::providers;
@@ -46,7 +46,7 @@ pub async fn problem(provider: &dyn Provider) -> Option<String> {
     let findings = provider.findings(&Host::here(), None).await;
     findings
         .into_iter()
-        .find(Finding::blocks)
+        .find(HostCheck::blocks)
         .map(|finding| finding.found)
 }
 

@@ -178,9 +178,9 @@ fn check_synopsis(vm: &str, error: &str) -> Result<(), Failed> {
     });
     // The synopsis shows an interface number as `N`, and alternatives as `<on | off>`.
     let documents = |line: &str| match line.strip_suffix(" <on | off>") {
-        Some(verb) => ["on", "off"]
+        Some(action) => ["on", "off"]
             .iter()
-            .any(|choice| arguments == format!("{} {choice}", verb.replace('N', "2"))),
+            .any(|choice| arguments == format!("{} {choice}", action.replace('N', "2"))),
         None => arguments == line,
     };
     check(

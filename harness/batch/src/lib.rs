@@ -1,7 +1,7 @@
 //! Runs several scenarios from one command and produces a combined report.
 //!
-//! A [`Batch`] runs a list of scenarios, compares `variants` of a cluster, or searches for failures
-//! (`explore`). These kinds differ only in how they select the next run. The [`Report`] is computed
+//! A [`Batch`] runs a list of scenarios, or searches for failures (`explore`). These two
+//! kinds differ only in how they select the next run. The [`Report`] is computed
 //! from the batch's [`Results`], and [`merge()`] combines the results of parts that ran on
 //! different hosts.
 //!
@@ -25,7 +25,6 @@ mod suite;
 mod testing;
 #[cfg(test)]
 mod tests;
-mod variants;
 mod weakness;
 
 use std::io::Write;

@@ -6,7 +6,7 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use quorate_model::problem::Problem;
-use quorate_model::record::EVENTS;
+use quorate_model::record::EVENT_LOG_FILE;
 use quorate_runner::results::Finished;
 
 use crate::plan::{BatchKind, CompletedTask, Partition, Plan, Task};
@@ -22,8 +22,8 @@ const DEPTH: usize = 6;
 /// only the newest batch for each part is included, and older batches are ignored.
 ///
 /// # Errors
-/// Fails if a directory contains no run or batch, or if the batches differ in their kind, their
-/// variants, or the scenario that they explore.
+/// Fails if a directory contains no run or batch, or if the batches differ in their kind, or in
+/// the scenario that they explore.
 pub fn merge(directories: &[PathBuf]) -> Result<Results, Box<dyn Error>> {
     let (mut ledgers, mut standalone_runs) = find_batches_and_runs(directories)?;
     let plan = ledgers.last().map(|newest| newest.plan.clone());
@@ -92,7 +92,7 @@ fn find_batches_and_runs(
 }
 
 fn find_result_directories(directory: &Path, depth: usize) -> Vec<PathBuf> {
-    if directory.join(LEDGER).is_file() || directory.join(EVENTS).is_file() {
+    if directory.join(LEDGER).is_file() || directory.join(EVENT_LOG_FILE).is_file() {
         return vec![directory.to_owned()];
     }
     let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
@@ -137,22 +137,13 @@ fn select_parts(
 }
 
 /// Explains why two batches cannot be merged.
-fn describe_mismatch(one: &BatchKind, other: &BatchKind) -> String {
-    let describe = |kind: &BatchKind| match kind {
-        BatchKind::List(_) => "a batch of scenarios",
-        BatchKind::Variants(_) => "a comparison of variants",
-        BatchKind::Explore(_) => "an exploration",
-    };
-    let batches = match (one, other) {
-        (BatchKind::Variants(_), BatchKind::Variants(_)) => {
-            "comparisons that differ in their scenario, variants or number of runs".to_owned()
-        }
+fn describe_mismatch(one: &BatchKind, other: &BatchKind) -> &'static str {
+    match (one, other) {
         (BatchKind::Explore(_), BatchKind::Explore(_)) => {
-            "explorations that differ in their scenario or options".to_owned()
+            "cannot merge explorations that differ in their scenario or options"
         }
-        _ => format!("{} with {}", describe(one), describe(other)),
-    };
-    format!("cannot merge {batches}")
+        _ => "cannot merge a batch of scenarios with an exploration",
+    }
 }
 
 fn add_batch(results: &mut Results, ledger: Ledger) -> Result<(), Problem> {

@@ -3,13 +3,10 @@
 use std::fmt;
 use std::str::FromStr;
 
-use quorate_reports::report::Summary;
 use quorate_runner::results::Finished;
 use serde::{Deserialize, Serialize};
 
 use crate::explore::{Exploration, Schedule, Trial};
-use crate::variants::Variants;
-
 /// The description of a batch.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Plan {
@@ -28,8 +25,6 @@ pub(crate) struct Plan {
 pub(crate) enum BatchKind {
     /// Runs the named scenarios. A name appears once per run.
     List(Vec<String>),
-    /// Compares variants of a cluster.
-    Variants(Variants),
     /// Searches for failing fault schedules.
     Explore(Exploration),
 }
@@ -40,8 +35,6 @@ pub(crate) enum BatchKind {
 pub(crate) enum Task {
     /// A scenario from the list.
     Listed,
-    /// The variant with this index.
-    Variant(usize),
     /// A schedule of the exploration.
     Schedule(Schedule),
 }
@@ -68,26 +61,13 @@ impl Plan {
     pub(crate) fn runs(&self) -> Option<usize> {
         match &self.kind {
             BatchKind::List(names) => Some(names.len()),
-            BatchKind::Variants(variants) => {
-                Some(variants.count?.saturating_mul(variants.names.len()))
-            }
             BatchKind::Explore(_) => None,
-        }
-    }
-
-    /// Returns the name of the variant at `index`, if the batch compares variants.
-    pub(crate) fn variant(&self, index: usize) -> Option<&str> {
-        match &self.kind {
-            BatchKind::Variants(variants) => variants.names.get(index).map(String::as_str),
-            BatchKind::List(_) | BatchKind::Explore(_) => None,
         }
     }
 
     /// Whether the plan is valid. A plan that was read from a file may be corrupt.
     pub(crate) fn is_valid(&self) -> bool {
-        let lacks_variants =
-            matches!(&self.kind, BatchKind::Variants(variants) if variants.names.len() < 2);
-        self.partition.is_valid() && !lacks_variants
+        self.partition.is_valid()
     }
 
     /// Whether the batch has more than one run, counting all parts.
@@ -96,23 +76,11 @@ impl Plan {
     }
 }
 
-/// Groups the finished runs by variant.
-pub(crate) fn by_variant<'a>(
-    variants: &Variants,
-    done: &'a [CompletedTask],
-) -> Vec<Vec<&'a Summary>> {
-    let runs = |index| {
-        let variant_tasks = done.iter().filter(|done| done.task == Task::Variant(index));
-        variant_tasks.map(|done| &done.run.summary).collect()
-    };
-    (0..variants.names.len()).map(runs).collect()
-}
-
 /// Returns the finished runs of an exploration.
 pub(crate) fn trials(done: &[CompletedTask]) -> Vec<Trial> {
     let trials = |done: &CompletedTask| match &done.task {
         Task::Schedule(schedule) => Some(Trial::of(schedule, &done.run.summary)),
-        Task::Listed | Task::Variant(_) => None,
+        Task::Listed => None,
     };
     done.iter().filter_map(trials).collect()
 }

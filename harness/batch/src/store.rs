@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 use quorate_model::event::Verdict;
-use quorate_model::record::EVENTS;
+use quorate_model::record::EVENT_LOG_FILE;
 use quorate_model::{paths, secret};
 use quorate_runner::results::Finished;
 use serde::{Deserialize, Serialize};
@@ -160,7 +160,7 @@ pub fn remove_empty() -> std::io::Result<()> {
         let is_empty = Ledger::read(&directory).is_ok_and(|ledger| {
             !ledger
                 .run_directories()
-                .any(|run| run.join(EVENTS).exists())
+                .any(|run| run.join(EVENT_LOG_FILE).exists())
         });
         if is_empty && let Ok(_lock) = lock(&directory) {
             std::fs::remove_dir_all(&directory)?;

@@ -6,7 +6,7 @@ use console::strip_ansi_codes;
 use quorate_diagnosis::FindingKind;
 use quorate_diagnosis::predict::Rule;
 use quorate_model::event::{Event, EventKind};
-use quorate_model::record::EVENTS;
+use quorate_model::record::EVENT_LOG_FILE;
 use serde_json::json;
 
 use quorate_reports::report::Summary;
@@ -16,7 +16,6 @@ use super::*;
 use crate::plan::{BatchKind, CompletedTask, Plan, Task};
 use crate::store::{LEDGER, Ledger};
 use crate::testing::{jsonl, recorded};
-use crate::variants::Variants;
 use crate::weakness::Severity;
 
 fn finished(events: &[Event]) -> Finished {
@@ -64,7 +63,7 @@ fn weaknesses_match_the_recordings() {
         ("error", None),
     ] {
         let weaknesses = list(vec![recorded(name)]).weaknesses.unwrap();
-        let kinds = Vec::from_iter(weaknesses.iter().map(|weakness| weakness.kind));
+        let kinds: Vec<_> = weaknesses.iter().map(|weakness| weakness.kind).collect();
         assert_eq!(kinds, expected.as_slice(), "{name}");
     }
 }
@@ -77,7 +76,11 @@ fn findings_with_the_same_fix_form_one_weakness() {
             .to_vec(),
     );
     let spread = report.weaknesses.unwrap().pop().unwrap();
-    let scenarios = Vec::from_iter(spread.evidence.iter().map(|evidence| &evidence.scenario));
+    let scenarios: Vec<_> = spread
+        .evidence
+        .iter()
+        .map(|evidence| &evidence.scenario)
+        .collect();
     assert_eq!(scenarios, ["dns-together", "one-pod"]);
 }
 
@@ -97,19 +100,18 @@ fn lost_writes_rank_first() {
         lossy.insert(
             end,
             Event {
-                what,
+                kind: what,
                 ..lossy[end].clone()
             },
         );
     }
     let report = list(vec![recorded("tcp-check"), recorded("failed"), lossy]);
-    let severities = Vec::from_iter(
-        report
-            .weaknesses
-            .unwrap()
-            .iter()
-            .map(|weakness| weakness.severity),
-    );
+    let severities: Vec<_> = report
+        .weaknesses
+        .unwrap()
+        .iter()
+        .map(|weakness| weakness.severity)
+        .collect();
     assert_eq!(
         severities,
         [Severity::LostWrites, Severity::Failed, Severity::Tolerated]
@@ -122,19 +124,6 @@ fn suite_report_matches_snapshot() {
     let report = list(names.map(recorded).to_vec());
     insta::assert_snapshot!("suite", text(&report));
     insta::assert_snapshot!("suite-markdown", report.markdown());
-}
-
-#[test]
-fn variants_report_matches_snapshot() {
-    let variants = Variants {
-        scenario: "frozen-leader".to_owned(),
-        names: vec!["tcp".to_owned(), "readyz".to_owned()],
-        count: None,
-    };
-    let both = [recorded("frozen-tcp"), recorded("frozen-readyz")];
-    let runs = (0..10).map(|run| (Task::Variant(run % 2), both[run % 2].clone()));
-    let report = report(BatchKind::Variants(variants), runs.collect());
-    insta::assert_snapshot!("variants", text(&report));
 }
 
 #[test]
@@ -161,7 +150,7 @@ fn host(directory: &Path, id: &str, partition: &str, logs: &[&[Event]]) {
     for (index, events) in logs.iter().enumerate() {
         let run = directory.join(format!("runs/{index}"));
         std::fs::create_dir_all(&run).unwrap();
-        std::fs::write(run.join(EVENTS), jsonl(events)).unwrap();
+        std::fs::write(run.join(EVENT_LOG_FILE), jsonl(events)).unwrap();
         ledger.runs.push((index.to_string(), Task::Listed));
     }
     std::fs::create_dir_all(&batch).unwrap();
@@ -261,7 +250,7 @@ fn ledger_counts_errors_but_not_interrupted_runs() {
     host(directory.path(), "1", "1/1", &logs);
     let batch = directory.path().join("batches/1");
     let done = Ledger::read(&batch).unwrap().completed_tasks();
-    let tasks = Vec::from_iter(done.into_iter().map(|completed| completed.task));
+    let tasks: Vec<_> = done.into_iter().map(|completed| completed.task).collect();
     assert_eq!(tasks, [Task::Listed]);
 }
 
@@ -284,7 +273,7 @@ fn merge_includes_standalone_runs() {
 #[test]
 fn exit_code_follows_the_worst_run() {
     let conclusion = |logs: &[Vec<Event>]| {
-        let runs = Vec::from_iter(logs.iter().map(|log| finished(log)));
+        let runs: Vec<_> = logs.iter().map(|log| finished(log)).collect();
         Conclusion::of(&runs, &[]).exit_code()
     };
     let logs = [
@@ -304,14 +293,7 @@ fn ledger_read_rejects_invalid_plans() {
     let directory = tempfile::tempdir().unwrap();
     let plan = Plan::new(BatchKind::List(vec!["a".to_owned()]));
     let good = serde_json::json!({ "plan": plan, "runs": [["a", "listed"]] }).to_string();
-    for (from, to) in [
-        ("", ""),
-        (r#""of":1"#, r#""of":99999999999"#),
-        (
-            r#""list":["a"]"#,
-            r#""variants":{"scenario":"a","names":[]}"#,
-        ),
-    ] {
+    for (from, to) in [("", ""), (r#""of":1"#, r#""of":99999999999"#)] {
         std::fs::write(directory.path().join("batch.json"), good.replace(from, to)).unwrap();
         assert_eq!(
             Ledger::read(directory.path()).is_ok(),

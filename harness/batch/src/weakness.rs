@@ -52,10 +52,13 @@ pub struct Evidence {
 
 /// Returns the runs' weaknesses, ordered by severity and then by the number of affected scenarios.
 pub(crate) fn ranked(runs: &[&Summary]) -> Vec<Weakness> {
-    let mut ranked_findings = Vec::from_iter(runs.iter().flat_map(|run| {
-        let run_findings = findings(run).into_iter();
-        run_findings.map(move |(severity, finding)| (severity, finding, run))
-    }));
+    let mut ranked_findings: Vec<_> = runs
+        .iter()
+        .flat_map(|run| {
+            let run_findings = findings(run).into_iter();
+            run_findings.map(move |(severity, finding)| (severity, finding, run))
+        })
+        .collect();
     ranked_findings.sort_by_key(|(severity, ..)| *severity);
     // If a scenario was repeated, keep only the first run that shows each finding.
     let mut seen = BTreeSet::new();
@@ -121,10 +124,8 @@ fn findings(run: &Summary) -> Vec<(Severity, Finding)> {
     }
     let mut run_findings =
         Vec::from_iter(lost_writes(run).map(|finding| (Severity::LostWrites, finding)));
-    if let Some(failure) = run
-        .failure
-        .as_ref()
-        .filter(|_| run.effective_verdict() == Verdict::Failed)
+    if let Some(failure) = run.failure.as_ref()
+        && run.effective_verdict() == Verdict::Failed
     {
         let causes = failure.diagnosis.findings.iter();
         run_findings.extend(causes.map(|finding| (Severity::Failed, finding.clone())));

@@ -224,7 +224,7 @@ impl Provisioner {
             .log_file(&log, FileRole::Log, Some(machine.name.as_str()));
         let command = command
             .label(format!("{name}.sh on {}", machine.name))
-            .deadline(Duration::MAX);
+            .timeout(Duration::MAX);
         Ok(command.log(self.directory.join(log)).output().await?.stdout)
     }
 
@@ -295,7 +295,7 @@ mod tests {
             "{kept}"
         );
         assert_eq!(kept.lines().count(), config.lines().count());
-        let EventKind::File { text, .. } = recorded.try_recv().unwrap().what else {
+        let EventKind::File { text, .. } = recorded.try_recv().unwrap().kind else {
             panic!("no file")
         };
         assert_eq!(text, Some(kept));

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use quorate_model::history::log;
 use quorate_model::output;
 use quorate_model::problem::Problem;
-use quorate_model::record::EVENTS;
+use quorate_model::record::EVENT_LOG_FILE;
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::Summary;
 
@@ -21,7 +21,7 @@ pub(crate) fn save(path: &Path, runs: &[String]) -> Exit {
     }
     let mut by_scenario: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for run in runs {
-        let started = log::first(&run_lookup::find(run)?.join(EVENTS))?;
+        let started = log::first(&run_lookup::find(run)?.join(EVENT_LOG_FILE))?;
         by_scenario
             .entry(Summary::of(&[started]).run.scenario)
             .or_default()

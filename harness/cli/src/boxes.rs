@@ -58,7 +58,7 @@ pub(super) async fn build_all(
     else {
         return Ok(());
     };
-    let mut builder = Builder::new(provider.form(options.vm_box.is_some()), mode)?;
+    let mut builder = Builder::new(provider.image_format(options.vm_box.is_some()), mode)?;
     for request in &requests {
         match builder.get(request).await {
             // A failed download only affects the runs that need it, and those report the error.

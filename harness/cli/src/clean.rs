@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use quorate_model::output;
 use quorate_model::problem::Problem;
 use quorate_runner::cluster::persistent::PersistentCluster;
-use quorate_runner::state::{Owner, RunDirectory, StoreError};
+use quorate_runner::state::{Ownership, RunDirectory, StoreError};
 
 use crate::{Exit, fail};
 
@@ -45,7 +45,9 @@ pub(crate) async fn run(args: Args) -> Exit {
             Err(error) => (is_clean, code) = (false, fail(error)),
         }
     }
-    if let Some(persistent) = PersistentCluster::find()?.filter(|_| args.runs.is_empty()) {
+    if let Some(persistent) = PersistentCluster::find()?
+        && args.runs.is_empty()
+    {
         match persistent.clean_up().await {
             Ok(notes) => notes.iter().for_each(|note| _ = writeln!(out, "{note}")),
             Err(error) => code = fail(error.to_string()),
@@ -67,12 +69,12 @@ async fn remove_machines(
     if !named && !args.runs.is_empty() {
         return Ok(false);
     }
-    let remove = match directory.owner()? {
-        Owner::Nothing => false,
-        Owner::Orphaned => true,
-        Owner::Up | Owner::Left => named || args.all,
+    let remove = match directory.ownership()? {
+        Ownership::Nothing => false,
+        Ownership::Orphaned => true,
+        Ownership::Up | Ownership::Left => named || args.all,
         // Removing an active run fails below, with an error that explains why.
-        Owner::Alive => named,
+        Ownership::Alive => named,
     };
     if remove {
         let _ = writeln!(out, "cleaning up after run {}", directory.run());

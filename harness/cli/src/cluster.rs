@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::{CommandFactory, FromArgMatches, Parser};
 use ipnet::Ipv4Net;
 use quorate_builder::topology::LoadOptions;
-use quorate_engine::scenario::Scenario;
+use quorate_engine::scenario::{Scenario, load_cluster};
 use quorate_model::problem::Problem;
 use quorate_runner::cluster::persistent::PersistentCluster;
 use quorate_runner::{Ending, Options};
@@ -94,7 +94,7 @@ impl BuildArgs {
     }
 }
 
-// Arguments shared by `quorate up` and `quorate console`. Not a doc comment, because clap would
+// The arguments of `quorate up`. Not a doc comment, because clap would
 // treat that as help text.
 #[derive(Debug, Parser)]
 #[group(skip)]
@@ -113,32 +113,14 @@ pub(super) struct ClusterArgs {
 }
 
 impl ClusterArgs {
-    /// Loads the selected topology or scenario. `command` is the subcommand's name, and `cluster`
-    /// is the path of a cluster file, if any.
-    pub(super) fn load(
-        self,
-        command: &str,
-        cluster: Option<PathBuf>,
-        ending: Ending,
-    ) -> Result<(Scenario, Options), Box<dyn Error>> {
-        let default = if cluster.is_some() {
-            "single"
-        } else {
-            "stacked-3"
-        };
-        let args = if cluster.is_some() {
-            self
-        } else {
-            self.or_persistent_defaults()?
-        };
-        let load = LoadOptions {
-            cluster,
-            ..args.load_options()
-        };
-        let file = args.file.as_deref().unwrap_or(Path::new(default));
-        let loaded = quorate_console::load(file, &load)?;
+    /// Loads the selected topology or scenario.
+    pub(super) fn load(self) -> Result<(Scenario, Options), Box<dyn Error>> {
+        let args = self.or_persistent_defaults()?;
+        let load = args.load_options();
+        let file = args.file.as_deref().unwrap_or(Path::new("stacked-3"));
+        let loaded = load_cluster(file, &load)?;
         print_problems(&loaded.warnings);
-        let mut options = args.build.options(&load, ending)?;
+        let mut options = args.build.options(&load, Ending::Persist)?;
         // Record an absolute path, because later commands may run in a different directory.
         let file = if file.is_file() {
             &std::path::absolute(file)?
@@ -147,7 +129,7 @@ impl ClusterArgs {
         };
         options
             .as_written
-            .splice(..0, [command.to_owned(), file.display().to_string()]);
+            .splice(..0, ["up".to_owned(), file.display().to_string()]);
         options.uses_persistent = true;
         Ok((loaded.scenario, options))
     }

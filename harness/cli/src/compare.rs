@@ -13,7 +13,7 @@ use crate::{Exit, run_lookup};
 
 /// Compare runs with a baseline, or save a new baseline
 ///
-/// Runs that did not pass, and interactive runs, are ignored.
+/// Runs that did not pass are ignored.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:

@@ -8,7 +8,7 @@ use quorate_builder::recipe::Recipe;
 use quorate_engine::scenario;
 use quorate_providers::artifact::SoftwareRequest;
 use quorate_providers::machine::doctor;
-use quorate_providers::machine::finding::Finding;
+use quorate_providers::machine::finding::HostCheck;
 use quorate_providers::machine::host::Host;
 use tokio_util::sync::CancellationToken;
 
@@ -58,7 +58,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     match request.default_kubernetes(&CancellationToken::new()).await {
         Ok(kubernetes) => examination.kubernetes = kubernetes,
         Err(error) => {
-            examination.host.push(Finding::downloads(&error));
+            examination.host.push(HostCheck::downloads(&error));
             examination.takes = None;
         }
     }

@@ -140,11 +140,7 @@ fn open_session(
     RunSpec { scenario, options }: RunSpec,
     cancel: CancellationToken,
 ) -> Result<Session, StoreError> {
-    let console = scenario
-        .steps_from
-        .has_console()
-        .then(quorate_console::here);
-    Ok(Session::open(scenario, options, cancel)?.with_console(console))
+    Session::open(scenario, options, cancel)
 }
 
 /// Cancels all runs on the first signal, and exits without cleaning up on the third.

@@ -74,7 +74,11 @@ pub(crate) async fn run(args: Args) -> Exit {
     let options = common.build.options(&load, Ending::Remove)?;
     let base = RunSpec { scenario, options };
     let batch = Batch::explore(base, load, args.seed, common.partition, args.limit).await?;
-    let selection = Vec::from_iter(args.scenario.iter().map(|file| file.display().to_string()));
+    let selection: Vec<_> = args
+        .scenario
+        .iter()
+        .map(|file| file.display().to_string())
+        .collect();
     common.run(batch, &selection).await
 }
 

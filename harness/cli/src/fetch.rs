@@ -73,7 +73,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     } else {
         vec![default_request(&args)?]
     };
-    let format = provider.form(args.vm_box.is_some());
+    let format = provider.image_format(args.vm_box.is_some());
     let mut builder = Builder::new(format, Mode::Normal)?;
     let mut references = Vec::new();
     let mut code = ExitCode::SUCCESS;

@@ -11,7 +11,7 @@ use quorate_model::problem::Problem;
 use crate::Exit;
 
 /// The built-in scenario that `init` copies as a starting point.
-const STARTER: &str = "kill-one-master";
+const STARTER: &str = "kill-master2";
 
 /// Path of the topology that users edit to match their production cluster.
 const TOPOLOGY: &str = "failover/scenarios/topologies/replica.yaml";
@@ -95,8 +95,7 @@ fn next_steps(args: &Args, only_adds_rust: bool) -> String {
 fn scenario_files() -> Vec<File> {
     let first = ShippedScenario::all().filter(|scenario| scenario.name == STARTER);
     let first = first.map(|scenario| {
-        // The trailing spaces keep the comments in the scenario aligned.
-        let text = scenario.text().replace("stacked-3", "replica  ");
+        let text = scenario.text().replace("stacked-3", "replica");
         file(&format!("failover/scenarios/{STARTER}.yaml"), &text)
     });
     let others = [

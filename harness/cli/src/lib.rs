@@ -30,7 +30,6 @@ mod check;
 mod clean;
 mod cluster;
 mod compare;
-mod console;
 mod daemon;
 mod doctor;
 mod down;
@@ -73,7 +72,6 @@ enum Command {
     Explore(Box<explore::Args>),
     Ssh(ssh::Args),
     Up(up::Args),
-    Console(console::Args),
     Down(down::Args),
     #[command(hide = true)]
     Daemon,
@@ -139,7 +137,7 @@ pub fn main() -> ExitCode {
             return ExitCode::from(Verdict::Error.exit_code());
         }
     };
-    if let Err(problem) = quorate_model::slowness::check() {
+    if let Err(problem) = quorate_model::timeouts::check_multiplier() {
         return fail(problem);
     }
     let exit = match cli.command {
@@ -149,7 +147,6 @@ pub fn main() -> ExitCode {
         Command::Explore(args) => block_on(explore::run(*args)),
         Command::Ssh(args) => ssh::run(&args),
         Command::Up(args) => block_on(up::run(args)),
-        Command::Console(args) => block_on(console::run(args)),
         Command::Down(_) => block_on(down::run()),
         Command::Daemon => block_on(daemon::run()),
         Command::Runs(args) => runs::run(&args),

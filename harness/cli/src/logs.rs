@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_model::history::{StepClock, log};
 use quorate_model::output;
 use quorate_model::problem::Problem;
-use quorate_model::record::EVENTS;
+use quorate_model::record::EVENT_LOG_FILE;
 use quorate_reports::report::Summary;
 use quorate_reports::report::logs::{LogFocus, read, read_all, window};
 use quorate_syntax::duration::parse_duration;
@@ -47,8 +47,8 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args) -> Exit {
     let directory = run_lookup::find(&args.run)?;
-    let log = log::read(&directory.join(EVENTS))?;
-    let clock = StepClock::of(&log.events);
+    let log = log::read(&directory.join(EVENT_LOG_FILE))?;
+    let clock = StepClock::from_events(&log.events);
     let failure = || {
         Summary::of(&log.events).failure.map(|failure| {
             LogFocus::At(clock.seconds(if args.machine.is_some() {

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use jiff::Timestamp;
 use quorate_model::{output, text};
 use quorate_providers::machine::providers;
-use quorate_runner::state::{Owner, RunDirectory};
+use quorate_runner::state::{Ownership, RunDirectory};
 
 use crate::Exit;
 
@@ -16,14 +16,14 @@ pub(crate) async fn list() -> Exit {
     let mut is_empty = true;
     let mut code = ExitCode::SUCCESS;
     for directory in RunDirectory::all()? {
-        let owner = directory.owner();
-        if matches!(owner, Ok(Owner::Nothing)) {
+        let owner = directory.ownership();
+        if matches!(owner, Ok(Ownership::Nothing)) {
             continue;
         }
         is_empty = false;
         let state = owner
             .as_ref()
-            .map_or_else(|_| "unknown".to_owned(), Owner::to_string);
+            .map_or_else(|_| "unknown".to_owned(), Ownership::to_string);
         let age =
             Timestamp::now().duration_since(directory.started().unwrap_or_else(Timestamp::now));
         let scenario = directory

@@ -42,17 +42,14 @@ pub(crate) async fn run(Args { run: args }: Args) -> Exit {
     let requested = args.common.build.provider.clone();
     let provider = requested.or_else(|| Host::here().prepared_provider());
     let mut versions = BTreeSet::new();
-    for (index, spec) in batch.specs().into_iter().enumerate() {
+    for spec in batch.specs() {
         let mut scenario = spec.scenario.clone();
         let disposable = scenario.cluster.disposable;
         let outline = outline(&mut scenario, provider.as_deref()).await?;
         if disposable {
             versions.insert(outline.kubernetes_version());
         }
-        match batch.variant(index) {
-            Some(name) => crate::print_text(&format!("{name}: {outline}\n")),
-            None => crate::print_text(&format!("{outline}\n")),
-        }?;
+        crate::print_text(&format!("{outline}\n"))?;
     }
     if let Some(estimate) = batch.baseline_estimate() {
         crate::print_text(&format!("{estimate}\n"))?;

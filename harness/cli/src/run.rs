@@ -1,14 +1,14 @@
-//! `quorate run`: runs a list of scenarios, or compares cluster variants using one scenario.
+//! `quorate run`: runs a list of scenarios.
 
 use std::error::Error;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use quorate_batch::{Batch, List, RunSpec, Suite};
+use quorate_batch::{Batch, List, Suite};
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::plan;
-use quorate_engine::scenario::{Scenario, ShippedScenario, StepSource};
+use quorate_engine::scenario::{Scenario, ShippedScenario};
 use quorate_model::KubernetesVersion;
 use quorate_model::event::Verdict;
 use quorate_model::problem::Problem;
@@ -30,12 +30,12 @@ use crate::{Exit, driver, print_problems};
 #[command(after_long_help = "\
 Examples:
   quorate run kill-master2                                     # power off a master
-  quorate run --console my-test.yaml                           # debug a failure interactively
+  quorate run --pause-on-failure my-test.yaml                  # inspect the cluster after a failure
   quorate run -n 10 kill-master2                               # repeat a scenario 10 times
   quorate run --suite --topology topology.yaml                 # run the suite on your topology
   quorate run --suite --save-baseline baselines                # record a baseline for nightly runs
   quorate run --suite --jobs 2                                 # use two clusters in parallel
-  quorate run stop-etcd --vary load-balancer.check=tcp,readyz  # compare two health checks
+  quorate run stop-etcd --set load-balancer.check=tcp           # try another health check
 
 Exit codes:
   0    all runs passed
@@ -50,45 +50,39 @@ pub(crate) struct Args {
     /// Run the built-in suite, which has one scenario per common failure
     #[arg(long)]
     suite: bool,
-    /// On failure, open the console while the faults are still active
+    /// If the run does not pass, wait for Enter before reverting the faults
     ///
-    /// You can then inspect the cluster and run further steps. The verdict remains `failed`.
-    #[arg(long, conflicts_with_all = ["suite", "count", "baseline", "quiet"])]
-    console: bool,
+    /// Meanwhile, you can inspect the cluster with kubectl and `quorate ssh`.
+    #[arg(long, conflicts_with_all = ["suite", "quiet"])]
+    pause_on_failure: bool,
     /// Random seed, to reproduce the selections of an earlier run (shown in its report)
     #[arg(long, value_name = "NUMBER")]
     seed: Option<u64>,
 
-    /// Run each scenario or variant N times
+    /// Run each scenario N times
     ///
     /// Without this option, a scenario runs once. With --baseline, it runs often enough to detect a
-    /// regression. Variants run until their comparison is conclusive, for at most two hours.
+    /// regression.
     #[arg(short = 'n', long, value_name = "N", value_parser = count, help_heading = BATCH)]
     count: Option<usize>,
     /// Run up to N scenarios in parallel, each on its own cluster
     ///
     /// By default, Quorate picks 1 to 4 to fit the host's cores and free memory. With --count, the
-    /// default is 1. Runs are always sequential with variants, --baseline, an explicitly set
+    /// default is 1. Runs are always sequential with a baseline, an explicitly set
     /// network, or an existing or persistent cluster.
     #[arg(short = 'j', long, env = "QUORATE_JOBS", value_name = "N", help_heading = BATCH)]
     jobs: Option<NonZeroUsize>,
     /// Run each scenario five times on new clusters, and save the metrics as a baseline
     ///
     /// Writes one SCENARIO.yaml file per scenario. Existing files keep their tolerances.
-    #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["baseline", "partition", "vary", "console"], help_heading = BATCH)]
+    #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["baseline", "partition"], help_heading = BATCH)]
     save_baseline: Option<PathBuf>,
     /// Compare the runs with a baseline: a directory from --save-baseline, or one of its files
     #[arg(long, value_name = "PATH", conflicts_with = "partition", help_heading = BATCH)]
     baseline: Option<PathBuf>,
-    /// Compare variants of one topology or workload value, such as load-balancer.fall=3,1
-    #[arg(long, value_name = "KEY=A,B", conflicts_with = "cluster", help_heading = BATCH)]
-    vary: Option<Override>,
-
     /// Name or path of a topology to use instead of the scenario's
-    ///
-    /// Repeat this option to compare topologies as variants.
     #[arg(long, value_name = "TOPOLOGY", help_heading = CLUSTER)]
-    topology: Vec<PathBuf>,
+    topology: Option<PathBuf>,
     /// Override a topology or workload value, such as load-balancer.check=readyz
     #[arg(long, value_name = "KEY=VALUE", conflicts_with = "cluster", help_heading = CLUSTER)]
     set: Vec<Override>,
@@ -111,25 +105,46 @@ pub(crate) struct Args {
     pub(super) common: driver::Args,
 }
 
-/// A named cluster configuration, selected with `--topology` or `--vary`.
-struct Variant {
-    name: String,
-    load: LoadOptions,
-}
-
 impl Args {
     /// Builds the batch that the arguments describe. Returns `None` if a file is invalid, after
     /// printing its errors.
     pub(super) async fn batch(&self) -> Result<Option<Batch>, Box<dyn Error>> {
         if self.scenarios.is_empty() && !self.suite {
-            let fix = "try `quorate run kill-one-master`, or list the built-in scenarios with \
+            let fix = "try `quorate run kill-master2`, or list the built-in scenarios with \
                        `quorate scenarios`";
             return Err(Problem::new("no scenario was specified", fix).into());
         }
-        match &self.variants()?[..] {
-            [only] => build_list_batch(self, &only.load).await,
-            variants => build_comparison_batch(self, variants),
-        }
+        let mut load = LoadOptions {
+            upgraded_from: self.from.clone(),
+            overrides: self.set.clone(),
+            ..self.common.load_options(self.topology.as_deref())
+        };
+        prefer_version_override(&mut load)?;
+        let options = Options {
+            seed: self.seed,
+            // Baseline comparisons are only meaningful on newly built clusters.
+            uses_persistent: !self.fresh && self.baseline.is_none() && self.save_baseline.is_none(),
+            pauses_on_failure: self.pause_on_failure,
+            ..self.common.build.options(&load, Ending::Remove)?
+        };
+        let suite = if self.suite {
+            Suite::select(&load).await?
+        } else {
+            Suite::default()
+        };
+        let Some(scenarios) = load_all(self.scenarios.iter().chain(&suite.files), &load) else {
+            return Ok(None);
+        };
+        let batch = Batch::list(List {
+            scenarios,
+            options,
+            count: self.count,
+            baseline: self.baseline.clone(),
+            save_baseline: self.save_baseline.clone(),
+            partition: self.common.partition,
+            skipped: suite.skipped,
+        })?;
+        Ok(Some(batch))
     }
 
     /// Returns the arguments that select the scenarios.
@@ -140,60 +155,9 @@ impl Args {
         let files = self.scenarios.iter();
         files.map(|file| file.display().to_string()).collect()
     }
-
-    /// Returns the cluster configurations to run on: one, unless variants are being compared.
-    fn variants(&self) -> Result<Vec<Variant>, Problem> {
-        let load = |topology: Option<&PathBuf>| LoadOptions {
-            upgraded_from: self.from.clone(),
-            overrides: self.set.clone(),
-            ..self.common.load_options(topology.map(PathBuf::as_path))
-        };
-        let mut variants = Vec::new();
-        match (&self.vary, &self.topology[..]) {
-            (None, []) => variants.push((String::new(), load(None))),
-            (None, topologies) => {
-                let paths = topologies.iter();
-                variants.extend(paths.map(|path| (path.display().to_string(), load(Some(path)))));
-            }
-            (Some(Override { key, value }), [] | [_]) if value.contains(',') => {
-                for value in value.split(',') {
-                    let mut load = load(self.topology.first());
-                    load.overrides.push(Override {
-                        key: key.clone(),
-                        value: value.to_owned(),
-                    });
-                    let last = key.rsplit('.').next().unwrap_or(key);
-                    variants.push((format!("{last}={value}"), load));
-                }
-            }
-            (Some(_), _) => {
-                return Err(Problem::new(
-                    "`--vary` needs two or more values, and at most one topology",
-                    "separate the values with commas, as in \
-                     `--vary load-balancer.check=tcp,readyz`",
-                ));
-            }
-        }
-        let mut named: Vec<Variant> = Vec::new();
-        for (mut name, mut load) in variants {
-            prefer_version_override(&mut load)?;
-            if named.iter().any(|variant| variant.name == name) {
-                name = format!("{name} ({})", named.len() + 1);
-            }
-            named.push(Variant { name, load });
-        }
-        Ok(named)
-    }
-
-    fn options(&self, load: &LoadOptions) -> Result<Options, Problem> {
-        Ok(Options {
-            seed: self.seed,
-            ..self.common.build.options(load, Ending::Remove)?
-        })
-    }
 }
 
-/// Gives `kubernetes.version` in `--set` or `--vary` precedence over `QUORATE_KUBERNETES_VERSION`.
+/// Gives `kubernetes.version` in `--set` precedence over `QUORATE_KUBERNETES_VERSION`.
 /// Fails if `--kubernetes-version` also selects a version.
 fn prefer_version_override(load: &mut LoadOptions) -> Result<(), Problem> {
     let sets_version = load
@@ -230,81 +194,12 @@ pub(crate) async fn run(args: Args) -> Exit {
     args.common.run(batch, &args.selection()).await
 }
 
-/// Builds a batch that runs the selected scenarios, or the suite, with one cluster configuration.
-async fn build_list_batch(
-    args: &Args,
-    load: &LoadOptions,
-) -> Result<Option<Batch>, Box<dyn Error>> {
-    let options = Options {
-        // Baseline comparisons are only meaningful on newly built clusters.
-        uses_persistent: !args.fresh && args.baseline.is_none() && args.save_baseline.is_none(),
-        ..args.options(load)?
-    };
-    let suite = if args.suite {
-        Suite::select(load).await?
-    } else {
-        Suite::default()
-    };
-    let files = args.scenarios.iter().chain(&suite.files);
-    let Some(mut scenarios) = load_all(files.map(|file| (file, load))) else {
-        return Ok(None);
-    };
-    if scenarios.len() > 1 && args.console {
-        return Err(Problem::new(
-            "`--console` supports only one scenario",
-            "pass a single scenario, or remove `--console`",
-        )
-        .into());
-    }
-    if args.console {
-        scenarios[0].steps_from = StepSource::FileThenConsole;
-    }
-    let batch = Batch::list(List {
-        scenarios,
-        options,
-        count: args.count,
-        baseline: args.baseline.clone(),
-        save_baseline: args.save_baseline.clone(),
-        partition: args.common.partition,
-        skipped: suite.skipped,
-    })?;
-    Ok(Some(batch))
-}
-
-/// Builds a batch that runs one scenario on each variant in turn, always on a new cluster.
-fn build_comparison_batch(
-    args: &Args,
-    variants: &[Variant],
-) -> Result<Option<Batch>, Box<dyn Error>> {
-    let is_plain = !args.console && args.baseline.is_none() && args.save_baseline.is_none();
-    let ([file], true) = (&args.scenarios[..], is_plain) else {
-        return Err(Problem::new(
-            "comparing variants requires exactly one scenario, without `--console` or `--baseline`",
-            "pass a single scenario, and remove those options",
-        )
-        .into());
-    };
-    let Some(scenarios) = load_all(variants.iter().map(|variant| (file, &variant.load))) else {
-        return Ok(None);
-    };
-    let mut specs = Vec::new();
-    for (scenario, variant) in scenarios.into_iter().zip(variants) {
-        let options = args.options(&variant.load)?;
-        specs.push(RunSpec { scenario, options });
-    }
-    let names = variants
-        .iter()
-        .map(|variant| variant.name.clone())
-        .collect();
-    let partition = args.common.partition;
-    Ok(Some(Batch::variants(names, specs, args.count, partition)))
-}
-
 /// Loads every file even if one is invalid, so that all problems are reported together.
 fn load_all<'a>(
-    files: impl Iterator<Item = (&'a PathBuf, &'a LoadOptions)>,
+    files: impl Iterator<Item = &'a PathBuf>,
+    options: &LoadOptions,
 ) -> Option<Vec<Scenario>> {
-    let scenarios: Vec<_> = files.map(|(file, options)| load(file, options)).collect();
+    let scenarios: Vec<_> = files.map(|file| load(file, options)).collect();
     scenarios.into_iter().collect()
 }
 

@@ -8,7 +8,7 @@ use quorate_model::event::Verdict;
 use quorate_model::history::log;
 use quorate_model::output;
 use quorate_model::problem::Problem;
-use quorate_model::record::EVENTS;
+use quorate_model::record::EVENT_LOG_FILE;
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::Summary;
 use quorate_runner::state::{RunDirectory, StoreError};
@@ -49,14 +49,8 @@ pub(super) fn baseline<'a>(
 ) -> Result<Baseline, Box<dyn Error>> {
     let mut summaries = Vec::new();
     for run in runs {
-        let summary = Summary::of(&log::read(&find(run)?.join(EVENTS))?.events);
-        if summary.run.is_interactive {
-            let _ = writeln!(
-                output::stderr(),
-                "ignoring run {}, which was interactive",
-                summary.run.id
-            );
-        } else if summary.verdict != Verdict::Passed {
+        let summary = Summary::of(&log::read(&find(run)?.join(EVENT_LOG_FILE))?.events);
+        if summary.verdict != Verdict::Passed {
             let run = &summary.run.id;
             let verdict = summary.verdict;
             let _ = writeln!(
@@ -70,7 +64,7 @@ pub(super) fn baseline<'a>(
 }
 
 fn has_log(directory: &Path) -> bool {
-    directory.join(EVENTS).is_file()
+    directory.join(EVENT_LOG_FILE).is_file()
 }
 
 /// Returns the index in `ids` of the run that `run` refers to. `ids` is sorted newest first.
@@ -82,7 +76,7 @@ fn resolve_id(ids: &[&str], run: &str) -> Result<usize, String> {
     match found[..] {
         [] if run == "last" => Err(Problem::new(
             "there are no runs yet",
-            "start one, for example with `quorate run kill-one-master`",
+            "start one, for example with `quorate run kill-master2`",
         )
         .into()),
         [] => Err(Problem::new(format!("no run `{run}`"), "list runs with `quorate runs`").into()),

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use quorate_model::comparison::Comparison;
 use quorate_model::event::Verdict;
 use quorate_model::history::log;
-use quorate_model::record::EVENTS;
+use quorate_model::record::EVENT_LOG_FILE;
 use quorate_model::{output, text};
 use quorate_reports::report::Summary;
 
@@ -43,7 +43,7 @@ pub(crate) fn run(Args { limit, machines }: &Args) -> Exit {
         format_columns("RUN", "VERDICT", "TIME", "OUTAGE", "SCENARIO")
     )?;
     for directory in runs.iter().take(*limit) {
-        match log::read(&directory.path().join(EVENTS)) {
+        match log::read(&directory.path().join(EVENT_LOG_FILE)) {
             Ok(log) => writeln!(
                 out,
                 "{}",

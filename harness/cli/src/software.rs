@@ -58,7 +58,7 @@ impl SoftwareArgs {
     }
 
     /// Returns each flag with its value, or with `None` if it is unset. The version comes from
-    /// `load`, because `--set` or `--vary` may have replaced it.
+    /// `load`, because `--set` may have replaced it.
     pub(super) fn written(
         &self,
         load: &LoadOptions,

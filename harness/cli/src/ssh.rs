@@ -2,7 +2,7 @@
 
 use quorate_model::problem::Problem;
 use quorate_remote::process::Command;
-use quorate_runner::state::{Owner, RunDirectory};
+use quorate_runner::state::{Ownership, RunDirectory};
 
 use crate::Exit;
 
@@ -30,8 +30,11 @@ pub(crate) fn run(args: &Args) -> Exit {
         None => !directory.logins().is_empty(),
     };
     // Unreadable runs are skipped here; `quorate runs --machines` reports them.
-    let has_machines =
-        |directory: &RunDirectory| directory.owner().is_ok_and(|owner| owner != Owner::Nothing);
+    let has_machines = |directory: &RunDirectory| {
+        directory
+            .ownership()
+            .is_ok_and(|owner| owner != Ownership::Nothing)
+    };
     let mut directories = RunDirectory::all()?.into_iter().rev();
     let directory = directories
         .find(|directory| is_selected(directory) && has_machines(directory))

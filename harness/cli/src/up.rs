@@ -7,7 +7,6 @@ use std::process::ExitCode;
 
 use quorate_model::problem::Problem;
 use quorate_model::{output, paths};
-use quorate_runner::Ending;
 use quorate_runner::cluster::persistent::PersistentCluster;
 
 use crate::cluster::ClusterArgs;
@@ -15,8 +14,8 @@ use crate::{Exit, driver, print_text};
 
 /// Create a persistent cluster
 ///
-/// The cluster keeps running until `quorate down`. Scenarios, Rust tests and the console use it
-/// instead of building their own, if its configuration matches theirs.
+/// The cluster keeps running until `quorate down`. Scenarios and Rust tests use it instead
+/// of building their own, if its configuration matches theirs.
 ///
 /// Run `quorate down` and recreate the cluster if you change its workload, if it becomes unhealthy,
 /// or if the host reboots. If you rebuild an image listed under the topology's `images`, you can
@@ -34,9 +33,9 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
-    let (scenario, options) = args.target.load("up", None, Ending::Persist)?;
+    let (scenario, options) = args.target.load()?;
     if scenario.upgrades() {
-        let fix = "use `quorate console` with this scenario, or pass its topology to `quorate up`";
+        let fix = "pass the scenario to `quorate run`, or its topology to `quorate up`";
         return Err(
             Problem::new("an upgrade scenario cannot use a persistent cluster", fix).into(),
         );
@@ -55,8 +54,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         Some(Some(record)) => {
             writeln!(
                 out,
-                "\nThe cluster keeps running until `quorate down`. To inject faults, run \
-                 `quorate console`.\nTo use kubectl, Helm or k9s, set:"
+                "\nThe cluster keeps running until `quorate down`. To use kubectl, Helm or k9s, set:"
             )?;
             let exports = record.exports.join(";\n") + "\n";
             if code == ExitCode::SUCCESS {

@@ -20,7 +20,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use rustls::client::{Resumption, verify_server_name};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -359,7 +359,7 @@ impl Connector {
                 .await
                 .map_err(RequestError::Connect);
         }
-        let timeout = CONNECT_TIMEOUT * slowness();
+        let timeout = CONNECT_TIMEOUT * timeout_multiplier();
         let connecting = TcpStream::connect((self.host.as_str(), self.port));
         let tcp = tokio::time::timeout(timeout, connecting)
             .await

@@ -50,7 +50,7 @@ fn snapshot() -> Snapshot {
     for index in 0..PODS {
         let name = format!("shop/app{index}");
         snapshot.pods.push(PodSnapshot {
-            owner: format!("deployment/{name}"),
+            owner: Some(format!("deployment/{name}").into()),
             node: format!("node{}", index % NODES),
             ready: true,
             toleration_seconds: Some(300),

@@ -13,7 +13,7 @@ use quorate_model::snapshot::{
     MachineSnapshot, PodSnapshot, ServiceSnapshot, Snapshot, host_and_port,
 };
 use quorate_model::{
-    App, Destination, Direction, Effect, Moment, Peers, Subject, Symptom, SymptomKind,
+    ClientId, Destination, Direction, Effect, Moment, Peers, Subject, Symptom, SymptomKind,
 };
 
 use crate::predict::{Prediction, is_dns, predict};
@@ -39,7 +39,7 @@ pub(crate) struct Case<'a> {
 
 impl<'a> Case<'a> {
     pub(crate) fn new(history: &'a History, symptom: Option<&'a Symptom>, at: Moment) -> Self {
-        let earlier = || history.injected().filter(|fault| fault.begun <= at);
+        let earlier = || history.injected_faults().filter(|fault| fault.begun <= at);
         let active = earlier().find(|fault| fault.period().contains(&at));
         let fault_began = active
             .or_else(|| earlier().last())
@@ -113,7 +113,7 @@ impl<'a> Case<'a> {
     }
 
     /// Returns the clients whose requests failed.
-    pub(crate) fn clients(&self) -> impl Iterator<Item = &'a App> {
+    pub(crate) fn clients(&self) -> impl Iterator<Item = &'a ClientId> {
         self.symptom.into_iter().flat_map(Symptom::clients)
     }
 
@@ -131,7 +131,7 @@ impl<'a> Case<'a> {
             })
     }
 
-    fn depends_on_service(&self, client: &App, service: &ServiceSnapshot) -> bool {
+    fn depends_on_service(&self, client: &ClientId, service: &ServiceSnapshot) -> bool {
         match client.probe().map(|probe| probe.to) {
             None => false,
             Some(Destination::Api) => client.is_in_pod() && service.name == "default/kubernetes",
@@ -152,8 +152,8 @@ impl<'a> Case<'a> {
     pub(crate) fn is_lost(&self, machine: &str) -> bool {
         let mut partitions = self
             .history
-            .injected()
-            .filter(|fault| fault.verb.partitioned_from().is_some());
+            .injected_faults()
+            .filter(|fault| fault.action.partitioned_from().is_some());
         let is_partitioned = partitions
             .any(|fault| fault.machine == machine && fault.period().contains(&self.at))
             && self.history.nodes.contains_key(machine)
@@ -162,11 +162,11 @@ impl<'a> Case<'a> {
     }
 
     pub(crate) fn has_booted(&self, machine: &str) -> bool {
-        self.history.booted.contains_key(machine)
+        self.history.booted_at.contains_key(machine)
     }
 
     pub(crate) fn active_faults(&self, machine: &str) -> impl Iterator<Item = &FaultRecord> {
-        let faults = self.history.faults_of(machine);
+        let faults = self.history.machine_level_faults(machine);
         faults.filter(move |fault| fault.period().contains(&self.at))
     }
 
@@ -190,7 +190,7 @@ impl<'a> Case<'a> {
     /// Returns the machines that have no active fault.
     pub(crate) fn survivors(&self) -> impl Iterator<Item = (&'a String, &'a MachineSnapshot)> {
         self.history
-            .snapshot
+            .latest_snapshot
             .machines
             .iter()
             .filter(|(name, _)| !self.has_fault(name))
@@ -206,13 +206,13 @@ impl<'a> Case<'a> {
 
     /// Whether every etcd member is unhealthy or follows a leader that is down.
     pub(crate) fn is_etcd_down(&self) -> bool {
-        let members = &self.history.etcd;
+        let members = self.history.etcd.statuses();
         // A member keeps reporting a dead leader until the election timeout expires.
         let has_lost_leader = |member: &Etcd| {
             let leader = member
                 .leader
                 .as_ref()
-                .and_then(|id| self.history.members.get(id));
+                .and_then(|id| self.history.etcd.machines_by_id().get(id));
             leader.is_some_and(|leader| {
                 self.is_lost(leader) && !members.get(leader).is_some_and(|leader| leader.healthy)
             })
@@ -226,13 +226,13 @@ impl<'a> Case<'a> {
     /// Whether the failure involves the API, and a recent request failed while an API server was
     /// ready. That combination points to the load balancer.
     pub(crate) fn is_api_path_broken(&self) -> bool {
-        let mut requests = self.history.requests.iter();
+        let mut requests = self.history.clients.api_reads().iter();
         let failed = requests
             .rfind(|request| !request.ok && (self.at - RECENT..=self.at).contains(&request.done));
-        let mut servers = self.history.servers.values();
+        let mut servers = self.history.api_server_readiness.values();
         self.needs_api()
             && failed.is_some_and(|failed| {
-                servers.any(|server| server.ready && server.first < failed.sent)
+                servers.any(|server| server.ready && server.unchanged_since < failed.sent)
             })
     }
 
@@ -253,14 +253,16 @@ impl<'a> Case<'a> {
 /// fault, pods from the history, and other objects from the latest snapshot that includes them.
 fn state_at(history: &History, at: Moment) -> Snapshot {
     let first: &Snapshot = &history.first_snapshot;
-    let latest: &Snapshot = &history.snapshot;
+    let latest: &Snapshot = &history.latest_snapshot;
     if first.machines.is_empty() && first.pods.is_empty() {
         return latest.clone();
     }
     let known_pods = || latest.pods.iter().chain(&first.pods);
     let by_name = BTreeMap::from_iter(known_pods().map(|pod| (&pod.name, pod)));
-    let by_owner = BTreeMap::from_iter(known_pods().map(|pod| (&pod.owner, pod)));
-    let pods = history.live_pods_at(at).filter_map(|pod| {
+    let by_owner: BTreeMap<_, _> = known_pods()
+        .filter_map(|pod| Some((pod.owner.as_ref()?, pod)))
+        .collect();
+    let pods = history.pods.live_at(at).filter_map(|pod| {
         Some(PodSnapshot {
             name: pod.pod.clone(),
             node: pod.node.clone().unwrap_or_default(),
@@ -289,12 +291,12 @@ fn state_at(history: &History, at: Moment) -> Snapshot {
 /// Returns the periods in which a machine was off, unplugged, or partitioned from all others.
 pub(crate) fn lost(history: &History, machine: &str) -> Periods {
     let others = history.first_snapshot.addresses.len().saturating_sub(1);
-    let partitions = history.faults_of(machine).filter(|fault| {
-        fault.verb.has(&Effect::Partitioned(Direction::Both))
-            && matches!(&fault.verb.from, Some(Peers::Machines(peers)) if peers.len() == others)
+    let partitions = history.machine_level_faults(machine).filter(|fault| {
+        fault.action.has(&Effect::Partitioned(Direction::Both))
+            && matches!(&fault.action.from, Some(Peers::Machines(peers)) if peers.len() == others)
     });
     partitions
         .map(|fault| fault.period())
-        .chain(history.lost(machine).iter())
+        .chain(history.lost_periods(machine).iter())
         .collect()
 }

@@ -35,7 +35,10 @@ fn confirmed_predictions(case: &Case<'_>, wants_risks: bool) -> Vec<Cause> {
             (Severity::Warning, Rule::Drift) => return None,
             (severity, rule) => severity == Severity::Warning && rule == Rule::Restart,
         };
-        let machines = triggering_machines(case, prediction).filter(|_| is_risk == wants_risks)?;
+        if is_risk != wants_risks {
+            return None;
+        }
+        let machines = triggering_machines(case, prediction)?;
         let component = broken_component(case, prediction, &machines)?;
         Some((component, to_finding(prediction, &machines)))
     });
@@ -64,7 +67,7 @@ fn triggering_machines<'a>(case: &Case<'_>, prediction: &'a Prediction) -> Optio
     let has_happened = |machine: &&str| {
         let mut services = case
             .active_faults(machine)
-            .filter_map(|fault| fault.verb.service());
+            .filter_map(|fault| fault.action.service());
         match &prediction.trigger {
             Trigger::Now => true,
             Trigger::ServiceStops { service } => {
@@ -83,8 +86,8 @@ fn triggering_machines<'a>(case: &Case<'_>, prediction: &'a Prediction) -> Optio
             Trigger::Reboots => {
                 let mut restarted = case
                     .history
-                    .faults_of(machine)
-                    .filter_map(|fault| fault.verb.service());
+                    .machine_level_faults(machine)
+                    .filter_map(|fault| fault.action.service());
                 let is_subject =
                     |program: &str| Some(component(program)) == prediction.subject.component();
                 !case.has_fault(machine)
@@ -93,13 +96,12 @@ fn triggering_machines<'a>(case: &Case<'_>, prediction: &'a Prediction) -> Optio
             }
         }
     };
-    let machines = Vec::from_iter(
-        prediction
-            .machines
-            .iter()
-            .map(String::as_str)
-            .filter(has_happened),
-    );
+    let machines: Vec<_> = prediction
+        .machines
+        .iter()
+        .map(String::as_str)
+        .filter(has_happened)
+        .collect();
     (prediction.trigger == Trigger::Now || !machines.is_empty()).then_some(machines)
 }
 
@@ -124,16 +126,23 @@ fn broken_component(
     };
     let history = case.history;
     let has_restarted = prediction.trigger == Trigger::Reboots;
-    let is_affected = |name: &String| match has_restarted {
-        true => machines.contains(&name.as_str()),
-        false => !case.has_fault(name) && (on.is_empty() || on.contains(name)),
+    let is_affected = |name: &String| {
+        if has_restarted {
+            machines.contains(&name.as_str())
+        } else {
+            !case.has_fault(name) && (on.is_empty() || on.contains(name))
+        }
     };
     let is_server_down = history
-        .servers
+        .api_server_readiness
         .iter()
         .any(|(name, server)| is_affected(name) && !server.ready);
     // Without a running API server, nothing reports a node as NotReady.
-    let is_api_down = is_server_down && history.servers.values().all(|server| !server.ready);
+    let is_api_down = is_server_down
+        && history
+            .api_server_readiness
+            .values()
+            .all(|server| !server.ready);
     let mut nodes = history.nodes.keys();
     let is_node_down =
         has_restarted && is_api_down || nodes.any(|node| is_affected(node) && !case.is_ready(node));
@@ -145,6 +154,7 @@ fn broken_component(
         Component::Etcd => {
             history
                 .etcd
+                .statuses()
                 .iter()
                 .any(|(name, member)| is_affected(name) && !member.healthy)
                 || !has_restarted && case.symptom_is(&[EtcdUnhealthy])

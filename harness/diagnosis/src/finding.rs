@@ -101,7 +101,9 @@ impl Finding {
     /// `evidence` and `fix` if present.
     pub fn lines(&self, label: &'static str) -> Vec<(&'static str, String)> {
         let mut lines = vec![(label, self.cause.clone())];
-        lines.extend((!self.evidence.is_empty()).then(|| ("evidence", self.evidence.join("; "))));
+        if !self.evidence.is_empty() {
+            lines.push(("evidence", self.evidence.join("; ")));
+        }
         lines.extend(self.fix.clone().map(|fix| ("fix", fix)));
         lines
     }

@@ -65,11 +65,11 @@ impl Diagnosis {
 
     /// Returns the findings, clues and missing observations as `(label, text)` lines.
     pub fn lines(&self) -> Vec<(&'static str, String)> {
-        let mut lines = Vec::from_iter(
-            self.findings
-                .iter()
-                .flat_map(|finding| finding.lines("cause")),
-        );
+        let mut lines: Vec<_> = self
+            .findings
+            .iter()
+            .flat_map(|finding| finding.lines("cause"))
+            .collect();
         lines.extend(self.clues.iter().map(|clue| ("evidence", clue.clone())));
         if lines.is_empty() {
             lines.push(("cause", "no cause found".to_owned()));
@@ -142,11 +142,12 @@ fn first_broken(predicted: Vec<Cause>, observed: Vec<Cause>) -> Vec<Finding> {
 
 /// Describes the data that is missing from the snapshot taken after the failure.
 fn gaps(case: &Case<'_>) -> Vec<String> {
-    let snapshot = &case.history.snapshot;
+    let snapshot = &case.history.latest_snapshot;
     let mut gaps = Vec::new();
     let incomplete = case.before.machines.keys().filter(|name| {
         let machine = snapshot.machines.get(*name);
-        case.history.halted(name).is_none() && machine.is_none_or(|machine| machine.is_incomplete)
+        case.history.halted_state(name).is_none()
+            && machine.is_none_or(|machine| machine.is_incomplete)
     });
     let incomplete = list(incomplete);
     if !incomplete.is_empty() {

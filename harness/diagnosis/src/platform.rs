@@ -106,10 +106,11 @@ fn stopped_unit(
 
 /// Reports etcd members that came back from a reboot as single-member clusters.
 pub(crate) fn etcd_split(case: &Case<'_>) -> Vec<Finding> {
-    let members = &case.history.etcd;
+    let members = case.history.etcd.statuses();
     let alone = members.iter().filter(|(name, member)| {
         // A `run` or `upgrade` step may shrink etcd deliberately.
-        let has_only_booted = case.history.booted.get(*name).copied() > case.history.last_procedure;
+        let has_only_booted =
+            case.history.booted_at.get(*name).copied() > case.history.last_procedure_ended_at;
         members.len() > 1 && member.healthy && member.members == Some(1) && has_only_booted
     });
     let findings = alone.map(|(name, _)| {
@@ -124,6 +125,7 @@ fn etcd_alarm(case: &Case<'_>) -> Option<Finding> {
     let alarm = case
         .history
         .etcd
+        .statuses()
         .values()
         .flat_map(|member| &member.alarms)
         .next()?;
@@ -137,8 +139,8 @@ fn etcd_alarm(case: &Case<'_>) -> Option<Finding> {
 /// Reports a lost quorum. Predictions assume a single failure, but a scenario can stop several
 /// members.
 fn etcd_quorum(case: &Case<'_>) -> Option<Finding> {
-    let members = &case.history.etcd;
-    let listed = case.history.etcd_size.unwrap_or(members.len());
+    let members = case.history.etcd.statuses();
+    let listed = case.history.etcd.size().unwrap_or(members.len());
     let needed = listed / 2 + 1;
     let is_down =
         |name: &&String| case.has_fault(name) || members[*name].silence == Some(Silence::Down);
@@ -166,7 +168,8 @@ fn etcd_quorum(case: &Case<'_>) -> Option<Finding> {
 fn failed_backend(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> Option<Finding> {
     let (master, status) = machine.backends.iter().find_map(|(address, status)| {
         let master = case.machine_at(host_and_port(address).0)?;
-        let has_failed = case.has_fault(master) && !case.history.servers.get(master)?.ready;
+        let has_failed =
+            case.has_fault(master) && !case.history.api_server_readiness.get(master)?.ready;
         (has_failed && (status.starts_with("UP") || status == "no check"))
             .then_some((master, status))
     })?;
@@ -249,11 +252,10 @@ fn closed_port(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> Option
 /// Reports drop rules that appeared after a reboot. Rules with a source address (`-s`) change often
 /// and are ignored.
 fn stricter_firewall(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> Option<Finding> {
-    let before = case
-        .before
-        .machines
-        .get(name)
-        .filter(|_| case.has_booted(name))?;
+    if !case.has_booted(name) {
+        return None;
+    }
+    let before = case.before.machines.get(name)?;
     let mut rules = dropping_rules(case, name, machine);
     rules.retain(|rule| !before.firewall.contains_key(*rule) && !rule.contains(" -s "));
     let fix = "correct the firewall rules loaded at boot, for example in /etc/iptables";
@@ -268,16 +270,18 @@ fn stricter_firewall(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> 
 /// network plugins remove unused ones.
 fn lost_routes(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> Option<Finding> {
     // Every machine has some routes, so an empty list means that they could not be read.
-    let before = case
-        .before
-        .machines
-        .get(name)
-        .filter(|_| !machine.routes.is_empty())?;
-    let pods = case.history.snapshot.pods.iter();
+    if machine.routes.is_empty() {
+        return None;
+    }
+    let before = case.before.machines.get(name)?;
+    let pods = case.history.latest_snapshot.pods.iter();
     let remote = pods.filter(|pod| pod.ready && pod.node != name && !case.has_fault(&pod.node));
     let lost = remote.filter_map(|pod| {
         let address = pod.address.parse().ok()?;
-        let route = route_to(address, before).filter(|_| route_to(address, machine).is_none())?;
+        if route_to(address, machine).is_some() {
+            return None;
+        }
+        let route = route_to(address, before)?;
         Some((&pod.node, format!("`{route}`")))
     });
     let (nodes, routes): (BTreeSet<_>, BTreeSet<_>) = lost.unzip();

@@ -14,8 +14,8 @@ const DEGRADED_ERROR_RATE: f64 = 0.1;
 /// attributed to a server other than `machine`. A busy host can cause a single bad window.
 pub(crate) fn loses_requests(machine: &str, history: &History, at: Moment) -> bool {
     [at - WINDOW, at].into_iter().all(|at| {
-        let mut failed = just_before(&history.requests, at).filter(|request| !request.ok);
-        is_degraded(&history.requests, at) == Some(true)
+        let mut failed = just_before(history.clients.api_reads(), at).filter(|request| !request.ok);
+        is_degraded(history.clients.api_reads(), at) == Some(true)
             && failed.all(|request| {
                 request
                     .server

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_model::history::{History, Outage, between};
 use quorate_model::text::whole_seconds;
-use quorate_model::{App, Moment};
+use quorate_model::{ClientId, Moment};
 
 use crate::case::{Case, lost};
 use crate::requests::{WINDOW, is_degraded};
@@ -13,15 +13,15 @@ use crate::{Finding, FindingKind};
 /// Explains a violated threshold if a client with a reused connection violated it.
 pub(crate) fn behind_violation(case: &Case<'_>) -> Option<Finding> {
     case.clients()
-        .find(|client| matches!(client, App::ReusedApi(..)))?;
+        .find(|client| matches!(client, ClientId::ReusedApi(..)))?;
     longest(case.history, case.at, 2 * WINDOW)
 }
 
 /// Explains the longest avoidable stall before `until` that lasted at least `shortest`.
 pub(crate) fn longest(history: &History, until: Moment, shortest: Duration) -> Option<Finding> {
     let mut stalls = Vec::new();
-    for (client, requests) in &history.apps {
-        if let App::ReusedApi(_, master) = client {
+    for (client, requests) in history.clients.logs() {
+        if let ClientId::ReusedApi(_, master) = client {
             let outages = Outage::among(requests, Moment::START, until);
             stalls.extend(outages.into_iter().map(|outage| (master.as_str(), outage)));
         }
@@ -59,10 +59,11 @@ fn was_avoidable(history: &History, master: &str, stall: &Outage) -> bool {
     // Leave a margin, because all clients recover at about the same time after a full outage.
     let late = stall.end - WINDOW;
     let has_fault = history
-        .faults_of(master)
+        .machine_level_faults(master)
         .any(|fault| fault.begun <= stall.end && stall.start <= fault.period().end);
     let is_detected = lost(history, master).overlaps(stall.start, stall.end)
-        || is_degraded(&history.requests, late) == Some(false);
-    let others_answer = between(&history.requests, late - WINDOW, late).any(|request| request.ok);
+        || is_degraded(history.clients.api_reads(), late) == Some(false);
+    let others_answer =
+        between(history.clients.api_reads(), late - WINDOW, late).any(|request| request.ok);
     has_fault && is_detected && others_answer
 }

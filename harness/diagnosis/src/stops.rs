@@ -8,11 +8,10 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use quorate_model::Moment;
-use quorate_model::event::names::STATIC_POD;
 use quorate_model::event::{Event, EventKind, Pod, Ready};
 use quorate_model::history::{History, Periods};
 use quorate_model::text::whole_seconds;
+use quorate_model::{Moment, Owner, OwnerKind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -56,11 +55,21 @@ pub enum Recovery {
     Never,
 }
 
+impl Stop {
+    /// The application that had no ready pod, or `None` for a node.
+    pub fn application(&self) -> Option<Owner> {
+        if self.is_node {
+            return None;
+        }
+        Some(Owner::from(self.name.as_str()))
+    }
+}
+
 impl fmt::Display for Stop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.is_node {
-            true => write!(f, "{} was NotReady", self.name)?,
-            false => write!(f, "{} had no ready pod", application(&self.name))?,
+        match self.application() {
+            None => write!(f, "{} was NotReady", self.name)?,
+            Some(owner) => write!(f, "{} had no ready pod", application(&owner))?,
         }
         write!(f, " for {} and ", whole_seconds(self.duration))?;
         match (self.recovery, &self.machine) {
@@ -76,12 +85,12 @@ impl fmt::Display for Stop {
 
 /// Returns the outages that began within `time`, longest first.
 pub fn stops(events: &[Event], history: &History, time: Range<Moment>) -> Vec<Stop> {
-    let mut by_owner: BTreeMap<&str, PodReports<'_>> = BTreeMap::new();
+    let mut by_owner: BTreeMap<&Owner, PodReports<'_>> = BTreeMap::new();
     for event in events {
-        if let EventKind::Pod(pod) = &event.what
+        if let EventKind::Pod(pod) = &event.kind
             && !pod.is_expected_to_exit()
-            && !pod.owner.starts_with(STATIC_POD)
-            && !pod.owner.contains("/quorate-")
+            && pod.owner.kind != OwnerKind::StaticPod
+            && !pod.owner.name.starts_with("quorate-")
         {
             by_owner
                 .entry(&pod.owner)
@@ -92,7 +101,11 @@ pub fn stops(events: &[Event], history: &History, time: Range<Moment>) -> Vec<St
         }
     }
     let run = ObservedRun { history, time };
-    let mut stops = Vec::from_iter(history.nodes.keys().flat_map(|node| run.of_node(node)));
+    let mut stops: Vec<_> = history
+        .nodes
+        .keys()
+        .flat_map(|node| run.of_node(node))
+        .collect();
     stops.extend(
         by_owner
             .iter()
@@ -125,12 +138,12 @@ impl ObservedRun<'_> {
     fn stop(&self, name: &str, gap: &Range<Moment>) -> Stop {
         let mut faults = self
             .history
-            .injected()
-            .filter(|fault| fault.verb.lasts() || fault.verb.powers_off());
+            .injected_faults()
+            .filter(|fault| fault.action.lasts() || fault.action.powers_off());
         let recovery = if gap.end >= self.time.end {
             Recovery::Never
         } else if faults.any(|fault| {
-            fault.begun <= gap.start && fault.over.is_some_and(|over| gap.contains(&over))
+            fault.begun <= gap.start && fault.ended_at.is_some_and(|over| gap.contains(&over))
         }) {
             Recovery::AfterRevert
         } else {
@@ -166,7 +179,7 @@ impl ObservedRun<'_> {
     }
 
     fn of_node(&self, node: &str) -> Vec<Stop> {
-        let node_faults = self.history.faults_of(node);
+        let node_faults = self.history.machine_level_faults(node);
         // A fault no longer explains NotReady once the node has renewed its Lease twice after it.
         let renewals = &self.history.nodes[node].renewals;
         let explained = Periods::from_iter(node_faults.map(|fault| {
@@ -190,15 +203,14 @@ impl ObservedRun<'_> {
         node_stops.collect()
     }
 
-    fn of_application(&self, owner: &str, reports: &PodReports<'_>) -> Vec<Stop> {
-        let served = Vec::from_iter(
-            reports
-                .values()
-                .flat_map(|updates| self.times_served(updates)),
-        );
+    fn of_application(&self, owner: &Owner, reports: &PodReports<'_>) -> Vec<Stop> {
+        let served: Vec<_> = reports
+            .values()
+            .flat_map(|updates| self.times_served(updates))
+            .collect();
         let gaps = self.gaps(&served.iter().map(|(_, time)| time.clone()).collect());
         let workload_stops = gaps.iter().map(|gap| {
-            let mut stop = self.stop(owner, gap);
+            let mut stop = self.stop(&owner.to_string(), gap);
             let last = served.iter().find(|(node, time)| {
                 time.end == gap.start && lost(self.history, node).overlaps(gap.start, gap.start)
             });
@@ -229,8 +241,8 @@ impl ObservedRun<'_> {
                 .iter()
                 .find(|(_, report)| report.started == pod.started)
                 .map_or(*at, |(at, _)| *at);
-            let cuts = self.history.injected().filter(|fault| {
-                fault.machine == node && fault.verb.powers_off() && fault.begun > first_seen
+            let cuts = self.history.injected_faults().filter(|fault| {
+                fault.machine == node && fault.action.powers_off() && fault.begun > first_seen
             });
             let end = cuts.map(|fault| fault.begun).fold(end, Moment::min);
             served.extend(

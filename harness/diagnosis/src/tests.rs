@@ -1,9 +1,9 @@
-//! Tests that each diagnosis rule fires only when it should. The recordings in `bugs/misconfigured`
-//! cover real clusters.
+//! Tests that each diagnosis rule fires only when it should. The recordings in
+//! `tests/misconfigured` cover real clusters.
 
 use quorate_model::event::Event;
 use quorate_model::history::History;
-use quorate_model::{App, MachineName, Moment, Subject, Symptom, SymptomKind};
+use quorate_model::{ClientId, MachineName, Moment, Subject, Symptom, SymptomKind};
 use serde_json::{Value, json};
 
 use super::predict::Rule;
@@ -81,7 +81,7 @@ impl Run {
         self.add(at, json!({ "kind": "snapshot", "addresses": addresses, "machines": machines, "services": services }));
         let symptom: Option<Symptom> = symptom.map(Into::into);
         diagnose(
-            &History::of(&self.0),
+            &History::from_events(&self.0),
             symptom.as_ref(),
             Moment::from_secs(at),
         )
@@ -131,7 +131,7 @@ fn slow_detection_applies_only_to_application_clients() {
                 run.add(55.0, json!({ "kind": "node", "node": "master1", "ready": "Unknown", "reason": "", "roles": [] }));
             }
         }
-        let history = History::of(&run.0);
+        let history = History::from_events(&run.0);
         assert_eq!(
             weaknesses(&run.0, &history, &[], history.now).len(),
             findings,
@@ -149,7 +149,7 @@ fn stale_dns_is_a_weakness_only_if_the_address_was_reachable() {
         let mut run = Run::new();
         let reason = json!({ "reason": "", "symptom": { "kinds": [symptom] } });
         run.add(60.0, json!({ "kind": "test", "id": "cluster", "check": "", "began": 38.0, "result": "false", "reason": reason }));
-        let history = History::of(&run.0);
+        let history = History::from_events(&run.0);
         let findings = weaknesses(&run.0, &history, &[], history.now);
         assert_eq!(
             Vec::from_iter(findings.iter().map(|finding| finding.kind)),
@@ -297,7 +297,7 @@ fn lost_sysctl_is_reported_only_after_a_reboot() {
         let change = json!({ "kind": "lost-sysctl", "item": "net.ipv4.ip_forward", "file": "" });
         let machines = json!({ machine: { "boot-changes": [change] } });
         let run = Run::new().with_start().with_first_snapshot(&machines);
-        let history = History::of(&run.0);
+        let history = History::from_events(&run.0);
         let findings = weaknesses(&run.0, &history, &[], history.now);
         assert_eq!(
             findings.iter().any(|finding| finding.kind == RESTART),
@@ -337,7 +337,7 @@ fn evicted(has_persistent_volume: bool) -> Run {
 fn explain(run: &Run, kind: SymptomKind, subject: Subject) -> Vec<FindingKind> {
     let symptom = Symptom::from(kind).with(subject);
     let diagnosis = diagnose(
-        &History::of(&run.0),
+        &History::from_events(&run.0),
         Some(&symptom),
         Moment::from_secs(40.0),
     );
@@ -349,7 +349,7 @@ fn explain(run: &Run, kind: SymptomKind, subject: Subject) -> Vec<FindingKind> {
 }
 
 fn web() -> Subject {
-    Subject::Workload(WEB.to_owned())
+    Subject::Workload(WEB.into())
 }
 
 #[test]
@@ -463,7 +463,7 @@ fn stops_reports_a_node_that_came_back_only_after_the_revert() {
     run.add(25.0, node("True"));
     let stops = stops(
         &run.0,
-        &History::of(&run.0),
+        &History::from_events(&run.0),
         Moment::from_secs(5.0)..Moment::from_secs(40.0),
     );
     assert_eq!(stops[0].recovery, super::Recovery::AfterRevert);
@@ -473,7 +473,7 @@ fn stops_reports_a_node_that_came_back_only_after_the_revert() {
 /// A run in which the reused connection to the killed master hangs from 11 s to 40 s.
 fn run_with_stall(new_connections_fail_from: u32) -> Run {
     let mut run = Run::new().with_requests(new_connections_fail_from);
-    let client = json!({ "reused-api": [App::API, "master1"] });
+    let client = json!({ "reused-api": [ClientId::API, "master1"] });
     for at in 11..=40 {
         run.add(
             at.into(),
@@ -488,7 +488,7 @@ fn run_with_stall(new_connections_fail_from: u32) -> Run {
 fn stalled_connection_is_a_weakness_only_if_new_connections_work() {
     for (new_connections_fail_from, is_reported) in [(99, true), (11, false)] {
         let run = run_with_stall(new_connections_fail_from);
-        let history = History::of(&run.0);
+        let history = History::from_events(&run.0);
         let findings = format!("{:?}", weaknesses(&run.0, &history, &[], history.now));
         assert_eq!(
             findings.contains("on-marked-down shutdown-sessions"),
@@ -500,8 +500,8 @@ fn stalled_connection_is_a_weakness_only_if_new_connections_work() {
 
 #[test]
 fn stalled_connection_explains_only_its_own_violation() {
-    let reused = App::ReusedApi(Box::new(App::API), MachineName("master1".to_owned()));
-    for (client, is_reported) in [(reused, true), (App::API, false)] {
+    let reused = ClientId::ReusedApi(Box::new(ClientId::API), MachineName("master1".to_owned()));
+    for (client, is_reported) in [(reused, true), (ClientId::API, false)] {
         let symptom = Symptom::from(SymptomKind::ApiUnavailable).with(Subject::Client(client));
         let lines = run_with_stall(99).lines(40.0, Some(symptom), &json!({}));
         assert_eq!(

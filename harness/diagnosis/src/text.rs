@@ -1,24 +1,28 @@
 //! Formatting helpers for findings and predictions.
 
 use quorate_model::snapshot::Difference;
+use quorate_model::{Owner, OwnerKind};
 
 /// Joins names as `a`, `a and b`, or `a, b and c`.
 pub(crate) fn list(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
-    let names = Vec::from_iter(names.into_iter().map(|name| name.as_ref().to_owned()));
+    let names: Vec<_> = names
+        .into_iter()
+        .map(|name| name.as_ref().to_owned())
+        .collect();
     match names.split_last() {
         Some((last, others @ [_, ..])) => format!("{} and {last}", others.join(", ")),
         _ => names.concat(),
     }
 }
 
-/// Formats a pod owner for messages. For example, `deployment/shop/web` becomes
-/// `Deployment shop/web`.
-pub(crate) fn application(owner: &str) -> String {
-    match owner.split_once('/') {
-        Some(("deployment", name)) => format!("Deployment {name}"),
-        Some(("statefulset", name)) => format!("StatefulSet {name}"),
-        Some(("pod", name)) => format!("pod {name}"),
-        _ => owner.to_owned(),
+/// Formats a pod owner for messages, such as `Deployment shop/web`.
+pub(crate) fn application(owner: &Owner) -> String {
+    let name = owner.qualified_name();
+    match owner.kind {
+        OwnerKind::Deployment => format!("Deployment {name}"),
+        OwnerKind::StatefulSet => format!("StatefulSet {name}"),
+        OwnerKind::Pod => format!("pod {name}"),
+        _ => owner.to_string(),
     }
 }
 
@@ -31,7 +35,7 @@ pub(crate) fn describe(difference: &Difference) -> String {
         without,
     } = difference;
     if without.is_empty() {
-        let groups = Vec::from_iter(with.iter().map(list));
+        let groups: Vec<_> = with.iter().map(list).collect();
         format!(
             "{program} has one value for `{flag}` on {}",
             groups.join(", and another on ")

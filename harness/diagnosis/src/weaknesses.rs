@@ -5,10 +5,10 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use quorate_model::event::{Event, EventKind, Ready, Test};
+use quorate_model::event::{Event, EventKind, ProbeResult, Ready};
 use quorate_model::history::{FaultRecord, History};
 use quorate_model::text::whole_seconds;
-use quorate_model::{Evaluation, Moment, Service, SymptomKind};
+use quorate_model::{Evaluation, Moment, Owner, Service, SymptomKind};
 
 use crate::case::Case;
 use crate::predict::Component;
@@ -31,14 +31,17 @@ pub fn weaknesses(
     ended: Moment,
 ) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for fault in history.injected().filter(|fault| is_alone(fault, history)) {
-        let time = fault.begun..fault.over.map_or(ended, |over| over.min(ended));
+    for fault in history
+        .injected_faults()
+        .filter(|fault| is_alone(fault, history))
+    {
+        let time = fault.begun..fault.ended_at.map_or(ended, |over| over.min(ended));
         findings.extend(stranded_by(fault, stops, history));
         if time.end - time.start >= BACKEND_REMOVAL_TIME
             && loses_requests(&fault.machine, history, time.end)
         {
             let at = time.end.just_before();
-            let until_then = History::of(events.iter().take_while(|event| event.at <= at));
+            let until_then = History::from_events(events.iter().take_while(|event| event.at <= at));
             let mut causes = confirmed::causes(&Case::new(&until_then, None, at));
             causes.retain(|(component, _)| *component == Component::LoadBalancer);
             findings.extend(causes.into_iter().map(|(_, finding)| finding));
@@ -47,7 +50,7 @@ pub fn weaknesses(
         findings.extend(slow_detection(&fault.machine, &time, history));
     }
     findings.extend(stalls::longest(history, ended, CONNECTION_CLOSE_TIME));
-    if !history.booted.is_empty() {
+    if !history.booted_at.is_empty() {
         findings.extend(confirmed::after_reboots(&Case::new(history, None, ended)));
     }
     findings
@@ -58,28 +61,36 @@ pub fn weaknesses(
 fn is_alone(fault: &FaultRecord, history: &History) -> bool {
     let Range { start, end } = fault.period();
     let overlaps = |other: &&FaultRecord| other.begun < end && other.period().end > start;
-    history.injected().filter(overlaps).count() == 1
+    history.injected_faults().filter(overlaps).count() == 1
 }
 
 /// Reports the applications whose pods were all on the faulted machine, shortest outage first.
 fn stranded_by(fault: &FaultRecord, stops: &[Stop], history: &History) -> Vec<Finding> {
-    let is_spread = |owner: &str| {
-        let mut pods = history.live_pods_at(fault.begun);
-        pods.any(|pod| pod.owner == owner && pod.node.as_ref() != Some(&fault.machine))
+    let is_spread = |owner: &Owner| {
+        let mut pods = history.pods.live_at(fault.begun);
+        pods.any(|pod| pod.owner == *owner && pod.node.as_ref() != Some(&fault.machine))
     };
-    let mut stranded = Vec::from_iter(stops);
-    stranded.retain(|stop| {
-        stop.start == fault.begun && stop.machine.is_some() && !is_spread(&stop.name)
-    });
+    let mut stranded = Vec::new();
+    for stop in stops {
+        if let Some(owner) = stop.application()
+            && stop.start == fault.begun
+            && stop.machine.is_some()
+            && !is_spread(&owner)
+        {
+            stranded.push((owner, stop));
+        }
+    }
     // In a single-node cluster, pods cannot be spread.
     if stranded.is_empty() || history.nodes.len() < 2 {
         return Vec::new();
     }
-    stranded.sort_by_key(|stop| stop.duration);
+    stranded.sort_by_key(|(_, stop)| stop.duration);
     let case = Case::new(history, None, fault.begun);
-    let findings = stranded.into_iter().map(|stop| {
-        let refusal = history.refusal(&stop.name, &(stop.start..stop.start + stop.duration));
-        workloads::on_one_machine(&case, &stop.name, &fault.machine)
+    let findings = stranded.into_iter().map(|(owner, stop)| {
+        let refusal = history
+            .pods
+            .refusal(&owner, &(stop.start..stop.start + stop.duration));
+        workloads::on_one_machine(&case, &owner, &fault.machine)
             .evidence(refusal.map(workloads::describe_refusal))
             .evidence([format!(
                 "no pod was ready for {}",
@@ -91,8 +102,8 @@ fn stranded_by(fault: &FaultRecord, stops: &[Stop], history: &History) -> Vec<Fi
 
 /// Reports that `cluster: working` could reach new Services only by IP address during a fault.
 fn stale_dns(fault: &FaultRecord, time: &Range<Moment>, events: &[Event]) -> Option<Finding> {
-    let mut failed_tests = events.iter().filter_map(|event| match &event.what {
-        EventKind::Test(Test {
+    let mut failed_tests = events.iter().filter_map(|event| match &event.kind {
+        EventKind::ProbeResult(ProbeResult {
             began,
             evaluation: Evaluation::False(mismatch),
             ..
@@ -111,7 +122,7 @@ fn stale_dns(fault: &FaultRecord, time: &Range<Moment>, events: &[Event]) -> Opt
         "{} after the fault, a new Service was reachable only by its IP address",
         whole_seconds(last_failure - time.start)
     )]);
-    if !fault.verb.takes_etcd() || fault.verb.disables(Service::KubeApiserver) {
+    if !fault.action.endangers_etcd_member() || fault.action.disables(Service::KubeApiserver) {
         return Some(finding);
     }
     Some(finding.fix(
@@ -128,7 +139,11 @@ fn slow_detection(node: &str, time: &Range<Moment>, history: &History) -> Option
     // The fault must still be active, or the recovery could be due to the revert.
     let later = Some(*noticed + 2 * WINDOW).filter(|at| time.contains(at))?;
     // API requests do not depend on node status.
-    let mut applications = history.apps.iter().filter(|(client, _)| !client.is_api());
+    let mut applications = history
+        .clients
+        .logs()
+        .iter()
+        .filter(|(client, _)| !client.is_api());
     let (application, _) = applications.find(|(_, requests)| {
         is_degraded(requests, *noticed) == Some(true) && is_degraded(requests, later) == Some(false)
     })?;

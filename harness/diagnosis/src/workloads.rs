@@ -9,7 +9,7 @@ use quorate_model::SymptomKind::{
 };
 use quorate_model::event::Pod;
 use quorate_model::history::Refusal;
-use quorate_model::{Moment, Subject};
+use quorate_model::{Moment, Owner, OwnerKind, Subject};
 
 use crate::case::Case;
 use crate::finding::REMOVE_CAUSE;
@@ -22,9 +22,10 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Finding> {
     let pods = case
         .history
         .pods
+        .current()
         .values()
-        .chain(case.history.deleted_pods());
-    let owners = BTreeSet::from_iter(pods.map(|pod| pod.owner.as_str()));
+        .chain(case.history.pods.deleted());
+    let owners = BTreeSet::from_iter(pods.map(|pod| &pod.owner));
     let each = owners.into_iter().filter_map(|owner| {
         if case.symptom_is(&[EvictionRefused]) {
             refused_eviction(case, owner)
@@ -35,7 +36,11 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Finding> {
         } else if case.symptom_is(&[DataLost]) {
             without_volume(case, owner)
         } else {
-            out_of_memory(case, owner).filter(|_| case.symptom_is(&[ContainerCrashed]))
+            if case.symptom_is(&[ContainerCrashed]) {
+                out_of_memory(case, owner)
+            } else {
+                None
+            }
         }
     });
     let findings = Vec::from_iter(each);
@@ -47,7 +52,7 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Finding> {
 }
 
 /// Whether the symptom refers to the workload, one of its pods, or a Service that selects them.
-fn is_affected(case: &Case<'_>, owner: &str) -> bool {
+fn is_affected(case: &Case<'_>, owner: &Owner) -> bool {
     let is_needed = |service: &String| {
         case.involves_service(service)
             || case.symptom_is(&[NotAdmitted])
@@ -57,23 +62,27 @@ fn is_affected(case: &Case<'_>, owner: &str) -> bool {
                     .values()
                     .any(|webhook| webhook == service)
     };
-    let mut owned_pods = case.before.pods.iter().filter(|pod| pod.owner == owner);
-    case.symptom_mentions(owner)
+    let mut owned_pods = case
+        .before
+        .pods
+        .iter()
+        .filter(|pod| pod.owner.as_ref() == Some(owner));
+    case.symptom_mentions(&owner.to_string())
         || pods_of(case, owner).any(|pod| case.symptom_mentions(&pod.pod))
         || owned_pods.any(|pod| pod.services.iter().any(is_needed))
 }
 
 /// Returns the workload's pods at the time of the failure.
-fn pods_of<'a>(case: &Case<'a>, owner: &'a str) -> impl Iterator<Item = &'a Pod> + use<'a> {
-    let pods = case.history.pods.values();
-    pods.filter(move |pod| pod.owner == owner && !pod.has_ended())
+fn pods_of<'a>(case: &Case<'a>, owner: &'a Owner) -> impl Iterator<Item = &'a Pod> + use<'a> {
+    let pods = case.history.pods.current().values();
+    pods.filter(move |pod| pod.owner == *owner && !pod.has_ended())
 }
 
 fn node_of(pod: &Pod) -> &str {
     pod.node.as_deref().unwrap_or_default()
 }
 
-fn without_pods(case: &Case<'_>, owner: &str) -> Option<Finding> {
+fn without_pods(case: &Case<'_>, owner: &Owner) -> Option<Finding> {
     let (stranded, others): (Vec<&Pod>, Vec<&Pod>) = pods_of(case, owner).partition(|pod| {
         let node = node_of(pod);
         case.is_lost(node) || case.has_fault(node) && !case.is_ready(node)
@@ -81,8 +90,11 @@ fn without_pods(case: &Case<'_>, owner: &str) -> Option<Finding> {
     let obstacle = obstacle_finding(case, owner, &others);
     if others.iter().any(|pod| pod.ready && pod.is_live()) {
         // The workload is still serving, so only a check on its pods can have failed.
+        if !case.symptom_is(&[PodsMissing, PodsNotReady]) {
+            return None;
+        }
         let is_stuck = |pod: &&&Pod| {
-            pod.terminating && owner.starts_with("statefulset/") && case.symptom_is(&[PodsMissing])
+            owner.kind == OwnerKind::StatefulSet && (pod.terminating || case.is_lost(node_of(pod)))
         };
         let stuck = stranded.iter().find(is_stuck).map(|pod| {
             not_replaced(
@@ -94,13 +106,11 @@ fn without_pods(case: &Case<'_>, owner: &str) -> Option<Finding> {
             )
             .fix("taint the failed node with `node.kubernetes.io/out-of-service`")
         });
-        return obstacle
-            .filter(|_| case.symptom_is(&[PodsMissing, PodsNotReady]))
-            .or(stuck);
+        return obstacle.or(stuck);
     }
     // Unready pods on healthy nodes indicate a different problem.
     if !stranded.is_empty() && (others.is_empty() || stranded.iter().all(|pod| pod.terminating)) {
-        let nodes = BTreeSet::from_iter(stranded.iter().map(|pod| node_of(pod)));
+        let nodes: BTreeSet<_> = stranded.iter().map(|pod| node_of(pod)).collect();
         let evidence = obstacle.into_iter().flat_map(|obstacle| obstacle.evidence);
         return Some(on_one_machine(case, owner, &list(nodes)).evidence(evidence));
     }
@@ -109,11 +119,14 @@ fn without_pods(case: &Case<'_>, owner: &str) -> Option<Finding> {
 
 /// Builds the finding for a workload whose pods were all on the failed `machines`. Includes the
 /// evidence and fix of a matching prediction, if there is one.
-pub(crate) fn on_one_machine(case: &Case<'_>, owner: &str, machines: &str) -> Finding {
+pub(crate) fn on_one_machine(case: &Case<'_>, owner: &Owner, machines: &str) -> Finding {
     let cause = format!("all pods of {} were on {machines}", application(owner));
     let finding = Finding::new(FindingKind::SingleInstance, cause);
     let predicted = case.predictions.iter().find(|prediction| {
-        matches!(&prediction.subject, predict::Subject::Workload { owner: subject, .. } if subject == owner) && prediction.machines == [machines]
+        let predict::Subject::Workload { owner: subject, .. } = &prediction.subject else {
+            return false;
+        };
+        subject == owner && prediction.machines == [machines]
     });
     match predicted {
         Some(prediction) => finding
@@ -124,7 +137,7 @@ pub(crate) fn on_one_machine(case: &Case<'_>, owner: &str, machines: &str) -> Fi
     }
 }
 
-fn not_replaced(owner: &str, evidence: String) -> Finding {
+fn not_replaced(owner: &Owner, evidence: String) -> Finding {
     Finding::new(
         FindingKind::NotReplaced,
         format!("{} cannot replace its missing pods", application(owner)),
@@ -141,14 +154,15 @@ pub(crate) fn describe_refusal(refusal: &Refusal) -> String {
 
 /// Reports the reason that Kubernetes gives for not running a replacement pod. `pods` are the
 /// workload's pods on healthy machines.
-fn obstacle_finding(case: &Case<'_>, owner: &str, pods: &[&Pod]) -> Option<Finding> {
+fn obstacle_finding(case: &Case<'_>, owner: &Owner, pods: &[&Pod]) -> Option<Finding> {
     let history = case.history;
     // Ignore a rejection if a pod was created after it.
     let refusal = history
+        .pods
         .refusal(owner, &(history.last_change()..Moment::NEVER))
         .filter(|refusal| {
             pods.iter()
-                .all(|pod| pod.terminating || history.was_ready(owner, &pod.pod, refusal.at))
+                .all(|pod| pod.terminating || history.pods.was_ready(owner, &pod.pod, refusal.at))
         });
     if let Some(refusal) = refusal {
         return Some(not_replaced(owner, describe_refusal(refusal)).fix(REMOVE_CAUSE));
@@ -158,17 +172,20 @@ fn obstacle_finding(case: &Case<'_>, owner: &str, pods: &[&Pod]) -> Option<Findi
         .iter()
         .filter(|pod| pod.address.is_none() && !pod.ready && !pod.terminating);
     let volume_error = waiting.find_map(|pod| {
-        let error = history.volume_errors.get(pod.pod.rsplit('/').next()?)?;
+        let error = history
+            .pods
+            .volume_errors()
+            .get(pod.pod.rsplit('/').next()?)?;
         Some(format!("{} cannot mount a volume: {error}", pod.pod))
     });
     if let Some(error) = volume_error {
         return Some(not_replaced(owner, error).fix(REMOVE_CAUSE));
     }
     let mut current = history
-        .snapshot
+        .latest_snapshot
         .pods
         .iter()
-        .filter(|pod| pod.owner == owner && !case.is_lost(&pod.node));
+        .filter(|pod| pod.owner.as_ref() == Some(owner) && !case.is_lost(&pod.node));
     // A newly scheduled pod is always in ContainerCreating for a while.
     let (pod, trouble) = current.find_map(|pod| {
         Some((
@@ -195,24 +212,28 @@ fn obstacle_finding(case: &Case<'_>, owner: &str, pods: &[&Pod]) -> Option<Findi
 }
 
 /// Returns the workload's pod if it had exactly one before the fault.
-fn only_pod<'a>(case: &Case<'a>, owner: &str) -> Option<&'a Pod> {
+fn only_pod<'a>(case: &Case<'a>, owner: &Owner) -> Option<&'a Pod> {
     let mut pods = case
         .history
-        .live_pods_at(case.fault_began)
-        .filter(|pod| pod.owner == owner);
-    pods.next().filter(|_| pods.next().is_none())
+        .pods
+        .live_at(case.fault_began)
+        .filter(|pod| pod.owner == *owner);
+    match (pods.next(), pods.next()) {
+        (Some(only), None) => Some(only),
+        _ => None,
+    }
 }
 
-fn single_replica(case: &Case<'_>, owner: &str) -> Option<Finding> {
+fn single_replica(case: &Case<'_>, owner: &Owner) -> Option<Finding> {
     let node = node_of(only_pod(case, owner).filter(|pod| pod.ready)?);
     let fault = case
         .history
-        .injected()
+        .injected_faults()
         .find(|fault| fault.machine == node && fault.begun >= case.fault_began)?;
     let cause = format!(
         "{} has only one replica, and `{}` took it down before a replacement was ready",
         application(owner),
-        fault.verb.describe(&node)
+        fault.action.describe(&node)
     );
     Some(
         Finding::new(FindingKind::SingleInstance, cause)
@@ -220,12 +241,20 @@ fn single_replica(case: &Case<'_>, owner: &str) -> Option<Finding> {
     )
 }
 
-fn without_volume(case: &Case<'_>, owner: &str) -> Option<Finding> {
-    let mut owned_pods = case.before.pods.iter().filter(|pod| pod.owner == owner);
+fn without_volume(case: &Case<'_>, owner: &Owner) -> Option<Finding> {
+    let mut owned_pods = case
+        .before
+        .pods
+        .iter()
+        .filter(|pod| pod.owner.as_ref() == Some(owner));
     owned_pods
         .next()
         .filter(|pod| pod.has_persistent_volume == Some(false) && owned_pods.next().is_none())?;
-    let pod = case.history.deleted_pods().find(|pod| pod.owner == owner)?;
+    let pod = case
+        .history
+        .pods
+        .deleted()
+        .find(|pod| pod.owner == *owner)?;
     let cause = format!(
         "{} has no persistent volume, so its data was deleted with the pod {}",
         application(owner),
@@ -236,14 +265,14 @@ fn without_volume(case: &Case<'_>, owner: &str) -> Option<Finding> {
     )
 }
 
-fn out_of_memory(case: &Case<'_>, owner: &str) -> Option<Finding> {
+fn out_of_memory(case: &Case<'_>, owner: &Owner) -> Option<Finding> {
     let is_recent = |ended: Moment| {
         case.history
             .clock
             .first_step()
             .is_none_or(|first| ended >= first)
     };
-    let killed = case.history.exits.iter().rfind(|ended| {
+    let killed = case.history.pods.exits().iter().rfind(|ended| {
         ended.exit.is_out_of_memory
             && is_recent(ended.ended)
             && pods_of(case, owner).any(|pod| pod.pod == ended.exit.pod)
@@ -260,11 +289,9 @@ fn out_of_memory(case: &Case<'_>, owner: &str) -> Option<Finding> {
 
 /// Reports a PodDisruptionBudget that blocks a drain. A drain evicts all pods except those of
 /// DaemonSets, so any other remaining pod is protected by a budget.
-fn refused_eviction(case: &Case<'_>, owner: &str) -> Option<Finding> {
-    let node = &case.history.injected().last()?.machine;
-    let is_evictable = ["deployment/", "statefulset/", "replicaset/"]
-        .iter()
-        .any(|kind| owner.starts_with(kind));
+fn refused_eviction(case: &Case<'_>, owner: &Owner) -> Option<Finding> {
+    let node = &case.history.injected_faults().last()?.machine;
+    let is_evictable = owner.kind.has_replicas();
     let pod =
         pods_of(case, owner).find(|pod| is_evictable && pod.is_live() && node_of(pod) == node)?;
     let ready = pods_of(case, owner)
@@ -290,7 +317,8 @@ fn failing_webhook(case: &Case<'_>) -> Option<Finding> {
     });
     let mut errors = mentions.chain(
         case.history
-            .refusals
+            .pods
+            .refusals()
             .iter()
             .filter(|refusal| refusal.at >= case.fault_began)
             .map(|refusal| &refusal.message),
@@ -302,12 +330,13 @@ fn failing_webhook(case: &Case<'_>) -> Option<Finding> {
             error,
         ))
     })?;
-    let (problem, fix) = match error.contains("x509") {
-        true => (
+    let (problem, fix) = if error.contains("x509") {
+        (
             "does not trust the certificate of",
             "give the webhook a certificate that survives restarts, or update its `caBundle` at each start",
-        ),
-        false => ("cannot call", REMOVE_CAUSE),
+        )
+    } else {
+        ("cannot call", REMOVE_CAUSE)
     };
     let cause = format!(
         "the API server {problem} the webhook {webhook}, so it rejects matching requests (`failurePolicy: Fail`)"

@@ -3,9 +3,9 @@
 
 use async_trait::async_trait;
 use quorate_model::history::History;
-use quorate_model::{App, FaultAction, MachineName, PodSelector, SymptomKind, Unknown};
+use quorate_model::{ClientId, FaultAction, MachineName, PodSelector, SymptomKind, Unknown};
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
-use quorate_steps::check::{Check, TestOutcome};
+use quorate_steps::check::{Check, ProbeOutcome};
 use quorate_steps::fault::RevertedFaults;
 use quorate_steps::procedure::Procedure;
 use tokio_util::sync::CancellationToken;
@@ -20,16 +20,16 @@ pub trait ClusterBackend {
     fn refresh(&self);
 
     /// Starts the client `app`, unless it is already running.
-    fn use_app(&self, app: &App) -> Result<()>;
+    fn start_client(&self, client: &ClientId) -> Result<()>;
 
     /// Waits until all in-flight requests of `clients` have been recorded.
-    async fn await_requests(&self, clients: &[App]);
+    async fn await_requests(&self, clients: &[ClientId]);
 
     /// Admits a step submitted during the run. Fails if the cluster does not support the step.
     async fn admit(&self, step: &Step) -> Result<()>;
 
     /// Injects a fault or starts machines, and verifies the effect.
-    async fn inject(&self, step: usize, verb: &FaultAction, on: &[MachineName]) -> Result<()>;
+    async fn inject(&self, step: usize, action: &FaultAction, on: &[MachineName]) -> Result<()>;
 
     /// Runs a `restore` step: reverts the faults on `on`, except the `spared` ones, and verifies
     /// the result. `only` restricts the step to the fault with that name.
@@ -44,9 +44,6 @@ pub trait ClusterBackend {
     /// Reverts the faults on `on`, except the `spared` ones, and reports the outcome for each.
     async fn revert(&self, on: &[MachineName], spared: &[FaultAction]) -> RevertedFaults;
 
-    /// Records a snapshot of the cluster state for diagnosis.
-    async fn record_snapshot(&self);
-
     /// Diagnoses a failure, then reverts all faults.
     async fn wind_down(&self, ended: &Result<()>);
 
@@ -59,13 +56,13 @@ pub trait ClusterBackend {
         cancel: &CancellationToken,
     ) -> Result<()>;
 
-    /// Runs the on-demand test for `check` once. `history` holds the events so far.
-    async fn test(
+    /// Runs the on-demand probe for `check` once. `history` holds the events so far.
+    async fn probe(
         &self,
         check: &Check,
         history: History,
         cancel: &CancellationToken,
-    ) -> TestOutcome;
+    ) -> ProbeOutcome;
 
     /// Lists the running pods that match `selector`.
     async fn pods(&self, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown>;

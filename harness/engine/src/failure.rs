@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_model::event::{EventKind, Verdict};
 use quorate_model::problem::Problem;
 use quorate_model::record::Span;
-use quorate_model::{Mismatch, Obstacle, Symptom, SymptomKind, Unknown};
+use quorate_model::{ErrorKind, Mismatch, Obstacle, Symptom, SymptomKind, Unknown};
 use tokio_util::sync::CancellationToken;
 
 /// The result of a run, or of one of its phases or steps.
@@ -18,14 +18,14 @@ pub type Result<T, E = Failure> = std::result::Result<T, E>;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Failure {
     /// A step or the final health check failed because of the cluster.
-    Failed(Mismatch),
+    Step(Mismatch),
     /// The cluster violated an invariant or prevented its evaluation. Not tied to a step.
-    Violated(Mismatch),
+    Invariant(Mismatch),
     /// The cluster or its workload was unhealthy before the first step. The verdict is `error`,
     /// because nothing has been tested yet.
-    Unhealthy(Mismatch),
+    InitiallyUnhealthy(Mismatch),
     /// Quorate or its host failed, or there were too few observations for a verdict.
-    Error(String),
+    Error(ErrorKind, String),
     /// The user stopped the run.
     Interrupted,
 }
@@ -34,8 +34,8 @@ impl Failure {
     /// Returns the verdict of a run that ends with this failure.
     pub fn verdict(&self) -> Verdict {
         match self {
-            Self::Failed(_) | Self::Violated(_) => Verdict::Failed,
-            Self::Unhealthy(_) | Self::Error(_) => Verdict::Error,
+            Self::Step(_) | Self::Invariant(_) => Verdict::Failed,
+            Self::InitiallyUnhealthy(_) | Self::Error(..) => Verdict::Error,
             Self::Interrupted => Verdict::Interrupted,
         }
     }
@@ -43,10 +43,10 @@ impl Failure {
     /// Returns the reason that reports show next to the verdict.
     pub fn reason(&self) -> String {
         match self {
-            Self::Failed(mismatch) | Self::Violated(mismatch) | Self::Unhealthy(mismatch) => {
-                mismatch.reason.clone()
-            }
-            Self::Error(reason) => reason.clone(),
+            Self::Step(mismatch)
+            | Self::Invariant(mismatch)
+            | Self::InitiallyUnhealthy(mismatch) => mismatch.reason.clone(),
+            Self::Error(_, reason) => reason.clone(),
             Self::Interrupted => "the run was interrupted".to_owned(),
         }
     }
@@ -54,30 +54,39 @@ impl Failure {
     /// Returns the symptom, if the cluster caused the failure.
     pub fn symptom(&self) -> Option<&Symptom> {
         match self {
-            Self::Failed(mismatch) | Self::Violated(mismatch) | Self::Unhealthy(mismatch) => {
-                Some(&mismatch.symptom)
-            }
-            Self::Error(_) | Self::Interrupted => None,
+            Self::Step(mismatch)
+            | Self::Invariant(mismatch)
+            | Self::InitiallyUnhealthy(mismatch) => Some(&mismatch.symptom),
+            Self::Error(..) | Self::Interrupted => None,
         }
     }
 
-    /// Extends the symptom of a [`Failure::Failed`]. Other variants are returned unchanged.
-    #[must_use]
-    pub fn with(self, symptom: impl Into<Symptom>) -> Self {
+    /// Returns the kind of error, if the verdict is `error`.
+    pub fn error_kind(&self) -> Option<ErrorKind> {
         match self {
-            Self::Failed(mismatch) => Self::Failed(mismatch.with(symptom)),
+            Self::InitiallyUnhealthy(_) => Some(ErrorKind::Unhealthy),
+            Self::Error(kind, _) => Some(*kind),
+            Self::Step(_) | Self::Invariant(_) | Self::Interrupted => None,
+        }
+    }
+
+    /// Extends the symptom of a [`Failure::Step`]. Other variants are returned unchanged.
+    #[must_use]
+    pub fn with_symptom(self, symptom: impl Into<Symptom>) -> Self {
+        match self {
+            Self::Step(mismatch) => Self::Step(mismatch.with(symptom)),
             other => other,
         }
     }
 
     /// Rewrites the reason, typically to add context. Violations and interrupts are returned
     /// unchanged, because they are unrelated to the operation that they aborted.
-    pub fn map(self, reason: impl FnOnce(String) -> String) -> Self {
+    pub fn map_reason(self, reason: impl FnOnce(String) -> String) -> Self {
         match self {
-            Self::Failed(failed) => Self::Failed(failed.map(reason)),
-            Self::Unhealthy(unhealthy) => Self::Unhealthy(unhealthy.map(reason)),
-            Self::Error(error) => Self::Error(reason(error)),
-            Self::Violated(_) | Self::Interrupted => self,
+            Self::Step(failed) => Self::Step(failed.map(reason)),
+            Self::InitiallyUnhealthy(unhealthy) => Self::InitiallyUnhealthy(unhealthy.map(reason)),
+            Self::Error(kind, error) => Self::Error(kind, reason(error)),
+            Self::Invariant(_) | Self::Interrupted => self,
         }
     }
 }
@@ -92,19 +101,20 @@ pub fn unobserved(
 ) -> Failure {
     let reason = format!("{problem}: {reason}");
     match obstacle {
-        Obstacle::Cluster => failed(SymptomKind::Unobservable, reason),
-        Obstacle::TooEarly | Obstacle::Quorate => Failure::Error(reason),
+        Obstacle::Cluster => cluster_failure(SymptomKind::Unobservable, reason),
+        Obstacle::TooEarly => Failure::Error(ErrorKind::TooEarly, reason),
+        Obstacle::Quorate => Failure::Error(ErrorKind::Unobserved, reason),
     }
 }
 
-/// Builds a [`Failure::Failed`], which blames the cluster.
-pub fn failed(symptom: impl Into<Symptom>, reason: impl Display) -> Failure {
-    Failure::Failed(Mismatch::new(reason.to_string()).with(symptom))
+/// Builds a [`Failure::Step`], which blames the cluster.
+pub fn cluster_failure(symptom: impl Into<Symptom>, reason: impl Display) -> Failure {
+    Failure::Step(Mismatch::new(reason.to_string()).with(symptom))
 }
 
 /// Builds a [`Failure::Error`], which blames Quorate or its host.
 pub fn run_error(error: impl Display) -> Failure {
-    Failure::Error(error.to_string())
+    Failure::Error(ErrorKind::Other, error.to_string())
 }
 
 /// Like [`run_error`], but returns [`Failure::Interrupted`] if `cancel` has fired, because
@@ -139,17 +149,19 @@ pub fn last_event(ended: Result<()>) -> EventKind {
             verdict: Verdict::Passed,
             reason: "all checks passed".to_owned(),
             symptom: None,
+            error: None,
         },
         Err(failure) => EventKind::RunEnded {
             verdict: failure.verdict(),
             reason: failure.reason(),
             symptom: failure.symptom().cloned(),
+            error: failure.error_kind(),
         },
     }
 }
 
 /// Ends `span` with the verdict of `result`, and returns `result`.
-pub fn end<T>(span: &Span, result: Result<T>) -> Result<T> {
+pub fn end_span<T>(span: &Span, result: Result<T>) -> Result<T> {
     match &result {
         Ok(_) => span.end(Verdict::Passed, None),
         Err(failure) => span.end(failure.verdict(), Some(failure.reason())),
@@ -159,7 +171,7 @@ pub fn end<T>(span: &Span, result: Result<T>) -> Result<T> {
 
 /// Awaits `work`, failing if `cancel` fires or `limit` elapses. The timeout error includes the
 /// latest progress message of `span`.
-pub async fn within<T>(
+pub async fn with_timeout<T>(
     limit: Duration,
     span: &Span,
     cancel: &CancellationToken,
@@ -169,7 +181,9 @@ pub async fn within<T>(
         .run_until_cancelled(tokio::time::timeout(limit, work))
         .await
     {
-        Some(done) => done.unwrap_or_else(|_| Err(Failure::Error(span.overdue(limit)))),
+        Some(done) => {
+            done.unwrap_or_else(|_| Err(Failure::Error(ErrorKind::Timeout, span.overdue(limit))))
+        }
         None => Err(Failure::Interrupted),
     }
 }

@@ -8,13 +8,13 @@ use futures::future::{join, join_all, try_join, try_join_all};
 use quorate_model::Target;
 use quorate_model::event::Phase;
 use quorate_model::record::Span;
-use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_steps::check::{
     ApiIs, Check, ClusterWorking, ControllersWorking, EtcdIs, NodesAre, VirtualIpHeld,
 };
 
-use crate::failure::{Failure, Result, end, run_error};
+use crate::failure::{Failure, Result, end_span, run_error};
 use crate::{Engine, Inspection};
 
 /// The timeout for each part of the health check.
@@ -119,7 +119,7 @@ impl HealthCheck<'_> {
     /// never reached are skipped.
     fn api_servers_check(&self) -> Option<Check> {
         let cluster = &self.engine.scenario.cluster;
-        let known = &self.engine.monitor.history().known_servers;
+        let known = &self.engine.monitor.history().reachable_api_servers;
         let masters = cluster.masters().map(|master| master.name.clone());
         let masters = Vec::from_iter(
             masters.filter(|name| cluster.disposable || known.contains(name.as_str())),
@@ -137,14 +137,14 @@ impl HealthCheck<'_> {
     fn end_span(&self, span: &Span, result: Result<()>) -> Result<()> {
         let result = result.map_err(|failure| match (self.phase, failure) {
             (Phase::Scenario, failure) => {
-                failure.map(|reason| format!("after the last step: {reason}"))
+                failure.map_reason(|reason| format!("after the last step: {reason}"))
             }
-            (_, Failure::Failed(mismatch)) => Failure::Unhealthy(
+            (_, Failure::Step(mismatch)) => Failure::InitiallyUnhealthy(
                 mismatch.map(|reason| format!("the cluster is unhealthy: {reason}")),
             ),
             (_, failure) => failure,
         });
-        end(span, result)
+        end_span(span, result)
     }
 
     fn timeout(&self) -> Duration {
@@ -161,7 +161,9 @@ impl HealthCheck<'_> {
         let result = self.engine.expect(check, self.timeout(), &span).await;
         self.end_span(
             &span,
-            result.map_err(|failure| failure.map(|reason| format!("expected {check}: {reason}"))),
+            result.map_err(|failure| {
+                failure.map_reason(|reason| format!("expected {check}: {reason}"))
+            }),
         )
     }
 
@@ -170,7 +172,7 @@ impl HealthCheck<'_> {
         let result = self.engine.backend.inspect(inspection).await;
         self.end_span(
             &span,
-            result.map_err(|failure| failure.with(inspection.symptom())),
+            result.map_err(|failure| failure.with_symptom(inspection.symptom())),
         )
     }
 
@@ -181,7 +183,7 @@ impl HealthCheck<'_> {
             (Phase::Scenario, Inspection::Dns | Inspection::Workload) => TIMEOUT_PODS,
             _ => self.timeout(),
         };
-        let limit = limit * slowness();
+        let limit = limit * timeout_multiplier();
         let span = self.span(inspection.title());
         let mut last_failure = run_error("no response");
         let attempts = async {
@@ -200,9 +202,13 @@ impl HealthCheck<'_> {
             .await
         {
             Some(Ok(())) => Ok(()),
-            Some(Err(_)) => Err(last_failure
-                .with(inspection.symptom())
-                .map(|reason| format!("still failing after {}: {reason}", format_duration(limit)))),
+            Some(Err(_)) => {
+                Err(last_failure
+                    .with_symptom(inspection.symptom())
+                    .map_reason(|reason| {
+                        format!("still failing after {}: {reason}", format_duration(limit))
+                    }))
+            }
             None => Err(Failure::Interrupted),
         };
         self.end_span(&span, result)

@@ -7,15 +7,17 @@ use std::time::Duration;
 
 use quorate_model::event::{EventKind, Phase, Window};
 use quorate_model::history::History;
-use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{
-    Evaluation, Mismatch, Moment, Obstacle, ScenarioPart, Symptom, SymptomKind, Unknown,
+    ErrorKind, Evaluation, Mismatch, Moment, Obstacle, ScenarioPart, Symptom, SymptomKind, Unknown,
 };
-use quorate_steps::check::{Always, TOLERANCE, Threshold, Violation};
+use quorate_steps::check::{
+    DeclaredInvariant, MAX_UNKNOWN_DURATION, ThresholdEvaluator, Violation,
+};
 
 use crate::Engine;
-use crate::failure::{Failure, Result, end};
+use crate::failure::{Failure, Result, end_span};
 use crate::monitor::Tracked;
 use crate::tracker::{Breach, CheckTracker};
 
@@ -23,7 +25,7 @@ use crate::tracker::{Breach, CheckTracker};
 pub(super) struct WatchedInvariant<'a> {
     /// The zero-based position in `always`.
     index: usize,
-    pub(super) always: &'a Always,
+    pub(super) declared: &'a DeclaredInvariant,
     /// For a check, its tracker. A second one is added after the steps to get a fresh observation.
     pub(super) trackers: RefCell<Vec<Tracked>>,
     /// For a threshold, the time up to which violations have been searched for.
@@ -33,10 +35,10 @@ pub(super) struct WatchedInvariant<'a> {
 }
 
 impl<'a> WatchedInvariant<'a> {
-    pub(super) fn new((index, always): (usize, &'a Always)) -> Self {
+    pub(super) fn new((index, always): (usize, &'a DeclaredInvariant)) -> Self {
         Self {
             index,
-            always,
+            declared: always,
             trackers: RefCell::default(),
             checked: Cell::default(),
             breach: OnceCell::new(),
@@ -45,19 +47,22 @@ impl<'a> WatchedInvariant<'a> {
 
     /// Returns true if the invariant is marked `known-failure` and has been violated.
     pub(super) fn shows_known_failure(&self) -> bool {
-        self.always.known_failure.is_some() && matches!(self.breach.get(), Some(Breach::False(_)))
+        self.declared.known_failure.is_some() && matches!(self.breach.get(), Some(Breach::False(_)))
     }
 
     /// Returns the first breach among the trackers. Always `None` for a threshold.
     fn breach_of_check(&self) -> Option<Breach> {
         let (breach, tolerance) = self.trackers.borrow().iter().find_map(|tracked| {
-            Some((tracked.borrow().breach.clone()?, tracked.borrow().tolerance))
+            Some((
+                tracked.borrow().breach.clone()?,
+                tracked.borrow().max_unknown_duration,
+            ))
         })?;
         Some(match breach {
             Breach::False(violation) => Breach::False(Violation {
                 message: format!(
                     "expected {} at all times, but {}",
-                    self.always.invariant, violation.message
+                    self.declared.invariant, violation.message
                 ),
                 ..violation
             }),
@@ -71,8 +76,8 @@ impl<'a> WatchedInvariant<'a> {
 
     /// Builds the failure for a violation. `details` extends the invariant's declared symptom.
     pub(super) fn violated(&self, reason: String, details: impl Into<Symptom>) -> Failure {
-        let symptom = self.always.invariant.symptom().with(details);
-        Failure::Violated(
+        let symptom = self.declared.invariant.symptom().with(details);
+        Failure::Invariant(
             Mismatch::new(reason)
                 .with(symptom)
                 .with(ScenarioPart::Invariant(self.index)),
@@ -81,10 +86,11 @@ impl<'a> WatchedInvariant<'a> {
 
     /// Builds the failure for an invariant that could not be evaluated.
     pub(super) fn inconclusive(&self, unknown: &Unknown) -> Failure {
-        let reason = format!("cannot evaluate `{}`: {}", self.always, unknown.reason);
+        let reason = format!("cannot evaluate `{}`: {}", self.declared, unknown.reason);
         match unknown.obstacle {
             Obstacle::Cluster => self.violated(reason, SymptomKind::Unobservable),
-            Obstacle::TooEarly | Obstacle::Quorate => Failure::Error(reason),
+            Obstacle::TooEarly => Failure::Error(ErrorKind::TooEarly, reason),
+            Obstacle::Quorate => Failure::Error(ErrorKind::Unobserved, reason),
         }
     }
 
@@ -93,7 +99,7 @@ impl<'a> WatchedInvariant<'a> {
     pub(super) fn failure(&self) -> Option<Failure> {
         Some(match self.breach.get()? {
             Breach::False(violation) => self.violated(
-                format!("`{}` was violated", self.always),
+                format!("`{}` was violated", self.declared),
                 violation.symptom.clone(),
             ),
             Breach::Unobserved(unknown) => self.inconclusive(unknown),
@@ -109,14 +115,16 @@ impl Engine<'_> {
         }
         let span = self.recorder.span(Phase::BringUp, "wait for the observers");
         for WatchedInvariant {
-            always, trackers, ..
+            declared: always,
+            trackers,
+            ..
         } in &self.invariants
         {
             // A known failure counts as reproduced only if the check passed first.
-            let tracker = if always.starts_up() || always.known_failure.is_some() {
-                CheckTracker::once_true
+            let tracker = if always.excludes_start_up() || always.known_failure.is_some() {
+                CheckTracker::must_hold_after_first_pass
             } else {
-                CheckTracker::at_once
+                CheckTracker::must_hold_from_start
             };
             trackers.replace(Vec::from_iter(
                 always
@@ -129,29 +137,32 @@ impl Engine<'_> {
         let seen = async {
             // Invariants with a start-up exception may be false for now. Still wait for an
             // observation, so that an application that is already up is monitored from the start.
-            self.wait(TOLERANCE * slowness(), |history| {
+            self.wait_until(MAX_UNKNOWN_DURATION * timeout_multiplier(), |history| {
                 let mut all = self.invariants.iter();
                 all.all(
                     |watched| match self.all_clients_succeeded(watched, history) {
                         Evaluation::True => true,
-                        Evaluation::False(_) => watched.always.starts_up(),
+                        Evaluation::False(_) => watched.declared.excludes_start_up(),
                         Evaluation::Unknown(_) => false,
                     },
                 )
                 .then_some(())
             })
             .await?;
-            self.await_first_success(Duration::ZERO, |always| !always.starts_up())
+            self.await_first_success(Duration::ZERO, |always| !always.excludes_start_up())
                 .await
         };
-        end(&span, seen.await)
+        end_span(&span, seen.await)
     }
 
     /// Waits until every invariant with `except: { during: start-up }` has held once. The effect of
     /// a fault injected before then would go unnoticed.
     pub(super) async fn await_start_up(&self) -> Result<()> {
-        self.await_first_success(TOLERANCE * slowness(), Always::starts_up)
-            .await
+        self.await_first_success(
+            MAX_UNKNOWN_DURATION * timeout_multiplier(),
+            DeclaredInvariant::excludes_start_up,
+        )
+        .await
     }
 
     /// Waits until every invariant that matches `filter` has held once. A timeout is an `error`,
@@ -159,26 +170,29 @@ impl Engine<'_> {
     async fn await_first_success(
         &self,
         timeout: Duration,
-        filter: fn(&Always) -> bool,
+        filter: fn(&DeclaredInvariant) -> bool,
     ) -> Result<()> {
         let mut problem = None;
-        self.wait(timeout, |history| {
+        self.wait_until(timeout, |history| {
             let mut matching = self
                 .invariants
                 .iter()
-                .filter(|watched| filter(watched.always));
+                .filter(|watched| filter(watched.declared));
             problem = matching.find_map(|watched| {
                 let evaluation = self.all_clients_succeeded(watched, history);
                 Some(format!(
                     "cannot monitor `{}`: {}",
-                    watched.always,
+                    watched.declared,
                     evaluation.reason()?
                 ))
             });
             problem.is_none().then_some(())
         })
         .await?;
-        problem.map_or(Ok(()), |problem| Err(Failure::Error(problem)))
+        match problem {
+            None => Ok(()),
+            Some(problem) => Err(Failure::Error(ErrorKind::ClientNeverWorked, problem)),
+        }
     }
 
     fn all_clients_succeeded(
@@ -186,14 +200,16 @@ impl Engine<'_> {
         watched: &WatchedInvariant<'_>,
         history: &History,
     ) -> Evaluation {
-        let Some(check) = watched.always.invariant.check() else {
+        let Some(check) = watched.declared.invariant.check() else {
             return self
                 .threshold(watched, history, self.window_so_far(history))
                 .all_clients_succeeded();
         };
         let trackers = watched.trackers.borrow();
         let tracker = trackers[0].borrow();
-        if tracker.first_true.is_some() || check.awaits_selection(&self.scenario.cluster, history) {
+        if tracker.first_passed_at.is_some()
+            || check.awaits_selection(&self.scenario.cluster, history)
+        {
             return Evaluation::True;
         }
         tracker.latest.clone()
@@ -213,9 +229,9 @@ impl Engine<'_> {
         watched: &WatchedInvariant<'a>,
         history: &'a History,
         window: Window,
-    ) -> Threshold<'a> {
-        Threshold {
-            always: watched.always,
+    ) -> ThresholdEvaluator<'a> {
+        ThresholdEvaluator {
+            always: watched.declared,
             cluster: &self.scenario.cluster,
             history,
             window,
@@ -225,9 +241,6 @@ impl Engine<'_> {
     /// Fails if an invariant has been breached. A known failure aborts the steps only on an
     /// existing cluster, where further faults could do more damage.
     pub(super) fn require_no_breach(&self, history: &History) -> Result<()> {
-        if self.is_interactive.get() {
-            return Ok(());
-        }
         self.record_breaches(history);
         let is_existing = !self.scenario.cluster.disposable;
         let mut fatal = self
@@ -260,7 +273,7 @@ impl Engine<'_> {
             if let Breach::False(violation) = &breach {
                 self.recorder.record(EventKind::Violation {
                     index: watched.index,
-                    invariant: watched.always.to_string(),
+                    invariant: watched.declared.to_string(),
                     message: violation.message.clone(),
                     since: violation.began,
                 });

@@ -4,8 +4,8 @@
 //! then calls [`Engine::check_health`], followed by [`Engine::run`], which:
 //!
 //! 1. Starts monitoring the scenario's `always` entries (`invariants`).
-//! 2. Runs the steps, which come from a scenario file, a Rust test ([`StepServer`]) or the user
-//!    ([`Console`]). `selector` resolves targets such as `etcd-leader` to machines.
+//! 2. Runs the steps, which come from a scenario file or a Rust test ([`StepServer`]).
+//!    `selector` resolves targets such as `etcd-leader` to machines.
 //! 3. Repeats the health check (`health`), unless a fault is still active.
 //! 4. Evaluates the invariants and returns the result (`verdict`).
 //!
@@ -22,7 +22,6 @@
 mod backend;
 pub mod failure;
 mod health;
-mod interactive;
 mod invariants;
 mod monitor;
 mod on_demand;
@@ -35,37 +34,38 @@ mod tracker;
 mod verdict;
 
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::pin::pin;
 use std::time::Duration;
 
 pub use backend::{ClusterBackend, Inspection};
-use failure::{Failure, Result, end, failed, run_error, unobserved};
-pub use interactive::{Console, Controls};
+use failure::{Failure, Result, cluster_failure, end_span, unobserved};
 use invariants::WatchedInvariant;
 pub use monitor::Monitor;
 use monitor::Tracked;
-use quorate_model::event::{EventKind, NO_LINE, Phase};
+use quorate_model::event::{EventKind, Phase};
 use quorate_model::history::History;
 use quorate_model::record::{Recorder, Span, SpanOf};
-use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{
-    App, Evaluation, FaultAction, MachineName, Moment, Obstacle, ScenarioPart, SymptomKind, Unknown,
+    ClientId, ErrorKind, Evaluation, FaultAction, MachineName, Moment, Obstacle, ScenarioPart,
+    SymptomKind, Unknown,
 };
-use quorate_steps::check::{Check, CheckSpec, TOLERANCE};
+use quorate_steps::check::{Check, CheckSpec, MAX_UNKNOWN_DURATION};
 use quorate_steps::fault;
 use quorate_steps::fault::{Fault, RevertedFaults};
 use quorate_steps::procedure::Procedure;
 pub use request::{CustomStep, Line, PassedStep, TestRequest};
-pub use selector::known as known_machines;
+use selector::SelectorState;
+pub use selector::known_machines;
 pub use server::StepServer;
 use tokio::sync::RwLock;
 use tokio_util::sync::CancellationToken;
 use tracker::{Breach, CheckTracker};
 
-use crate::scenario::{Action, Scenario, Step, StepSource};
+use crate::scenario::{Action, Scenario, Step};
 
 /// How long a step that has timed out keeps waiting for in-flight requests.
 const PENDING_REQUESTS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -77,31 +77,17 @@ pub struct Engine<'a> {
     monitor: &'a Monitor,
     recorder: &'a Recorder,
     cancel: &'a CancellationToken,
-    /// Cancels the current check or command. Cancelling `cancel` also cancels this token.
-    stop: RefCell<CancellationToken>,
-    console: Option<&'a dyn Console>,
-    /// Whether the console has been opened. Invariant violations do not abort typed steps.
-    is_interactive: Cell<bool>,
-    /// Whether the measurement window for invariants has ended.
-    is_closed: Cell<bool>,
     /// The number of steps recorded so far, which is also the index of the next one.
     step_count: Cell<usize>,
-    /// The seed for random selectors such as `one-master`.
-    seed: u64,
+    selectors: SelectorState,
     invariants: Vec<WatchedInvariant<'a>>,
     steps_began: Cell<Option<Moment>>,
     /// Set by the first step that fails: whether that step is marked `known-failure`.
     step_failed_as_known: OnceCell<bool>,
-    /// Maps the index of a fault step to the index of the step whose selector picked its machines.
-    selecting_steps: RefCell<BTreeMap<usize, usize>>,
-    /// Features that on-demand tests had to skip. Each is reported once.
-    untried: RefCell<BTreeSet<String>>,
-    /// Selectors that have matched at least once, such as `node-of role=primary`.
-    found_targets: RefCell<BTreeSet<String>>,
-    /// The index of the master that `next-master` tries first.
-    next_master_index: Cell<usize>,
+    /// Features that on-demand probes had to skip. Each is reported once.
+    skipped_features: RefCell<BTreeSet<&'static str>>,
     /// Read-locked by each `hold` step until its check first passes. See [`Self::await_holds`].
-    settling: RwLock<()>,
+    holds_awaiting_first_pass: RwLock<()>,
 }
 
 /// Identifies a step in reports, for example `step 2 (line 14, kill master2)`.
@@ -109,7 +95,7 @@ pub struct Engine<'a> {
 struct StepLabel {
     /// The zero-based step index.
     index: usize,
-    /// The one-based source line, or [`NO_LINE`].
+    /// The one-based source line.
     line: u32,
     title: String,
     is_known_to_fail: bool,
@@ -117,9 +103,6 @@ struct StepLabel {
 
 impl fmt::Display for StepLabel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.line == NO_LINE {
-            return write!(f, "step {} ({})", self.index + 1, self.title);
-        }
         write!(
             f,
             "step {} (line {}, {})",
@@ -156,23 +139,27 @@ pub fn record_plan(scenario: &Scenario, recorder: &Recorder) {
     }
 }
 
-fn record_known_failure(of: ScenarioPart, link: Option<&str>, recorder: &Recorder) {
+fn record_known_failure(part: ScenarioPart, link: Option<&str>, recorder: &Recorder) {
     if let Some(link) = link.map(str::to_owned) {
-        recorder.record(EventKind::KnownFailure { of, link });
+        recorder.record(EventKind::KnownFailure { of: part, link });
     }
 }
 
 /// Builds the event that marks the start of an injection or revert on the machines `on`.
 fn injection_began(action: &FaultAction, on: &[MachineName]) -> EventKind {
-    let machine_names_if = |is_hit: bool| {
-        on.iter()
-            .filter(|_| is_hit)
-            .map(ToString::to_string)
-            .collect()
-    };
+    let names = || on.iter().map(ToString::to_string).collect();
+    let mut machines = Vec::new();
+    let mut pods_on = Vec::new();
+    if action.hits_only_pods() {
+        if action.lasts() {
+            pods_on = names();
+        }
+    } else if !action.reverts() {
+        machines = names();
+    }
     EventKind::InjectionBegan {
-        machines: machine_names_if(!action.hits_only_pods() && !action.reverts()),
-        pods_on: machine_names_if(action.hits_only_pods() && action.lasts()),
+        machines,
+        pods_on,
         halts: action.halts() || action.powers_off(),
     }
 }
@@ -193,12 +180,8 @@ impl<'a> Engine<'a> {
             monitor,
             recorder,
             cancel,
-            stop: RefCell::new(cancel.clone()),
-            console: None,
-            is_interactive: Cell::default(),
-            is_closed: Cell::default(),
             step_count: Cell::new(scenario.planned_steps().len()),
-            seed,
+            selectors: SelectorState::new(seed),
             invariants: scenario
                 .always
                 .iter()
@@ -207,29 +190,20 @@ impl<'a> Engine<'a> {
                 .collect(),
             steps_began: Cell::default(),
             step_failed_as_known: OnceCell::new(),
-            selecting_steps: RefCell::default(),
-            untried: RefCell::default(),
-            found_targets: RefCell::default(),
-            next_master_index: Cell::default(),
-            settling: RwLock::default(),
+            skipped_features: RefCell::default(),
+            holds_awaiting_first_pass: RwLock::default(),
         }
-    }
-
-    /// Sets the console, which replaces the scenario's steps or opens after a failure.
-    #[must_use]
-    pub fn with_console(self, console: Option<&'a dyn Console>) -> Self {
-        Self { console, ..self }
     }
 
     /// Waits for the cluster to become healthy. Call this before [`Self::run`].
     pub async fn check_health(&self) -> Result<()> {
         self.monitor
-            .follow(health::check(self, Phase::BringUp))
+            .process_events_during(health::check(self, Phase::BringUp))
             .await
     }
 
     /// Runs `steps` while monitoring the invariants, repeats the health check, and returns the
-    /// result of the run. `steps` is usually [`Self::take_all`] or [`StepServer::serve`].
+    /// result of the run. `steps` is usually [`Self::run_planned_steps`] or [`StepServer::serve`].
     pub async fn run(&self, steps: impl Future<Output = Result<()>>) -> Result<()> {
         let checks: Vec<&Check> = self
             .scenario
@@ -237,57 +211,55 @@ impl<'a> Engine<'a> {
             .iter()
             .filter_map(|always| always.invariant.check())
             .collect();
-        let work = async {
-            self.start_clients(&checks)?;
-            self.watch_invariants().await?;
-            self.steps_began.set(Some(self.recorder.now()));
-            steps.await?;
-            self.check_health_again().await?;
-            let checked_apps = checks.iter().flat_map(|check| check.spec().apps);
-            self.await_requests(
-                self.scenario.apps_with_thresholds().chain(checked_apps),
-                true,
-            )
-            .await?;
-            self.await_start_up().await
-        };
-        let monitored_steps = async {
-            // A `run` command keeps running after a violation, so record violations concurrently to
-            // give them accurate timestamps.
-            let breach_recorder = self.monitor.find(|history| {
-                self.record_breaches(history);
-                None
-            });
-            let outcome = tokio::select! {
-                biased;
-                outcome = work => outcome,
-                never = breach_recorder => never,
-            };
-            self.close(outcome).await
-        };
         let run_to_verdict = async {
-            let final_state = Box::pin(self.with_on_demand_tests(&checks, monitored_steps)).await;
-            if self.has_unexpected_failure(&final_state.ended) {
-                self.open_console_on_failure(&final_state.ended).await;
-            }
-            let verdict = self.evaluate(final_state).await;
-            // Some failures, such as lost writes, are detected only during evaluation.
-            if !self.scenario.has_known_failure() {
-                self.open_console_on_failure(&verdict).await;
-            }
-            verdict
+            let monitored = self.with_on_demand_probes(&checks, async {
+                let outcome = self
+                    .recording_breaches(self.run_stages(&checks, steps))
+                    .await;
+                self.close_measurement_window(outcome).await
+            });
+            let final_state = Box::pin(monitored).await;
+            self.decide_verdict(final_state).await
         };
-        self.monitor.follow(run_to_verdict).await
+        self.monitor.process_events_during(run_to_verdict).await
     }
 
-    /// Opens the console after a failure, unless it was opened before or the run was interrupted.
-    async fn open_console_on_failure(&self, outcome: &Result<()>) {
-        if let (Some(console), Err(failure)) = (self.console, outcome)
-            && !self.is_interactive.get()
-            && !self.cancel.is_cancelled()
-        {
-            console.after_failure(Controls::open(self), failure).await;
+    /// Runs the stages of a scenario in order, until one fails. `checks` are those in `always`.
+    async fn run_stages(
+        &self,
+        checks: &[&Check],
+        steps: impl Future<Output = Result<()>>,
+    ) -> Result<()> {
+        self.start_clients(checks)?;
+        self.watch_invariants().await?;
+        self.steps_began.set(Some(self.recorder.now()));
+        steps.await?;
+        self.check_health_again().await?;
+        self.await_last_requests(checks).await?;
+        self.await_start_up().await
+    }
+
+    /// Awaits `work` while recording the breaches of invariants. A `run` command keeps running
+    /// after a violation, so only this gives the violation an accurate timestamp.
+    async fn recording_breaches<T>(&self, work: impl Future<Output = T>) -> T {
+        let record_forever = self.monitor.wait_for(|history| {
+            self.record_breaches(history);
+            None
+        });
+        tokio::select! {
+            biased;
+            outcome = work => outcome,
+            never = record_forever => never,
         }
+    }
+
+    /// Waits until the in-flight requests of every client that an invariant measures are recorded.
+    async fn await_last_requests(&self, checks: &[&Check]) -> Result<()> {
+        let of_checks = checks
+            .iter()
+            .flat_map(|check| check.spec().required_clients);
+        let clients = self.scenario.clients_with_thresholds().chain(of_checks);
+        self.await_requests(clients, true).await
     }
 
     /// Starts the clients that invariants use, and those that must connect before the first fault.
@@ -295,22 +267,21 @@ impl<'a> Engine<'a> {
     /// Other clients start with their step. If a client looked up a Service before the Service
     /// existed, the cluster DNS would cache the negative response for 30 s.
     fn start_clients(&self, invariants: &[&Check]) -> Result<()> {
-        let invariant_apps = invariants.iter().flat_map(|check| check.spec().apps);
-        let reused_apps = self
+        let invariant_clients = invariants
+            .iter()
+            .flat_map(|check| check.spec().required_clients);
+        let reused_clients = self
             .scenario
-            .apps()
+            .required_clients()
             .into_iter()
-            .filter(|app| app.is_reused());
-        invariant_apps
-            .chain(reused_apps)
-            .try_for_each(|app| self.backend.use_app(app))
+            .filter(|client| client.is_reused());
+        invariant_clients
+            .chain(reused_clients)
+            .try_for_each(|client| self.backend.start_client(client))
     }
 
-    /// Runs the scenario's steps in order, or hands over to the console if they come from there.
-    pub async fn take_all(&self) -> Result<()> {
-        if let (Some(console), StepSource::Console) = (self.console, self.scenario.steps_from) {
-            return console.instead_of_steps(Controls::open(self)).await;
-        }
+    /// Runs the scenario's steps in order.
+    pub async fn run_planned_steps(&self) -> Result<()> {
         for (index, step) in self.scenario.planned_steps().iter().enumerate() {
             let label = StepLabel {
                 index,
@@ -318,13 +289,13 @@ impl<'a> Engine<'a> {
                 title: step.to_string(),
                 is_known_to_fail: step.known_failure.is_some(),
             };
-            self.as_step(&label, async |span| self.step(index, step, span).await)
+            self.in_step_span(&label, async |span| self.run_step(index, step, span).await)
                 .await?;
         }
         Ok(())
     }
 
-    /// Records a step that a Rust test or the console submitted during the run.
+    /// Records a step that a Rust test submitted during the run.
     fn plan_step(
         &self,
         title: String,
@@ -349,7 +320,7 @@ impl<'a> Engine<'a> {
     }
 
     /// Runs `work` in the span of a step, and prefixes any failure with the step's label.
-    async fn as_step<T>(
+    async fn in_step_span<T>(
         &self,
         label: &StepLabel,
         work: impl AsyncFnOnce(&Span) -> Result<T>,
@@ -358,15 +329,15 @@ impl<'a> Engine<'a> {
         let span = self
             .recorder
             .span_about(Phase::Scenario, title, SpanOf::Step(label.index));
-        let outcome = end(&span, work(&span).await);
-        if let Err(Failure::Failed(_)) = outcome {
+        let outcome = end_span(&span, work(&span).await);
+        if let Err(Failure::Step(_)) = outcome {
             self.step_failed_as_known
                 .get_or_init(|| label.is_known_to_fail);
         }
         outcome.map_err(|failure| {
             failure
-                .with(ScenarioPart::Step(label.index))
-                .map(|reason| format!("{label}: {reason}"))
+                .with_symptom(ScenarioPart::Step(label.index))
+                .map_reason(|reason| format!("{label}: {reason}"))
         })
     }
 
@@ -374,9 +345,9 @@ impl<'a> Engine<'a> {
     async fn check_health_again(&self) -> Result<()> {
         let active: Vec<String> = {
             let history = self.monitor.history();
-            let active = history.faults.iter().filter(|fault| fault.over.is_none());
+            let active = history.faults.iter().filter(|fault| fault.is_active());
             active
-                .map(|fault| format!("`{}`", fault.verb.describe(&fault.machine)))
+                .map(|fault| format!("`{}`", fault.action.describe(&fault.machine)))
                 .collect()
         };
         if active.is_empty() {
@@ -390,12 +361,16 @@ impl<'a> Engine<'a> {
     }
 
     /// Runs one step. For a fault, returns the affected machines; otherwise, an empty list.
-    async fn step(&self, index: usize, step: &Step, span: &Span) -> Result<Vec<MachineName>> {
-        if (step.fault().is_some() || step.upgrade().is_some()) && !self.is_closed.get() {
+    async fn run_step(&self, index: usize, step: &Step, span: &Span) -> Result<Vec<MachineName>> {
+        if step.fault().is_some() || step.upgrade().is_some() {
             self.await_start_up().await?;
         }
-        for app in step.check().into_iter().flat_map(|check| check.spec().apps) {
-            self.backend.use_app(app)?;
+        for client in step
+            .check()
+            .into_iter()
+            .flat_map(|check| check.spec().required_clients)
+        {
+            self.backend.start_client(client)?;
         }
         let mut machines = Vec::new();
         match &step.action {
@@ -404,9 +379,9 @@ impl<'a> Engine<'a> {
                 check: Some(check),
                 time,
             } => self.hold(index, check, *time, span).await?,
-            Action::Hold { check: None, time } => _ = self.wait(*time, |_| None::<()>).await?,
-            Action::Run(procedure) => self.run_step(index, procedure, span).await?,
-            Action::Fault(fault) => machines = self.inject(index, fault, span).await?,
+            Action::Hold { check: None, time } => self.sleep(*time).await?,
+            Action::Run(procedure) => self.run_procedure_step(index, procedure, span).await?,
+            Action::Fault(fault) => machines = self.run_fault_step(index, fault, span).await?,
         }
         self.require_no_breach(&self.monitor.history())?;
         self.advance_next_master();
@@ -415,32 +390,39 @@ impl<'a> Engine<'a> {
 
     /// Runs an `expect` step: waits up to `within` for `check` to pass.
     async fn expect(&self, check: &Check, within: Duration, span: &Span) -> Result<()> {
-        let tracked = self.track_check(check, CheckTracker::once_true);
-        self.with_on_demand_tests(&[check], self.await_true(check, &tracked, within, span))
+        let tracked = self.track_check(check, CheckTracker::must_hold_after_first_pass);
+        self.with_on_demand_probes(&[check], self.await_true(check, &tracked, within, span))
             .await
     }
 
     /// Runs a `hold` step: `check` must pass on its first conclusive result and stay true for
     /// `time`.
     async fn hold(&self, step: usize, check: &Check, time: Duration, span: &Span) -> Result<()> {
-        let tracked = self.track_check(check, CheckTracker::at_once);
+        let tracked = self.track_check(check, CheckTracker::must_hold_from_start);
         let held = async {
-            let settling = self.settling.read().await;
+            let settling = self.holds_awaiting_first_pass.read().await;
             span.progress("waiting for the first observation");
             self.await_trackers(check, &[&tracked]).await?;
             span.progress("passing so far");
             drop(settling);
-            self.wait(time, |_| self.check_breach(check, &tracked))
+            if let Some(failure) = self
+                .wait_until(time, |_| self.hold_failure(check, &tracked))
                 .await?
-                .map_or(Ok(()), Err)?;
+            {
+                return Err(failure);
+            }
             // The latest observation may be stale, so confirm the check with a fresh one.
-            let confirmation = self.track_check(check, CheckTracker::at_once);
-            let CheckSpec { apps, uses_api, .. } = check.spec();
-            self.await_requests(apps, uses_api).await?;
+            let confirmation = self.track_check(check, CheckTracker::must_hold_from_start);
+            let CheckSpec {
+                required_clients,
+                uses_api,
+                ..
+            } = check.spec();
+            self.await_requests(required_clients, uses_api).await?;
             self.await_trackers(check, &[&tracked, &confirmation]).await
         };
-        let held = self.with_on_demand_tests(&[check], held).await;
-        let duration = tracked.borrow().unobserved;
+        let held = self.with_on_demand_probes(&[check], held).await;
+        let duration = tracked.borrow().longest_unobserved;
         if !duration.is_zero() {
             self.recorder
                 .record(EventKind::Unobserved { step, duration });
@@ -448,18 +430,19 @@ impl<'a> Engine<'a> {
         held
     }
 
-    /// Waits until the in-flight requests of `apps` are recorded, and those of the default API
-    /// clients if `with_api` is set. A hung request is not recorded until it times out.
+    /// Waits until the in-flight requests of `required_clients` are recorded, and those of the
+    /// default API clients if `with_api` is set. A hung request is not recorded until it times out.
     async fn await_requests<'b>(
         &self,
-        apps: impl IntoIterator<Item = &'b App>,
+        required_clients: impl IntoIterator<Item = &'b ClientId>,
         with_api: bool,
     ) -> Result<()> {
-        let mut clients = Vec::from_iter(apps.into_iter().cloned());
+        let mut clients: Vec<_> = required_clients.into_iter().cloned().collect();
         if with_api {
             let balancers = self.scenario.cluster.balancers();
-            clients.extend(balancers.map(|balancer| App::ApiFromWorker(balancer.name.clone())));
-            clients.push(App::API);
+            clients
+                .extend(balancers.map(|balancer| ClientId::ApiFromWorker(balancer.name.clone())));
+            clients.push(ClientId::API);
         }
         tokio::select! {
             biased;
@@ -470,27 +453,25 @@ impl<'a> Engine<'a> {
 
     /// Waits until every tracker has seen `check` pass. Fails on a breach or a timeout.
     async fn await_trackers(&self, check: &Check, trackers: &[&Tracked]) -> Result<()> {
-        let outcome = self.wait(2 * self.tolerance(check), |_| {
-            match trackers
-                .iter()
-                .find_map(|tracked| self.check_breach(check, tracked))
-            {
-                Some(failure) => Some(Err(failure)),
-                None => trackers
-                    .iter()
-                    .all(|tracked| tracked.borrow().first_true.is_some())
-                    .then_some(Ok(())),
+        let outcome = self.wait_until(2 * self.max_unknown_duration(check), |_| {
+            for tracked in trackers {
+                if let Some(failure) = self.hold_failure(check, tracked) {
+                    return Some(Err(failure));
+                }
             }
+            let has_passed = |tracked: &&Tracked| tracked.borrow().first_passed_at.is_some();
+            trackers.iter().all(has_passed).then_some(Ok(()))
         });
-        outcome.await?.unwrap_or_else(|| {
-            Err(self.timeout_failure(check, &trackers[trackers.len() - 1].borrow()))
-        })
+        match outcome.await? {
+            Some(result) => result,
+            None => Err(self.timeout_failure(check, &trackers[trackers.len() - 1].borrow())),
+        }
     }
 
     /// Waits until the check of every running `hold` step has passed once. A `hold` could miss a
     /// short fault that is injected earlier.
     async fn await_holds(&self) {
-        drop(self.settling.write().await);
+        drop(self.holds_awaiting_first_pass.write().await);
     }
 
     /// Starts tracking `check`. Only observations made from now on count.
@@ -502,19 +483,25 @@ impl<'a> Engine<'a> {
         let tracked = self.monitor.track(tracker(
             check.clone(),
             self.recorder.now(),
-            self.tolerance(check),
+            self.max_unknown_duration(check),
         ));
         self.backend.refresh();
         tracked
     }
 
+    /// Returns how long it can take until the outcome of the next write is recorded.
+    fn pending_write_timeout(&self) -> Duration {
+        PENDING_REQUESTS_TIMEOUT + self.scenario.next_write_timeout()
+    }
+
     /// Returns how long the result of a `hold` or `always` check may remain unknown.
-    fn tolerance(&self, check: &Check) -> Duration {
-        let write_timeout = match check.spec().awaits_writes {
-            true => PENDING_REQUESTS_TIMEOUT + self.scenario.next_write_timeout(),
-            false => Duration::ZERO,
+    fn max_unknown_duration(&self, check: &Check) -> Duration {
+        let write_timeout = if check.spec().awaits_writes {
+            self.pending_write_timeout()
+        } else {
+            Duration::ZERO
         };
-        TOLERANCE.max(write_timeout) * slowness()
+        MAX_UNKNOWN_DURATION.max(write_timeout) * timeout_multiplier()
     }
 
     /// Waits up to `within` for `check` to pass, and reports why it has not as progress on `span`.
@@ -525,16 +512,16 @@ impl<'a> Engine<'a> {
         within: Duration,
         span: &Span,
     ) -> Result<()> {
-        let within = within * slowness();
+        let within = within * timeout_multiplier();
         let deadline = self.recorder.now() + within;
-        let is_true = |_: &History| {
+        let first_pass_time = |_: &History| {
             let tracker = tracked.borrow();
             if let Some(reason) = tracker.latest.reason() {
                 span.progress(reason);
             }
-            tracker.first_true
+            tracker.first_passed_at
         };
-        let passed_at = self.wait(within, is_true).await?;
+        let passed_at = self.wait_until(within, first_pass_time).await?;
         if passed_at.is_some_and(|at| at <= deadline) {
             return Ok(());
         }
@@ -554,11 +541,13 @@ impl<'a> Engine<'a> {
                 })
             )
         };
-        let grace = PENDING_REQUESTS_TIMEOUT + self.scenario.next_write_timeout();
-        self.wait(grace * slowness(), |_| (!is_early()).then_some(()))
-            .await?;
+        let grace = self.pending_write_timeout();
+        self.wait_until(grace * timeout_multiplier(), |_| {
+            (!is_early()).then_some(())
+        })
+        .await?;
         let tracker = tracked.borrow();
-        Err(if tracker.first_true.is_some() {
+        Err(if tracker.first_passed_at.is_some() {
             failure_at_deadline
         } else {
             self.timeout_failure(check, &tracker)
@@ -571,8 +560,9 @@ impl<'a> Engine<'a> {
         let history = self.monitor.history();
         let stall_time = history.stall_duration(deadline - within, deadline);
         if history.overlaps_stall(deadline, deadline) || stall_time > within / 4 {
-            return Err(run_error(
-                "Quorate was stalled on the host for part of this step",
+            return Err(Failure::Error(
+                ErrorKind::HostStalled,
+                "Quorate was stalled on the host for part of this step".to_owned(),
             ));
         }
         Ok(())
@@ -580,51 +570,58 @@ impl<'a> Engine<'a> {
 
     /// Builds the failure for a check that did not pass before its timeout.
     fn timeout_failure(&self, check: &Check, tracker: &CheckTracker) -> Failure {
-        let since = self.monitor.evaluated().clock.show(tracker.latest_since);
+        let since = self
+            .monitor
+            .history_at_last_evaluation()
+            .clock
+            .show(tracker.latest_since);
         match &tracker.latest {
             Evaluation::Unknown(unknown) if unknown.obstacle == Obstacle::TooEarly => {
-                let needed = PENDING_REQUESTS_TIMEOUT + self.scenario.next_write_timeout();
+                let needed = self.pending_write_timeout();
                 let fix = format!(
                     "allow at least {} for this check",
-                    format_duration(needed.max(TOLERANCE))
+                    format_duration(needed.max(MAX_UNKNOWN_DURATION))
                 );
-                Failure::Error(format!(
-                    "timed out before the check could be evaluated: {}; {fix}",
-                    unknown.reason
-                ))
+                Failure::Error(
+                    ErrorKind::TooEarly,
+                    format!(
+                        "timed out before the check could be evaluated: {}; {fix}",
+                        unknown.reason
+                    ),
+                )
             }
             Evaluation::Unknown(unknown) => unobserved("the result was unknown", unknown.clone()),
-            Evaluation::False(mismatch) => failed(
+            Evaluation::False(mismatch) => cluster_failure(
                 mismatch.symptom.clone(),
                 format!("{} (since {since})", mismatch.reason),
             ),
-            Evaluation::True => failed(
+            Evaluation::True => cluster_failure(
                 check.symptom(),
                 format!("the check passed only after the timeout, at {since}"),
             ),
         }
-        .with(check.symptom())
+        .with_symptom(check.symptom())
     }
 
     /// Returns a failure if a `hold` check has been false, or unknown for too long.
-    fn check_breach(&self, check: &Check, tracked: &Tracked) -> Option<Failure> {
+    fn hold_failure(&self, check: &Check, tracked: &Tracked) -> Option<Failure> {
         let tracker = tracked.borrow();
         let failure = match tracker.breach.clone()? {
-            Breach::False(violation) => failed(violation.symptom, violation.message),
+            Breach::False(violation) => cluster_failure(violation.symptom, violation.message),
             Breach::Unobserved(unknown) => unobserved(
                 &format!(
                     "the result was unknown for {}",
-                    format_duration(tracker.tolerance)
+                    format_duration(tracker.max_unknown_duration)
                 ),
                 unknown,
             ),
         };
-        Some(failure.with(check.symptom()))
+        Some(failure.with_symptom(check.symptom()))
     }
 
     /// Waits until `find` returns a value, or returns `None` after `limit`. Fails if an invariant
     /// is breached or the run is interrupted.
-    async fn wait<T>(
+    async fn wait_until<T>(
         &self,
         limit: Duration,
         find: impl FnMut(&History) -> Option<T>,
@@ -632,16 +629,21 @@ impl<'a> Engine<'a> {
         tokio::select! {
             biased;
             failure = self.aborted() => Err(failure),
-            found = tokio::time::timeout(limit, self.monitor.find(find)) => Ok(found.ok()),
+            found = tokio::time::timeout(limit, self.monitor.wait_for(find)) => Ok(found.ok()),
         }
     }
 
-    /// Resolves when the current step is cancelled or an invariant is breached.
+    /// Waits for `duration`. Fails if an invariant is breached or the run is interrupted.
+    async fn sleep(&self, duration: Duration) -> Result<()> {
+        self.wait_until(duration, |_| None::<()>).await?;
+        Ok(())
+    }
+
+    /// Resolves when the run is cancelled or an invariant is breached.
     async fn aborted(&self) -> Failure {
-        let stop = self.stop.borrow().clone();
         tokio::select! {
             biased;
-            () = stop.cancelled() => Failure::Interrupted,
+            () = self.cancel.cancelled() => Failure::Interrupted,
             failure = self.breach() => failure,
         }
     }
@@ -649,19 +651,24 @@ impl<'a> Engine<'a> {
     /// Resolves when the breach of an invariant must abort the steps.
     async fn breach(&self) -> Failure {
         self.monitor
-            .find(|history| self.require_no_breach(history).err())
+            .wait_for(|history| self.require_no_breach(history).err())
             .await
     }
 
-    async fn run_step(&self, index: usize, procedure: &Procedure, span: &Span) -> Result<()> {
+    async fn run_procedure_step(
+        &self,
+        index: usize,
+        procedure: &Procedure,
+        span: &Span,
+    ) -> Result<()> {
         let on = match &procedure.on {
-            Some(target) => Some(self.machines(index, target, span).await?),
+            Some(target) => Some(self.resolve_target(index, target, span).await?),
             None => None,
         };
         self.run_procedure(index, procedure, on.as_deref()).await?;
         match &procedure.repairs {
             Some(target) => {
-                let on = self.machines(index, target, span).await?;
+                let on = self.resolve_target(index, target, span).await?;
                 let spared = match &procedure.repairs_selection {
                     Some(selection) => self.faults_of_other_selections(selection, &on),
                     None => Vec::new(),
@@ -680,7 +687,7 @@ impl<'a> Engine<'a> {
         procedure: &Procedure,
         on: Option<&[MachineName]>,
     ) -> Result<()> {
-        let stop = self.stop.borrow().child_token();
+        let stop = self.cancel.child_token();
         let mut work = pin!(self.backend.run(step, procedure, on, &stop));
         let outcome = tokio::select! {
             outcome = &mut work => outcome,
@@ -702,51 +709,57 @@ impl<'a> Engine<'a> {
             ..
         } = self.backend.revert(on, spared).await;
         if !failed.is_empty() {
-            return Err(Failure::Error(failed.join("; ")));
+            return Err(Failure::Error(ErrorKind::Fault, failed.join("; ")));
         }
         if !reverted.is_empty() {
-            return Err(crate::failure::failed(
+            return Err(crate::failure::cluster_failure(
                 SymptomKind::CommandFailed,
                 format!("faults not repaired: {}", reverted.join(", ")),
             ));
         }
         if !missed.is_empty() {
-            return Err(Failure::Error(missed.join("; ")));
+            return Err(Failure::Error(ErrorKind::Fault, missed.join("; ")));
         }
         Ok(())
     }
 
     /// Injects or reverts a fault, and returns the affected machines.
-    async fn inject(&self, step: usize, fault: &Fault, span: &Span) -> Result<Vec<MachineName>> {
+    async fn run_fault_step(
+        &self,
+        step: usize,
+        fault: &Fault,
+        span: &Span,
+    ) -> Result<Vec<MachineName>> {
         let Fault {
-            verb,
+            action,
             on: target,
             only,
             ..
         } = fault;
-        let deadline = fault::LIMIT * slowness();
-        let injected = tokio::time::timeout(deadline, async {
-            let mut verb = verb.in_step(step);
-            let on = match &mut verb.from {
-                Some(from) => self.partition_sides(step, target, from, span).await?,
-                None => self.machines(step, target, span).await?,
+        let timeout = fault::INJECTION_TIMEOUT * timeout_multiplier();
+        let injected = tokio::time::timeout(timeout, async {
+            let mut action = action.in_step(step);
+            let on = match &mut action.from {
+                Some(from) => {
+                    self.resolve_partition_sides(step, target, from, span)
+                        .await?
+                }
+                None => self.resolve_target(step, target, span).await?,
             };
-            if let Some(selection) = self.selecting_step(step, fault) {
-                self.selecting_steps.borrow_mut().insert(step, selection);
-            }
+            self.remember_selecting_step(step, fault);
             // An invariant may have been violated while the selector was being resolved. Never
             // inject a fault after a failure.
-            if !verb.reverts() {
+            if !action.reverts() {
                 self.require_no_breach(&self.monitor.history())?;
             }
-            self.recorder.record(injection_began(&verb, &on));
-            if verb.is_restore() {
+            self.recorder.record(injection_began(&action, &on));
+            if action.is_restore() {
                 let spared = self.spared_by(fault, &on);
                 self.backend
                     .restore(step, &on, only.as_deref(), &spared)
                     .await?;
             } else {
-                self.backend.inject(step, &verb, &on).await?;
+                self.backend.inject(step, &action, &on).await?;
             }
             Ok(on)
         });
@@ -755,14 +768,11 @@ impl<'a> Engine<'a> {
         match injected {
             Ok(Ok(on)) => Ok(on),
             _ if self.cancel.is_cancelled() => Err(Failure::Interrupted),
-            Ok(failed) => failed,
-            Err(_) => Err(Failure::Error(span.overdue(deadline))),
+            Ok(Err(failure)) => Err(failure),
+            Err(_) => Err(Failure::Error(ErrorKind::Timeout, span.overdue(timeout))),
         }
     }
 }
 
-// The fake cluster is shared with the console's tests, so it imports this crate by name.
-#[cfg(test)]
-extern crate self as quorate_engine;
 #[cfg(test)]
 mod tests;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use quorate_model::event::{Event, EventKind};
 use quorate_model::history::History;
 use quorate_model::record::Recorder;
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Cluster, Moment};
 use tokio::sync::{Notify, mpsc};
 
@@ -31,7 +31,8 @@ pub struct Monitor {
     events: RefCell<mpsc::UnboundedReceiver<Event>>,
     history: RefCell<History>,
     trackers: RefCell<Vec<Weak<RefCell<CheckTracker>>>>,
-    /// The time of the last update, used to detect stalls. `None` outside [`Monitor::follow`].
+    /// The time of the last update, used to detect stalls. `None` outside
+    /// [`Monitor::process_events_during`].
     updated: Cell<Option<Moment>>,
     changed: Notify,
 }
@@ -57,12 +58,12 @@ impl Monitor {
     }
 
     /// Returns the history as the trackers last saw it, without applying pending events.
-    pub(super) fn evaluated(&self) -> Ref<'_, History> {
+    pub(super) fn history_at_last_evaluation(&self) -> Ref<'_, History> {
         self.history.borrow()
     }
 
     /// Awaits `work` while processing events as they arrive.
-    pub async fn follow<T>(&self, work: impl Future<Output = T>) -> T {
+    pub async fn process_events_during<T>(&self, work: impl Future<Output = T>) -> T {
         self.updated.set(Some(self.recorder.now()));
         let done = tokio::select! {
             biased;
@@ -89,8 +90,9 @@ impl Monitor {
         tracked
     }
 
-    /// Calls `find` after each update until it returns a value. Requires [`Monitor::follow`].
-    pub(super) async fn find<T>(&self, mut find: impl FnMut(&History) -> Option<T>) -> T {
+    /// Calls `find` after each update until it returns a value. Requires
+    /// [`Monitor::process_events_during`].
+    pub(super) async fn wait_for<T>(&self, mut find: impl FnMut(&History) -> Option<T>) -> T {
         self.update(None);
         loop {
             if let Some(found) = find(&self.history.borrow()) {
@@ -106,7 +108,7 @@ impl Monitor {
         let now = self.recorder.now();
         let mut history = self.history.borrow_mut();
         if let Some(before) = self.updated.get() {
-            if now - before > STALL * slowness() {
+            if now - before > STALL * timeout_multiplier() {
                 // Apply the stall immediately, because requests that timed out during the stall may
                 // precede its event in the log.
                 history.record_stall(before, now);

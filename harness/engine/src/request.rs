@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_model::MachineName;
 use tokio::sync::{oneshot, watch};
 
-use crate::scenario::Written;
+use crate::scenario::Fragment;
 
 /// A request from a Rust test. If the step does not pass, the run ends and `reply` is dropped.
 #[derive(Debug)]
@@ -14,7 +14,7 @@ pub enum TestRequest {
     /// Runs a step that is also available in scenario files.
     Take {
         /// The step to run.
-        step: Written,
+        step: Fragment,
         /// Notified when the step has passed.
         reply: oneshot::Sender<PassedStep>,
     },

@@ -3,37 +3,61 @@
 //! A *selector* such as `etcd-leader` or `one-master` is written in a step, and a *selection* is
 //! its result. Random selections are reproducible from the run's seed.
 
-use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_model::event::EventKind;
 use quorate_model::history::{FaultRecord, History, Liveness};
 use quorate_model::record::Span;
-use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{
-    Cluster, Except, FaultAction, MachineName, Moment, Obstacle, Peers, PodSelector, Replicated,
-    SelectorArgument, SelectorRule, Service, Subject, SymptomKind, Target, Unknown, qualified_name,
+    Cluster, DEFAULT_NAMESPACE, DNS_LABEL, ErrorKind, Except, FaultAction, MachineName, Moment,
+    Obstacle, Owner, OwnerKind, Peers, PodSelector, Replicated, SelectorArgument, SelectorRule,
+    Service, Subject, SymptomKind, Target, Unknown, qualified_name,
 };
 use quorate_observers::probe::locate::{NodeOrPod, RunningPod};
 use quorate_steps::fault::Fault;
 use sha2::{Digest, Sha256};
 
 use crate::Engine;
-use crate::failure::{Result, failed, run_error};
+use crate::failure::{Failure, Result, cluster_failure};
 
 /// The timeout for resolving a selector. Control plane Leases expire after 15 s, and an etcd
 /// election takes up to 2 s.
 const SELECTOR_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The label of the cluster DNS pods, which is the same across Kubernetes distributions.
-const DNS_LABEL: &str = "k8s-app=kube-dns";
+/// What selectors remember between the steps of a run.
+#[derive(Default)]
+pub(super) struct SelectorState {
+    /// The seed for random selectors such as `one-master`.
+    seed: u64,
+    /// Maps the index of a fault step to the index of the step whose selector picked its machines.
+    selecting_steps: RefCell<BTreeMap<usize, usize>>,
+    /// Selectors that have matched at least once, such as `node-of role=primary`.
+    found_targets: RefCell<BTreeSet<String>>,
+    /// The index of the master that `next-master` tries first.
+    next_master_index: Cell<usize>,
+}
+
+impl SelectorState {
+    pub(super) fn new(seed: u64) -> Self {
+        Self {
+            seed,
+            ..Self::default()
+        }
+    }
+}
 
 /// Resolves a target that consists of machine names or earlier selections, such as `chosen`.
 /// Returns `None` if the target needs a new selection.
-pub fn known(target: &Target, cluster: &Cluster, history: &History) -> Option<Vec<MachineName>> {
+pub fn known_machines(
+    target: &Target,
+    cluster: &Cluster,
+    history: &History,
+) -> Option<Vec<MachineName>> {
     match target {
         Target::Machines(machines) => Some(machines.clone()),
         Target::Chosen(name) => {
@@ -47,30 +71,37 @@ pub fn known(target: &Target, cluster: &Cluster, history: &History) -> Option<Ve
                     .collect(),
             )
         }
-        Target::Except(except) => Some(rest(except, &known(&except.without, cluster, history)?)),
+        Target::Except(except) => Some(remaining_machines(
+            except,
+            &known_machines(&except.without, cluster, history)?,
+        )),
         Target::Selector { .. } => None,
     }
 }
 
-fn rest(except: &Except, without: &[MachineName]) -> Vec<MachineName> {
+fn no_target(reason: impl Into<String>) -> Failure {
+    Failure::Error(ErrorKind::NoTarget, reason.into())
+}
+
+fn remaining_machines(except: &Except, without: &[MachineName]) -> Vec<MachineName> {
     let without: Vec<&str> = without.iter().map(MachineName::as_str).collect();
     except.rest(&without).cloned().collect()
 }
 
 impl Engine<'_> {
     /// Resolves `target`, and records the selection if it is a selector.
-    pub(super) async fn machines(
+    pub(super) async fn resolve_target(
         &self,
         step: usize,
         target: &Target,
         span: &Span,
     ) -> Result<Vec<MachineName>> {
-        self.machines_avoiding(&[], step, target, span).await
+        self.resolve_target_avoiding(&[], step, target, span).await
     }
 
     /// Resolves both sides of a partition. Returns the machines of `on`, and replaces a selector in
     /// `from` with machine names.
-    pub(super) async fn partition_sides(
+    pub(super) async fn resolve_partition_sides(
         &self,
         step: usize,
         on: &Target,
@@ -79,18 +110,23 @@ impl Engine<'_> {
     ) -> Result<Vec<MachineName>> {
         let peers = match from {
             Peers::Selector(peers) => peers.clone(),
-            Peers::Machines(peers) => return self.machines_avoiding(peers, step, on, span).await,
-            _ => return self.machines(step, on, span).await,
+            Peers::Machines(peers) => {
+                return self.resolve_target_avoiding(peers, step, on, span).await;
+            }
+            _ => return self.resolve_target(step, on, span).await,
         };
         // Resolve a random selector second, so that it can avoid the machines of the other side.
-        let on_selection = match matches!(peers, Target::Selector { .. }) && !on.is_random() {
-            true => Some(self.select(&[], step, on, span).await?),
-            false => None,
+        let on_selection = if matches!(peers, Target::Selector { .. }) && !on.is_random() {
+            Some(self.select(&[], step, on, span).await?)
+        } else {
+            None
         };
         let avoided = on_selection
             .as_ref()
             .map_or(&[][..], |selection| &selection.machines);
-        let peers = self.machines_avoiding(avoided, step, &peers, span).await?;
+        let peers = self
+            .resolve_target_avoiding(avoided, step, &peers, span)
+            .await?;
         let on_selection = match on_selection {
             Some(on_selection) => on_selection,
             None => self.select(&peers, step, on, span).await?,
@@ -100,8 +136,9 @@ impl Engine<'_> {
         Ok(self.record_selection(step, on, on_selection, span))
     }
 
-    /// Like [`Self::machines`], but a random selector picks from `avoided` only as a last resort.
-    async fn machines_avoiding(
+    /// Like [`Self::resolve_target`], but a random selector picks from `avoided` only as a last
+    /// resort.
+    async fn resolve_target_avoiding(
         &self,
         avoided: &[MachineName],
         step: usize,
@@ -117,7 +154,7 @@ impl Engine<'_> {
         &self,
         step: usize,
         target: &Target,
-        Selection { machines, why }: Selection,
+        Selection { machines, reason }: Selection,
         span: &Span,
     ) -> Vec<MachineName> {
         if let Target::Selector { rule, name, .. } = target {
@@ -127,7 +164,7 @@ impl Engine<'_> {
                 rule: *rule,
                 name: name.clone(),
                 machines: machines.iter().map(ToString::to_string).collect(),
-                why,
+                why: reason,
             });
         }
         machines
@@ -141,11 +178,11 @@ impl Engine<'_> {
         target: &Target,
         span: &Span,
     ) -> Result<Selection> {
-        let (rule, of) = match target {
+        let (rule, argument) = match target {
             Target::Selector { rule, of, .. } => (*rule, of),
             Target::Except(except) => return resolve_except(self, step, except, span).await,
             Target::Machines(_) | Target::Chosen(_) => {
-                let known = known(target, &self.scenario.cluster, &self.monitor.history());
+                let known = known_machines(target, &self.scenario.cluster, &self.monitor.history());
                 return Ok(Selection::new(
                     known.unwrap_or_default(),
                     target.to_string(),
@@ -154,45 +191,56 @@ impl Engine<'_> {
         };
         let target = &Target::Selector {
             rule,
-            of: of.clone(),
+            of: argument.clone(),
             name: None,
         };
-        match of {
-            None => by_rule(self, step, rule, avoided, span).await,
+        match argument {
+            None => select_by_rule(self, step, rule, avoided, span).await,
             Some(SelectorArgument::Workload(workload)) => {
                 retry_selection(self, target, span, async || {
-                    most_pods(self, rule, workload, &nodes_running(self, workload).await?)
+                    select_node_with_most_pods(
+                        self,
+                        rule,
+                        workload,
+                        &nodes_running(self, workload).await?,
+                    )
                 })
                 .await
             }
             Some(SelectorArgument::Pods(selector)) => {
                 retry_selection(self, target, span, async || {
-                    nodes_of(self, selector, &serving_pods(self, selector).await?)
+                    select_nodes_of(self, selector, &serving_pods(self, selector).await?)
                 })
                 .await
             }
             Some(SelectorArgument::PodsOfFault(selector)) => {
                 retry_selection(self, target, span, async || {
-                    nodes_of(self, selector, &running_pods(self, selector).await?)
+                    select_nodes_of(self, selector, &running_pods(self, selector).await?)
                 })
                 .await
             }
             Some(SelectorArgument::OnePod(selector)) => {
                 retry_selection(self, target, span, async || {
-                    let mut nodes = nodes_of(self, selector, &serving_pods(self, selector).await?)?;
+                    let mut nodes =
+                        select_nodes_of(self, selector, &serving_pods(self, selector).await?)?;
                     nodes
                         .machines
-                        .sort_by_cached_key(|name| rank(self.seed, step, name));
+                        .sort_by_cached_key(|name| shuffle_key(self.selectors.seed, step, name));
                     nodes.machines.truncate(1);
-                    let why = format!("at random, seed {}; {}", self.seed, nodes.why);
+                    let why = format!("at random, seed {}; {}", self.selectors.seed, nodes.reason);
                     Ok(Selection::new(nodes.machines, why))
                 })
                 .await
             }
             Some(SelectorArgument::Command(command)) => {
-                retry_selection(self, target, span, async || named_by(self, command).await).await
+                retry_selection(self, target, span, async || {
+                    select_from_command_output(self, command).await
+                })
+                .await
             }
-            Some(SelectorArgument::Lease(lease)) => holder_of(self, target, lease, span).await,
+            Some(SelectorArgument::Lease(lease)) => {
+                select_lease_holder(self, target, lease, span).await
+            }
             Some(SelectorArgument::Rest(except)) => resolve_except(self, step, except, span).await,
         }
     }
@@ -208,15 +256,20 @@ impl Engine<'_> {
             last.is_some_and(|selection| selection.machines == [name.as_str()])
         };
         let position = candidates(self, SelectorRule::NextMaster).position(was_last);
-        self.next_master_index
+        self.selectors
+            .next_master_index
             .set(position.map_or(0, |index| index + 1));
     }
 
-    /// Returns the index of the step that selected the machines of `fault`, possibly `step` itself.
-    pub(super) fn selecting_step(&self, step: usize, fault: &Fault) -> Option<usize> {
-        match fault.earlier_selection.as_ref().unwrap_or(&fault.on) {
+    /// Remembers which step selected the machines of `fault`, possibly `step` itself.
+    pub(super) fn remember_selecting_step(&self, step: usize, fault: &Fault) {
+        let selecting_step = match fault.earlier_selection.as_ref().unwrap_or(&fault.on) {
             Target::Selector { .. } => Some(step),
             target => self.step_of_selection(target),
+        };
+        if let Some(selecting_step) = selecting_step {
+            let mut steps = self.selectors.selecting_steps.borrow_mut();
+            steps.insert(step, selecting_step);
         }
     }
 
@@ -238,7 +291,7 @@ impl Engine<'_> {
             return self.faults_of_other_selections(earlier, on);
         }
         let history = self.monitor.history();
-        let faults = history.injected().map(|fault| fault.verb.clone());
+        let faults = history.injected_faults().map(|fault| fault.action.clone());
         faults.filter(|fault| restore.spares(fault)).collect()
     }
 
@@ -251,7 +304,7 @@ impl Engine<'_> {
     ) -> Vec<FaultAction> {
         let own_step = self.step_of_selection(earlier);
         let history = self.monitor.history();
-        let selecting_steps = self.selecting_steps.borrow();
+        let selecting_steps = self.selectors.selecting_steps.borrow();
         // A selection that was never used for a fault is just a list of machines: spare nothing.
         if !selecting_steps.values().any(|step| Some(*step) == own_step) {
             return Vec::new();
@@ -266,9 +319,9 @@ impl Engine<'_> {
         // Restoring a selection of pods spares every other selection's faults. Restoring a
         // selection of machines spares only their pod faults.
         let is_about_pods =
-            !own_faults.is_empty() && own_faults.iter().all(|fault| fault.verb.hits_only_pods());
-        let verbs = other_faults.into_iter().map(|fault| fault.verb.clone());
-        verbs
+            !own_faults.is_empty() && own_faults.iter().all(|fault| fault.action.hits_only_pods());
+        let actions = other_faults.into_iter().map(|fault| fault.action.clone());
+        actions
             .filter(|fault| is_about_pods || fault.hits_only_pods())
             .collect()
     }
@@ -286,48 +339,51 @@ impl Engine<'_> {
 /// Selected machines, with an explanation for the report.
 struct Selection {
     machines: Vec<MachineName>,
-    why: String,
+    reason: String,
 }
 
 impl Selection {
-    fn new(machines: Vec<MachineName>, why: impl Into<String>) -> Self {
-        let why = why.into();
-        Self { machines, why }
+    fn new(machines: Vec<MachineName>, reason: impl Into<String>) -> Self {
+        let why = reason.into();
+        Self {
+            machines,
+            reason: why,
+        }
     }
 }
 
 /// Resolves a selector that takes no argument, such as `etcd-leader`.
-async fn by_rule(
+async fn select_by_rule(
     engine: &Engine<'_>,
     step: usize,
     rule: SelectorRule,
     avoided: &[MachineName],
     span: &Span,
 ) -> Result<Selection> {
-    let random = format!("at random, seed {}", engine.seed);
+    let random = format!("at random, seed {}", engine.selectors.seed);
     let lease_of = |service: Service| format!("kube-system/{service}");
     Ok(match rule {
         SelectorRule::NextMaster => Selection::new(vec![next_master(engine)?], "next in rotation"),
         SelectorRule::NotEtcdLeader => {
-            let leader = await_leader(engine, rule, span).await?;
+            let leader = await_role_holder(engine, rule, span).await?;
             Selection::new(
-                pick(engine, step, rule, Some(&leader), avoided)?,
+                pick_random_healthy(engine, step, rule, Some(&leader), avoided)?,
                 format!("{random}; the etcd leader is on {leader}"),
             )
         }
         SelectorRule::EtcdLeader => Selection::new(
-            vec![await_leader(engine, rule, span).await?],
+            vec![await_role_holder(engine, rule, span).await?],
             "current etcd leader",
         ),
         SelectorRule::ControllerManagerLeader => {
             let lease = lease_of(Service::KubeControllerManager);
-            holder_of(engine, &rule, &lease, span).await?
+            select_lease_holder(engine, &rule, &lease, span).await?
         }
         SelectorRule::SchedulerLeader => {
-            holder_of(engine, &rule, &lease_of(Service::KubeScheduler), span).await?
+            select_lease_holder(engine, &rule, &lease_of(Service::KubeScheduler), span).await?
         }
         SelectorRule::VipHolder => Selection::new(
-            vec![await_leader(engine, rule, span).await?],
+            vec![await_role_holder(engine, rule, span).await?],
             "holds the virtual IP",
         ),
         SelectorRule::DnsMaster => {
@@ -337,12 +393,15 @@ async fn by_rule(
                     namespace: None,
                 };
                 let pods = running_pods(engine, &dns).await?;
-                let nodes = Vec::from_iter(pods.into_iter().map(|pod| pod.machine));
-                most_pods(engine, rule, "the cluster DNS", &nodes)
+                let nodes: Vec<_> = pods.into_iter().map(|pod| pod.machine).collect();
+                select_node_with_most_pods(engine, rule, "the cluster DNS", &nodes)
             })
             .await?
         }
-        _ => Selection::new(pick(engine, step, rule, None, avoided)?, random),
+        _ => Selection::new(
+            pick_random_healthy(engine, step, rule, None, avoided)?,
+            random,
+        ),
     })
 }
 
@@ -353,11 +412,11 @@ async fn resolve_except(
     except: &Except,
     span: &Span,
 ) -> Result<Selection> {
-    let without = Box::pin(engine.machines(step, &except.without, span)).await?;
-    let rest = rest(except, &without);
+    let without = Box::pin(engine.resolve_target(step, &except.without, span)).await?;
+    let rest = remaining_machines(except, &without);
     if rest.is_empty() {
         let without = MachineName::list(&without);
-        return Err(run_error(format!(
+        return Err(no_target(format!(
             "`{except}` matches no machines after excluding {without}"
         )));
     }
@@ -372,31 +431,35 @@ async fn retry_selection(
     attempt: impl AsyncFn() -> Result<Selection, Unknown>,
 ) -> Result<Selection> {
     span.progress(format!("resolving `{target}`"));
-    let limit = SELECTOR_TIMEOUT * slowness();
+    let limit = SELECTOR_TIMEOUT * timeout_multiplier();
     let deadline = engine.recorder.now() + limit;
     let target = target.to_string();
     loop {
         let unknown = match attempt().await {
             Ok(chosen) => {
-                engine.found_targets.borrow_mut().insert(target);
+                engine.selectors.found_targets.borrow_mut().insert(target);
                 return Ok(chosen);
             }
             Err(unknown) => unknown,
         };
         let reason = unknown.reason;
         if unknown.obstacle == Obstacle::Quorate {
-            return Err(run_error(format!("cannot select `{target}`: {reason}")));
+            return Err(no_target(format!("cannot select `{target}`: {reason}")));
         }
         if engine.recorder.now() >= deadline {
             let limit = format_duration(limit);
             let reason = format!("cannot select `{target}` within {limit}: {reason}");
             // A selector that matched earlier cannot be a typo, so the cluster is at fault.
-            return Err(match engine.found_targets.borrow().contains(&target) {
-                true => failed(SymptomKind::ConditionUnmet, reason).with(Subject::Mention(target)),
-                false => run_error(reason),
-            });
+            return Err(
+                if engine.selectors.found_targets.borrow().contains(&target) {
+                    cluster_failure(SymptomKind::ConditionUnmet, reason)
+                        .with_symptom(Subject::Mention(target))
+                } else {
+                    no_target(reason)
+                },
+            );
         }
-        engine.wait(RETRY_INTERVAL, |_| None::<()>).await?;
+        engine.sleep(RETRY_INTERVAL).await?;
     }
 }
 
@@ -407,14 +470,14 @@ async fn running_pods(
     selector: &PodSelector,
 ) -> Result<Vec<RunningPod>, Unknown> {
     let mut pods = engine.backend.pods(selector).await?;
-    let none = if pods.is_empty() {
+    let empty_reason = if pods.is_empty() {
         "no running pod matches the labels"
     } else {
         "all matching pods are on nodes that are down or NotReady"
     };
     pods.retain(|pod| is_pod_running(engine, pod));
     if pods.is_empty() {
-        return Err(Unknown::new(Obstacle::Cluster, none));
+        return Err(Unknown::new(Obstacle::Cluster, empty_reason));
     }
     Ok(pods)
 }
@@ -447,18 +510,21 @@ fn is_pod_running(engine: &Engine<'_>, pod: &RunningPod) -> bool {
     history.liveness(&pod.machine, pod.started) == Liveness::Running
 }
 
-fn nodes_of(
+fn select_nodes_of(
     engine: &Engine<'_>,
     selector: &PodSelector,
     pods: &[RunningPod],
 ) -> Result<Selection, Unknown> {
-    let machines = in_order(engine, pods.iter().map(|pod| &pod.machine))?;
+    let machines = to_sorted_machines(engine, pods.iter().map(|pod| &pod.machine))?;
     let names: Vec<&str> = pods.iter().map(|pod| pod.name.as_str()).collect();
     let why = format!("`{selector}` matches {}", names.join(", "));
     Ok(Selection::new(machines, why))
 }
 
-async fn named_by(engine: &Engine<'_>, command: &str) -> Result<Selection, Unknown> {
+async fn select_from_command_output(
+    engine: &Engine<'_>,
+    command: &str,
+) -> Result<Selection, Unknown> {
     let mut nodes = Vec::new();
     let mut empty_reason = "the command printed nothing".to_owned();
     for named in engine.backend.named_by(command).await? {
@@ -470,7 +536,7 @@ async fn named_by(engine: &Engine<'_>, command: &str) -> Result<Selection, Unkno
                 continue;
             }
         };
-        if is_lost(engine, node) {
+        if is_down_or_not_ready(engine, node) {
             empty_reason =
                 format!("the command's output refers to node {node}, which is down or NotReady");
         } else if let Some(RunningPod { name, .. }) = pod.filter(|pod| !is_serving(engine, pod)) {
@@ -483,17 +549,17 @@ async fn named_by(engine: &Engine<'_>, command: &str) -> Result<Selection, Unkno
         return Err(Unknown::new(Obstacle::Cluster, empty_reason));
     }
     Ok(Selection::new(
-        in_order(engine, nodes.iter())?,
+        to_sorted_machines(engine, nodes.iter())?,
         format!("from the output of `{command}`"),
     ))
 }
 
 /// Converts names to machines, deduplicated and in topology order.
-fn in_order<'a>(
+fn to_sorted_machines<'a>(
     engine: &Engine<'_>,
     names: impl Iterator<Item = &'a String>,
 ) -> Result<Vec<MachineName>, Unknown> {
-    let machines = names.map(|name| in_topology(engine, name));
+    let machines = names.map(|name| find_machine(engine, name));
     let mut machines = machines.collect::<Result<Vec<_>, _>>()?;
     machines.sort_by_key(|name| engine.scenario.cluster.machines.get_index_of(name));
     machines.dedup();
@@ -502,13 +568,13 @@ fn in_order<'a>(
 
 /// Finds the holder of a Lease. A Lease names a dead holder until it expires, so once any fault has
 /// been injected, the holder is accepted only after an observed renewal.
-async fn holder_of(
+async fn select_lease_holder(
     engine: &Engine<'_>,
     target: &impl std::fmt::Display,
     lease: &str,
     span: &Span,
 ) -> Result<Selection> {
-    let needs_renewal = engine.monitor.history().injected().next().is_some();
+    let needs_renewal = engine.monitor.history().injected_faults().next().is_some();
     let first_seen = OnceCell::new();
     retry_selection(engine, target, span, async || {
         let holder = engine.backend.holder(lease).await?;
@@ -518,7 +584,7 @@ async fn holder_of(
             return Err(Unknown::new(Obstacle::Cluster, reason));
         }
         Ok(Selection::new(
-            vec![in_topology(engine, &holder.machine)?],
+            vec![find_machine(engine, &holder.machine)?],
             why,
         ))
     })
@@ -526,11 +592,11 @@ async fn holder_of(
 }
 
 /// Returns true if a node is down or NotReady, which makes the API's status of its pods stale.
-fn is_lost(engine: &Engine<'_>, machine: &str) -> bool {
+fn is_down_or_not_ready(engine: &Engine<'_>, machine: &str) -> bool {
     engine.monitor.history().liveness(machine, None) != Liveness::Running
 }
 
-fn in_topology(engine: &Engine<'_>, name: &str) -> Result<MachineName, Unknown> {
+fn find_machine(engine: &Engine<'_>, name: &str) -> Result<MachineName, Unknown> {
     let mut machines = engine.scenario.cluster.machines.keys();
     let known = machines.find(|machine| machine.as_str() == name);
     known.cloned().ok_or_else(|| {
@@ -552,13 +618,13 @@ fn candidates<'a>(
 }
 
 /// Returns a sort key that shuffles machines. The order must not change between releases.
-fn rank(seed: u64, step: usize, name: &MachineName) -> impl Ord + use<> {
+fn shuffle_key(seed: u64, step: usize, name: &MachineName) -> impl Ord + use<> {
     Sha256::digest(format!("{seed} {step} {name}"))
 }
 
 /// Picks random machines that have no active fault. The order depends only on the seed and the step
 /// index, not on earlier selections.
-fn pick(
+fn pick_random_healthy(
     engine: &Engine<'_>,
     step: usize,
     rule: SelectorRule,
@@ -571,11 +637,16 @@ fn pick(
     let mut healthy: Vec<&MachineName> = healthy.collect();
     if healthy.len() < size {
         let healthy = healthy.len();
-        return Err(run_error(format!(
+        return Err(no_target(format!(
             "cannot select `{rule}`: too few machines without an active fault (found {healthy}, need {size})"
         )));
     }
-    healthy.sort_by_cached_key(|name| (avoided.contains(name), rank(engine.seed, step, name)));
+    healthy.sort_by_cached_key(|name| {
+        (
+            avoided.contains(name),
+            shuffle_key(engine.selectors.seed, step, name),
+        )
+    });
     healthy.truncate(size);
     let names = engine.scenario.cluster.machines.keys();
     Ok(names
@@ -586,7 +657,7 @@ fn pick(
 
 /// Returns the next master in rotation, skipping masters with an active fault.
 fn next_master(engine: &Engine<'_>) -> Result<MachineName> {
-    let next_master_index = engine.next_master_index.get();
+    let next_master_index = engine.selectors.next_master_index.get();
     let masters: Vec<&MachineName> = candidates(engine, SelectorRule::NextMaster).collect();
     let mut rotation = masters
         .iter()
@@ -595,11 +666,15 @@ fn next_master(engine: &Engine<'_>) -> Result<MachineName> {
         .take(masters.len());
     let next = rotation.find(|master| !engine.has_fault(master));
     next.map(|master| (*master).clone())
-        .ok_or_else(|| run_error("cannot select `next-master`: every master has an active fault"))
+        .ok_or_else(|| no_target("cannot select `next-master`: every master has an active fault"))
 }
 
 /// Waits for a fresh observation of the etcd leader or the virtual IP holder.
-async fn await_leader(engine: &Engine<'_>, rule: SelectorRule, span: &Span) -> Result<MachineName> {
+async fn await_role_holder(
+    engine: &Engine<'_>,
+    rule: SelectorRule,
+    span: &Span,
+) -> Result<MachineName> {
     let since = engine.recorder.now();
     engine.backend.refresh();
     let find = |history: &History| match rule {
@@ -607,31 +682,33 @@ async fn await_leader(engine: &Engine<'_>, rule: SelectorRule, span: &Span) -> R
         // Followers keep reporting a disconnected leader until their election timeout.
         _ => etcd_leader(history, since).filter(|machine| {
             !history
-                .cut_off(machine, &engine.scenario.cluster)
+                .cut_off_periods(machine, &engine.scenario.cluster)
                 .is_ongoing()
         }),
     };
     span.progress(format!("resolving `{rule}`"));
-    let limit = SELECTOR_TIMEOUT * slowness();
-    let name = engine.wait(limit, find).await?;
+    let limit = SELECTOR_TIMEOUT * timeout_multiplier();
+    let name = engine.wait_until(limit, find).await?;
     let name = name.ok_or_else(|| {
-        run_error(format!(
+        no_target(format!(
             "cannot select `{rule}`: no matching machine was observed within {}",
             format_duration(limit)
         ))
     })?;
-    in_topology(engine, &name).map_err(|unknown| run_error(unknown.reason))
+    find_machine(engine, &name).map_err(|unknown| no_target(unknown.reason))
 }
 
 /// Returns the node of each running pod of `workload` (`NAME` or `NAMESPACE/NAME`).
 async fn nodes_running(engine: &Engine<'_>, workload: &str) -> Result<Vec<String>, Unknown> {
-    let namespace = workload.split_once('/').map_or("default", |parts| parts.0);
+    let namespace = workload
+        .split_once('/')
+        .map_or(DEFAULT_NAMESPACE, |(namespace, _)| namespace);
     let whole_namespace = PodSelector {
         labels: String::new(),
         namespace: Some(namespace.to_owned()),
     };
     let owners = [
-        workload.to_owned(),
+        Owner::named(OwnerKind::DaemonSet, workload),
         Replicated::Deployment.owner(workload),
         Replicated::StatefulSet.owner(workload),
     ];
@@ -645,9 +722,9 @@ async fn nodes_running(engine: &Engine<'_>, workload: &str) -> Result<Vec<String
     Ok(pods.into_iter().map(|pod| pod.machine).collect())
 }
 
-/// Selects the fault-free machine that runs the most pods of the application `application`. `nodes` has one
+/// Selects the fault-free machine that runs the most pods of `application`. `nodes` has one
 /// entry per pod.
-fn most_pods(
+fn select_node_with_most_pods(
     engine: &Engine<'_>,
     rule: SelectorRule,
     application: &str,
@@ -662,11 +739,8 @@ fn most_pods(
     let cluster = &engine.scenario.cluster;
     let is_master = |name: &MachineName| cluster.masters().any(|master| master.name == *name);
     let history = engine.monitor.history();
-    let healthy = candidates(engine, rule).filter(|name| {
-        history
-            .faults_of(name.as_str())
-            .all(|fault| fault.over.is_some())
-    });
+    let healthy =
+        candidates(engine, rule).filter(|name| !history.has_active_machine_fault(name.as_str()));
     match healthy
         .map(|machine| (count(machine), machine))
         .max_by_key(|(count, machine)| (*count, is_master(machine)))
@@ -687,25 +761,30 @@ fn most_pods(
 
 /// Returns the virtual IP holder. An isolated machine keeps the IP, so prefer one without a fault.
 fn virtual_ip_holder(history: &History, since: Moment) -> Option<String> {
-    let has_fault = |machine: &str| history.faults_of(machine).any(|fault| fault.over.is_none());
     let holders = history.holds_virtual_ip.iter().filter(|(_, held)| ***held);
-    let (machine, held) =
-        holders.min_by_key(|(machine, held)| (has_fault(machine), held.at < since))?;
+    let (machine, held) = holders.min_by_key(|(machine, held)| {
+        (history.has_active_machine_fault(machine), held.at < since)
+    })?;
     (held.at >= since).then(|| machine.clone())
 }
 
 /// Returns the machine of the etcd member that a majority of all members report as leader.
 fn etcd_leader(history: &History, since: Moment) -> Option<String> {
     let mut followers: BTreeMap<&str, usize> = BTreeMap::new();
-    let members = history.etcd.values().filter(|member| member.at >= since);
+    let members = history
+        .etcd
+        .statuses()
+        .values()
+        .filter(|member| member.at >= since);
     for leader in members.filter_map(|member| member.leader.as_deref()) {
         *followers.entry(leader).or_default() += 1;
     }
     let (leader, _) = followers
         .into_iter()
-        .find(|(_, count)| *count > history.etcd.len() / 2)?;
+        .find(|(_, count)| *count > history.etcd.statuses().len() / 2)?;
     let (machine, _) = history
         .etcd
+        .statuses()
         .iter()
         .find(|(_, member)| member.member.as_deref() == Some(leader))?;
     Some(machine.clone())
@@ -717,12 +796,12 @@ mod tests {
 
     /// A seed from an earlier release must reproduce the same run.
     #[test]
-    fn rank_is_stable_across_releases() {
+    fn shuffle_key_is_stable_across_releases() {
         let first = |seed, step| {
             let names = ["master1", "master2", "master3"].map(|name| MachineName(name.to_owned()));
             names
                 .into_iter()
-                .min_by_key(|name| rank(seed, step, name))
+                .min_by_key(|name| shuffle_key(seed, step, name))
                 .unwrap()
                 .to_string()
         };
@@ -751,7 +830,7 @@ mod tests {
                 history.apply(&quorate_model::event::Event {
                     at: Moment::from_secs(1.0),
                     wall: jiff::Timestamp::UNIX_EPOCH,
-                    what,
+                    kind: what,
                 });
             }
             assert_eq!(

@@ -13,17 +13,17 @@ use futures::stream::FuturesUnordered;
 use quorate_model::event::Verdict;
 use quorate_model::problem::Problem;
 use quorate_model::record::Span;
-use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Subject, SymptomKind, Target};
 use quorate_steps::fault::SparedFaults;
 use quorate_syntax::Scope;
 use tokio::sync::{Mutex, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use crate::failure::{Failure, Result, failed, run_error};
+use crate::failure::{Failure, Result, cluster_failure, run_error};
 use crate::request::{CustomStep, Line, PassedStep, TestRequest};
-use crate::scenario::{Action, Step, Written, next_step, place};
+use crate::scenario::{Action, Fragment, Step, next_step, place};
 use crate::{Engine, StepLabel, plan};
 
 /// The title of the synthetic step that reports a failure between a test's steps.
@@ -125,7 +125,7 @@ impl<'a> StepServer<'a> {
                     None,
                 );
                 let fail = async |_: &Span| Err(self.test_code_failure(&reason));
-                return self.engine.as_step(&label, fail).await;
+                return self.engine.in_step_span(&label, fail).await;
             }
             TestRequest::Pass => return Ok(()),
         };
@@ -159,7 +159,7 @@ impl<'a> StepServer<'a> {
         )
     }
 
-    async fn run_written_step(&self, written: &Written) -> Result<PassedStep> {
+    async fn run_written_step(&self, written: &Fragment) -> Result<PassedStep> {
         let read = next_step(
             &written.node(),
             &mut self.scope.borrow_mut(),
@@ -186,9 +186,9 @@ impl<'a> StepServer<'a> {
             let cluster = &self.engine.scenario.cluster;
             plan::check_next(cluster, self.changes.borrow().values(), step).map_err(run_error)?;
             self.engine.backend.admit(step).await?;
-            self.engine.step(label.index, step, span).await
+            self.engine.run_step(label.index, step, span).await
         };
-        let machines = self.engine.as_step(&label, work).await?;
+        let machines = self.engine.in_step_span(&label, work).await?;
         Ok(PassedStep {
             index: label.index,
             machines,
@@ -209,7 +209,7 @@ impl<'a> StepServer<'a> {
                 let spared = self.engine.spared_by(fault, &passed.machines);
                 fault.spared = SparedFaults::These(spared);
             }
-            fault.verb = fault.verb.in_step(passed.index);
+            fault.action = fault.action.in_step(passed.index);
             fault.on = Target::Machines(passed.machines.clone());
         }
         self.changes.borrow_mut().insert(passed.index, step);
@@ -249,7 +249,7 @@ impl<'a> StepServer<'a> {
             &step.at,
             step.known_failure.as_deref(),
         );
-        let within = step.within.saturating_mul(slowness());
+        let within = step.within.saturating_mul(timeout_multiplier());
         let deadline = engine.recorder.now() + within;
         let work = async |span: &Span| {
             let report = async {
@@ -267,7 +267,7 @@ impl<'a> StepServer<'a> {
             match ended {
                 Ok(Ok(ended)) => ended.map_err(|reason| {
                     self.test_code_failure(&reason)
-                        .with(Subject::Mention(reason))
+                        .with_symptom(Subject::Mention(reason))
                 }),
                 Ok(Err(_)) => {
                     span.end(Verdict::Interrupted, Some("dropped by the test".to_owned()));
@@ -280,7 +280,7 @@ impl<'a> StepServer<'a> {
                 }
             }
         };
-        engine.as_step(&label, work).await?;
+        engine.in_step_span(&label, work).await?;
         Ok(PassedStep {
             index: label.index,
             machines: Vec::new(),
@@ -289,7 +289,7 @@ impl<'a> StepServer<'a> {
 
     fn test_code_failure(&self, reason: &str) -> Failure {
         self.has_test_code_failed.set(!self.stop.is_cancelled());
-        failed(SymptomKind::ConditionUnmet, reason)
+        cluster_failure(SymptomKind::ConditionUnmet, reason)
     }
 
     async fn unless_stopped<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {

@@ -18,17 +18,17 @@ pub(super) struct CheckTracker {
     /// When `latest` last changed.
     pub(super) latest_since: Moment,
     /// When the check first passed.
-    pub(super) first_true: Option<Moment>,
+    pub(super) first_passed_at: Option<Moment>,
     /// Whether the check must hold from the start, rather than only after it has first passed.
     applies_at_once: bool,
     /// The time from which the check has been required to hold.
     applies_since: Moment,
     /// How long the result may remain unknown before that counts as a breach.
-    pub(super) tolerance: Duration,
+    pub(super) max_unknown_duration: Duration,
     /// The last time that the result was known, or that the check did not apply.
     last_evidence: Moment,
     /// The longest period with an unknown result since the check first passed.
-    pub(super) unobserved: Duration,
+    pub(super) longest_unobserved: Duration,
     /// The first breach, if any.
     pub(super) breach: Option<Breach>,
 }
@@ -44,26 +44,30 @@ pub(super) enum Breach {
 
 impl CheckTracker {
     /// Creates a tracker for a check that must hold from `since` onward.
-    pub(super) fn at_once(check: Check, since: Moment, tolerance: Duration) -> Self {
+    pub(super) fn must_hold_from_start(check: Check, since: Moment, tolerance: Duration) -> Self {
         Self {
             applies_at_once: true,
-            ..Self::once_true(check, since, tolerance)
+            ..Self::must_hold_after_first_pass(check, since, tolerance)
         }
     }
 
     /// Creates a tracker for a check that may be false at first, but must hold once it has passed.
-    pub(super) fn once_true(check: Check, since: Moment, tolerance: Duration) -> Self {
+    pub(super) fn must_hold_after_first_pass(
+        check: Check,
+        since: Moment,
+        tolerance: Duration,
+    ) -> Self {
         Self {
             check,
             since,
             latest: Evaluation::unknown(Obstacle::TooEarly, "no observations yet"),
             latest_since: since,
-            first_true: None,
+            first_passed_at: None,
             applies_at_once: false,
             applies_since: since,
-            tolerance,
+            max_unknown_duration: tolerance,
             last_evidence: since,
-            unobserved: Duration::ZERO,
+            longest_unobserved: Duration::ZERO,
             breach: None,
         }
     }
@@ -78,7 +82,7 @@ impl CheckTracker {
             check::evaluate(&self.check, cluster, history, self.since),
             now,
         );
-        let applies = (self.applies_at_once || self.first_true.is_some())
+        let applies = (self.applies_at_once || self.first_passed_at.is_some())
             && !self.check.awaits_selection(cluster, history);
         if !applies {
             self.applies_since = now;
@@ -99,10 +103,10 @@ impl CheckTracker {
                     .unwrap_or(self.last_evidence)
                     .max(self.applies_since);
                 let unobserved = now - self.last_evidence;
-                if self.first_true.is_some() {
-                    self.unobserved = self.unobserved.max(unobserved);
+                if self.first_passed_at.is_some() {
+                    self.longest_unobserved = self.longest_unobserved.max(unobserved);
                 }
-                if unobserved >= self.tolerance {
+                if unobserved >= self.max_unknown_duration {
                     self.breach = Some(Breach::Unobserved(
                         unknown.clone().since(self.last_evidence),
                     ));
@@ -114,7 +118,7 @@ impl CheckTracker {
 
     fn set_latest(&mut self, evaluation: Evaluation, now: Moment) {
         if evaluation == Evaluation::True {
-            self.first_true.get_or_insert(now);
+            self.first_passed_at.get_or_insert(now);
         }
         if evaluation != self.latest {
             self.latest = evaluation;

@@ -10,13 +10,13 @@ use quorate_model::event::{
 };
 use quorate_model::history::{History, between};
 use quorate_model::record::{Span, SpanOf};
-use quorate_model::slowness::slowness;
-use quorate_model::{Evaluation, Obstacle, Subject, Unknown};
+use quorate_model::timeouts::timeout_multiplier;
+use quorate_model::{ClientId, Evaluation, Obstacle, Subject, Unknown};
 use quorate_steps::check::{Invariant, Traffic};
 use tokio::time::timeout;
 
 use crate::Engine;
-use crate::failure::{Failure, Result, end};
+use crate::failure::{Failure, Result, end_span};
 use crate::invariants::WatchedInvariant;
 use crate::tracker::{Breach, CheckTracker};
 
@@ -35,13 +35,19 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The state of a run at the end of its measurement window.
 pub(super) struct FinalState {
     /// The result of the steps and of the wait for final observations.
-    pub(super) ended: Result<()>,
+    pub(super) steps_result: Result<()>,
     window: Window,
-    /// For each invariant, why it still lacks a final observation, if it does.
-    missing: Vec<Option<Unknown>>,
-    /// For each invariant that is a check, a copy of its first tracker.
-    trackers: Vec<Option<CheckTracker>>,
+    /// One entry per invariant.
+    observations: Vec<FinalObservation>,
     span: Span,
+}
+
+/// What is known about an invariant at the end of the measurement window.
+struct FinalObservation {
+    /// Why the invariant still lacks a final observation, if it does.
+    missing: Option<Unknown>,
+    /// If the invariant is a check, a copy of its first tracker.
+    tracker: Option<CheckTracker>,
 }
 
 /// Errors from reading back writes, keyed by application name (`None` for the API).
@@ -49,7 +55,7 @@ type AuditErrors<'a> = BTreeMap<Option<&'a str>, Unknown>;
 
 /// The priority of a failure. If a run has several, the earliest variant is reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Rank {
+enum FailurePriority {
     LostWrites,
     FirstFailure,
     Violation,
@@ -60,9 +66,12 @@ enum Rank {
 
 impl Engine<'_> {
     /// Waits until each invariant is breached or has a final observation, then ends the measurement
-    /// window. `ended` is the result of the steps.
-    pub(super) async fn close(&self, mut ended: Result<()>) -> FinalState {
-        let phase = if ended.is_ok() {
+    /// window. `steps_result` is the result of the steps.
+    pub(super) async fn close_measurement_window(
+        &self,
+        mut steps_result: Result<()>,
+    ) -> FinalState {
+        let phase = if steps_result.is_ok() {
             Phase::Scenario
         } else {
             Phase::CleanUp
@@ -72,65 +81,78 @@ impl Engine<'_> {
             .recorder
             .span_about(phase, "check the invariants".to_owned(), stage);
         let mut window = self.window_so_far(&self.monitor.history());
+        self.start_confirmation_trackers();
+        let waited = self
+            .await_final_observations(&steps_result, &mut window, &span)
+            .await;
+        steps_result = steps_result.and(waited);
+        let history = self.monitor.history_at_last_evaluation();
+        self.recorder.record(EventKind::Measured(window));
+        let mut observations = Vec::new();
+        for watched in &self.invariants {
+            let missing = self.missing_observation(watched, &history, window);
+            let trackers = watched.trackers.take();
+            let tracker = trackers.first().map(|tracked| tracked.borrow().clone());
+            observations.push(FinalObservation { missing, tracker });
+        }
+        FinalState {
+            steps_result,
+            window,
+            observations,
+            span,
+        }
+    }
+
+    /// Tracks each check in `always` once more, because its latest observation may be stale.
+    fn start_confirmation_trackers(&self) {
         for watched in &self.invariants {
             let mut trackers = watched.trackers.borrow_mut();
             let has_been_true = trackers
                 .iter()
-                .any(|tracked| tracked.borrow().first_true.is_some());
-            let check = watched.always.invariant.check().filter(|_| has_been_true);
-            trackers.extend(check.map(|check| self.track_check(check, CheckTracker::at_once)));
+                .any(|tracked| tracked.borrow().first_passed_at.is_some());
+            if has_been_true && let Some(check) = watched.declared.invariant.check() {
+                trackers.push(self.track_check(check, CheckTracker::must_hold_from_start));
+            }
         }
         self.backend.refresh();
-        let had_failed = self.has_unexpected_failure(&ended);
+    }
+
+    /// Extends `window` until no invariant lacks a final observation. Fails on a new breach.
+    async fn await_final_observations(
+        &self,
+        steps_result: &Result<()>,
+        window: &mut Window,
+        span: &Span,
+    ) -> Result<()> {
+        let had_failed = self.has_unexpected_failure(steps_result);
         let mut is_reported = false;
-        let complete = self.monitor.find(|history| {
+        let complete = self.monitor.wait_for(|history| {
             self.record_breaches(history);
             window.to = history.now;
             if !had_failed && let Some(failure) = self.unexpected_breach() {
                 return Some(Err(failure));
             }
-            let mut all = self.invariants.iter();
-            let Some((always, unknown)) = all.find_map(|watched| {
-                Some((
-                    watched.always,
-                    self.missing_observation(watched, history, window)?,
-                ))
-            }) else {
-                return Some(Ok(()));
-            };
-            if !is_reported && window.to > window.steps_ended + Duration::from_secs(1) {
-                span.progress(format!("waiting for `{always}`: {}", unknown.reason));
-                is_reported = true;
+            for watched in &self.invariants {
+                let Some(unknown) = self.missing_observation(watched, history, *window) else {
+                    continue;
+                };
+                if !is_reported && window.to > window.steps_ended + Duration::from_secs(1) {
+                    span.progress(format!(
+                        "waiting for `{}`: {}",
+                        watched.declared, unknown.reason
+                    ));
+                    is_reported = true;
+                }
+                return None;
             }
-            None
+            Some(Ok(()))
         });
-        let waited = self
-            .cancel
-            .run_until_cancelled(timeout(self.final_observation_timeout(&ended), complete))
-            .await;
-        ended =
-            ended.and(waited.map_or(Err(Failure::Interrupted), |result| result.unwrap_or(Ok(()))));
-        let history = self.monitor.evaluated();
-        self.recorder.record(EventKind::Measured(window));
-        self.is_closed.set(true);
-        let all = self.invariants.iter();
-        FinalState {
-            ended,
-            window,
-            missing: all
-                .clone()
-                .map(|watched| self.missing_observation(watched, &history, window))
-                .collect(),
-            trackers: all
-                .map(|watched| {
-                    watched
-                        .trackers
-                        .take()
-                        .first()
-                        .map(|tracked| tracked.borrow().clone())
-                })
-                .collect(),
-            span,
+        let limited = timeout(self.final_observation_timeout(steps_result), complete);
+        match self.cancel.run_until_cancelled(limited).await {
+            None => Err(Failure::Interrupted),
+            Some(Ok(result)) => result,
+            // The evaluation of each invariant reports what is still missing.
+            Some(Err(_elapsed)) => Ok(()),
         }
     }
 
@@ -143,22 +165,22 @@ impl Engine<'_> {
         unexpected.find_map(WatchedInvariant::failure)
     }
 
-    pub(super) fn has_unexpected_failure(&self, ended: &Result<()>) -> bool {
-        match ended {
+    pub(super) fn has_unexpected_failure(&self, steps_result: &Result<()>) -> bool {
+        match steps_result {
             Ok(()) => false,
-            Err(Failure::Violated(_)) => self.unexpected_breach().is_some(),
-            Err(Failure::Failed(_)) => self.step_failed_as_known.get() != Some(&true),
-            Err(Failure::Unhealthy(_) | Failure::Error(_) | Failure::Interrupted) => true,
+            Err(Failure::Invariant(_)) => self.unexpected_breach().is_some(),
+            Err(Failure::Step(_)) => self.step_failed_as_known.get() != Some(&true),
+            Err(Failure::InitiallyUnhealthy(_) | Failure::Error(..) | Failure::Interrupted) => true,
         }
     }
 
     /// Returns how long to wait for final observations.
-    fn final_observation_timeout(&self, ended: &Result<()>) -> Duration {
-        if !has_verdict(ended) {
+    fn final_observation_timeout(&self, steps_result: &Result<()>) -> Duration {
+        if !is_conclusive(steps_result) {
             return Duration::ZERO;
         }
-        if self.has_unexpected_failure(ended) {
-            return EVIDENCE_TIMEOUT_AFTER_FAILURE * slowness();
+        if self.has_unexpected_failure(steps_result) {
+            return EVIDENCE_TIMEOUT_AFTER_FAILURE * timeout_multiplier();
         }
         let allowed_times = self.scenario.always.iter().map(|always| {
             let plus = always.except.iter().map(|exception| exception.plus).max();
@@ -172,7 +194,7 @@ impl Engine<'_> {
             .map(|client| client.timeout)
             .max();
         allowed_times.max().unwrap_or_default()
-            + (EVIDENCE_TIMEOUT + write_timeout.unwrap_or_default()) * slowness()
+            + (EVIDENCE_TIMEOUT + write_timeout.unwrap_or_default()) * timeout_multiplier()
     }
 
     /// Returns why an invariant still lacks a final observation, or `None` if it needs no more.
@@ -193,48 +215,58 @@ impl Engine<'_> {
                 .err();
         };
         match &tracker.latest {
-            _ if tracker.first_true.is_some() => None,
+            _ if tracker.first_passed_at.is_some() => None,
             Evaluation::Unknown(unknown) => Some(unknown.clone()),
             _ => Some(Unknown::new(Obstacle::TooEarly, "the check never passed")),
         }
     }
 
     /// Reads back the writes, records each invariant's result, and returns the result of the run.
-    pub(super) async fn evaluate(&self, mut state: FinalState) -> Result<()> {
-        let has_passed_so_far = state.ended.is_ok();
-        let audit_errors = self.read_back(&state).await.unwrap_or_else(|failure| {
-            state.ended = state.ended.clone().and(Err(failure));
-            AuditErrors::new()
-        });
+    pub(super) async fn decide_verdict(&self, mut state: FinalState) -> Result<()> {
+        let has_passed_so_far = state.steps_result.is_ok();
+        let audit_errors = match self.audit_all_writes(&state).await {
+            Ok(errors) => errors,
+            Err(failure) => {
+                if has_passed_so_far {
+                    state.steps_result = Err(failure);
+                }
+                AuditErrors::new()
+            }
+        };
         let mut failures = Vec::new();
         for (index, watched) in self.invariants.iter().enumerate() {
-            let is_first =
-                state.ended.as_ref().err() == watched.failure().as_ref() && state.ended.is_err();
             let (result, failure) = self.evaluate_invariant(index, &state, &audit_errors);
-            let rank = rank(watched, &result, failure.as_ref(), is_first);
-            failures.extend(failure.map(|failure| (rank, failure)));
-            let invariant = watched.always.to_string();
+            if let Some(failure) = failure {
+                let aborted_steps = watched
+                    .failure()
+                    .is_some_and(|own| state.steps_result == Err(own));
+                let priority = failure_priority(watched, &result, &failure, aborted_steps);
+                failures.push((priority, failure));
+            }
+            let invariant = watched.declared.to_string();
             self.recorder.record(EventKind::Evaluated {
                 index,
                 invariant,
                 result,
             });
         }
-        if let Err(failure @ Failure::Failed(_)) = &state.ended {
-            let is_known = !self.has_unexpected_failure(&state.ended);
-            let rank = if is_known {
-                Rank::KnownFailure
+        if let Err(failure @ Failure::Step(_)) = &state.steps_result {
+            let is_known = !self.has_unexpected_failure(&state.steps_result);
+            let priority = if is_known {
+                FailurePriority::KnownFailure
             } else {
-                Rank::FirstFailure
+                FailurePriority::FirstFailure
             };
-            failures.insert(0, (rank, failure.clone()));
+            failures.insert(0, (priority, failure.clone()));
         }
-        let verdict = match failures.into_iter().min_by_key(|(rank, _)| *rank) {
-            Some((_, failure)) if has_verdict(&state.ended) => Err(self.with_services(failure)),
-            _ => state.ended,
+        let verdict = match failures.into_iter().min_by_key(|(priority, _)| *priority) {
+            Some((_, failure)) if is_conclusive(&state.steps_result) => {
+                Err(self.with_services(failure))
+            }
+            _ => state.steps_result,
         };
         if has_passed_so_far {
-            return end(&state.span, verdict);
+            return end_span(&state.span, verdict);
         }
         state.span.end(Verdict::Passed, None);
         verdict
@@ -242,7 +274,7 @@ impl Engine<'_> {
 
     /// Adds the Service of each application that a failure names to its symptom, for diagnosis.
     fn with_services(&self, mut failure: Failure) -> Failure {
-        if let Failure::Failed(mismatch) | Failure::Violated(mismatch) = &mut failure {
+        if let Failure::Step(mismatch) | Failure::Invariant(mismatch) = &mut failure {
             let names = mismatch.symptom.names();
             let clients = self
                 .scenario
@@ -260,22 +292,29 @@ impl Engine<'_> {
     }
 
     /// Reads back all writes. After a failure, active faults are reverted first.
-    async fn read_back(
+    async fn audit_all_writes(
         &self,
-        FinalState { ended, span, .. }: &FinalState,
+        FinalState {
+            steps_result, span, ..
+        }: &FinalState,
     ) -> Result<AuditErrors<'_>> {
         let invariants = self.scenario.always.iter().map(|always| &always.invariant);
         let needs_api = invariants
             .filter(|invariant| invariant.is_about_each_write())
-            .any(|invariant| matches!(invariant.traffic(), Some(Traffic::Writes | Traffic::Watch)));
-        if !has_verdict(ended) {
+            .any(|invariant| {
+                matches!(
+                    invariant.traffic(),
+                    Some(Traffic::Client(ClientId::ApiWriter) | Traffic::Watch)
+                )
+            });
+        if !is_conclusive(steps_result) {
             return Ok(AuditErrors::new());
         }
-        if ended.is_err() {
-            self.backend.wind_down(ended).await;
+        if steps_result.is_err() {
+            self.backend.wind_down(steps_result).await;
         }
         let read = async {
-            if ended.is_err() && needs_api {
+            if steps_result.is_err() && needs_api {
                 self.await_write().await;
             }
             self.backend.stop_writing().await?;
@@ -286,7 +325,8 @@ impl Engine<'_> {
                 .map(|client| Some(client.name.as_str()));
             let audit_targets = [None].into_iter().chain(applications);
             let audits = join_all(audit_targets.map(async |application| {
-                Some((application, self.audit(application, span).await.err()?))
+                let result = self.audit(application, span).await;
+                result.err().map(|error| (application, error))
             }));
             Ok(audits.await.into_iter().flatten().collect())
         };
@@ -299,13 +339,13 @@ impl Engine<'_> {
     /// Waits for the API to accept a write. The watch cannot deliver the last writes before then.
     async fn await_write(&self) {
         let since = self.recorder.now();
-        let first_write = self.monitor.find(|history| {
-            between(&history.writes, since, history.now)
+        let first_write = self.monitor.wait_for(|history| {
+            between(history.clients.api_writes(), since, history.now)
                 .any(|write| write.ok)
                 .then_some(())
         });
         // Ignore a timeout: the audit reports an API that is still down.
-        let _ = timeout(API_AUDIT_TIMEOUT * slowness(), first_write).await;
+        let _ = timeout(API_AUDIT_TIMEOUT * timeout_multiplier(), first_write).await;
     }
 
     /// Reads back the writes to `application`, or to the API if `None`. Retries until a
@@ -313,20 +353,14 @@ impl Engine<'_> {
     async fn audit(&self, application: Option<&str>, span: &Span) -> Result<(), Unknown> {
         let mut invariants = self.scenario.always.iter();
         let is_needed = invariants.any(|always| always.invariant.needs_audit(application));
-        let is_added_client = application.is_some_and(|name| {
-            self.scenario
-                .clients
-                .iter()
-                .all(|client| client.name != name)
-        });
-        let audit_timeout = application.map_or(API_AUDIT_TIMEOUT, |_| APPLICATION_AUDIT_TIMEOUT);
-        let deadline = self.recorder.now() + audit_timeout * slowness();
+        let audit_timeout = match application {
+            Some(_) => APPLICATION_AUDIT_TIMEOUT,
+            None => API_AUDIT_TIMEOUT,
+        };
+        let deadline = self.recorder.now() + audit_timeout * timeout_multiplier();
         loop {
             match self.backend.audit(application).await {
-                Err(unknown)
-                    if (is_needed || is_added_client && unknown.obstacle == Obstacle::Cluster)
-                        && self.recorder.now() < deadline =>
-                {
+                Err(unknown) if is_needed && self.recorder.now() < deadline => {
                     span.progress(unknown.reason);
                 }
                 audited => return audited,
@@ -345,7 +379,7 @@ impl Engine<'_> {
         let watched = &self.invariants[index];
         let history = self.monitor.history();
         let threshold = self.threshold(watched, &history, state.window);
-        let mut result = match &state.trackers[index] {
+        let mut result = match &state.observations[index].tracker {
             Some(tracker) => coverage_of_check(watched, tracker, state.window),
             None => InvariantResult {
                 excluded: threshold.excluded(),
@@ -359,15 +393,15 @@ impl Engine<'_> {
             breach = metric.violation.map(Breach::False).or(breach);
         }
         let breach = breach.or_else(|| {
-            let ended_early = (!has_verdict(&state.ended))
+            let ended_early = (!is_conclusive(&state.steps_result))
                 .then(|| Unknown::new(Obstacle::Quorate, "the run ended early"));
             let audit_error = audit_errors
                 .iter()
-                .find(|(application, _)| watched.always.invariant.needs_audit(**application));
+                .find(|(application, _)| watched.declared.invariant.needs_audit(**application));
             ended_early
                 .or(audit_error.map(|(_, unknown)| unknown.clone()))
-                .or(state.missing[index].clone())
-                .or(threshold.was_observed().err())
+                .or(state.observations[index].missing.clone())
+                .or(threshold.require_observed().err())
                 .map(Breach::Unobserved)
         });
         let failure = match breach {
@@ -393,8 +427,8 @@ impl Engine<'_> {
 }
 
 /// Returns false if the steps ended with an error or an interrupt, and so prove nothing.
-fn has_verdict(ended: &Result<()>) -> bool {
-    !matches!(ended, Err(Failure::Error(_) | Failure::Interrupted))
+fn is_conclusive(steps_result: &Result<()>) -> bool {
+    !matches!(steps_result, Err(Failure::Error(..) | Failure::Interrupted))
 }
 
 /// Returns a result with a check's excluded start-up period and its longest unobserved period.
@@ -403,37 +437,38 @@ fn coverage_of_check(
     tracker: &CheckTracker,
     window: Window,
 ) -> InvariantResult {
-    let duration = tracker.first_true.unwrap_or(window.to) - window.from;
-    let start_up = watched
-        .always
-        .except
-        .first()
-        .filter(|_| !duration.is_zero());
-    InvariantResult {
-        excluded: Vec::from_iter(start_up.map(|exception| Exclusion {
+    let duration = tracker.first_passed_at.unwrap_or(window.to) - window.from;
+    let mut excluded = Vec::new();
+    if let Some(start_up) = watched.declared.except.first()
+        && !duration.is_zero()
+    {
+        excluded.push(Exclusion {
             machine: None,
-            why: exception.why(),
+            why: start_up.why(),
             duration,
-        })),
-        unobserved: tracker.unobserved,
+        });
+    }
+    InvariantResult {
+        excluded,
+        unobserved: tracker.longest_unobserved,
         ..InvariantResult::default()
     }
 }
 
-/// Ranks an invariant that did not hold. `is_first` is true if its breach aborted the steps.
-fn rank(
+/// Ranks an invariant that did not hold. `aborted_steps` is true if its breach aborted the steps.
+fn failure_priority(
     watched: &WatchedInvariant<'_>,
     result: &InvariantResult,
-    failure: Option<&Failure>,
-    is_first: bool,
-) -> Rank {
+    failure: &Failure,
+    aborted_steps: bool,
+) -> FailurePriority {
     let is_violated = result.outcome == InvariantOutcome::Violated;
-    match (&watched.always.invariant, failure) {
-        _ if watched.shows_known_failure() => Rank::KnownFailure,
-        (Invariant::WritesNoneLost(_), _) if is_violated => Rank::LostWrites,
-        _ if is_first => Rank::FirstFailure,
-        _ if is_violated => Rank::Violation,
-        (_, Some(Failure::Violated(_))) => Rank::HiddenByCluster,
-        _ => Rank::Inconclusive,
+    match (&watched.declared.invariant, failure) {
+        _ if watched.shows_known_failure() => FailurePriority::KnownFailure,
+        (Invariant::WritesNoneLost(_), _) if is_violated => FailurePriority::LostWrites,
+        _ if aborted_steps => FailurePriority::FirstFailure,
+        _ if is_violated => FailurePriority::Violation,
+        (_, Failure::Invariant(_)) => FailurePriority::HiddenByCluster,
+        _ => FailurePriority::Inconclusive,
     }
 }

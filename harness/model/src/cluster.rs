@@ -209,7 +209,10 @@ impl Cluster {
             .machines
             .values()
             .find(|machine| machine.name.as_str() == host);
-        named.or_else(|| self.masters().next().filter(|_| host == "one-master"))
+        if named.is_none() && host == "one-master" {
+            return self.masters().next();
+        }
+        named
     }
 
     /// Returns the machines that run a load balancer and share the virtual IP, if any. Depending on

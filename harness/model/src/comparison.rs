@@ -160,7 +160,7 @@ impl Comparison {
             .findings
             .iter()
             .filter(|result| result.before.is_none() && is_in_all(result.after, &self.after));
-        let new = Vec::from_iter(new.filter_map(MetricResult::without_step));
+        let new: Vec<_> = new.filter_map(MetricResult::without_step).collect();
         let has_moved = old.any(|result| {
             result
                 .without_step()

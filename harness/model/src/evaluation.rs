@@ -119,7 +119,7 @@ impl Evaluation {
 
     /// Returns `False` with `problem` as its reason, or `True` if there is no problem. Use this
     /// only with conclusive observations, because the result is never `Unknown`.
-    pub fn unless(problem: Option<String>) -> Self {
+    pub fn from_problem(problem: Option<String>) -> Self {
         problem.map_or(Self::True, Self::fails)
     }
 

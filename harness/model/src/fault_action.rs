@@ -34,8 +34,7 @@ pub struct FaultAction {
     /// The parameters formatted for display, such as `leaving 64MiB`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub details: String,
-    /// Fault-specific parameters, read by the module that declares the fault: a JSON object or
-    /// null.
+    /// The serialized parameter struct of the module that declares the fault, or null.
     #[serde(default, skip_serializing_if = "Json::is_null")]
     pub parameters: Json,
     /// The pods that the fault is confined to. If set, the rest of the machine is unaffected.
@@ -152,10 +151,10 @@ impl CustomCommands {
 }
 
 impl FaultAction {
-    /// Reads one of the [`parameters`](Self::parameters). A missing parameter reads as null.
-    /// Returns `None` if the value is not a `T`.
-    pub fn parameter<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
-        T::deserialize(&self.parameters[name]).ok()
+    /// Returns the [`parameters`](Self#structfield.parameters) as the struct that the fault
+    /// declares. Returns `None` if they do not match it.
+    pub fn parameters<T: DeserializeOwned>(&self) -> Option<T> {
+        T::deserialize(&self.parameters).ok()
     }
 
     /// Returns true if the fault declares `effect`.
@@ -219,7 +218,7 @@ impl FaultAction {
     }
 
     /// Returns true if etcd may lose the machine's member while the fault is active.
-    pub fn takes_etcd(&self) -> bool {
+    pub fn endangers_etcd_member(&self) -> bool {
         self.disables(Service::Etcd) || self.has(&Effect::EtcdImpaired)
     }
 
@@ -255,8 +254,10 @@ impl FaultAction {
     /// subject, such as the stopped service. Pod faults and faults without a subject use the
     /// step's name.
     pub fn short_name(&self) -> &str {
-        let subject = self.subject.as_ref().filter(|_| !self.hits_only_pods());
-        subject.unwrap_or(&self.name)
+        match &self.subject {
+            Some(subject) if !self.hits_only_pods() => subject,
+            _ => &self.name,
+        }
     }
 
     /// Returns a copy that records `step` as the injecting step, if the fault is confined to pods.

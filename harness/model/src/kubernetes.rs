@@ -85,7 +85,7 @@ impl Release {
         let [oldest, .., newest] = &RELEASES;
         let fix = format!("use Kubernetes {oldest} to {newest}");
         Problem {
-            what: format!("Quorate does not support Kubernetes {version}"),
+            message: format!("Quorate does not support Kubernetes {version}"),
             fix,
         }
     }
@@ -124,7 +124,7 @@ impl KubernetesVersion {
             self.release
         );
         Err(Problem {
-            what: format!("cannot upgrade Kubernetes from {self} to {to}"),
+            message: format!("cannot upgrade Kubernetes from {self} to {to}"),
             fix,
         })
     }
@@ -156,7 +156,7 @@ impl FromStr for KubernetesVersion {
                 Release::newest()
             );
             return Err(Problem {
-                what: format!("`{text}` is not a valid Kubernetes version"),
+                message: format!("`{text}` is not a valid Kubernetes version"),
                 fix,
             });
         };
@@ -225,7 +225,7 @@ mod tests {
             "1.2/../..",
             "1.31-rc.1",
         ] {
-            assert!(refusal(text).what.contains("is not a valid"), "{text:?}");
+            assert!(refusal(text).message.contains("is not a valid"), "{text:?}");
         }
         for text in ["1.14.10", "1.29", "1.99", "2.1", "0.20.2"] {
             assert_eq!(refusal(text), Release::unsupported(text));

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::named::named;
 
-/// The name of a machine and of its node: a lowercase DNS label.
+/// The name of a machine: a lowercase DNS label. [`crate::NodeMapping`] finds it for a node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct MachineName(pub String);
@@ -37,7 +37,7 @@ impl fmt::Display for MachineName {
 /// A machine in a cluster.
 #[derive(Debug, Clone)]
 pub struct Machine {
-    /// The name of the machine and of its node.
+    /// The name of the machine.
     pub name: MachineName,
     /// The machine's role in the cluster.
     pub role: Role,
@@ -98,9 +98,10 @@ impl Roles {
         let or_master = |role| if exists(role) { role } else { Role::Master };
         Self {
             etcd: or_master(Role::Etcd),
-            balancer: match balancers_on_workers {
-                true => Role::Worker,
-                false => or_master(Role::Balancer),
+            balancer: if balancers_on_workers {
+                Role::Worker
+            } else {
+                or_master(Role::Balancer)
             },
         }
     }

@@ -6,17 +6,8 @@
 
 use std::fmt;
 use std::io::{Result, Write};
-use std::sync::{Mutex, PoisonError};
 
 use crate::secret;
-
-/// A callback that receives the text written to stderr.
-pub type StderrRedirect = Box<dyn Fn(&str) + Send>;
-
-static STDERR_REDIRECT: Mutex<Option<StderrRedirect>> = Mutex::new(None);
-
-/// A stderr handle that honors [`redirect_stderr`].
-pub struct Stderr(anstream::Stderr);
 
 /// A writer that masks secrets, control characters and all escape sequences except colors.
 pub struct SanitizingWriter<W>(pub W);
@@ -29,32 +20,8 @@ pub fn stdout() -> SanitizingWriter<anstream::Stdout> {
 
 /// Returns sanitized stderr, with colors if the terminal supports them.
 #[expect(clippy::disallowed_methods, reason = "wrapped in `SanitizingWriter`")]
-pub fn stderr() -> SanitizingWriter<Stderr> {
-    SanitizingWriter(Stderr(anstream::stderr()))
-}
-
-/// Redirects stderr to a callback while the console owns the screen. `None` restores stderr.
-pub fn redirect_stderr(to: Option<StderrRedirect>) {
-    *STDERR_REDIRECT
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner) = to;
-}
-
-impl Write for Stderr {
-    fn write(&mut self, bytes: &[u8]) -> Result<usize> {
-        match &*STDERR_REDIRECT
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-        {
-            Some(redirect) => redirect(&String::from_utf8_lossy(bytes)),
-            None => self.0.write_all(bytes)?,
-        }
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> Result<()> {
-        self.0.flush()
-    }
+pub fn stderr() -> SanitizingWriter<anstream::Stderr> {
+    SanitizingWriter(anstream::stderr())
 }
 
 /// Strips the error number from a message such as `No such file or directory (os error 2)`.

@@ -10,10 +10,10 @@ const FIX: &str = "\n  fix: ";
 
 /// An error that the user can fix.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{what}{}{fix}", FIX)]
+#[error("{message}{}{fix}", FIX)]
 pub struct Problem {
     /// A description of the error, including its cause.
-    pub what: String,
+    pub message: String,
     /// The suggested fix.
     pub fix: String,
 }
@@ -22,7 +22,7 @@ impl Problem {
     /// Creates a problem. Both arguments should start in lowercase and have no final period.
     pub fn new(what: impl Display, fix: impl Display) -> Self {
         Self {
-            what: what.to_string(),
+            message: what.to_string(),
             fix: fix.to_string(),
         }
     }

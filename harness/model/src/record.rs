@@ -20,7 +20,7 @@ use crate::secret;
 use crate::text::format_duration;
 
 /// The file name of the event log in a run directory.
-pub const EVENTS: &str = "events.jsonl";
+pub const EVENT_LOG_FILE: &str = "events.jsonl";
 
 /// A handle for recording events. Clones share the same log and clock.
 #[derive(Debug, Clone)]
@@ -102,7 +102,7 @@ impl Recorder {
         let event = Event {
             at: self.now(),
             wall: self.wall(),
-            what,
+            kind: what,
         };
         if let Some(Err(error)) = log.file.as_mut().map(|file| write(file, &event)) {
             log.failure.get_or_insert(Arc::new(error));
@@ -204,7 +204,7 @@ pub fn append(path: &Path, last_event: &Event, what: EventKind) -> std::io::Resu
     let event = Event {
         at: (last_event.at + since).rounded(),
         wall,
-        what,
+        kind: what,
     };
     let mut file = File::options().append(true).open(path)?;
     write(&mut file, &event)?;
@@ -319,7 +319,7 @@ mod tests {
             );
             let event = followed.try_recv().unwrap();
             assert_eq!(
-                event.what,
+                event.kind,
                 EventKind::Notice {
                     message: number.to_string()
                 }
@@ -382,7 +382,7 @@ mod tests {
         one.end(Verdict::Failed, None);
         drop((one, two));
         let ends: Vec<_> = std::iter::from_fn(|| followed.try_recv().ok())
-            .filter_map(|event| match event.what {
+            .filter_map(|event| match event.kind {
                 EventKind::SpanEnded { span, verdict, .. } => Some((span, verdict)),
                 _ => None,
             })

@@ -8,7 +8,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{App, Destination, Service};
+use crate::{ClientId, Destination, Owner, OwnerKind, Service};
 
 /// The reason for a failure, both as a message and as data.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,6 +93,30 @@ impl SymptomKind {
     }
 }
 
+/// Why a run ended with the verdict `error`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum ErrorKind {
+    /// The cluster or its workload was unhealthy before the first step.
+    Unhealthy,
+    /// A client of an invariant never succeeded before the first step.
+    ClientNeverWorked,
+    /// A selector matched no machine.
+    NoTarget,
+    /// A fault could not be injected or reverted, or had no effect.
+    Fault,
+    /// Quorate could not observe the cluster.
+    Unobserved,
+    /// A step or the scenario ended before a check had enough observations.
+    TooEarly,
+    /// The host stalled Quorate.
+    HostStalled,
+    /// One of Quorate's own operations timed out.
+    Timeout,
+    /// Any other problem with Quorate, its input or its host.
+    Other,
+}
+
 /// An object involved in a failure.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -101,14 +125,14 @@ pub enum Subject {
     Machine(String),
     /// A Kubernetes or load balancer service.
     Component(Service),
-    /// A workload, named as in [`crate::event::Pod::owner`].
-    Workload(String),
+    /// A workload.
+    Workload(Owner),
     /// A pod, as in [`crate::event::Pod::pod`].
     Pod(String),
     /// A Service, as `NAMESPACE/NAME`.
     Service(String),
     /// A client whose requests failed.
-    Client(App),
+    Client(ClientId),
     /// Text that may contain object names, such as a command or a label selector. This comes from
     /// the user or from Kubernetes, never from one of Quorate's messages.
     Mention(String),
@@ -123,10 +147,7 @@ impl Subject {
     /// Creates a workload subject from a `kind` such as `Deployment` and a
     /// [`crate::qualified_name`].
     pub fn workload(kind: &str, name: &str) -> Self {
-        Self::Workload(match kind {
-            "DaemonSet" => name.to_owned(),
-            _ => format!("{}/{name}", kind.to_lowercase()),
-        })
+        Self::Workload(Owner::named(OwnerKind::from_kind(kind), name))
     }
 }
 
@@ -160,7 +181,7 @@ impl Symptom {
     }
 
     /// Returns the clients among the subjects.
-    pub fn clients(&self) -> impl Iterator<Item = &App> {
+    pub fn clients(&self) -> impl Iterator<Item = &ClientId> {
         self.subjects.iter().filter_map(|subject| match subject {
             Subject::Client(client) => Some(client),
             _ => None,
@@ -174,14 +195,14 @@ impl Symptom {
         for subject in &self.subjects {
             match subject {
                 Subject::Machine(name)
-                | Subject::Workload(name)
                 | Subject::Pod(name)
                 | Subject::Service(name)
-                | Subject::Client(App::Client(name, _) | App::Reader(name, _)) => {
+                | Subject::Client(ClientId::Writer(name, _) | ClientId::Reader(name, _)) => {
                     names.extend(name.rsplit('/').next().map(str::to_owned));
                 }
+                Subject::Workload(owner) => _ = names.insert(owner.name.clone()),
                 Subject::Component(service) => _ = names.insert(service.to_string()),
-                Subject::Client(client @ App::Probe(probe))
+                Subject::Client(client @ ClientId::Probe(probe))
                     if matches!(probe.to, Destination::Http(_) | Destination::Tcp(_)) =>
                 {
                     names.extend(client.host().split('.').next().map(str::to_owned));
@@ -266,7 +287,7 @@ mod tests {
 
     #[test]
     fn names_omit_kinds_namespaces_and_domains() {
-        let client = |to| Subject::Client(App::Probe(Probe::to(to)));
+        let client = |to| Subject::Client(ClientId::Probe(Probe::to(to)));
         let symptom = Symptom::from_iter([
             Subject::workload("Deployment", "shop/web"),
             Subject::Mention("app=db".to_owned()),

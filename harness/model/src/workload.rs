@@ -9,21 +9,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::named::named;
 use crate::source::{Place, Placed};
+use crate::{DEFAULT_NAMESPACE, Owner, OwnerKind, qualified_name};
 
 /// The workload that a topology gets if it specifies none.
 pub const DEFAULT_WORKLOAD: &str = "sh-cgi";
 
-/// The namespace of objects that specify none.
-pub const DEFAULT_NAMESPACE: &str = "default";
-
-/// Returns an object's name as used in checks and events: `NAME` in the `default` namespace, and
-/// `NAMESPACE/NAME` elsewhere.
-pub fn qualified_name(namespace: &str, name: &str) -> String {
-    match namespace {
-        DEFAULT_NAMESPACE => name.to_owned(),
-        _ => format!("{namespace}/{name}"),
-    }
-}
+/// The label of the cluster DNS pods, which is the same across Kubernetes distributions.
+pub const DNS_LABEL: &str = "k8s-app=kube-dns";
 
 /// The default StorageClass in clusters that Quorate builds.
 pub const STORAGE_CLASS: &str = "standard";
@@ -127,11 +119,6 @@ pub struct Manifest {
 }
 
 impl Manifest {
-    /// Returns each object with its position.
-    pub fn placed_objects(&self) -> impl Iterator<Item = (&Object, &Place)> {
-        self.objects.iter().zip(&self.places)
-    }
-
     /// Appends the documents of another manifest.
     pub fn append(&mut self, other: Self) {
         let Self {
@@ -301,8 +288,12 @@ named! {
 }
 
 impl Replicated {
-    /// Returns the value of [`crate::event::Pod::owner`] for the pods of the workload `name`.
-    pub fn owner(self, name: &str) -> String {
-        format!("{}/{name}", self.as_str().to_lowercase())
+    /// Returns the workload of this kind that is called `NAME` or `NAMESPACE/NAME`.
+    pub fn owner(self, name: &str) -> Owner {
+        let kind = match self {
+            Self::Deployment => OwnerKind::Deployment,
+            Self::StatefulSet => OwnerKind::StatefulSet,
+        };
+        Owner::named(kind, name)
     }
 }

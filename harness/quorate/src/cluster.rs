@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
-use quorate_engine::scenario::Written;
+use quorate_engine::scenario::Fragment;
 use quorate_engine::{CustomStep, PassedStep, TestRequest};
 use quorate_model::event::Verdict;
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_runner::Ready;
 use quorate_steps::constructors::{Check, Fault, Procedure};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -136,7 +136,7 @@ impl Cluster {
     /// [`Verdict::Error`] if the fault is invalid, conflicts with an active one, or has no effect.
     #[track_caller]
     pub fn inject(&self, fault: Fault) -> impl Future<Output = Result<Injected>> + Send + 'static {
-        let outcome = self.run_step(Written::here(fault));
+        let outcome = self.run_step(Fragment::here(fault));
         let cluster = self.clone();
         async move {
             let PassedStep { index, machines } = outcome.await?;
@@ -160,7 +160,7 @@ impl Cluster {
         check: Check,
         within: Duration,
     ) -> impl Future<Output = Result> + Send + 'static {
-        wait_until_passed(self.run_step(Written::expect(check, within)))
+        wait_until_passed(self.run_step(Fragment::expect(check, within)))
     }
 
     /// Verifies that `check` stays true for `time`. In a scenario file, this is `hold`.
@@ -177,7 +177,7 @@ impl Cluster {
         check: Check,
         time: Duration,
     ) -> impl Future<Output = Result> + Send + 'static {
-        wait_until_passed(self.run_step(Written::hold(check, time)))
+        wait_until_passed(self.run_step(Fragment::hold(check, time)))
     }
 
     /// Waits for `time` while invariants are monitored. In a scenario file, this is `hold` without
@@ -187,7 +187,7 @@ impl Cluster {
     /// [`Verdict::Failed`] if an invariant is violated during the wait.
     #[track_caller]
     pub fn wait(&self, time: Duration) -> impl Future<Output = Result> + Send + 'static {
-        wait_until_passed(self.run_step(Written::wait(time)))
+        wait_until_passed(self.run_step(Fragment::wait(time)))
     }
 
     /// Runs a command on the host or on machines, or upgrades Kubernetes. In a scenario file, this
@@ -201,7 +201,7 @@ impl Cluster {
         &self,
         procedure: Procedure<K>,
     ) -> impl Future<Output = Result> + Send + 'static {
-        wait_until_passed(self.run_step(Written::here(procedure)))
+        wait_until_passed(self.run_step(Fragment::here(procedure)))
     }
 
     /// Runs `code` as a custom step, with a timeout and a title for the report.
@@ -253,9 +253,8 @@ impl Cluster {
     /// # async fn test(cluster: quorate::Cluster) -> quorate::Result {
     /// let maps: Api<ConfigMap> = Api::default_namespaced(cluster.client());
     /// let exists = async || Ok(maps.get("settings").await?);
-    /// let settings = cluster.eventually("the settings exist", Duration::from_secs(60), exists).await?;
-    /// # Ok(())
-    /// # }
+    /// let settings = cluster.eventually("the settings exist", Duration::from_secs(60),
+    /// exists).await?; # Ok(()) # }
     /// ```
     ///
     /// # Errors
@@ -273,7 +272,7 @@ impl Cluster {
         let (progress_tx, progress_rx) = watch::channel(String::new());
         let attempts = async move {
             loop {
-                let timeout = ATTEMPT_TIMEOUT * slowness();
+                let timeout = ATTEMPT_TIMEOUT * timeout_multiplier();
                 let error = match tokio::time::timeout(timeout, code()).await {
                     Ok(Ok(value)) => return Ok(value),
                     Ok(Err(error)) => error.reason().to_owned(),
@@ -354,7 +353,7 @@ impl Cluster {
         }
     }
 
-    fn run_step(&self, step: Written) -> impl Future<Output = Result<PassedStep>> + Send + use<> {
+    fn run_step(&self, step: Fragment) -> impl Future<Output = Result<PassedStep>> + Send + use<> {
         let step = match &self.known_failure {
             Some(link) => step.known_failure(link),
             None => step,

@@ -14,7 +14,7 @@ pub(crate) fn check(
     let mut problems = Problems::default();
     for spec in &loaded.scenario.clients {
         if let Kind::Database(database) = &spec.kind
-            && let Err(Problem { what, fix }) = database.driver(drivers)
+            && let Err(Problem { message: what, fix }) = database.driver(drivers)
         {
             let node = yaml
                 .get("clients")

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use quorate_builder::topology::LoadOptions;
-use quorate_model::slowness;
+use quorate_model::timeouts;
 use quorate_providers::artifact::Sources;
 use quorate_runner::Options;
 use quorate_runner::state::retention::Retention;
@@ -27,7 +27,7 @@ pub(crate) struct Environment {
 
 impl Environment {
     pub(crate) fn read() -> Result<Self> {
-        slowness::check().map_err(Error::run_error)?;
+        timeouts::check_multiplier().map_err(Error::run_error)?;
         let load = LoadOptions {
             network: parse_variable("QUORATE_NETWORK")?,
             kubernetes_version: parse_variable("QUORATE_KUBERNETES_VERSION")?,

@@ -15,7 +15,7 @@ use quorate_reports::report::regression;
 use quorate_reports::report::terminal::{Mode, Terminal};
 use quorate_runner::cluster::clean_up_runs;
 use quorate_runner::results::{Baselines, Conclusion, Finished};
-use quorate_runner::state::{Owner, RunDirectory};
+use quorate_runner::state::{Ownership, RunDirectory};
 use quorate_runner::{Ending, Link, Options, Session, jobs};
 use quorate_syntax::{Problems, Rendering};
 use tokio::sync::oneshot;
@@ -140,14 +140,17 @@ impl Job {
         })?;
 
         // A killed test may have left faults active. If this fails, `quorate clean` can retry.
-        if let Err(error) =
-            clean_up(Owner::Orphaned, "cleaning up after a test that was killed").await
+        if let Err(error) = clean_up(
+            Ownership::Orphaned,
+            "cleaning up after a test that was killed",
+        )
+        .await
         {
             print_message(&format!("warning: {}", error.reason()));
         }
         if self.ending() == Ending::Remove {
             clean_up(
-                Owner::Left,
+                Ownership::Left,
                 "removing the previous cluster because this test needs a new one",
             )
             .await?;
@@ -159,12 +162,12 @@ impl Job {
             Ok(())
         } else {
             clean_up(
-                Owner::Left,
+                Ownership::Left,
                 "removing the cluster because no other test is waiting",
             )
             .await
         };
-        let directories = Vec::from_iter(runs.into_iter().map(|run| run.directory));
+        let directories: Vec<_> = runs.into_iter().map(|run| run.directory).collect();
         if let Err(error) = self.environment.retention.apply(&directories) {
             print_message(&format!("warning: cannot delete old runs: {error}"));
         }
@@ -244,7 +247,8 @@ impl Job {
         match Conclusion::of(runs.iter(), &comparisons) {
             Conclusion::Passed => Ok(()),
             Conclusion::Regressed => {
-                let regressions = Vec::from_iter(comparisons.iter().flat_map(regression::verdict));
+                let regressions: Vec<_> =
+                    comparisons.iter().flat_map(regression::verdict).collect();
                 Err(Error::new(Verdict::Failed, regressions.join("\n")))
             }
             Conclusion::NotPassed {
@@ -271,7 +275,7 @@ pub(crate) fn baseline_file(scenario: &Scenario, environment: &Environment) -> O
 }
 
 /// Removes the machines, faults and objects left by earlier tests with this owner.
-async fn clean_up(owner: Owner, message: &str) -> Result {
+async fn clean_up(owner: Ownership, message: &str) -> Result {
     clean_up_runs(RunDirectory::is_test, owner, message)
         .await
         .map_err(Error::run_error)

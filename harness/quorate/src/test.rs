@@ -4,7 +4,7 @@ use std::panic::Location;
 use std::path::PathBuf;
 
 use quorate_engine::TestRequest;
-use quorate_engine::scenario::{DeclaredClients, TestDeclaration, Written};
+use quorate_engine::scenario::{DeclaredClients, Fragment, TestDeclaration};
 use quorate_runner::{Link, Ready};
 use quorate_steps::constructors::{Clients, Fault, Invariant, Load, Procedure, kind};
 use tokio::sync::{mpsc, oneshot};
@@ -24,7 +24,7 @@ use crate::{job, panic};
 #[track_caller]
 pub fn test(topology: &str) -> Test {
     let declaration = TestDeclaration {
-        topology: Written::here(topology),
+        topology: Fragment::here(topology),
         workload: Vec::new(),
         images: Vec::new(),
         load: None,
@@ -74,7 +74,7 @@ impl Test {
     pub fn always(mut self, invariant: impl Into<Invariant>) -> Self {
         self.declaration
             .always
-            .push(Written::here(invariant.into()));
+            .push(Fragment::here(invariant.into()));
         self
     }
 
@@ -85,7 +85,7 @@ impl Test {
     /// calls.
     #[track_caller]
     pub fn workload(mut self, path: &str) -> Self {
-        self.declaration.workload.push(Written::here(path));
+        self.declaration.workload.push(Fragment::here(path));
         self
     }
 
@@ -93,7 +93,7 @@ impl Test {
     /// daemon, or the path of an archive relative to your package.
     #[track_caller]
     pub fn image(mut self, image: &str) -> Self {
-        self.declaration.images.push(Written::here(image));
+        self.declaration.images.push(Fragment::here(image));
         self
     }
 
@@ -123,7 +123,7 @@ impl Test {
     /// [`always`](Self::always) or [`finally`](Self::finally) refers to.
     #[track_caller]
     pub fn prepare_for(mut self, fault: Fault) -> Self {
-        self.declaration.announced.push(Written::here(fault));
+        self.declaration.announced.push(Fragment::here(fault));
         self
     }
 
@@ -131,7 +131,7 @@ impl Test {
     /// built with the older version.
     #[track_caller]
     pub fn prepare_upgrade(mut self, upgrade: Procedure<kind::Upgrade>) -> Self {
-        self.declaration.announced.push(Written::here(upgrade));
+        self.declaration.announced.push(Fragment::here(upgrade));
         self
     }
 
@@ -139,14 +139,14 @@ impl Test {
     /// failed or was interrupted.
     #[track_caller]
     pub fn finally(mut self, command: Procedure<kind::Command>) -> Self {
-        self.declaration.finally.push(Written::here(command));
+        self.declaration.finally.push(Fragment::here(command));
         self
     }
 
     /// Generates background load while the test runs.
     #[track_caller]
     pub fn load(mut self, load: Load) -> Self {
-        self.declaration.load = Some(Written::here(load));
+        self.declaration.load = Some(Fragment::here(load));
         self
     }
 

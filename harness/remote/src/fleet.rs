@@ -9,7 +9,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use quorate_model::event::EventKind;
 use quorate_model::record::Recorder;
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Cluster, Machine, MachineName, State};
 use tokio_util::sync::CancellationToken;
 
@@ -81,8 +81,11 @@ impl Fleet {
     /// balancer.
     pub fn virtual_ip_of(&self, machines: &[MachineName]) -> Option<Ipv4Addr> {
         let mut balancers = self.cluster.balancers();
-        let address = self.cluster.virtual_ip.filter(|_| self.cluster.disposable);
-        address.filter(|_| balancers.all(|balancer| machines.contains(&balancer.name)))
+        if !self.cluster.disposable || balancers.any(|balancer| !machines.contains(&balancer.name))
+        {
+            return None;
+        }
+        self.cluster.virtual_ip
     }
 
     /// Returns the directory that holds each machine's OpenSSH configuration, `NAME.conf`.
@@ -97,12 +100,15 @@ impl Fleet {
         capability: Capability,
     ) -> bool {
         let names: Vec<MachineName> = names.into_iter().cloned().collect();
-        self.power.lacks(&names, capability).await.is_none()
+        self.power
+            .why_unsupported(&names, capability)
+            .await
+            .is_none()
     }
 
     /// Scales a timeout by `QUORATE_TIMEOUT_MULTIPLIER`.
     pub fn timeout(&self, normal: Duration) -> Duration {
-        normal * slowness()
+        normal * timeout_multiplier()
     }
 
     /// Connects to all machines, which must be running, and records their state.
@@ -191,9 +197,15 @@ impl Fleet {
     ) -> Result<(), MachineError> {
         // Graceful node shutdown has to go through logind, or the kubelet is not notified. Docker
         // would signal systemd directly, so use SSH if the node has a grace period.
-        let grace = self.cluster.shutdown_grace;
-        let grace = grace.filter(|_| self.cluster.nodes().any(|node| node.name == *name));
-        if let (Some(command), None) = (self.power.shutdown_command(name), grace) {
+        let is_node = self.cluster.nodes().any(|node| node.name == *name);
+        let grace = if is_node {
+            self.cluster.shutdown_grace
+        } else {
+            None
+        };
+        if grace.is_none()
+            && let Some(command) = self.power.shutdown_command(name)
+        {
             self.disconnect(name).await;
             let halted = command.run_async(cancel).await;
             return halted

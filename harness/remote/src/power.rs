@@ -21,12 +21,17 @@ use crate::ssh::{HostKeys, Ssh};
 /// existing clusters. Faults do not use this trait directly. They go through
 /// [`Fleet`](crate::fleet::Fleet), which keeps SSH connections consistent with the power state.
 ///
-/// Not every provider supports every operation. Use [`lacks`](Self::lacks) to check first.
+/// Not every provider supports every operation. Use [`why_unsupported`](Self::why_unsupported) to
+/// check first.
 #[async_trait]
 pub trait Power: std::fmt::Debug + Send + Sync {
     /// Checks whether all `machines` support `capability`. Returns `None` if they do, and otherwise
     /// the reason with a suggested fix.
-    async fn lacks(&self, machines: &[MachineName], capability: Capability) -> Option<Problem>;
+    async fn why_unsupported(
+        &self,
+        machines: &[MachineName],
+        capability: Capability,
+    ) -> Option<Problem>;
 
     /// Returns the OpenSSH configuration and host key policy for a running machine.
     ///

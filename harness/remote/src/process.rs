@@ -24,7 +24,7 @@ use std::time::Duration;
 pub use error::ProcessError;
 use group::{Group, TerminateOnDrop};
 use pipe::Pipe;
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use rustix::fs::{MemfdFlags, memfd_create};
 pub use signals::Signals;
 use tokio::time::{sleep, timeout};
@@ -139,7 +139,7 @@ impl Command {
     }
 
     /// Sets the timeout. A `QUORATE_TIMEOUT_MULTIPLIER` of N extends it by N - 1 minutes.
-    pub fn deadline(mut self, deadline: Duration) -> Self {
+    pub fn timeout(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;
         self
     }
@@ -313,7 +313,8 @@ impl Command {
 
     /// Returns the timeout, extended on a slow host.
     fn limit(&self) -> Duration {
-        self.deadline.saturating_add(MINUTE * (slowness() - 1))
+        self.deadline
+            .saturating_add(MINUTE * (timeout_multiplier() - 1))
     }
 
     fn program_exists(&self) -> bool {

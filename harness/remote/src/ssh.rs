@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use tokio_util::sync::CancellationToken;
 pub use user_config::user_options;
 
@@ -92,7 +92,7 @@ impl Ssh {
 
     fn ssh(&self) -> Command {
         let socket = format!("ControlPath={}", self.socket.display());
-        let seconds = |normal| normal * slowness();
+        let seconds = |normal| normal * timeout_multiplier();
         let timeouts = [
             format!("ConnectTimeout={}", seconds(5)),
             format!("ServerAliveInterval={}", seconds(3)),
@@ -142,9 +142,9 @@ impl Ssh {
             "ControlPath=none".to_owned(),
             "BatchMode=yes".to_owned(),
             "ExitOnForwardFailure=yes".to_owned(),
-            format!("ConnectTimeout={}", 2 * slowness()),
+            format!("ConnectTimeout={}", 2 * timeout_multiplier()),
             "ServerAliveInterval=1".to_owned(),
-            format!("ServerAliveCountMax={}", 30 * slowness()),
+            format!("ServerAliveCountMax={}", 30 * timeout_multiplier()),
         ];
         Command::new("ssh")
             .arg("-F")
@@ -154,7 +154,7 @@ impl Ssh {
             .arg(format!("127.0.0.1:{port}:{}", socket.display()))
             .arg(&self.machine)
             .label(format!("ssh {}", self.machine))
-            .deadline(Duration::MAX)
+            .timeout(Duration::MAX)
     }
 
     /// Retries until the machine can run commands or `timeout` expires. A rejected host key fails
@@ -169,7 +169,7 @@ impl Ssh {
             let attempt = self
                 .command(["true"])
                 .label(format!("ssh {}", self.machine))
-                .deadline(Duration::from_secs(10));
+                .timeout(Duration::from_secs(10));
             let attempt = attempt.run_async(cancel).await;
             match attempt {
                 Err(error) if error.mentions(UNKNOWN_HOST_KEY) => return Err(error),
@@ -190,7 +190,7 @@ impl Ssh {
             let exit = self
                 .ssh()
                 .args(["-O", "exit", &self.machine])
-                .deadline(Duration::from_secs(3));
+                .timeout(Duration::from_secs(3));
             if let Err(error) = exit.output().await {
                 tracing::debug!(%error, "the shared SSH connection could not be closed");
             }

@@ -231,7 +231,7 @@ mod tests {
     /// Builds a report for a cluster with one single-pod Deployment per node.
     fn report(nodes: usize) -> CheckReport {
         let pods = (0..nodes).map(|index| PodSnapshot {
-            owner: format!("deployment/app{index}"),
+            owner: Some(format!("deployment/app{index}").into()),
             node: format!("node{index}"),
             ready: true,
             toleration_seconds: Some(300),

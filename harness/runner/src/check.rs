@@ -12,8 +12,8 @@ use kube::Config;
 use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
 use quorate_inspect::{ApiServers, Inspection, Machines};
 use quorate_model::problem::{Error, Problem};
-use quorate_model::slowness::slowness;
 use quorate_model::snapshot::{Snapshot, Unknown};
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Attachment, Cluster, Layout, Machine};
 use quorate_providers::machine::existing::ExistingMachines;
 use quorate_remote::access::{client_for, only_certificates};
@@ -91,12 +91,15 @@ pub async fn with_kubeconfig(credentials: &Credentials) -> Result<Snapshot, Erro
     let config = config.map_err(|error| kubeconfig_problem(&error))?;
 
     let is_persistent = persistent_config.is_some_and(|other| other.root_cert == config.root_cert);
-    let Some((cluster, _, logins)) = persistent.filter(|_| is_persistent) else {
+    if !is_persistent {
+        return read(config, None).await;
+    }
+    let Some((cluster, _, logins)) = persistent else {
         return read(config, None).await;
     };
     let sockets = tempfile::tempdir()?;
     let connect = |machine: &Machine| Ssh::new(machine.name.as_str(), &logins, sockets.path());
-    let connections = Vec::from_iter(cluster.machines.values().map(connect));
+    let connections: Vec<_> = cluster.machines.values().map(connect).collect();
     let machines = cluster
         .machines
         .values()
@@ -197,13 +200,13 @@ async fn read(config: Config, machines: Option<Connections<'_>>) -> Result<Snaps
     let client = client_for(config)?;
     let inspection = Inspection {
         url: url.trim_end_matches('/').to_owned(),
-        api: ApiServers::new(vec![client], API_TIMEOUT * slowness()),
+        api: ApiServers::new(vec![client], API_TIMEOUT * timeout_multiplier()),
         namespaces: BTreeSet::new(),
         machines: machines.map(|(all, layout)| Machines {
             all,
             layout,
             activity: None,
-            deadline: Instant::now() + MACHINES_TIMEOUT * slowness(),
+            deadline: Instant::now() + MACHINES_TIMEOUT * timeout_multiplier(),
             cancel: &cancel,
         }),
     };

@@ -16,6 +16,8 @@ pub struct Options {
     pub uses_persistent: bool,
     /// The action to take on the cluster when the run ends.
     pub ending: Ending,
+    /// Whether a run that does not pass waits for the user before it reverts its faults.
+    pub pauses_on_failure: bool,
     /// The test name, if this run is a Rust test. Tests share clusters only with other tests.
     pub test: Option<String>,
     /// The seed for random selections. Defaults to a random seed.

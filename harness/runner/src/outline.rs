@@ -28,8 +28,8 @@ impl<'a> Outline<'a> {
         }
     }
 
-    /// Returns the requested Kubernetes version, or `None` if the run uses the default version or an
-    /// existing cluster.
+    /// Returns the requested Kubernetes version, or `None` if the run uses the default version or
+    /// an existing cluster.
     pub fn kubernetes_version(&self) -> Option<String> {
         let kubernetes = &Recipe::of(&self.scenario.cluster)?.kubernetes;
         kubernetes.version.as_ref().map(ToString::to_string)
@@ -77,30 +77,34 @@ impl<'a> Outline<'a> {
     }
 
     fn write_step(&self, f: &mut fmt::Formatter<'_>, number: usize, step: &Step) -> fmt::Result {
-        let deadline = format_duration(step.deadline());
+        let deadline = format_duration(step.max_duration());
         write!(
             f,
             "  {number:>2}. {step} (line {}, at most {deadline}",
             step.line()
         )?;
         if let Action::Fault(injected) = &step.action
-            && let Some(inverse) = fault::inverse(&injected.verb)
+            && let Some(inverse) = fault::inverse(&injected.action)
         {
             write!(f, ", reverted by `{}`", inverse.name)?;
         }
         writeln!(f, ")")?;
         let changes = step
             .fault()
-            .and_then(|injected| fault::spec(&injected.verb).changes);
-        if let Some(Changes { how, ends_itself }) = changes
+            .and_then(|injected| fault::spec(&injected.action).changes);
+        if let Some(Changes {
+            description: how,
+            is_self_reverting: ends_itself,
+        }) = changes
             && !self.scenario.cluster.disposable
         {
-            let outcome = match ends_itself {
-                true => format!(
+            let outcome = if ends_itself {
+                format!(
                     "the machine reverts the fault after {}",
                     format_duration(fault::LEASE)
-                ),
-                false => "the fault remains until `quorate clean`".to_owned(),
+                )
+            } else {
+                "the fault remains until `quorate clean`".to_owned()
             };
             writeln!(f, "      {how}. If this host fails, {outcome}")?;
         }
@@ -109,7 +113,11 @@ impl<'a> Outline<'a> {
 }
 
 fn firewall(recipe: &Recipe) -> String {
-    let allowed = Vec::from_iter(recipe.allowed_egress.iter().map(ToString::to_string));
+    let allowed: Vec<_> = recipe
+        .allowed_egress
+        .iter()
+        .map(ToString::to_string)
+        .collect();
     if allowed.is_empty() {
         "machines and pods cannot reach anything outside the cluster".to_owned()
     } else {

@@ -2,19 +2,18 @@
 
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
-use std::rc::Rc;
 
 use futures::FutureExt;
 use quorate_engine::failure::{bug, last_event, run_error};
+use quorate_engine::record_plan;
 use quorate_engine::scenario::Scenario;
-use quorate_engine::{Console, record_plan};
 use quorate_model::event::{EventKind, FORMAT};
 use quorate_model::paths;
-use quorate_model::record::{EVENTS, Recorder};
-use quorate_model::slowness::slowness;
+use quorate_model::record::{EVENT_LOG_FILE, Recorder};
+use quorate_model::timeouts::timeout_multiplier;
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::{self, Context, Outcome, ReusableCluster};
+use crate::cluster::{self, ReusableCluster, RunContext, RunOutcome};
 use crate::state::{RunDirectory, StoreError};
 use crate::{Link, Options};
 
@@ -23,7 +22,7 @@ use crate::{Link, Options};
 pub struct Session {
     /// The recorder for the run's event log.
     pub recorder: Recorder,
-    context: Context,
+    context: RunContext,
 }
 
 impl Session {
@@ -37,25 +36,18 @@ impl Session {
         if options.test.is_some() {
             directory.mark_as_test()?;
         }
-        let log = directory.path().join(EVENTS);
+        let log = directory.path().join(EVENT_LOG_FILE);
         let recorder = Recorder::create(&log).map_err(StoreError::file(&log))?;
         Ok(Self {
             recorder: recorder.clone(),
-            context: Context::new(scenario, options, directory, alive, recorder, cancel),
+            context: RunContext::new(scenario, options, directory, alive, recorder, cancel),
         })
     }
 
     /// Takes the run's steps from a Rust test, if `link` is set.
     #[must_use]
     pub fn linked_to(self, link: Option<Link>) -> Self {
-        self.context.input.link.replace(link);
-        self
-    }
-
-    /// Sets the console for a scenario that accepts interactive steps.
-    #[must_use]
-    pub fn with_console(mut self, console: Option<Rc<dyn Console>>) -> Self {
-        self.context.input.console = console;
+        self.context.link.replace(link);
         self
     }
 
@@ -66,16 +58,16 @@ impl Session {
 
     /// Runs the scenario to completion. A canceled run still collects logs and cleans up.
     ///
-    /// `inherited` is the cluster left by an earlier run. It is reused if it is healthy and identical to
-    /// the one this run would build, and removed otherwise. Returns the cluster that the next run
-    /// may reuse.
+    /// `inherited` is the cluster left by an earlier run. It is reused if it is healthy and
+    /// identical to the one this run would build, and removed otherwise. Returns the cluster that
+    /// the next run may reuse.
     pub async fn run(mut self, inherited: Option<ReusableCluster>) -> Option<ReusableCluster> {
         self.record_start();
         let outcome = AssertUnwindSafe(cluster::run(&mut self.context, inherited)).catch_unwind();
         let outcome = outcome
             .await
             .unwrap_or_else(|panic| Err(bug(panic.as_ref())));
-        let Outcome { result, is_intact } = outcome.unwrap_or_else(Outcome::from);
+        let RunOutcome { result, is_intact } = outcome.unwrap_or_else(RunOutcome::from);
         let (ending, cleaned_up) = cluster::release(&mut self.context, is_intact).await;
         let ended = match self.recorder.failure() {
             Some(error) => Err(run_error(format!(
@@ -89,7 +81,7 @@ impl Session {
     }
 
     fn record_start(&self) {
-        let Context {
+        let RunContext {
             scenario,
             options,
             seed,
@@ -114,7 +106,7 @@ impl Session {
                 .external_base_dir()
                 .map(|directory| directory.display().to_string()),
         });
-        if let times @ 2.. = slowness() {
+        if let times @ 2.. = timeout_multiplier() {
             let notice = format!(
                 "QUORATE_TIMEOUT_MULTIPLIER is set, so all timeouts are {times} times longer"
             );

@@ -26,7 +26,7 @@ type Result<T> = std::result::Result<T, Error>;
 /// A fault step and its requirements.
 struct FaultStepRequirements<'a> {
     step: &'a Step,
-    verb: &'a FaultAction,
+    action: &'a FaultAction,
     /// The machines that the step may target.
     machines: Vec<MachineName>,
     /// The `attach/lacks.sh` requirements to check on an existing cluster.
@@ -43,11 +43,14 @@ struct CapabilityErrors {
 
 impl CapabilityErrors {
     fn add(&mut self, platform: &str, fault_step: &FaultStepRequirements<'_>, problem: Problem) {
-        let Problem { what: reason, fix } = problem;
+        let Problem {
+            message: reason,
+            fix,
+        } = problem;
         if self.reasons.contains(&reason) {
             return;
         }
-        let message = format!("{platform} cannot `{}`: {reason}", fault_step.verb.name);
+        let message = format!("{platform} cannot `{}`: {reason}", fault_step.action.name);
         self.problems
             .error(&fault_step.step.place, message)
             .fix(fix);
@@ -86,20 +89,20 @@ fn fault_requirements(scenario: &Scenario) -> Vec<FaultStepRequirements<'_>> {
     let mut fault_steps = Vec::new();
     for step in &scenario.steps {
         let machines = planner.machines(step);
-        let Some(Fault { verb, .. }) = step.fault() else {
+        let Some(Fault { action, .. }) = step.fault() else {
             continue;
         };
-        let spec = fault::spec(verb);
-        let mut needed = spec.programs.to_vec();
+        let spec = fault::spec(action);
+        let mut needed = spec.required_programs.to_vec();
         // Not every existing cluster runs these services.
         let service = spec
-            .acts_on
+            .target_service
             .filter(|service| service.is_balancer() || *service == Service::Containerd);
         needed.extend(service.map(Service::as_str));
-        needed.extend(spec.milder_in_containers.map(|_| DEDICATED_KERNEL));
+        needed.extend(spec.less_severe_in_containers.map(|_| DEDICATED_KERNEL));
         fault_steps.push(FaultStepRequirements {
             step,
-            verb,
+            action,
             machines,
             needed,
         });
@@ -114,8 +117,8 @@ async fn check_provider(
 ) -> Problems {
     let mut errors = CapabilityErrors::default();
     for fault_step in fault_steps {
-        if let Some(capability) = fault::spec(fault_step.verb).requires
-            && let Some(problem) = provider.lacks(capability).await
+        if let Some(capability) = fault::spec(fault_step.action).required_capability
+            && let Some(problem) = provider.why_unsupported(capability).await
         {
             errors.add(provider.name(), fault_step, problem);
         }
@@ -124,11 +127,11 @@ async fn check_provider(
     if !problems.is_empty() {
         return problems;
     }
-    for FaultStepRequirements { step, verb, .. } in fault_steps {
-        if let Some((capability, difference)) = fault::spec(verb).milder_without
-            && let Some(Problem { what, fix }) = provider.lacks(capability).await
+    for FaultStepRequirements { step, action, .. } in fault_steps {
+        if let Some((capability, difference)) = fault::spec(action).less_severe_without
+            && let Some(Problem { message: what, fix }) = provider.why_unsupported(capability).await
         {
-            let warning = format!("`{}` {difference}: {what}", verb.name);
+            let warning = format!("`{}` {difference}: {what}", action.name);
             problems.warning(&step.place, warning).fix(fix);
         }
     }
@@ -147,7 +150,7 @@ async fn check_existing(
         if let Some(problem) = check_capability(existing, fault_step).await {
             errors.add("this cluster", fault_step, problem);
         }
-        if let Some((ports, Direction::Both | Direction::In)) = fault_step.verb.blocked_ports()
+        if let Some((ports, Direction::Both | Direction::In)) = fault_step.action.blocked_ports()
             && ports.contains(&SSH)
         {
             let problem = format!("blocking port {SSH} would cut off Quorate's ssh connection");
@@ -169,7 +172,7 @@ async fn check_capability(
     existing: &ExistingMachines,
     fault_step: &mut FaultStepRequirements<'_>,
 ) -> Option<Problem> {
-    let capability = fault::spec(fault_step.verb).requires?;
+    let capability = fault::spec(fault_step.action).required_capability?;
     match capability {
         Capability::SeparateDisk => {
             fault_step.needed.push("etcd-disk");
@@ -183,11 +186,14 @@ async fn check_capability(
             let machines = &fault_step.machines;
             // Without external power control, a machine must be able to reboot itself.
             if capability == Capability::Restart
-                && existing.lacks(machines, Capability::Power).await.is_some()
+                && existing
+                    .why_unsupported(machines, Capability::Power)
+                    .await
+                    .is_some()
             {
                 fault_step.needed.push("restart");
             }
-            existing.lacks(machines, capability).await
+            existing.why_unsupported(machines, capability).await
         }
     }
 }
@@ -225,12 +231,12 @@ async fn inspect_cluster(
     let mut problems = Problems::default();
     for FaultStepRequirements {
         step,
-        verb,
+        action,
         machines,
         needed,
     } in fault_steps
     {
-        let name = &verb.name;
+        let name = &action.name;
         let (kernels, others): (Vec<_>, Vec<_>) = unmet
             .machines
             .iter()
@@ -241,9 +247,8 @@ async fn inspect_cluster(
             problems
                 .error(&step.place, problem)
                 .fix("reconfigure the machine, or remove the step");
-        } else if let Some(difference) = fault::spec(verb)
-            .milder_in_containers
-            .filter(|_| !kernels.is_empty())
+        } else if let Some(difference) = fault::spec(action).less_severe_in_containers
+            && !kernels.is_empty()
         {
             let warning = format!(
                 "these machines are containers that Quorate did not build, so `{name}` {difference}"

@@ -66,7 +66,7 @@ const COMMON: [Field; 5] = [
 ];
 
 static PASSWORD: Table = Table {
-    what: "`password`",
+    display_name: "`password`",
     fields: &[
         Field::required(
             "secret: db-app",
@@ -104,11 +104,11 @@ static CLIENTS: LazyLock<TableUnion> = LazyLock::new(|| {
     );
     let kinds: [&[Field]; 3] = [&[postgres], &[redis, sentinel], &[command, ADDRESS]];
     let table = |own: &[Field]| Table {
-        what: "a client",
+        display_name: "a client",
         fields: [own, &COMMON].concat().leak(),
     };
     TableUnion {
-        what: "a client",
+        display_name: "a client",
         example: "{ postgres: \"postgres://app@db-rw.default.svc/app\", from: workers }",
         tables: kinds.map(table).into(),
     }
@@ -373,7 +373,7 @@ fn check_exists(object: &Object, place: &Place, scope: &Scope, problems: &mut Pr
     }
     let problem = format!("the workload has no {} {}", object.kind, quoted(&name));
     let fix = did_you_mean(&name, known.iter().map(String::as_str));
-    // The object could still be created by a command, a pod with permissions, or a console user.
+    // The object could still be created by a command, or by a pod with permissions.
     let may_appear = scope.runs
         || workload
             .objects()

@@ -25,7 +25,7 @@ impl fmt::Display for Load {
 
 /// The fields of `load`.
 pub static LOAD: Table = Table {
-    what: "`load`",
+    display_name: "`load`",
     fields: &[Field::optional(
         "writes: 200",
         "Extra API writes per second, sent through the load balancer and not verified. At most \

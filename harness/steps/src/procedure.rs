@@ -35,8 +35,8 @@ pub struct Procedure {
     pub within: Duration,
     /// The machines whose faults the command reverts.
     pub repairs: Option<Target>,
-    /// The earlier selection that `repairs` refers to. It is stored separately because the console
-    /// and the Rust API replace `repairs` with machine names.
+    /// The earlier selection that `repairs` refers to. It is stored separately because the Rust API
+    /// replaces `repairs` with machine names.
     pub repairs_selection: Option<Target>,
     /// Whether the command saves or restores an etcd snapshot.
     pub snapshot: Option<Snapshot>,
@@ -63,7 +63,7 @@ pub enum Snapshot {
 }
 
 static SNAPSHOTS: Keywords<Snapshot> = Keywords {
-    what: "`saved` or `restored`",
+    display_name: "`saved` or `restored`",
     keywords: &[("saved", Snapshot::Saved), ("restored", Snapshot::Restored)],
 };
 
@@ -77,7 +77,7 @@ impl Procedure {
 
 /// The fields of `run`.
 pub static PROCEDURE: Table = Table {
-    what: "`run`",
+    display_name: "`run`",
     fields: &[
         Field::required(
             "command: ./replace-master.sh",

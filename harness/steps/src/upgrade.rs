@@ -14,7 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// The fields of `upgrade`.
 pub static UPGRADE: Table = Table {
-    what: "`upgrade`",
+    display_name: "`upgrade`",
     fields: &[
         Field::required(
             "on: master1",

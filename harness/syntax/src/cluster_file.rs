@@ -21,7 +21,7 @@ pub const MASTERS: &str = "masters";
 
 /// The keys of a cluster file.
 pub static CLUSTER: Table = Table {
-    what: "a cluster",
+    display_name: "a cluster",
     fields: &[
         Field::required(
             "name: my-cluster",
@@ -169,7 +169,7 @@ pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option
         machine::decode(n, network, None, true, scope, p)
     });
     let handles = fields.read("machines", problems, decode_handles);
-    if scope.knows_roles() && scope.of(&[Role::Master]).is_empty() {
+    if scope.knows_roles() && scope.machines_with_roles(&[Role::Master]).is_empty() {
         problems
             .error(&node.place, "the cluster has no master")
             .fix("set `role: master` on at least one machine");

@@ -1,7 +1,6 @@
 //! The interface through which the tester gets a [`Cluster`] without reading topologies itself.
 
 use std::fmt::Debug;
-use std::sync::Arc;
 
 use quorate_model::{Cluster, Requirements};
 
@@ -33,8 +32,4 @@ pub trait Resolver: Debug + Send + Sync {
 
     /// Returns the values that the command line overrides, using the keys of a topology file.
     fn overrides(&self) -> Vec<Override>;
-
-    /// Returns a resolver that ignores all command-line options except the choice of an existing
-    /// cluster.
-    fn without_overrides(&self) -> Arc<dyn Resolver>;
 }

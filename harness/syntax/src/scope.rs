@@ -6,7 +6,7 @@ use indexmap::IndexMap;
 use quorate_model::source::Place;
 use quorate_model::text::quoted;
 use quorate_model::{
-    App, MachineName, Manifest, Role, Roles, Service, Target, Workload, WorkloadPart,
+    ClientId, MachineName, Manifest, Role, Roles, Service, Target, Workload, WorkloadPart,
 };
 
 use crate::{Problems, did_you_mean, listed};
@@ -34,19 +34,21 @@ pub struct Scope {
     /// Whether the scenario runs commands, which can create objects that are not in the workload.
     pub runs: bool,
     /// The clients of each application, by application name.
-    pub clients: BTreeMap<String, Vec<App>>,
+    pub clients: BTreeMap<String, Vec<ClientId>>,
     /// The selection names that steps define with `as`.
     pub selections: Vec<(String, Place)>,
     /// The selections that have already been resolved, by name. The key `None` is the latest. Only
-    /// Rust tests and the console decode steps late enough to have any.
+    /// Rust tests decode steps late enough to have any.
     pub chosen: BTreeMap<Option<String>, Vec<MachineName>>,
 }
 
 impl Scope {
     /// Returns the number of etcd members, if all roles are known.
     pub fn members(&self) -> Option<usize> {
-        self.knows_roles()
-            .then(|| self.of(Service::Etcd.roles(self.roles())).len())
+        self.knows_roles().then(|| {
+            self.machines_with_roles(Service::Etcd.roles(self.roles()))
+                .len()
+        })
     }
 
     /// Returns true if all machines and their roles are known.
@@ -71,7 +73,7 @@ impl Scope {
     }
 
     /// Returns the machines that have any of `roles`.
-    pub fn of(&self, roles: &[Role]) -> Vec<MachineName> {
+    pub fn machines_with_roles(&self, roles: &[Role]) -> Vec<MachineName> {
         let is_wanted = |role: &Option<Role>| role.is_some_and(|role| roles.contains(&role));
         self.machines
             .iter()

@@ -55,7 +55,7 @@ impl Field {
 #[derive(Clone, Copy)]
 pub struct Table {
     /// The name of the mapping in messages, such as `a machine`.
-    pub what: &'static str,
+    pub display_name: &'static str,
     /// The keys, in the order in which the reference lists them.
     pub fields: &'static [Field],
 }
@@ -101,7 +101,7 @@ impl Table {
             .filter(|entry| !self.has(&entry.key))
             .collect();
         for entry in &unknown {
-            unknown_key(entry, self.what, self.fields, problems);
+            unknown_key(entry, self.display_name, self.fields, problems);
             if problems.has_too_many_errors() {
                 return None;
             }
@@ -118,7 +118,7 @@ impl Table {
             let s = if missing.len() == 1 { "" } else { "s" };
             let names = listed(missing.iter().map(|field| field.name));
             let examples = listed(missing.iter().map(|field| field.example));
-            let problem = format!("missing key{s} {names} in {}", self.what);
+            let problem = format!("missing key{s} {names} in {}", self.display_name);
             problems
                 .error(&node.place, problem)
                 .fix(format!("add the missing key{s}, for example {examples}"));
@@ -216,7 +216,7 @@ impl<'a> Fields<'a> {
         assert!(
             self.table.has(name),
             "`{name}` is not a key of {}",
-            self.table.what
+            self.table.display_name
         );
         self.node.get(name)
     }
@@ -236,7 +236,7 @@ impl<'a> Fields<'a> {
 /// A choice between several kinds of mapping, each identified by the first key of its table.
 pub struct TableUnion {
     /// The collective name in messages, such as `a check`.
-    pub what: &'static str,
+    pub display_name: &'static str,
     /// A valid example, for messages.
     pub example: &'static str,
     /// The alternatives.
@@ -269,8 +269,8 @@ impl TableUnion {
                 .find(is_typo)
                 .or(entries.first())
             {
-                Some(entry) => unknown_key(entry, self.what, &known, problems),
-                None => not_a_mapping(self.what, self.example, node, problems),
+                Some(entry) => unknown_key(entry, self.display_name, &known, problems),
+                None => not_a_mapping(self.display_name, self.example, node, problems),
             }
             return None;
         };
@@ -278,7 +278,10 @@ impl TableUnion {
             !table.has(&entry.key) && keys.clone().any(|other| other == entry.key)
         };
         if let Some(other) = entries.iter().find(is_other) {
-            let problem = format!("{} cannot have both `{key}` and `{}`", self.what, other.key);
+            let problem = format!(
+                "{} cannot have both `{key}` and `{}`",
+                self.display_name, other.key
+            );
             problems
                 .error(&other.place, problem)
                 .fix("move one of the keys to a separate entry");
@@ -296,7 +299,7 @@ impl TableUnion {
 /// The keywords that a value can be, each mapped to a `T`.
 pub struct Keywords<T: 'static> {
     /// The name of the value in messages, such as `a role`.
-    pub what: &'static str,
+    pub display_name: &'static str,
     /// Each keyword with its value.
     pub keywords: &'static [(&'static str, T)],
 }
@@ -316,7 +319,7 @@ impl<T: Clone> Keywords<T> {
             node.scalar().unwrap_or_default(),
             self.keywords.iter().map(|(word, _)| *word),
         );
-        node.parse(self.what, &fix, problems, |word| self.get(word))
+        node.parse(self.display_name, &fix, problems, |word| self.get(word))
     }
 
     /// Returns the JSON Schema that accepts only these keywords.
@@ -390,7 +393,7 @@ pub fn at_most(node: &Node, max: usize, what: &str, problems: &mut Problems) -> 
 /// Decodes `true` or `false`.
 pub fn boolean(node: &Node, problems: &mut Problems) -> Option<bool> {
     Keywords {
-        what: "`true` or `false`",
+        display_name: "`true` or `false`",
         keywords: &[("true", true), ("false", false)],
     }
     .decode(node, problems)

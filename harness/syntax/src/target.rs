@@ -147,15 +147,16 @@ fn decode_group(
     }
     // `balancer` is not reserved like the other groups, because it is a common machine name.
     let is_balancer = word == "balancer" && !scope.has_machine(word);
-    let machines = scope.of(if is_balancer {
+    let machines = scope.machines_with_roles(if is_balancer {
         &[Role::Balancer]
     } else {
         group(word, scope.roles())?
     });
     if machines.is_empty() && scope.knows_roles() {
-        let fix = match scope.is_existing_cluster {
-            true => "use another target",
-            false => "use another target, or a topology such as `stacked-3-workers`",
+        let fix = if scope.is_existing_cluster {
+            "use another target"
+        } else {
+            "use another target, or a topology such as `stacked-3-workers`"
         };
         problems
             .error(place, format!("the cluster has no {word}"))
@@ -180,7 +181,7 @@ fn with_labels(
             .all(|label| labels_of(machine).any(|actual| actual == label.trim()))
     });
     if machines.is_empty() && !all.is_empty() && scope.complete {
-        let known = BTreeSet::from_iter(all.iter().flat_map(labels_of).map(String::as_str));
+        let known: BTreeSet<_> = all.iter().flat_map(labels_of).map(String::as_str).collect();
         let fix = if known.is_empty() {
             "add `labels: { KEY: VALUE }` to the intended entries under `machines`".to_owned()
         } else {

@@ -15,6 +15,6 @@ pub fn schema() -> Json {
 pub fn decode(node: &Node, problems: &mut Problems) -> Option<KubernetesVersion> {
     let version = node.scalar().unwrap_or_default().parse();
     version
-        .map_err(|Problem { what, fix }| _ = problems.error(&node.place, what).fix(fix))
+        .map_err(|Problem { message: what, fix }| _ = problems.error(&node.place, what).fix(fix))
         .ok()
 }

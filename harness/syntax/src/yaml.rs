@@ -188,7 +188,7 @@ pub fn parse(source: &Arc<Source>, problems: &mut Problems) -> Option<Node> {
     if document.is_none() {
         problems
             .file_error(&source.path, "the file is empty")
-            .fix("run `quorate scenarios kill-one-master` to print an example to start from");
+            .fix("run `quorate scenarios kill-master2` to print an example to start from");
     }
     document
 }

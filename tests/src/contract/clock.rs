@@ -23,9 +23,9 @@ const REQUIREMENTS: [Requirement; 3] = [
 const TOLERANCE: f64 = 10.0;
 
 pub(super) async fn check(rig: &Rig, findings: &mut Findings) {
-    if let Some(problem) = rig.provider().lacks(Capability::OwnClock).await {
+    if let Some(problem) = rig.provider().why_unsupported(Capability::OwnClock).await {
         REQUIREMENTS.into_iter().for_each(|requirement| {
-            findings.record(requirement, Finding::Unsupported(problem.what.clone()));
+            findings.record(requirement, Finding::Unsupported(problem.message.clone()));
         });
     } else if let Err(reason) = observe(rig, findings).await {
         findings.not_reached(&REQUIREMENTS, &reason);

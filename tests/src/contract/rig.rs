@@ -79,7 +79,7 @@ impl Rig {
         let reservation =
             reserve_network(&Host::here(), real_provider.as_ref(), &mut cluster).await;
         let recorder = Recorder::unwritten();
-        let form = real_provider.form(false);
+        let form = real_provider.image_format(false);
         let request = SoftwareRequest::default();
         let image = node_image(form, &request, &recorder, cancel)
             .await
@@ -330,7 +330,7 @@ impl Counter {
         let counted = Arc::clone(&count);
         let command: Command = ssh
             .script(TICKS, &[])
-            .deadline(Duration::from_secs(600))
+            .timeout(Duration::from_secs(600))
             .on_line(move |line| {
                 if let Ok(tick) = line.parse() {
                     counted.store(tick, Ordering::SeqCst);

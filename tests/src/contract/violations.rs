@@ -10,7 +10,7 @@ use ipnet::Ipv4Net;
 use quorate_model::problem::Problem;
 use quorate_model::{Cluster, Machine, State};
 use quorate_providers::artifact::ImageFormat;
-use quorate_providers::machine::finding::Finding;
+use quorate_providers::machine::finding::HostCheck;
 use quorate_providers::machine::host::Host;
 use quorate_providers::machine::provider::{Provider, Switch};
 use quorate_providers::machine::site::MachineSite;
@@ -311,8 +311,8 @@ impl Provider for FaultyProvider {
         })
     }
 
-    async fn lacks(&self, capability: Capability) -> Option<Problem> {
-        self.inner.lacks(capability).await
+    async fn why_unsupported(&self, capability: Capability) -> Option<Problem> {
+        self.inner.why_unsupported(capability).await
     }
 
     async fn state(&self, id: &str) -> Result<PowerReport, MachineError> {
@@ -337,7 +337,7 @@ impl Provider for FaultyProvider {
         self.inner.name()
     }
 
-    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> {
+    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<HostCheck> {
         self.inner.findings(host, cluster).await
     }
 
@@ -345,8 +345,8 @@ impl Provider for FaultyProvider {
         self.inner.storage().await
     }
 
-    fn form(&self, own_box: bool) -> ImageFormat {
-        self.inner.form(own_box)
+    fn image_format(&self, own_box: bool) -> ImageFormat {
+        self.inner.image_format(own_box)
     }
 
     async fn prepare(

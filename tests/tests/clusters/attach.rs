@@ -27,11 +27,14 @@ use tokio_util::sync::CancellationToken;
 crate::case::cases! {
     Ci, OneMaster: existing_cluster_requires_allow_disruption_and_clean_reverts_killed_run;
     Existing, DedicatedLarge: tutorial_cluster_is_restored_after_passed_killed_and_interrupted_runs;
+    Existing, DedicatedLarge: run_detects_incomplete_balancer_bad_credentials_and_stopped_machine;
     Existing, DedicatedLarge: ssh_logins_and_power_commands_work_without_vagrant;
-    Existing, DedicatedLarge, Root: cluster_is_restored_after_killed_runs_and_lost_network;
     Existing, DedicatedLarge: nonstandard_cluster_is_restored_after_each_fault;
+    Existing, DedicatedLarge: clean_reverts_custom_fault_and_drain_without_scenario_files;
+    Existing, DedicatedLarge, Root: faults_expire_when_host_loses_network;
     Existing, DedicatedLarge: clean_restores_cluster_after_run_is_killed_at_random;
     Existing, DedicatedLarge: rust_tests_restore_cluster_after_panic_and_sigkill;
+    Existing, DedicatedLarge: workload_is_removed_and_never_adopts_existing_objects;
     Existing, DedicatedLarge, Helm: clean_keeps_foreign_objects_and_skips_unreachable_machine;
     Existing, DedicatedLarge: service_faults_support_rke2_and_kubespray_layouts;
 }
@@ -403,18 +406,18 @@ fn tutorial_cluster_is_restored_after_passed_killed_and_interrupted_runs(bench: 
     );
 }
 
-fn run_detects_incomplete_balancer_bad_credentials_and_stopped_machine(
-    tutorial: &Tutorial,
-    bench: &Bench,
-    file: &Path,
-) {
+fn run_detects_incomplete_balancer_bad_credentials_and_stopped_machine(bench: Bench) {
+    let tutorial = Tutorial::up();
+    let bench = tutorial.configure(bench);
+    let file = attach(&tutorial, &bench);
+
     // A load balancer that lists only two of the three masters fails the run.
     tutorial.on(
         "balancer",
         "sed -i /k8s-master-2/d /etc/haproxy/haproxy.cfg && systemctl restart haproxy",
     );
     let run = bench
-        .run_on(&fixture("portable-balanced.yaml"), file)
+        .run_on(&fixture("portable-balanced.yaml"), &file)
         .finish();
     run.assert(Verdict::Failed)
         .assert_reason(&["master3 has served no request through the load balancer"]);
@@ -425,20 +428,20 @@ fn run_detects_incomplete_balancer_bad_credentials_and_stopped_machine(
         "sed -e s/client-certificate-data:.*/token:\\ x/ -e /client-key-data/d /etc/kubernetes/admin.conf",
     );
     std::fs::write(tutorial.path().join("anonymous.conf"), anonymous).unwrap();
-    let described = std::fs::read_to_string(file).unwrap();
+    let described = std::fs::read_to_string(&file).unwrap();
     std::fs::write(
-        file,
+        &file,
         described.replace("\nnetwork:", "\nkubeconfig: anonymous.conf\nnetwork:"),
     )
     .unwrap();
     let run = bench
-        .run_on(&fixture("portable-balanced.yaml"), file)
+        .run_on(&fixture("portable-balanced.yaml"), &file)
         .finish();
     run.assert(Verdict::Error)
         .assert_reason(&["the kubeconfig has no client certificate"]);
     host::output("docker", &["kill", &tutorial.ids()[3]]);
     let run = bench
-        .run_on(&fixture("portable-balanced.yaml"), file)
+        .run_on(&fixture("portable-balanced.yaml"), &file)
         .finish();
     run.assert(Verdict::Error)
         .assert_reason(&["master3 is stopped", "start the machine"]);
@@ -665,7 +668,7 @@ fn nonstandard_cluster_is_restored_after_each_fault(bench: Bench) {
         .finish();
     repair
         .assert(Verdict::Failed)
-        .assert_reason(&["step 5", "not repaired: `stop-service kubelet on master3`"]);
+        .assert_reason(&["not repaired: `stop-service kubelet on master3`"]);
     assert_unchanged();
 
     // After a killed run, one of its two faults is repaired manually. `quorate clean` reverts the
@@ -700,28 +703,16 @@ fn nonstandard_cluster_is_restored_after_each_fault(bench: Bench) {
     assert_unchanged();
 }
 
-/// The parts share one cluster, because it takes minutes to build. The last part damages it.
-fn cluster_is_restored_after_killed_runs_and_lost_network(bench: Bench) {
+fn clean_reverts_custom_fault_and_drain_without_scenario_files(bench: Bench) {
     let tutorial = Tutorial::up();
     let bench = tutorial.configure(bench);
     let file = attach(&tutorial, &bench);
-    clean_reverts_custom_fault_and_drain_without_scenario_files(&tutorial, &bench, &file);
-    faults_expire_when_host_loses_network(&tutorial, &bench, &file);
-    workload_is_removed_and_never_adopts_existing_objects(&tutorial, &bench, &file);
-    run_detects_incomplete_balancer_bad_credentials_and_stopped_machine(&tutorial, &bench, &file);
-}
-
-fn clean_reverts_custom_fault_and_drain_without_scenario_files(
-    tutorial: &Tutorial,
-    bench: &Bench,
-    file: &Path,
-) {
-    let before = on_masters(tutorial, "master-state.sh");
+    let before = on_masters(&tutorial, "master-state.sh");
     let copy = tempfile::tempdir().unwrap();
     for name in ["portable.yaml", "large-packets.sh"] {
         std::fs::copy(fixture("faults").join(name), copy.path().join(name)).unwrap();
     }
-    let mut killed = bench.run_on(&copy.path().join("portable.yaml"), file);
+    let mut killed = bench.run_on(&copy.path().join("portable.yaml"), &file);
     killed.wait_for_event(
         "master2 drops large packets",
         |what| matches!(what, EventKind::Fault { machine, .. } if machine == "master2"),
@@ -736,19 +727,22 @@ fn clean_reverts_custom_fault_and_drain_without_scenario_files(
             "{cleaned}"
         );
     }
-    assert_eq!(on_masters(tutorial, "master-state.sh"), before);
+    assert_eq!(on_masters(&tutorial, "master-state.sh"), before);
     let nodes = tutorial.on("master1", "kubectl get nodes");
     assert!(!nodes.contains("SchedulingDisabled"), "{nodes}");
 }
 
 /// Quorate can no longer reach the machines, so they must revert the faults themselves.
-fn faults_expire_when_host_loses_network(tutorial: &Tutorial, bench: &Bench, file: &Path) {
-    let before = on_masters(tutorial, "master-state.sh");
-    let mut run = bench.run_on(&fixture("portable-partition.yaml"), file);
+fn faults_expire_when_host_loses_network(bench: Bench) {
+    let tutorial = Tutorial::up();
+    let bench = tutorial.configure(bench);
+    let file = attach(&tutorial, &bench);
+    let before = on_masters(&tutorial, "master-state.sh");
+    let mut run = bench.run_on(&fixture("portable-partition.yaml"), &file);
     let partitioned =
         |what: &EventKind| matches!(what, EventKind::Fault { machine, .. } if machine == "master2");
     run.wait_for_event("master2 is cut off", partitioned);
-    let unplugged = Unplugged::from(tutorial);
+    let unplugged = Unplugged::from(&tutorial);
     std::thread::sleep(LEASE + Duration::from_secs(20));
     // The machines do not remove Quorate's namespace, its expired lock or its revert records.
     let left = [
@@ -760,7 +754,7 @@ fn faults_expire_when_host_loses_network(tutorial: &Tutorial, bench: &Bench, fil
         left.iter()
             .fold(state, |state, line| state.replace(line, ""))
     };
-    let states = on_masters(tutorial, "master-state.sh");
+    let states = on_masters(&tutorial, "master-state.sh");
     assert_eq!(states.into_iter().map(without).collect::<Vec<_>>(), before);
     drop(unplugged);
     run.signal(Signal::INT);
@@ -770,7 +764,7 @@ fn faults_expire_when_host_loses_network(tutorial: &Tutorial, bench: &Bench, fil
         "{}",
         bench.ls()
     );
-    assert_eq!(on_masters(tutorial, "master-state.sh"), before);
+    assert_eq!(on_masters(&tutorial, "master-state.sh"), before);
 }
 
 /// Drops all packets from this host to the machines for as long as the value lives.
@@ -942,23 +936,22 @@ fn rust_tests_restore_cluster_after_panic_and_sigkill(bench: Bench) {
     assert_eq!(on_masters(&tutorial, "master-state.sh"), before);
 }
 
-fn workload_is_removed_and_never_adopts_existing_objects(
-    tutorial: &Tutorial,
-    bench: &Bench,
-    file: &Path,
-) {
+fn workload_is_removed_and_never_adopts_existing_objects(bench: Bench) {
+    let tutorial = Tutorial::up();
+    let bench = tutorial.configure(bench);
+    let file = attach(&tutorial, &bench);
     let scenario = fixture("portable-workload.yaml");
     let objects = || tutorial.on("master1", "kubectl get -A -o name ns,crd,deploy");
-    on_masters(tutorial, "wait-for-health.sh");
+    on_masters(&tutorial, "wait-for-health.sh");
     let before = objects();
     bench
-        .run_on(&scenario, file)
+        .run_on(&scenario, &file)
         .finish()
         .assert(Verdict::Passed)
-        .assert_clean(bench);
+        .assert_clean(&bench);
     assert_eq!(objects(), before);
 
-    let mut killed = bench.run_on(&scenario, file);
+    let mut killed = bench.run_on(&scenario, &file);
     killed.wait_for_start("hold for");
     killed.signal(Signal::KILL);
     killed.finish();
@@ -973,7 +966,7 @@ fn workload_is_removed_and_never_adopts_existing_objects(
     );
     let before = objects();
     bench
-        .run_on(&scenario, file)
+        .run_on(&scenario, &file)
         .finish()
         .assert(Verdict::Error)
         .assert_reason(&["would take over the Deployment `staging/shop`"]);

@@ -1,4 +1,4 @@
-//! Tests batches on real clusters: scenario lists, parallel jobs, variants and exploration.
+//! Tests batches on real clusters: scenario lists, parallel jobs and exploration.
 
 use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, Finished, fixture};

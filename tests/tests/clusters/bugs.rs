@@ -1,4 +1,4 @@
-//! Tests `bugs/run` on the bug that is quickest to reproduce.
+//! Tests `examples/bugs/run` on the bug that is quickest to reproduce.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -9,11 +9,11 @@ crate::case::cases! {
     Lifecycle, DedicatedSmall, Helm, Micromamba: redis_bug_counts_as_reproduced_only_for_reported_reason;
 }
 
-/// Runs `bugs/run`, and asserts its exit code and the table cells that it writes.
+/// Runs `examples/bugs/run`, and asserts its exit code and the table cells that it writes.
 fn assert_row(bench: &Bench, quorate: &Path, code: i32, cells: &str) {
     let page = bench.directory().join("page.md");
     let output = duct::cmd!(
-        workspace().join("bugs/run"),
+        workspace().join("examples/bugs/run"),
         "--count",
         "1",
         "--page",
@@ -42,11 +42,15 @@ fn redis_bug_counts_as_reproduced_only_for_reported_reason(bench: Bench) {
         "| 7.2.4 | 7.2.5 | 1 of 1 | 1 of 1 |",
     );
 
-    // Replay the batch with a different failure reason, which must not count as a reproduction.
+    // Replay the runs with a different failure reason, which must not count as a reproduction.
     let replay = bench.directory().join("replay");
     let script = r#"#!/bin/sh
-        sed -i s/slave,fail/other/g "$QUORATE_STATE"/runs/*/report.json
-        echo report: "$QUORATE_STATE"/batches/*/report.html"#;
+        cd "$QUORATE_STATE"
+        case "$*" in
+          run*7.2.4) ls runs | head -n 1 > replayed ;;
+          run*) ls runs | tail -n 1 > replayed ;;
+          *) sed s/slave,fail/other/g "runs/$(cat replayed)/report.json" ;;
+        esac"#;
     std::fs::write(&replay, script).unwrap();
     std::fs::set_permissions(&replay, PermissionsExt::from_mode(0o700)).unwrap();
     assert_row(&bench, &replay, 1, "| 0 of 1 | 1 of 1 |");

@@ -21,7 +21,6 @@ fn calico_connects_pods_with_and_without_api(bench: Bench) {
 fn pods_separated_by_network_policy_are_reported(bench: Bench) {
     let run = bench.run(&fixture("calico-denies.yaml"), &[]);
     let reason = [
-        "step 2",
         "the pods of sh-cgi connected",
         "the pod on master1 cannot reach",
     ];

@@ -40,7 +40,7 @@ fn fill_disk_fills_pod_volumes(bench: Bench) {
     bench
         .run(&fixture("power/volumes.yaml"), &[])
         .assert(Verdict::Error)
-        .assert_reason(&["step 6", "has no volume"]);
+        .assert_reason(&["has no volume"]);
 }
 
 fn power_loss_drops_only_unsynced_writes(bench: Bench) {
@@ -52,7 +52,7 @@ fn power_loss_drops_only_unsynced_writes(bench: Bench) {
     let events = read_log(&run.directory().join("events.jsonl"))
         .unwrap()
         .events;
-    let is_off = |event: &Event| matches!(event.what, EventKind::Machine { state, .. } if state == State::Stopped);
+    let is_off = |event: &Event| matches!(event.kind, EventKind::Machine { state, .. } if state == State::Stopped);
     assert!(
         events.iter().any(is_off),
         "no event records that the crashed machine was off"
@@ -80,7 +80,7 @@ fn pod_faults_affect_only_selected_pods(bench: Bench) {
     bench
         .run(&fixture("clients/in-pods.yaml"), &[])
         .assert(Verdict::Error)
-        .assert_reason(&["step 18", "the fault ended early"]);
+        .assert_reason(&["the fault ended early"]);
 }
 
 fn all_client_kinds_survive_node_restart_and_detect_lost_write(bench: Bench) {

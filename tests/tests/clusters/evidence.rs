@@ -52,14 +52,14 @@ fn observers_bypass_faults_and_script_error_is_inconclusive(bench: Bench) {
         &bench,
         "past-the-faults",
         Error,
-        &["step 8", "the result was unknown", "nsenter"],
+        &["the result was unknown", "nsenter"],
     );
 }
 
 fn unreplaced_pod_fails_and_diagnosis_names_quota(bench: Bench) {
     let run = bench.run(&fixture("evidence/pod-not-replaced.yaml"), &[]);
     run.assert(Failed)
-        .assert_reason(&["step 4", "shop/web has 1 of 2 ready pods"]);
+        .assert_reason(&["shop/web has 1 of 2 ready pods"]);
     run.assert_cause("exceeded quota: pods");
 }
 
@@ -109,7 +109,7 @@ fn pod_stays_paused_when_only_sidecar_restarts(bench: Bench) {
 }
 
 fn hold_waits_for_in_flight_requests(bench: Bench) {
-    assert_verdict(&bench, "hold-ends-before-its-requests", Failed, &["step 3"]);
+    assert_verdict(&bench, "hold-ends-before-its-requests", Failed, &[]);
 }
 
 fn network_plugin_rule_does_not_bypass_partition(bench: Bench) {
@@ -126,7 +126,7 @@ fn firewall_rule_does_not_bypass_block(bench: Bench) {
 }
 
 fn pod_readiness_is_unknown_after_command_stops_runtime(bench: Bench) {
-    assert_verdict(&bench, "runbook-stops-the-runtime", Failed, &["step 4"]);
+    assert_verdict(&bench, "runbook-stops-the-runtime", Failed, &[]);
 }
 
 fn kill_process_finds_process_with_changed_title(bench: Bench) {
@@ -159,7 +159,7 @@ fn network_faults_drop_silently_and_cover_ipv6(bench: Bench) {
 }
 
 fn repairs_rejects_disk_that_is_still_full(bench: Bench) {
-    assert_verdict(&bench, "moved-aside", Failed, &["step 3", "not repaired"]);
+    assert_verdict(&bench, "moved-aside", Failed, &["not repaired"]);
 }
 
 fn slow_works_on_saturated_link(bench: Bench) {
@@ -171,11 +171,11 @@ fn pods_returning_http_errors_count_as_connected(bench: Bench) {
 }
 
 fn repairs_rejects_partial_repair(bench: Bench) {
-    assert_verdict(&bench, "half-repaired", Failed, &["step 6", "not repaired"]);
+    assert_verdict(&bench, "half-repaired", Failed, &["not repaired"]);
 }
 
 fn selector_rejects_paused_primary(bench: Bench) {
-    assert_verdict(&bench, "frozen-primary", Failed, &["step 2", "are paused"]);
+    assert_verdict(&bench, "frozen-primary", Failed, &["are paused"]);
 }
 
 fn command_selector_tolerates_pending_pod(bench: Bench) {

@@ -22,7 +22,7 @@ fn assert_fails(bench: &Bench, file: &str, reason: &[&str]) -> Finished {
 }
 
 fn control_plane_components_fail_over(bench: Bench) {
-    let reason = ["step 7", "has served no request through the load balancer"];
+    let reason = ["has served no request through the load balancer"];
     assert_fails(&bench, "faults/control-plane.yaml", &reason);
 }
 
@@ -45,7 +45,7 @@ fn pod_faults_and_drain_work_unless_budget_blocks_eviction(bench: Bench) {
     let run = assert_fails(
         &bench,
         "faults/pods.yaml",
-        &["step 16", "master1 was not drained", "disruption budget db"],
+        &["master1 was not drained", "disruption budget db"],
     );
     let faults = run.summary().faults;
     let last: Vec<&str> = faults

@@ -86,7 +86,7 @@ fn sigint_during_machine_restart_records_state_and_logs(bench: Bench) {
         .assert_clean(&bench);
 
     let log = read_log(&run.directory().join("events.jsonl")).unwrap();
-    let last_state = log.events.iter().rev().find_map(|event| match &event.what {
+    let last_state = log.events.iter().rev().find_map(|event| match &event.kind {
         EventKind::Machine { machine, state, .. } if machine == "master1" => Some(*state),
         _ => None,
     });

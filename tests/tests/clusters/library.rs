@@ -23,8 +23,8 @@ fn start<'a>(bench: &'a Bench, test: &str) -> Running<'a> {
 
 /// Returns the names of the injected faults and reverts, in order.
 fn fault_names(run: &Finished) -> Vec<String> {
-    let fault_names = run.events.iter().filter_map(|event| match &event.what {
-        EventKind::Fault { verb, .. } => Some(verb.name.clone()),
+    let fault_names = run.events.iter().filter_map(|event| match &event.kind {
+        EventKind::Fault { action, .. } => Some(action.name.clone()),
         _ => None,
     });
     fault_names.collect()

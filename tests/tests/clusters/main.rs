@@ -14,7 +14,6 @@ mod case;
 mod check;
 mod client_trait;
 mod clients;
-mod console;
 mod errors;
 mod evidence;
 mod faults;
@@ -26,6 +25,7 @@ mod misconfigured;
 mod negative;
 mod operations;
 mod patroni;
+mod persistent;
 mod reasons;
 mod reuse;
 mod sandbox;
@@ -42,7 +42,7 @@ fn main() {
         balancer::cases(),
         errors::cases(),
         bugs::cases(),
-        console::cases(),
+        persistent::cases(),
         calico::cases(),
         check::cases(),
         client_trait::cases(),

@@ -1,4 +1,4 @@
-//! Runs one misconfiguration from `bugs/misconfigured` on a real cluster. The others are tested by
+//! Runs one misconfiguration from `tests/misconfigured` on a real cluster. The others are tested by
 //! replaying their recordings.
 
 use quorate_model::event::Verdict;

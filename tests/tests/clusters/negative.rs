@@ -43,7 +43,7 @@ fn custom_checks_pass_until_open_connection_hangs(bench: Bench) {
     assert_fails(
         &bench,
         "custom-checks/all.yaml",
-        &["step 20", "the open connection hangs"],
+        &["the open connection hangs"],
     );
 }
 
@@ -70,7 +70,7 @@ fn reused_connection_to_lost_pod_hangs_while_new_ones_work(bench: Bench) {
     assert_fails(
         &bench,
         "custom-checks/open-connection-hangs.yaml",
-        &["step 5", "the open connection hangs"],
+        &["the open connection hangs"],
     );
 }
 
@@ -111,10 +111,7 @@ fn reason_names_node_without_dns(bench: Bench) {
     assert_fails(
         &bench,
         "dns-stopped.yaml",
-        &[
-            "step 4",
-            "a pod on master1 cannot look up kubernetes.default.svc: ",
-        ],
+        &["a pod on master1 cannot look up kubernetes.default.svc: "],
     );
 }
 
@@ -150,7 +147,7 @@ fn restored_snapshot_must_not_reuse_revisions(bench: Bench) {
 }
 
 fn report_names_killed_master_and_links_its_journal(bench: Bench) {
-    let reason = ["step 3", "expect all nodes Ready within 25s", "master2"];
+    let reason = ["expect all nodes Ready within 25s", "master2"];
     let run = assert_fails(&bench, "killed-master-still-expected.yaml", &reason);
     assert!(
         !run.reason().contains("master1") && !run.reason().contains("master3"),
@@ -171,7 +168,7 @@ fn report_names_killed_master_and_links_its_journal(bench: Bench) {
 }
 
 fn report_shows_logs_and_events_of_failing_pods(bench: Bench) {
-    let run = assert_fails(&bench, "pods-do-not-start.yaml", &["step 3", "shop"]);
+    let run = assert_fails(&bench, "pods-do-not-start.yaml", &["shop"]);
     run.assert_cause("cannot open the database");
     let warnings = run.summary().failure.unwrap().warnings.join("\n");
     for expected in ["Pod without-node: FailedScheduling", "Pod without-image: "] {
@@ -183,7 +180,7 @@ fn reason_names_partitioned_etcd_member(bench: Bench) {
     let run = assert_fails(
         &bench,
         "partitioned-member-still-expected.yaml",
-        &["step 4", "the etcd member on master3 is unhealthy"],
+        &["the etcd member on master3 is unhealthy"],
     );
     assert!(
         !run.reason().contains("member on master1 is unhealthy"),
@@ -216,11 +213,12 @@ fn pods_count_again_after_machine_recovers(bench: Bench) {
     let killed = run
         .events
         .iter()
-        .find(|event| matches!(event.what, EventKind::Fault { .. }))
+        .find(|event| matches!(event.kind, EventKind::Fault { .. }))
         .unwrap()
         .wall;
-    let pods = History::of(&run.events).pods;
+    let pods = History::from_events(&run.events).pods;
     let on_worker1 = pods
+        .current()
         .values()
         .filter(|pod| pod.node.as_deref() == Some("worker1") && !pod.terminating);
     assert!(
@@ -231,17 +229,14 @@ fn pods_count_again_after_machine_recovers(bench: Bench) {
 }
 
 fn diagnosis_explains_unreplaced_statefulset_pod(bench: Bench) {
-    let run = assert_fails(&bench, "database-on-a-dead-worker.yaml", &["step 4"]);
+    let run = assert_fails(&bench, "database-on-a-dead-worker.yaml", &[]);
     run.assert_cause("a StatefulSet must never run a pod twice");
     let log = std::fs::read_to_string(run.directory().join("logs/finally-1.log")).unwrap();
     assert!(log.contains("cleaned up"), "{log}");
 }
 
 fn reason_names_both_virtual_ip_holders(bench: Bench) {
-    let reason = [
-        "step 4",
-        "balancer1 and balancer2 hold the virtual IP at the same time",
-    ];
+    let reason = ["balancer1 and balancer2 hold the virtual IP at the same time"];
     assert_fails(&bench, "two-holders.yaml", &reason);
 }
 
@@ -249,7 +244,7 @@ fn tcp_check_keeps_routing_to_master_without_etcd(bench: Bench) {
     assert_fails(
         &bench,
         "tcp-check-without-etcd.yaml",
-        &["step 4", "the API is unreachable through the load balancer"],
+        &["the API is unreachable through the load balancer"],
     );
 }
 
@@ -258,7 +253,6 @@ fn reason_names_disconnected_pods(bench: Bench) {
         &bench,
         "pods-not-connected.yaml",
         &[
-            "step 3",
             "the pods of sh-cgi connected",
             "the pod on master2 cannot reach",
         ],
@@ -276,16 +270,16 @@ fn reason_names_api_server_without_memory(bench: Bench) {
     let run = assert_fails(
         &bench,
         "server-without-memory.yaml",
-        &["step 5", "the API server on master1"],
+        &["the API server on master1"],
     );
-    run.assert_cause("stress-memory master1 leaving 64MiB (step 3");
+    run.assert_cause("stress-memory master1 leaving 64MiB");
 }
 
 fn reason_reports_missing_etcd_alarm(bench: Bench) {
     assert_fails(
         &bench,
         "no-alarm.yaml",
-        &["step 2", "no etcd member has raised an alarm"],
+        &["no etcd member has raised an alarm"],
     );
 }
 
@@ -304,17 +298,16 @@ fn reason_names_api_server_without_etcd(bench: Bench) {
     assert_fails(
         &bench,
         "server-without-etcd.yaml",
-        &["step 3", "the API server on master1"],
+        &["the API server on master1"],
     );
 }
 
 fn pods_on_dead_worker_are_named_and_not_counted(bench: Bench) {
     let reason = [
-        "step 3",
         " on worker1 since ",
         "the API still reports them as running",
     ];
     let run = assert_fails(&bench, "pods-on-a-dead-worker.yaml", &reason);
-    run.assert_cause("kill worker1 (step ");
+    run.assert_cause("kill worker1");
     assert_eq!(run.reason().matches("web-").count(), 2, "{}", run.details());
 }

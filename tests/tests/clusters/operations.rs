@@ -28,7 +28,7 @@ fn busy_cluster_survives_stopped_unit_expired_certificate_and_isolation(bench: B
         "{}",
         log("finally-1.log")
     );
-    let notices = run.events.iter().filter_map(|event| match &event.what {
+    let notices = run.events.iter().filter_map(|event| match &event.kind {
         EventKind::Notice { message } => message
             .strip_prefix("background load: ")?
             .split(' ')
@@ -107,8 +107,8 @@ fn servers_use_renewed_certificates_after_restart(bench: Bench) {
         &[],
     );
     run.assert(Verdict::Passed).assert_clean(&bench);
-    let mut seen = run.events.iter().filter_map(|event| match &event.what {
-        EventKind::Test(test) if test.check.starts_with("all certificates valid") => {
+    let mut seen = run.events.iter().filter_map(|event| match &event.kind {
+        EventKind::ProbeResult(test) if test.check.starts_with("all certificates valid") => {
             test.found.as_object()
         }
         _ => None,

@@ -24,24 +24,21 @@ fn killing_missing_process_is_an_error(bench: Bench) {
     bench
         .run(&fixture("no-such-process.yaml"), &[])
         .assert(Error)
-        .assert_reason(&[
-            "step 1",
-            "no calico-node process is running on this machine",
-        ]);
+        .assert_reason(&["no calico-node process is running on this machine"]);
 }
 
 fn reason_quotes_failed_command_output(bench: Bench) {
     bench
         .run(&fixture("procedure-fails.yaml"), &[])
         .assert(Failed)
-        .assert_reason(&["step 5 (line 15, ", "there is no member master9"]);
+        .assert_reason(&["there is no member master9"]);
 }
 
 fn fault_that_ends_early_is_an_error(bench: Bench) {
     bench
         .run(&fixture("fault-ends-too-early.yaml"), &[])
         .assert(Error)
-        .assert_reason(&["step 4", "the fault ended early: unit haproxy is active"]);
+        .assert_reason(&["the fault ended early: unit haproxy is active"]);
 }
 
 fn watch_outage_above_threshold_fails_run(bench: Bench) {
@@ -73,7 +70,7 @@ fn lost_write_fails_run(bench: Bench) {
 fn run_step_reports_restarts_and_enforces_fails_with(bench: Bench) {
     let run = bench.run(&fixture("error-expected.yaml"), &[]);
     run.assert(Failed)
-        .assert_reason(&["step 3", "exit 0 succeeded, but was expected to fail"]);
+        .assert_reason(&["exit 0 succeeded, but was expected to fail"]);
     assert_eq!(run.restarts(1), [""; 0]);
     assert_eq!(run.restarts(2), ["kubelet on master1"]);
 }

@@ -11,7 +11,7 @@ crate::case::cases! {
 fn has_span(events: &[Event], wanted: &str) -> bool {
     events
         .iter()
-        .any(|event| matches!(&event.what, EventKind::SpanStarted { title, .. } if title == wanted))
+        .any(|event| matches!(&event.kind, EventKind::SpanStarted { title, .. } if title == wanted))
 }
 
 fn cluster_with_moved_pod_is_replaced(bench: Bench) {
@@ -40,7 +40,7 @@ fn unhealthy_cluster_is_replaced(bench: Bench) {
     }
     let second = second.events;
     assert!(has_span(&second, "reuse the cluster") && has_span(&second, "start the machines"));
-    let explains = |event: &Event| matches!(&event.what, EventKind::Notice { message } if message.contains("the old one is unhealthy"));
+    let explains = |event: &Event| matches!(&event.kind, EventKind::Notice { message } if message.contains("the old one is unhealthy"));
     assert!(
         second.iter().any(explains),
         "no event explains why the cluster was replaced"

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::time::Duration;
 
 use quorate_model::event::Verdict;
-use quorate_scenarios::terminal::eventually;
+use quorate_scenarios::eventually;
 use quorate_scenarios::{Bench, fixture, host, label};
 
 crate::case::cases! {

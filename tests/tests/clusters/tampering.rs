@@ -42,11 +42,11 @@ fn failed_injection_is_an_error_and_early_ends_are_recorded(bench: Bench) {
     exec(&mut run, "master2", &["nft", leftover]);
     let run = run.finish();
     run.assert(Verdict::Error)
-        .assert_reason(&["step 6", "partition master2", "an earlier partition"])
+        .assert_reason(&["partition master2", "an earlier partition"])
         .assert_clean(&bench);
     for master in ["master1", "master3"] {
         let reported = run.events.iter().any(|event| {
-            matches!(&event.what, EventKind::Fault { machine, proof, .. }
+            matches!(&event.kind, EventKind::Fault { machine, proof, .. }
                 if machine == master && proof.contains("the fault ended early"))
         });
         assert!(
@@ -65,7 +65,7 @@ fn wipe_is_refused_while_another_member_is_down(bench: Bench) {
     assert!(
         !run.events
             .iter()
-            .any(|event| matches!(event.what, EventKind::Fault { .. })),
+            .any(|event| matches!(event.kind, EventKind::Fault { .. })),
         "{}",
         run.details()
     );

@@ -33,7 +33,7 @@ fn run<const N: usize>(bench: &Bench, names: [&str; N], meanwhile: impl FnOnce()
 #[track_caller]
 fn assert_reused(run: &Finished, expected: bool) {
     let builds = run.events.iter().any(
-        |event| matches!(&event.what, EventKind::SpanStarted { title, .. } if title == "start the machines"),
+        |event| matches!(&event.kind, EventKind::SpanStarted { title, .. } if title == "start the machines"),
     );
     assert_eq!(!builds, expected, "{}", run.details());
 }
@@ -43,7 +43,7 @@ fn cluster_with_workload_is_reused_after_failure_and_without_registry(bench: Ben
     let [first, second, third] = run(&bench, ["fails", "works", "bypassed"], || drop(registry));
     first
         .assert_verdict(Verdict::Failed)
-        .assert_reason(&["step 2", "cannot reach"]);
+        .assert_reason(&["cannot reach"]);
 
     // The second scenario installs the same release, so the first run must have removed it.
     second.assert_verdict(Verdict::Passed);

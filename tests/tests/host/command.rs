@@ -1,6 +1,6 @@
 //! Tests CLI errors that occur before any machine starts, and the detection of leaked processes.
 
-use quorate_scenarios::terminal::eventually;
+use quorate_scenarios::eventually;
 use quorate_scenarios::{Bench, canary};
 
 crate::tests! {
@@ -39,7 +39,7 @@ fn validation_errors_do_not_leak_secrets() {
 
 fn unknown_provider_error_lists_known_providers() {
     let bench = Bench::new(QUORATE);
-    let output = bench.quorate(&["run", "kill-one-master", "--provider", "dokcer"]);
+    let output = bench.quorate(&["run", "kill-master2", "--provider", "dokcer"]);
     let errors = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(2), "{errors}");
     for text in ["unknown provider `dokcer`", "fix:", "docker"] {

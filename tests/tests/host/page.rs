@@ -28,7 +28,6 @@ crate::tests! {
     report_handles_100k_events, needs Browser;
     log_link_scrolls_to_failure_time, needs Browser;
     suite_report_starts_with_fixes, needs Browser;
-    variants_report_lists_each_variant_per_metric, needs Browser;
 }
 
 fn quorate() -> OsString {
@@ -554,19 +553,4 @@ fn suite_report_starts_with_fixes() {
     let link = browser.eval("document.querySelector('.advice a').href");
     let report = state.path().join("runs/tcp-check/report.html");
     assert_eq!(link, format!("file://{}", report.display()));
-}
-
-fn variants_report_lists_each_variant_per_metric() {
-    let variants = json!({ "variants": { "scenario": "<b>", "names": ["tcp", "readyz"] } });
-    let runs = [
-        ("frozen-tcp", json!({ "variant": 0 })),
-        ("frozen-readyz", json!({ "variant": 1 })),
-    ];
-    let (_state, mut browser) = open_batch(&variants, &runs);
-    let title = browser.eval("document.querySelector('h1').textContent");
-    assert_eq!(title, "Variant comparison for <b>");
-    let variants = browser.eval(
-        "[...document.querySelector('.metric').querySelectorAll('dt')].map((term) => term.textContent)",
-    );
-    assert_eq!(variants, json!(["tcp", "readyz"]));
 }

@@ -13,7 +13,7 @@ use quorate_runner::cluster::can_share_cluster;
 use quorate_runner::results::Baselines;
 use quorate_runner::{Ending, Options, jobs};
 
-use super::strategy::{Context, RunSpec, Strategy, fingerprint};
+use super::strategy::{BatchState, RunSpec, Strategy, fingerprint};
 use super::{Batch, NewBaseline};
 use crate::plan::{BatchKind, Partition, Plan, Task};
 
@@ -144,7 +144,10 @@ impl Strategy for Queue {
     }
 
     /// Prefers a run that can reuse the available cluster, because building one takes minutes.
-    fn next(&mut self, context: &Context<'_>) -> Result<Option<(Task, RunSpec)>, Box<dyn Error>> {
+    fn next(
+        &mut self,
+        context: &BatchState<'_>,
+    ) -> Result<Option<(Task, RunSpec)>, Box<dyn Error>> {
         let successor = context
             .reusable
             .and_then(|previous| self.find_successor(previous));
@@ -163,6 +166,13 @@ impl Strategy for Queue {
     fn parallelize(&mut self, requested: Option<NonZeroUsize>) -> Result<usize, &'static str> {
         if self.has_baseline {
             return Err("parallel runs would distort the baseline comparison");
+        }
+        if self
+            .specs()
+            .iter()
+            .any(|spec| spec.options.pauses_on_failure)
+        {
+            return Err("a paused run needs the terminal");
         }
         // Repeated runs are often saved as a baseline, so they run in parallel only on request.
         let requested = requested.or(self.is_repeated.then_some(NonZeroUsize::MIN));

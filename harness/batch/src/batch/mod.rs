@@ -1,13 +1,12 @@
 //! Runs a batch and reports its results.
 //!
-//! `list`, `variants` and `search` each plan one kind of batch and implement its [`Strategy`].
+//! `list` and `search` each plan one kind of batch and implement its [`Strategy`].
 //! `pool` executes the runs that the strategy selects.
 
 mod list;
 mod pool;
 mod search;
 mod strategy;
-mod variants;
 
 use std::error::Error;
 use std::fs::File;
@@ -26,7 +25,7 @@ use quorate_reports::report::terminal::Mode;
 use quorate_runner::results::{Baselines, Conclusion, Finished};
 use quorate_runner::state::retention::Retention;
 pub use strategy::RunSpec;
-use strategy::{Context, Strategy};
+use strategy::{BatchState, Strategy};
 
 use crate::plan::{CompletedTask, Plan, Task};
 use crate::report::Report;
@@ -87,14 +86,9 @@ impl Batch {
         }
     }
 
-    /// Returns the batch's distinct scenarios. A comparison has one per variant.
+    /// Returns the batch's distinct scenarios.
     pub fn specs(&self) -> Vec<&RunSpec> {
         self.strategy.specs()
-    }
-
-    /// Returns the name of the variant at `index`, if the batch compares variants.
-    pub fn variant(&self, index: usize) -> Option<&str> {
-        self.results.plan.variant(index)
     }
 
     /// Says how long the batch will take, if it records a baseline.
@@ -138,7 +132,7 @@ impl Batch {
         if self.time_limit.is_some_and(|limit| self.spent() >= limit) {
             return Ok(None);
         }
-        self.strategy.next(&Context {
+        self.strategy.next(&BatchState {
             done: &self.results.done,
             reusable,
             directory: self.store.as_ref().map(Store::directory),
@@ -159,7 +153,6 @@ impl Batch {
         let number = store.add_run(directory, task)?;
         let title = match task {
             Task::Listed => scenario.to_owned(),
-            Task::Variant(index) => self.variant(*index).unwrap_or_default().to_owned(),
             Task::Schedule(schedule) => schedule.to_string(),
         };
         say(&format!(
@@ -212,7 +205,8 @@ impl Batch {
         Ok(Some((report, directory)))
     }
 
-    /// Compares the runs with their baselines, writes and prints the reports, and returns the exit code.
+    /// Compares the runs with their baselines, writes and prints the reports, and returns the exit
+    /// code.
     fn conclude(&mut self, output: &Output, is_interrupted: bool) -> Result<u8, Box<dyn Error>> {
         let runs = self.results.done.iter_mut().map(|done| &mut done.run);
         self.results.comparisons = self.baselines.compare(runs)?;

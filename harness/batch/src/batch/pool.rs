@@ -112,7 +112,11 @@ impl Pool {
     ) -> Result<(), Box<dyn Error>> {
         let mut previous: Option<Scenario> = None;
         while !self.stop.is_cancelled() {
-            let reusable = previous.as_ref().filter(|_| cluster.is_some());
+            let reusable = if cluster.is_some() {
+                previous.as_ref()
+            } else {
+                None
+            };
             let Some((task, spec)) = self.batch().next_run(reusable)? else {
                 break;
             };

@@ -14,7 +14,7 @@ use quorate_syntax::Problems;
 use tokio_util::sync::CancellationToken;
 
 use super::Batch;
-use super::strategy::{Context, RunSpec, Strategy, fingerprint};
+use super::strategy::{BatchState, RunSpec, Strategy, fingerprint};
 use crate::explore::{Exploration, Schedule};
 use crate::plan::{BatchKind, Partition, Plan, Task, trials};
 use crate::say;
@@ -108,7 +108,10 @@ impl Strategy for ExploreStrategy {
         vec![&self.base]
     }
 
-    fn next(&mut self, context: &Context<'_>) -> Result<Option<(Task, RunSpec)>, Box<dyn Error>> {
+    fn next(
+        &mut self,
+        context: &BatchState<'_>,
+    ) -> Result<Option<(Task, RunSpec)>, Box<dyn Error>> {
         let is_mine = |index| self.partition.includes(index);
         let Some(schedule) = self
             .exploration

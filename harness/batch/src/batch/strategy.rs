@@ -33,7 +33,7 @@ pub(super) fn fingerprint<'a>(specs: impl IntoIterator<Item = &'a RunSpec>) -> S
 
 /// The information available to a strategy when it selects the next run.
 #[derive(Default)]
-pub(super) struct Context<'a> {
+pub(super) struct BatchState<'a> {
     /// The runs that have finished.
     pub(super) done: &'a [CompletedTask],
     /// The scenario whose cluster is available for reuse.
@@ -48,7 +48,8 @@ pub(super) trait Strategy: Send {
     fn specs(&self) -> Vec<&RunSpec>;
 
     /// Returns the next run to start, or `None` if the batch is complete.
-    fn next(&mut self, context: &Context<'_>) -> Result<Option<(Task, RunSpec)>, Box<dyn Error>>;
+    fn next(&mut self, context: &BatchState<'_>)
+    -> Result<Option<(Task, RunSpec)>, Box<dyn Error>>;
 
     /// Prepares for parallel execution. Returns the number of runs that may be in flight, or the
     /// reason why runs must be sequential.

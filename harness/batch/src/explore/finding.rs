@@ -21,13 +21,13 @@ pub(crate) struct Trial {
     /// The schedule without the faults injected after the failure.
     pub(super) reached: Schedule,
     pub(super) run: String,
-    pub(super) outcome: Outcome,
+    pub(super) outcome: ScheduleResult,
     /// The failure message, or an empty string if the run passed.
     pub(super) reason: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum ScheduleResult {
     Passed,
     /// The run failed. Holds the index in `always` of the violated invariant, if there is one.
     Failed(Option<usize>),
@@ -57,12 +57,12 @@ impl Trial {
             },
             run: summary.run.id.clone(),
             outcome: match summary.verdict {
-                Verdict::Passed => Outcome::Passed,
+                Verdict::Passed => ScheduleResult::Passed,
                 Verdict::Failed if faults > 0 || schedule.0.is_empty() => {
-                    Outcome::Failed(invariant)
+                    ScheduleResult::Failed(invariant)
                 }
                 // A failure before the first fault is unrelated to the schedule.
-                Verdict::Failed | Verdict::Error | Verdict::Interrupted => Outcome::Error,
+                Verdict::Failed | Verdict::Error | Verdict::Interrupted => ScheduleResult::Error,
             },
             reason: summary.failure_reason().to_owned(),
         }
@@ -84,7 +84,7 @@ impl<'a> Tally<'a> {
             .collect();
         let runs = all
             .iter()
-            .filter(|trial| trial.outcome != Outcome::Error)
+            .filter(|trial| trial.outcome != ScheduleResult::Error)
             .count();
         Self { all, runs }
     }
@@ -96,7 +96,7 @@ impl<'a> Tally<'a> {
 
     fn failures(&self, invariant: Option<usize>) -> Vec<&'a Trial> {
         let all = self.all.iter().copied();
-        all.filter(|trial| trial.outcome == Outcome::Failed(invariant))
+        all.filter(|trial| trial.outcome == ScheduleResult::Failed(invariant))
             .collect()
     }
 
@@ -115,13 +115,13 @@ impl<'a> Tally<'a> {
     fn has_always_passed(&self) -> bool {
         self.all
             .iter()
-            .all(|trial| trial.outcome == Outcome::Passed)
+            .all(|trial| trial.outcome == ScheduleResult::Passed)
     }
 }
 
 /// The state of the investigation into one failure.
 pub(super) struct Investigation {
-    /// The index of the violated invariant, as in [`Outcome::Failed`].
+    /// The index of the violated invariant, as in [`ScheduleResult::Failed`].
     invariant: Option<usize>,
     /// The original failing schedule, followed by each smaller one that reproduces the failure.
     trail: Vec<Schedule>,
@@ -145,7 +145,7 @@ enum State {
 /// A schedule that the cluster does not survive.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct Finding {
+pub struct FailingSchedule {
     /// The name of the generated scenario.
     pub name: String,
     /// A description of the faults.
@@ -175,7 +175,7 @@ impl Investigation {
             ..
         } in trials
         {
-            let Outcome::Failed(invariant) = *outcome else {
+            let ScheduleResult::Failed(invariant) = *outcome else {
                 continue;
             };
             match all
@@ -262,7 +262,7 @@ impl Investigation {
         &self,
         trials: &[Trial],
         scenario: impl Fn(&Schedule, &str) -> String,
-    ) -> Finding {
+    ) -> FailingSchedule {
         let schedule = self.smallest();
         let tally = Tally::of(schedule, trials);
         let failures = tally.failures(self.invariant);
@@ -285,7 +285,7 @@ impl Investigation {
             tally.runs,
             failures[0].reason
         );
-        Finding {
+        FailingSchedule {
             name: schedule.name(),
             schedule: schedule.to_string(),
             faults: schedule.0.len(),

@@ -33,7 +33,7 @@ fn exploration(topology: &str) -> Exploration {
 fn search(
     exploration: &Exploration,
     runs: usize,
-    outcome: impl Fn(&Schedule, usize) -> Outcome,
+    outcome: impl Fn(&Schedule, usize) -> ScheduleResult,
 ) -> Vec<Trial> {
     let mut trials = Vec::new();
     while trials.len() < runs
@@ -50,11 +50,11 @@ fn search(
     trials
 }
 
-fn fails_if(condition: bool) -> Outcome {
+fn fails_if(condition: bool) -> ScheduleResult {
     if condition {
-        Outcome::Failed(Some(0))
+        ScheduleResult::Failed(Some(0))
     } else {
-        Outcome::Passed
+        ScheduleResult::Passed
     }
 }
 
@@ -200,7 +200,7 @@ fn flake_does_not_hide_a_real_failure() {
 fn finding_mentions_smaller_schedules_that_could_not_run() {
     let exploration = exploration("stacked-3");
     let trials = search(&exploration, 20, |schedule, run| match schedule.0.len() {
-        1 if schedule.0[0].seconds == LONG => Outcome::Error,
+        1 if schedule.0[0].seconds == LONG => ScheduleResult::Error,
         _ => fails_if(run < 4),
     });
     let result = &exploration.coverage(&trials).findings[0].result;
@@ -219,7 +219,7 @@ fn generated_scenario_uses_the_topology_override() {
 #[test]
 fn consecutive_errors_stop_the_search_without_coverage() {
     let exploration = exploration("stacked-3");
-    let trials = search(&exploration, 100, |_, _| Outcome::Error);
+    let trials = search(&exploration, 100, |_, _| ScheduleResult::Error);
     assert_eq!(trials.len(), MAX_ERRORS);
     let coverage = exploration.coverage(&trials);
     assert_eq!(coverage.untried.len(), coverage.pairs);

@@ -10,13 +10,13 @@ use std::path::Path;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use quorate_model::event::Verdict;
+use quorate_runner::results::Finished;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::explore::Coverage;
-use super::plan::{BatchKind, CompletedTask, Plan, Task, by_variant, trials};
+use super::plan::{BatchKind, trials};
 use super::results::Results;
-use super::variants::VariantComparison;
 use super::weakness;
 use super::weakness::Weakness;
 use quorate_reports::report::html::HTML_FILE;
@@ -41,10 +41,8 @@ pub struct Report {
     pub clusters: Vec<String>,
     /// Notes on missing, skipped or incomplete runs, and on substituted versions.
     pub notes: Vec<String>,
-    /// The weaknesses found, most urgent first. Absent for variants and explorations.
+    /// The weaknesses found, most urgent first. Absent for explorations.
     pub weaknesses: Option<Vec<Weakness>>,
-    /// The comparison of variants.
-    pub comparison: Option<VariantComparison>,
     /// The coverage and results of an exploration.
     pub coverage: Option<Coverage>,
     /// The runs, ordered by verdict: failed, error, interrupted, passed.
@@ -57,7 +55,7 @@ pub struct Report {
 pub struct Row {
     /// The run ID.
     pub run: String,
-    /// The name of the scenario or variant.
+    /// The name of the scenario.
     pub name: String,
     /// The verdict after applying `known-failure`.
     pub verdict: Verdict,
@@ -76,7 +74,7 @@ impl Report {
     pub fn of(results: &Results, base: &Path) -> Self {
         let plan = &quorate_model::secret::masked(&results.plan);
         let done = &results.done[..];
-        let mut rows: Vec<Row> = done.iter().map(|task| Row::of(plan, task, base)).collect();
+        let mut rows: Vec<Row> = results.runs().map(|run| Row::of(run, base)).collect();
         rows.sort_by_key(|row| {
             let rank = [Verdict::Failed, Verdict::Error, Verdict::Interrupted];
             let rank = rank.iter().position(|verdict| *verdict == row.verdict);
@@ -90,7 +88,6 @@ impl Report {
             clusters: cluster_names(&runs),
             notes: notes(results, &plan.skipped),
             weaknesses: None,
-            comparison: None,
             coverage: None,
             rows,
         };
@@ -98,10 +95,6 @@ impl Report {
             BatchKind::List(_) => {
                 report.title = "Weaknesses by priority".to_owned();
                 report.weaknesses = Some(weakness::ranked(&runs));
-            }
-            BatchKind::Variants(variants) => {
-                report.title = format!("Variant comparison for {}", variants.scenario);
-                report.comparison = Some(variants.comparison(&by_variant(variants, done)));
             }
             BatchKind::Explore(exploration) => {
                 report.title = "Exploration results".to_owned();
@@ -159,15 +152,11 @@ fn finding_path(name: &str) -> String {
 }
 
 impl Row {
-    fn of(plan: &Plan, CompletedTask { task, run }: &CompletedTask, base: &Path) -> Self {
+    fn of(run: &Finished, base: &Path) -> Self {
         let summary = &run.summary;
-        let variant = match task {
-            Task::Variant(index) => plan.variant(*index),
-            Task::Listed | Task::Schedule(_) => None,
-        };
         Self {
             run: summary.run.id.clone(),
-            name: variant.unwrap_or(&summary.run.scenario).to_owned(),
+            name: summary.run.scenario.clone(),
             verdict: summary.effective_verdict(),
             result: summary.headline(),
             reason: summary.failure_reason().to_owned(),

@@ -5,11 +5,10 @@ use std::path::Path;
 use quorate_model::event::Verdict;
 
 use super::{Report, Row, finding_path};
-use crate::explore::Finding;
-use crate::variants::VariantComparison;
+use crate::explore::FailingSchedule;
 use crate::weakness::Weakness;
 use quorate_reports::report::style;
-use quorate_reports::report::table::{aligned, block};
+use quorate_reports::report::table::block;
 use quorate_reports::report::text::wrapped;
 
 /// The width of paragraphs, in characters.
@@ -27,11 +26,11 @@ impl Report {
     /// that it stays on screen. `directory` is where the report was written, if anywhere.
     pub fn lines(&self, directory: Option<&Path>) -> Vec<String> {
         let mut lines = vec![style::bold(&self.totals)];
-        let comparison = Section {
+        let conclusion = Section {
             title: self.title.clone(),
             lines: self.verdict(),
         };
-        let sections = self.details().into_iter().chain([comparison]);
+        let sections = self.details().into_iter().chain([conclusion]);
         for section in sections.chain(self.advice(directory)) {
             lines.extend([String::new(), style::bold(&section.title)]);
             lines.extend(section.lines);
@@ -69,11 +68,6 @@ impl Report {
         {
             sentences.push(self.nothing_found().to_owned());
         }
-        sentences.extend(
-            self.comparison
-                .iter()
-                .flat_map(|comparison| comparison.conclusion.clone()),
-        );
         sentences.extend(self.notes.iter().cloned());
         paragraphs(&sentences)
     }
@@ -99,16 +93,11 @@ impl Report {
         let mut sections = Vec::new();
         let mut add = |title: &str, lines: Vec<String>| {
             let title = title.to_owned();
-            sections.extend((!lines.is_empty()).then_some(Section { title, lines }));
+            if !lines.is_empty() {
+                sections.push(Section { title, lines });
+            }
         };
         add("Runs", self.runs());
-        if let Some(comparison) = &self.comparison {
-            add(
-                "Configuration differences",
-                paragraphs(&comparison.differences),
-            );
-            add("Measurements", metric_lines(comparison));
-        }
         if let Some(coverage) = &self.coverage {
             add("Coverage", paragraphs(&coverage.sentences));
         }
@@ -116,14 +105,16 @@ impl Report {
     }
 
     fn runs(&self) -> Vec<String> {
-        // Variants and explorations summarize their many runs elsewhere, so list only the errors.
+        // An exploration summarizes its many runs elsewhere, so list only the errors.
         let is_shown = |row: &&Row| self.weaknesses.is_some() || row.verdict == Verdict::Error;
         let rows: Vec<&Row> = self.rows.iter().filter(is_shown).collect();
         let mut lines = Vec::new();
         for row in rows.iter().take(MAX_ROWS) {
             let result = style::verdict(row.verdict.into(), row.result);
             lines.push(format!("  {result}  {}  {}", row.name, row.run));
-            lines.extend((!row.reason.is_empty()).then(|| format!("    {}", row.reason)));
+            if !row.reason.is_empty() {
+                lines.push(format!("    {}", row.reason));
+            }
             lines.extend(row.clients.iter().map(|sentence| format!("    {sentence}")));
         }
         if let more @ 1.. = rows.len().saturating_sub(MAX_ROWS) {
@@ -160,7 +151,7 @@ fn weakness_section((weakness, number): (&Weakness, usize)) -> Section {
     }
 }
 
-fn finding_section(finding: &Finding, number: usize, directory: Option<&Path>) -> Section {
+fn finding_section(finding: &FailingSchedule, number: usize, directory: Option<&Path>) -> Section {
     let mut lines = labeled("result", &finding.result);
     lines.extend(
         finding
@@ -176,16 +167,4 @@ fn finding_section(finding: &Finding, number: usize, directory: Option<&Path>) -
         title: format!("{number}. The cluster fails if you {}", finding.schedule),
         lines,
     }
-}
-
-/// Renders each metric with one line per variant.
-fn metric_lines(comparison: &VariantComparison) -> Vec<String> {
-    let mut lines = Vec::new();
-    for metric in &comparison.metrics {
-        lines.push(format!("  {}", metric.name));
-        let samples = metric.samples.iter();
-        let rows = samples.map(|sample| [format!("  {}", sample.variant), sample.text.clone()]);
-        lines.extend(aligned(rows));
-    }
-    lines
 }

@@ -45,7 +45,7 @@ fn errors(topology: &str, files: &[(&str, &str)]) -> Vec<(usize, String, String)
     let (topology, settings) = cluster(topology, files);
     let errors = validate(&topology, &settings).into_iter();
     errors
-        .map(|error| (error.place.line(), error.problem.what, error.problem.fix))
+        .map(|error| (error.place.line(), error.problem.message, error.problem.fix))
         .collect()
 }
 

@@ -48,9 +48,10 @@ async fn start_on(provisioner: &Provisioner, machine: &Machine, files: &[ConfigF
         path, mode, text, ..
     } in files
     {
-        let text = match text.contains(INTERFACE) {
-            true => text.replace(INTERFACE, &interface(provisioner, machine).await?),
-            false => text.clone(),
+        let text = if text.contains(INTERFACE) {
+            text.replace(INTERFACE, &interface(provisioner, machine).await?)
+        } else {
+            text.clone()
         };
         provisioner.upload(machine, path, mode, &text).await?;
     }
@@ -79,8 +80,8 @@ async fn start_on(provisioner: &Provisioner, machine: &Machine, files: &[ConfigF
 /// Fails unless the user's proxy forwards connections to every master.
 ///
 /// This runs before the workload, so scenarios can still misconfigure the proxy on purpose. A proxy
-/// with backup servers or source affinity cannot be probed without injecting a fault; validation has
-/// already confirmed that it lists every master.
+/// with backup servers or source affinity cannot be probed without injecting a fault; validation
+/// has already confirmed that it lists every master.
 pub(super) async fn verify_backends(provisioner: &Provisioner) -> Result {
     let Provisioner {
         cluster,
@@ -105,9 +106,10 @@ pub(super) async fn verify_backends(provisioner: &Provisioner) -> Result {
         .map(|master| format!("{}={}", master.name, master.ip))
         .collect();
     let verify = async |machine: &Machine| {
-        let address = match cluster.has_local_balancers() {
-            true => Ipv4Addr::LOCALHOST.to_string(),
-            false => machine.ip.to_string(),
+        let address = if cluster.has_local_balancers() {
+            Ipv4Addr::LOCALHOST.to_string()
+        } else {
+            machine.ip.to_string()
         };
         let mut args = vec![
             process.as_str(),

@@ -14,10 +14,10 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Creates and mounts the file system on every machine with an etcd member. Must run before
 /// kubeadm.
 pub(super) async fn create(provisioner: &Provisioner) -> Result {
-    let members = provisioner
-        .cluster
-        .members()
-        .filter(|_| provisioner.recipe.etcd_disk);
+    if !provisioner.recipe.etcd_disk {
+        return Ok(());
+    }
+    let members = provisioner.cluster.members();
     try_join_all(members.map(|machine| create_on(provisioner, machine)))
         .await
         .map(drop)

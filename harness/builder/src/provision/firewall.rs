@@ -26,7 +26,7 @@ fn rules(allowed: &[Destination], inside: &[Ipv4Net]) -> Vec<(Destination, bool)
         port: None,
     });
     let allowed = allowed.iter().map(|to| (*to, true));
-    let mut rules = Vec::from_iter(inside.map(|to| (to, false)).chain(allowed));
+    let mut rules: Vec<_> = inside.map(|to| (to, false)).chain(allowed).collect();
     rules.sort_by_key(|(to, _)| Reverse(to.network.prefix_len()));
     rules
 }
@@ -111,7 +111,7 @@ mod tests {
     fn rules_allow_one_address_in_the_service_subnet_without_opening_it() {
         let allowed = ["0.0.0.0/0:443", "10.100.0.5"].map(|text| Destination::parse(text).unwrap());
         let rules = rules(&allowed, &["10.96.0.0/12".parse().unwrap()]);
-        let order = Vec::from_iter(rules.iter().map(|(to, _)| to.to_string()));
+        let order: Vec<_> = rules.iter().map(|(to, _)| to.to_string()).collect();
         assert_eq!(order, ["10.100.0.5", "10.96.0.0/12", "0.0.0.0/0:443"]);
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use minijinja::context;
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Machine, Role};
 use quorate_remote::template::render;
 
@@ -38,13 +38,13 @@ async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<Str
             .await?;
         install_patch_dependencies(provisioner, machine).await?;
         let address = machine.ip.to_string();
-        let slowness = slowness().to_string();
+        let multiplier = timeout_multiplier().to_string();
         let output = provisioner
             .script(
                 machine,
                 "node",
                 include_str!("node.sh"),
-                &[&address, &slowness],
+                &[&address, &multiplier],
             )
             .await?;
         Ok(output.lines().last().unwrap_or_default().to_owned())
@@ -58,12 +58,16 @@ async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<Str
 /// keys, so they are not saved as artifacts.
 async fn install_patch_dependencies(provisioner: &Provisioner, machine: &Machine) -> Result {
     let user = &provisioner.recipe.kubernetes.kubeadm;
-    for file in user.files.iter().filter(|_| machine.role == Role::Master) {
-        provisioner
-            .write(machine, &file.path, "600", &file.content)
-            .await?;
+    if machine.role == Role::Master {
+        for file in &user.files {
+            provisioner
+                .write(machine, &file.path, "600", &file.content)
+                .await?;
+        }
     }
-    if let Some(grace) = user.shutdown_grace().filter(|_| machine.role != Role::Etcd) {
+    if let Some(grace) = user.shutdown_grace()
+        && machine.role != Role::Etcd
+    {
         let seconds = grace.as_secs_f64().ceil().to_string();
         provisioner
             .script(machine, "logind", include_str!("logind.sh"), &[&seconds])

@@ -16,7 +16,7 @@ use futures::future::{join, join_all};
 use protocol::{RegistryResource, Request, Response};
 use quorate_model::ImageName;
 use quorate_model::record::Recorder;
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_providers::artifact::images::Images;
 use quorate_remote::ssh::Ssh;
 use tokio::net::{UnixListener, UnixStream};
@@ -160,7 +160,7 @@ impl Server {
                 continue;
             };
             if refused_since.get_or_insert_with(Instant::now).elapsed()
-                > FORWARDING_TIMEOUT * slowness()
+                > FORWARDING_TIMEOUT * timeout_multiplier()
             {
                 self.report(machine, format!("{machine} cannot pull images: {error}"));
             }

@@ -45,7 +45,7 @@ impl Request {
                 .is_complete()
             {
                 let is_read = matches!(request.method, Some("GET" | "HEAD"));
-                let target = request.path.filter(|_| is_read);
+                let target = if is_read { request.path } else { None };
                 return Ok(Self {
                     resource: target
                         .and_then(parse_target)

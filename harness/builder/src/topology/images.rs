@@ -48,7 +48,7 @@ fn decode_one(node: &Node, problems: &mut Problems) -> Option<Placed<LocalImage>
     } else {
         in_docker(written)
     };
-    let report = |Problem { what, fix }| {
+    let report = |Problem { message: what, fix }| {
         problems.error(&node.place, what).fix(fix);
     };
     Some(node.place.with(image.map_err(report).ok()?))

@@ -7,7 +7,7 @@ use quorate_syntax::{Node, Problems, Scope, file, text};
 
 pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<PathBuf> {
     let written = text(node, problems)?;
-    if !scope.of(&[Role::Balancer]).is_empty() {
+    if !scope.machines_with_roles(&[Role::Balancer]).is_empty() {
         let problem =
             "kube-vip runs on the masters, but this topology has a dedicated load balancer";
         problems

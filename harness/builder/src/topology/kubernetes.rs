@@ -13,7 +13,7 @@ use crate::kubeadm::patch;
 use crate::recipe::Kubernetes;
 
 pub(super) static KUBERNETES: Table = Table {
-    what: "`kubernetes`",
+    display_name: "`kubernetes`",
     fields: &[
         Field::optional(
             "version: 1.34.3",

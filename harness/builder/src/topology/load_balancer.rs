@@ -23,18 +23,18 @@ use crate::recipe::{KeepalivedFile, LoadBalancer};
 const MAX_FILES: usize = 16;
 
 static ON: Keywords<()> = Keywords {
-    what: "`workers`",
+    display_name: "`workers`",
     keywords: &[("workers", ())],
 };
 
 static CHECK: Keywords<&str> = Keywords {
-    what: "a health check",
+    display_name: "a health check",
     keywords: &[("tcp", "tcp"), ("readyz", "readyz")],
 };
 
 /// The HAProxy balancing algorithms that are suitable for API servers.
 static BALANCE: Keywords<&str> = Keywords {
-    what: "a balancing algorithm",
+    display_name: "a balancing algorithm",
     keywords: &[
         ("roundrobin", "roundrobin"),
         ("leastconn", "leastconn"),
@@ -48,7 +48,7 @@ fn count_schema() -> Json {
 }
 
 pub(super) static LOAD_BALANCER: Table = Table {
-    what: "`load-balancer`",
+    display_name: "`load-balancer`",
     fields: &[
         Field::optional(
             "check: readyz",
@@ -196,7 +196,7 @@ fn proxy(node: &Node, on_workers: bool, scope: &Scope) -> Option<Service> {
 }
 
 /// Reports HAProxy settings on a cluster that only runs keepalived. Also reports command-line
-/// overrides that the template ignores, because `--vary` would then compare identical clusters.
+/// overrides that the template ignores, because they would silently have no effect.
 fn check_unused(node: &Node, balancer: &LoadBalancer, problems: &mut Problems) {
     let in_use = balancer::settings_in_use(balancer);
     for entry in node.entries().unwrap_or_default() {
@@ -290,7 +290,7 @@ pub(super) fn validate(
         problems.error(place, problem).fix(fix);
     } else if settings.files().next().is_some() {
         for TemplateError { place, problem } in balancer::validate(cluster, settings) {
-            problems.error(&place, problem.what).fix(problem.fix);
+            problems.error(&place, problem.message).fix(problem.fix);
         }
     }
 }

@@ -30,7 +30,7 @@ use serde_json::{Value as Json, json};
 use crate::recipe::Recipe;
 
 static TOPOLOGY: Table = Table {
-    what: "a topology",
+    display_name: "a topology",
     fields: &[
         Field::optional(
             "name: stacked-3",
@@ -160,7 +160,7 @@ fn decode(
         None => workload::default(problems),
     };
     // If the base topology is missing, the workload is unknown.
-    scope.workload = workload.clone().filter(|_| complete);
+    scope.workload = if complete { workload.clone() } else { None };
     let recipe = Recipe {
         kubernetes: kubernetes?,
         load_balancer: load_balancer?,

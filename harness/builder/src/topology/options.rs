@@ -20,7 +20,7 @@ pub struct LoadOptions {
     pub cluster: Option<PathBuf>,
     /// The name or path of a topology that replaces the scenario's.
     pub topology: Option<PathBuf>,
-    /// Values from `--set` and `--vary`. They apply to the topology, except that workload values
+    /// Values from `--set`. They apply to the topology, except that workload values
     /// apply to the scenario's own workload if it has one.
     pub overrides: Vec<Override>,
 }

@@ -1,8 +1,6 @@
 //! Implements [`Resolver`] for [`LoadOptions`]: plans a scenario's cluster and applies the
 //! command-line options to it.
 
-use std::sync::Arc;
-
 use quorate_model::source::Place;
 use quorate_model::{Cluster, DEFAULT_NETWORK, Requirements, Role, relocate};
 use quorate_syntax::overrides::{self, Override};
@@ -87,13 +85,6 @@ impl Resolver for LoadOptions {
             value: version.to_string(),
         });
         self.overrides.iter().cloned().chain(version).collect()
-    }
-
-    fn without_overrides(&self) -> Arc<dyn Resolver> {
-        Arc::new(Self {
-            cluster: self.cluster.clone(),
-            ..Self::default()
-        })
     }
 }
 

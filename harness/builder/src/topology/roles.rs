@@ -18,7 +18,7 @@ pub(super) fn check(
     net: Ipv4Net,
     problems: &mut Problems,
 ) {
-    let balancers = scope.of(&[Role::Balancer]);
+    let balancers = scope.machines_with_roles(&[Role::Balancer]);
     if let Some((address, ip_node)) = virtual_ip {
         network::check_address(address, net, true, &ip_node.place, problems);
         if let Some(machine) = machines
@@ -32,7 +32,7 @@ pub(super) fn check(
                 .fix("use a free address");
         }
         let role = scope.roles().balancer;
-        if scope.knows_roles() && scope.of(&[role]).len() < 2 {
+        if scope.knows_roles() && scope.machines_with_roles(&[role]).len() < 2 {
             let problem = format!(
                 "a virtual IP requires at least two {} to fail over between",
                 role.plural()
@@ -68,7 +68,7 @@ pub(super) fn check(
         let has_other_balancer =
             virtual_ip.is_some() || announcer.is_some() || scope.balancers_on_workers;
         let is_needed = role == Role::Master || !has_other_balancer;
-        if is_needed && scope.knows_roles() && scope.of(&[role]).is_empty() {
+        if is_needed && scope.knows_roles() && scope.machines_with_roles(&[role]).is_empty() {
             let problem = format!("the topology has no {role}");
             problems
                 .error(&node.place, problem)

@@ -19,9 +19,10 @@ pub(super) fn choose(
         .upgrades
         .iter()
         .filter_map(|step| Some((step, step.value.as_ref()?)));
-    let first = named
-        .next()
-        .filter(|_| options.kubernetes_version.is_none());
+    let first = match options.kubernetes_version {
+        None => named.next(),
+        Some(_) => None,
+    };
     if let Some((step, to)) = first {
         if let Some((other, _)) = named.find(|(_, version)| *version != to) {
             let problem = format!(
@@ -46,7 +47,7 @@ pub(super) fn choose(
     };
     match from.upgrade(kubernetes.version.as_ref()) {
         Ok(to) => kubernetes.version = Some(to),
-        Err(Problem { what, fix }) => match first {
+        Err(Problem { message: what, fix }) => match first {
             Some((step, _)) => _ = problems.error(&step.place, what).fix(fix),
             None => _ = problems.option_error(what).fix(fix),
         },

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use quorate_model::history::log;
 use quorate_model::output;
-use quorate_model::record::EVENTS;
+use quorate_model::record::EVENT_LOG_FILE;
 use quorate_reports::report::{Summary, html, json, junit, markdown, text};
 
 use crate::{Exit, run_lookup};
@@ -65,7 +65,7 @@ pub(crate) fn run(args: &Args) -> Exit {
         return batch::show(&args.batch, args.format, args.out.as_deref());
     }
     let directory = run_lookup::find(&args.run)?;
-    let log = log::read(&directory.join(EVENTS))?;
+    let log = log::read(&directory.join(EVENT_LOG_FILE))?;
     let mut out = output::stdout();
     match args.format {
         Format::Json => json::write(&Summary::of(&log.events), &mut out)?,

@@ -82,10 +82,13 @@ fn argument_item(argument: &Arg) -> String {
     let short = argument.get_short().map(|short| format!("`-{short}`, "));
     let help = argument.get_long_help().or(argument.get_help());
     let help = help.map(ToString::to_string).unwrap_or_default();
-    let mut sentences = Vec::from_iter(help.split("\n\n").map(sentence));
+    let mut sentences: Vec<_> = help.split("\n\n").map(sentence).collect();
     let possible_values = argument.get_possible_values();
     if !possible_values.is_empty() {
-        let names = Vec::from_iter(possible_values.iter().map(|value| value.get_name()));
+        let names: Vec<_> = possible_values
+            .iter()
+            .map(|value| value.get_name())
+            .collect();
         sentences.push(format!("One of `{}`.", names.join("`, `")));
     }
     // Flags have the implicit default `false`.

@@ -173,14 +173,14 @@ fn workflow_runs_each_scenario_in_one_part_and_merges_the_parts() {
 
     assert_eq!(repository.run_job("containers", 1), Some(2));
     let report = repository.merge();
-    assert_eq!(rows(&report), ["hold-30 error", "kill-one-master error"]);
+    assert_eq!(rows(&report), ["hold-30 error", "kill-master2 error"]);
     assert!(mentions_missing_part(&report), "{report}");
 
     assert_eq!(repository.run_job("containers", 2), Some(2));
     let report = repository.merge();
     assert_eq!(
         rows(&report),
-        ["hold-20 error", "hold-30 error", "kill-one-master error"]
+        ["hold-20 error", "hold-30 error", "kill-master2 error"]
     );
     assert!(!mentions_missing_part(&report), "{report}");
     let summary = fs::read_to_string(directory.join("summary.md")).unwrap();
@@ -197,6 +197,6 @@ fn workflow_accepts_more_parts_than_scenarios() {
     assert_eq!(repository.run_job("containers", 1), Some(2));
     assert_eq!(repository.run_job("containers", 2), Some(0));
     let report = repository.merge();
-    assert_eq!(rows(&report), ["kill-one-master error"]);
+    assert_eq!(rows(&report), ["kill-master2 error"]);
     assert!(!mentions_missing_part(&report), "{report}");
 }

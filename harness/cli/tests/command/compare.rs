@@ -197,14 +197,14 @@ fn run_rejects_an_invalid_retention_limit_before_the_first_run() {
 fn run_with_baseline_repeats_enough_to_detect_a_regression() {
     for (earlier, options, expected) in [(5, &[][..], 3), (5, &["-n", "4"], 4), (2, &[], 0)] {
         let state = State::new();
-        state.baseline(&state.runs("01", "kill-one-master", &BEFORE[..earlier]));
-        let run = "run kill-one-master --provider docker --baseline b.yaml".split(' ');
+        state.baseline(&state.runs("01", "kill-master2", &BEFORE[..earlier]));
+        let run = "run kill-master2 --provider docker --baseline b.yaml".split(' ');
         let command = common::command_with_path("/nowhere", run.chain(options.iter().copied()))
             .env("QUORATE_STATE", state.0.path())
             .dir(state.0.path());
         let printed = String::from_utf8(command.run().unwrap().stderr).unwrap();
         assert_eq!(
-            printed.matches("ERROR  kill-one-master in").count(),
+            printed.matches("ERROR  kill-master2 in").count(),
             expected,
             "{printed}"
         );

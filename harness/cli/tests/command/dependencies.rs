@@ -22,7 +22,7 @@ const TESTER: &[&str] = &[
     "quorate-steps",
 ];
 const RUNNER: &[&str] = &["quorate-runner"];
-const LEAVES: &[&str] = &["quorate-batch", "quorate-console", "quorate-databases"];
+const LEAVES: &[&str] = &["quorate-batch", "quorate-databases"];
 const ENTRY_POINTS: &[&str] = &["quorate-cli", "quorate"];
 
 /// Libraries for downloads, databases and terminals, which the tester must not need.

@@ -11,7 +11,7 @@ use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_model::Cluster;
 use quorate_providers::machine::doctor::{HostFindings, examine};
-use quorate_providers::machine::finding::{Finding, Status};
+use quorate_providers::machine::finding::{HostCheck, Status};
 use quorate_providers::machine::host::Host;
 use quorate_providers::machine::providers;
 use tempfile::TempDir;
@@ -151,7 +151,7 @@ impl FakeHost {
     }
 
     /// Returns every finding for `provider` whose status is not OK.
-    async fn problems(&self, provider: &str) -> Vec<Finding> {
+    async fn problems(&self, provider: &str) -> Vec<HostCheck> {
         let examination = self.examine(Some(provider)).await;
         let findings = examination.host.into_iter().chain(
             examination
@@ -170,7 +170,7 @@ impl FakeHost {
     }
 }
 
-fn assert_problem(problems: &[Finding], part: &str, status: Status, fix: &str) {
+fn assert_problem(problems: &[HostCheck], part: &str, status: Status, fix: &str) {
     let [finding] = problems else {
         panic!("expected only {part}, got {problems:#?}")
     };

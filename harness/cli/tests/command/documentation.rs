@@ -73,7 +73,7 @@ fn suites_guide_lists_every_shipped_scenario() {
 /// Replays the recordings of real runs, so this test also fails if a cause is no longer named.
 #[test]
 fn misconfigured_clusters_table_matches_the_recordings() {
-    let table = duct::cmd!(root().join("bugs/misconfigured/run"), "--table")
+    let table = duct::cmd!(root().join("tests/misconfigured/run"), "--table")
         .env("QUORATE_BIN", env!("CARGO_BIN_EXE_quorate"))
         .read()
         .unwrap();
@@ -213,7 +213,8 @@ fn resolve(page: &Path, target: &str) -> PathBuf {
     path
 }
 
-/// Returns the anchors of a page: its headings and `<a id="…">` tags. Repeated headings are numbered.
+/// Returns the anchors of a page: its headings and `<a id="…">` tags. Repeated headings are
+/// numbered.
 fn anchors(page: &Path) -> BTreeSet<String> {
     let mut anchors = BTreeSet::new();
     for (_, line) in prose(page) {

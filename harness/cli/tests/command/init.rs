@@ -69,7 +69,7 @@ fn init_lists_every_created_file_and_all_are_valid() {
         printed.lines().take_while(|line| !line.is_empty()).count()
     );
     let scenarios = [
-        "failover/scenarios/kill-one-master.yaml",
+        "failover/scenarios/kill-master2.yaml",
         "failover/scenarios/topologies/replica.yaml",
     ];
     let checked = quorate(repository.path(), &["validate", scenarios[0], scenarios[1]]);

@@ -44,12 +44,10 @@ fn plan_accepts_a_supported_fault() {
 
 #[test]
 fn plan_applies_run_options() {
-    let line = "plan kill-master2 --vary load-balancer.fall=1,7 -n 2";
+    let line = "plan kill-master2 --set load-balancer.fall=7 -n 2";
     let output = common::command(line.split(' ')).run().unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();
-    for text in ["fall 1,", "fall 7,"] {
-        assert!(printed.contains(text), "`{text}` is missing in {printed}");
-    }
+    assert!(printed.contains("fall 7,"), "{printed}");
 }
 
 #[test]

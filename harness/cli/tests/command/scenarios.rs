@@ -77,7 +77,7 @@ fn scenarios_lists_every_scenario_with_its_summary() {
 #[test]
 fn plan_is_identical_for_a_built_in_scenario_and_its_copy() {
     let directory = tempfile::tempdir().unwrap();
-    for name in ["kill-one-master", "worker-lost"] {
+    for name in ["kill-master2", "worker-lost"] {
         let copy = format!("copy-of-{name}.yaml");
         fs::write(
             directory.path().join(&copy),
@@ -148,9 +148,9 @@ fn portable_scenarios_are_valid_on_another_topology() {
 fn unknown_names_get_a_suggestion() {
     let directory = tempfile::tempdir().unwrap();
     for command in ["run", "scenarios"] {
-        let printed = error(&directory, &[command, "kil-one-master"]);
+        let printed = error(&directory, &[command, "kil-master2"]);
         assert!(
-            printed.contains("did you mean `kill-one-master`?"),
+            printed.contains("did you mean `kill-master2`?"),
             "{command}: {printed}"
         );
     }
@@ -180,7 +180,7 @@ fn built_in_name_does_not_shadow_a_local_file() {
 #[test]
 fn suite_ignores_local_files_and_reports_skipped_scenarios() {
     let directory = tempfile::tempdir().unwrap();
-    fs::write(directory.path().join("kill-one-master.yaml"), "mine").unwrap();
+    fs::write(directory.path().join("kill-master2.yaml"), "mine").unwrap();
     for (options, skips_calico) in [(&[][..], false), (&["--topology", "stacked-3"], true)] {
         // The missing baseline stops the command after it has loaded all scenarios.
         let output = common::command([&["run", "--suite", "--baseline", "none"], options].concat())
@@ -221,7 +221,7 @@ fn errors_in_built_in_files_have_positions() {
     let directory = tempfile::tempdir().unwrap();
     let printed = error(
         &directory,
-        &["plan", "kill-one-master", "--network", "10.244.1.0/24"],
+        &["plan", "kill-master2", "--network", "10.244.1.0/24"],
     );
     assert!(
         printed.contains("[<shipped>/topologies/stacked-3.yaml:5:1]"),
@@ -234,16 +234,11 @@ fn invalid_batches_are_rejected_before_any_run() {
     let directory = tempfile::tempdir().unwrap();
     for (args, expected) in [
         (
-            "run stop-etcd --vary load-balancer.check=tcp",
-            "two or more values",
-        ),
-        (
-            "run stop-etcd --vary load-balancer.check=tcp,redy",
+            "run stop-etcd --set load-balancer.check=redy",
             "found `redy`",
         ),
-        ("run --suite --vary load-balancer.fall=1,3", "one scenario"),
         (
-            "run stop-etcd --kubernetes-version 1.34 --vary kubernetes.version=1.33,1.34",
+            "run stop-etcd --kubernetes-version 1.34 --set kubernetes.version=1.33",
             "overrides `kubernetes.version`",
         ),
         ("run --suite --partition 3/2", "such as `1/3`"),

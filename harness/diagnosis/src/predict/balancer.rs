@@ -33,7 +33,10 @@ struct Server<'a> {
 
 pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     let api_servers = instances(snapshot, API_SERVER);
-    let masters = BTreeSet::from_iter(api_servers.iter().map(|server| server.machine.as_str()));
+    let masters: BTreeSet<_> = api_servers
+        .iter()
+        .map(|server| server.machine.as_str())
+        .collect();
     for (name, machine) in &snapshot.machines {
         let backends = backends(snapshot, name, machine);
         // A proxy on a Kubernetes node may be unrelated to the API.
@@ -86,7 +89,7 @@ fn backends<'a>(
             continue;
         }
         for section in lines.chunk_by(|_, next| !starts_section(next)) {
-            let section = Vec::from_iter(section.iter().map(String::as_str));
+            let section: Vec<_> = section.iter().map(String::as_str).collect();
             // nginx's `proxy_*` settings are outside the upstream block.
             defaults.extend(
                 section.iter().copied().filter(|line| {
@@ -161,7 +164,9 @@ impl Backend<'_> {
                 continue;
             };
             // If the load balancer runs on the failed master, it is down too.
-            if let Some(prediction) = self.after_loss(server).filter(|_| master != self.machine) {
+            if let Some(prediction) = self.after_loss(server)
+                && master != self.machine
+            {
                 forecast.add(prediction.when(Trigger::Fails, [master]));
             }
             let uses_own_etcd = snapshot.machines.get(master).is_some_and(|machine| {
@@ -202,14 +207,15 @@ impl Backend<'_> {
         let option_lines = defaults
             .filter(|line| line.starts_with("default-server "))
             .chain([server.line]);
-        let options = Vec::from_iter(
-            option_lines.flat_map(|line| line.split(' ').take_while(|word| !word.starts_with('#'))),
-        );
+        let options: Vec<_> = option_lines
+            .flat_map(|line| line.split(' ').take_while(|word| !word.starts_with('#')))
+            .collect();
         if !options.contains(&"check") && !options.contains(&"track") {
             // With this option, HAProxy retries a failed connection on another server.
-            let severity = match self.has_setting("option redispatch") {
-                true => Severity::Warning,
-                false => Severity::Critical,
+            let severity = if self.has_setting("option redispatch") {
+                Severity::Warning
+            } else {
+                Severity::Critical
             };
             let consequence = "keeps sending requests to the failed API server";
             return Some(

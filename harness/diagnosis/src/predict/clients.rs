@@ -181,7 +181,10 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         } else {
             Severity::Critical
         };
-        let mut on = Vec::from_iter(clients.iter().map(|client| client.machine.to_owned()));
+        let mut on: Vec<_> = clients
+            .iter()
+            .map(|client| client.machine.to_owned())
+            .collect();
         on.retain(|machine| !machine.is_empty());
         let place = if on.is_empty() {
             String::new()

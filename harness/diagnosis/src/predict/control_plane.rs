@@ -29,21 +29,23 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     for program in [ETCD, API_SERVER, CONTROLLER_MANAGER] {
         let instances = instances(snapshot, program);
         // A single instance has nothing to fail over to.
-        for instance in instances.iter().filter(|_| instances.len() > 1) {
-            for (flag, value) in &instance.flags {
-                if let Some((rule, trigger, summary, fix)) = harmful_flag(flag, value) {
-                    let setting = format!("{program} runs with {flag}={value}");
-                    forecast.add(
-                        Prediction::new(
-                            Severity::Critical,
-                            rule,
-                            component(program).into(),
-                            summary,
-                        )
-                        .when(trigger, [&instance.machine])
-                        .evidence([setting.trim_end_matches('=')])
-                        .fix(fix),
-                    );
+        if instances.len() > 1 {
+            for instance in instances.iter() {
+                for (flag, value) in &instance.flags {
+                    if let Some((rule, trigger, summary, fix)) = harmful_flag(flag, value) {
+                        let setting = format!("{program} runs with {flag}={value}");
+                        forecast.add(
+                            Prediction::new(
+                                Severity::Critical,
+                                rule,
+                                component(program).into(),
+                                summary,
+                            )
+                            .when(trigger, [&instance.machine])
+                            .evidence([setting.trim_end_matches('=')])
+                            .fix(fix),
+                        );
+                    }
                 }
             }
         }

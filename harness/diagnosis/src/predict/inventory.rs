@@ -144,7 +144,7 @@ pub(super) fn resolve<'a>(snapshot: &'a Snapshot, from: &'a str, host: &str) -> 
     let aliases = entries
         .filter(|entry| entry.split(' ').any(|word| word == host))
         .flat_map(|entry| entry.split(' ').take_while(|word| !word.starts_with('#')));
-    let aliases = Vec::from_iter(iter::once(host).chain(aliases));
+    let aliases: Vec<_> = iter::once(host).chain(aliases).collect();
     let is_loopback = |alias: &&str| {
         *alias == "localhost" || alias.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
     };

@@ -98,7 +98,10 @@ impl Cluster {
     #[track_caller]
     fn expect(&self, expected: &[(Severity, Rule, Trigger, &str)]) {
         let findings = self.forecast().findings;
-        let machines = Vec::from_iter(findings.iter().map(|found| found.machines.join(" ")));
+        let machines: Vec<_> = findings
+            .iter()
+            .map(|found| found.machines.join(" "))
+            .collect();
         let actual = findings.iter().zip(&machines).map(|(found, machines)| {
             let trigger = found.trigger.clone();
             (found.severity, found.rule, trigger, machines.as_str())

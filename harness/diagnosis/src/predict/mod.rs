@@ -110,6 +110,6 @@ pub fn abbreviated(names: &[impl AsRef<str>]) -> String {
     if names.len() <= 5 {
         return list(names);
     }
-    let named = Vec::from_iter(names[..4].iter().map(|name| name.as_ref()));
+    let named: Vec<_> = names[..4].iter().map(|name| name.as_ref()).collect();
     format!("{} and {} more", named.join(", "), names.len() - 4)
 }

@@ -1,5 +1,6 @@
 //! The result types of the prediction rules. They are part of the JSON output of `quorate check`.
 
+use quorate_model::Owner;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -123,7 +124,8 @@ pub enum Subject {
     /// An application.
     Workload {
         /// The pods' controller, such as `deployment/shop/web`. The `default` namespace is omitted.
-        owner: String,
+        #[schemars(with = "String")]
+        owner: Owner,
         /// The Services that select its pods, as `NAMESPACE/NAME`.
         services: Vec<String>,
         /// The platform component that the application provides, if any.

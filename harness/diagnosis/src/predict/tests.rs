@@ -69,7 +69,7 @@ fn healthy() -> Snapshot {
 
 fn pod(owner: &str, service: &str, node: &str) -> PodSnapshot {
     PodSnapshot {
-        owner: owner.to_owned(),
+        owner: Some(owner.into()),
         node: node.to_owned(),
         ready: true,
         toleration_seconds: Some(300),
@@ -318,7 +318,8 @@ fn downtime_follows_configured_timers() {
     assert_findings(&snapshot, &["Warning SingleInstance Fails worker1 40"]);
 }
 
-/// The ranges cover all power cuts in `bugs/misconfigured/evidence`, which ran with the default timers.
+/// The ranges cover all power cuts in `tests/misconfigured/evidence`, which ran with the default
+/// timers.
 #[test]
 fn time_until_not_ready_is_within_a_quarter_of_recorded_runs() {
     let snapshot = healthy();
@@ -365,8 +366,8 @@ fn unmovable_pod_has_no_downtime_estimate() {
         |pod| pod.toleration_seconds = None,
         |pod| pod.tie = Some(NodeConstraint::Claim("data".to_owned())),
         |pod| pod.tie = Some(NodeConstraint::Field("nodeSelector".to_owned())),
-        |pod| pod.owner = "statefulset/shop/web".to_owned(),
-        |pod| pod.owner = "pod/shop/web".to_owned(),
+        |pod| pod.owner = Some("statefulset/shop/web".into()),
+        |pod| pod.owner = Some("pod/shop/web".into()),
     ];
     for change in changes {
         let mut snapshot = with_web(&["worker1"]);
@@ -399,7 +400,7 @@ fn obstacles_depend_on_whether_other_pods_remain() {
         ),
     ] {
         let mut snapshot = with_web(&["worker1"]);
-        snapshot.obstacles.insert(WEB.to_owned(), [obstacle].into());
+        snapshot.obstacles.insert(WEB.into(), [obstacle].into());
         assert_findings(&snapshot, &[alone]);
         snapshot.pods.push(pod(WEB, "shop/web", "worker2"));
         assert_findings(&snapshot, spread.as_slice());
@@ -435,7 +436,7 @@ fn single_node_cluster_gets_one_finding_for_all_workloads() {
 fn deleted_config_map_is_critical_after_a_reboot() {
     let mut snapshot = with_web(&["worker1"]);
     let obstacle = Obstacle::MissingConfigMap(String::new());
-    snapshot.obstacles.insert(WEB.to_owned(), [obstacle].into());
+    snapshot.obstacles.insert(WEB.into(), [obstacle].into());
     assert_findings(
         &snapshot,
         &[

@@ -44,10 +44,11 @@ fn longest_flag_duration(snapshot: &Snapshot, program: &str, flag: &str) -> Opti
             u64::try_from(millis.or(value.parse().ok())?.as_secs()).ok()
         });
     // The Lease shows the effective duration even if it was set in a configuration file.
-    let lease = snapshot
-        .leases
-        .get(program)
-        .filter(|_| flag == LEASE_DURATION);
+    let lease = if flag == LEASE_DURATION {
+        snapshot.leases.get(program)
+    } else {
+        None
+    };
     values.chain(lease.map(|lease| lease.seconds)).max()
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::snapshot::{NodeConstraint, Obstacle, PodSnapshot, Snapshot};
+use quorate_model::{Owner, OwnerKind};
 
 use super::timers::{about, grace_seconds, takeover_seconds};
 use super::{Component, Forecast, Prediction, Rule, Severity, Subject, Trigger, abbreviated};
@@ -15,7 +16,7 @@ const STARTUP_SECONDS: u64 = 5;
 
 /// The ready pods of one controller.
 struct Workload<'a> {
-    owner: &'a str,
+    owner: &'a Owner,
     pods: Vec<&'a PodSnapshot>,
     nodes: BTreeSet<&'a str>,
     services: BTreeSet<&'a str>,
@@ -33,7 +34,11 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     let workloads = workloads(snapshot, forecast);
     let without_config = workloads.iter().flat_map(missing_config_maps);
     forecast.findings.extend(without_config);
-    let mut nodes = BTreeSet::from_iter(snapshot.nodes.iter().map(|node| node.name.as_str()));
+    let mut nodes: BTreeSet<_> = snapshot
+        .nodes
+        .iter()
+        .map(|node| node.name.as_str())
+        .collect();
     nodes.extend(
         workloads
             .iter()
@@ -53,7 +58,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         "whether the remaining nodes can fit replacement pods",
         "the scheduler is not simulated",
     );
-    let context = Context::new(snapshot, &workloads, forecast);
+    let context = ClusterFacts::new(snapshot, &workloads, forecast);
     for workload in &workloads {
         let findings = if workload.nodes.len() == 1 {
             Vec::from_iter(on_one_node(workload, &context))
@@ -65,16 +70,20 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
 }
 
 fn workloads<'a>(snapshot: &'a Snapshot, forecast: &mut Forecast) -> Vec<Workload<'a>> {
-    let mut by_owner: BTreeMap<&str, Vec<&PodSnapshot>> = BTreeMap::new();
+    let mut by_owner: BTreeMap<&Owner, Vec<&PodSnapshot>> = BTreeMap::new();
     for pod in &snapshot.pods {
-        if !pod.owner.is_empty() && !pod.terminating {
-            let ready = by_owner.entry(&pod.owner).or_default();
-            ready.extend(pod.ready.then_some(pod));
+        if let Some(owner) = &pod.owner
+            && !pod.terminating
+        {
+            let ready = by_owner.entry(owner).or_default();
+            if pod.ready {
+                ready.push(pod);
+            }
         }
     }
     let (down, up): (Vec<_>, Vec<_>) = by_owner.into_iter().partition(|(_, pods)| pods.is_empty());
     if !down.is_empty() {
-        let names = Vec::from_iter(down.iter().map(|(owner, _)| application(owner)));
+        let names: Vec<_> = down.iter().map(|(owner, _)| application(owner)).collect();
         forecast.unknown(abbreviated(&names), "no pod is ready");
     }
     let running_workloads = up.into_iter().map(|(owner, pods)| Workload {
@@ -96,7 +105,7 @@ fn workloads<'a>(snapshot: &'a Snapshot, forecast: &mut Forecast) -> Vec<Workloa
 }
 
 /// Cluster-wide facts, computed once and shared by all workloads.
-struct Context<'a> {
+struct ClusterFacts<'a> {
     snapshot: &'a Snapshot,
     grace_seconds: u64,
     /// For each Service, the nodes that run its ready pods.
@@ -107,7 +116,7 @@ struct Context<'a> {
     essential: BTreeSet<String>,
 }
 
-impl<'a> Context<'a> {
+impl<'a> ClusterFacts<'a> {
     fn new(snapshot: &'a Snapshot, workloads: &[Workload<'a>], forecast: &Forecast) -> Self {
         let mut service_nodes: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
         for &pod in workloads.iter().flat_map(|workload| &workload.pods) {
@@ -159,24 +168,18 @@ pub(crate) fn is_dns(service: &str) -> bool {
 }
 
 impl Workload<'_> {
-    /// Returns the controller's kind in lowercase. The result is not meaningful for DaemonSets.
-    fn kind(&self) -> &str {
-        self.owner.split_once('/').map_or("", |(kind, _)| kind)
-    }
-
     fn subject(&self, provides: Option<Component>) -> Subject {
         Subject::Workload {
-            owner: self.owner.to_owned(),
+            owner: self.owner.clone(),
             services: self.services.iter().map(ToString::to_string).collect(),
             provides,
         }
     }
 }
 
-fn on_one_node(workload: &Workload<'_>, context: &Context<'_>) -> Option<Prediction> {
+fn on_one_node(workload: &Workload<'_>, context: &ClusterFacts<'_>) -> Option<Prediction> {
     let node = *workload.nodes.first()?;
-    let kind = workload.kind();
-    let is_known_kind = ["deployment", "replicaset", "statefulset"].contains(&kind);
+    let is_known_kind = workload.owner.kind.has_replicas();
     // Ignore debug pods and single-node DaemonSets that no Service selects.
     if !is_known_kind && workload.services.is_empty() {
         return None;
@@ -200,7 +203,7 @@ fn on_one_node(workload: &Workload<'_>, context: &Context<'_>) -> Option<Predict
         .evidence(&consequence)
         .fix(SPREAD)
     };
-    if !is_known_kind && kind != "pod" {
+    if !is_known_kind && workload.owner.kind != OwnerKind::Pod {
         let outage = "until the node returns, unless an operator replaces the pod";
         return Some(finding(Severity::Warning, Rule::SingleInstance, outage));
     }
@@ -257,7 +260,7 @@ fn on_one_node(workload: &Workload<'_>, context: &Context<'_>) -> Option<Predict
 fn replacement_blockers(
     workload: &Workload<'_>,
     node: &str,
-    context: &Context<'_>,
+    context: &ClusterFacts<'_>,
 ) -> Vec<Blocker> {
     let mut blockers = Vec::new();
     let pods = || workload.pods.iter();
@@ -281,9 +284,9 @@ fn replacement_blockers(
     }
     blockers.extend(workload.obstacles.iter().copied().filter_map(to_blocker));
 
-    let of_controller = match workload.kind() {
-        "pod" => Some(("the pod has no controller", "use a Deployment")),
-        "statefulset" => Some((
+    let of_controller = match workload.owner.kind {
+        OwnerKind::Pod => Some(("the pod has no controller", "use a Deployment")),
+        OwnerKind::StatefulSet => Some((
             "a StatefulSet does not replace a pod that is stuck terminating on a failed node",
             "taint failed nodes with `node.kubernetes.io/out-of-service`",
         )),
@@ -352,7 +355,7 @@ fn missing_config_maps(workload: &Workload<'_>) -> Vec<Prediction> {
 }
 
 /// Checks a workload that spans several nodes. It stays up, but may not recover fully.
-fn on_several_nodes(workload: &Workload<'_>, context: &Context<'_>) -> Vec<Prediction> {
+fn on_several_nodes(workload: &Workload<'_>, context: &ClusterFacts<'_>) -> Vec<Prediction> {
     let name = application(workload.owner);
     let warning = |rule: Rule, summary: String| {
         Prediction::new(Severity::Warning, rule, workload.subject(None), summary)

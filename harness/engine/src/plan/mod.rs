@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use planner::Planner;
 use quorate_model::Cluster;
-use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_steps::fault;
 use quorate_steps::fault::Fault;
@@ -17,7 +16,8 @@ use quorate_syntax::{Problems, Resolver};
 use crate::scenario;
 use crate::scenario::{Action, LoadedScenario, Scenario, Step};
 
-/// Returns an error for each step that conflicts with an earlier one or cannot work on the topology.
+/// Returns an error for each step that conflicts with an earlier one or cannot work on the
+/// topology.
 pub fn check(scenario: &Scenario) -> Problems {
     let mut planner = Planner::new(&scenario.cluster);
     let mut problems = Problems::default();
@@ -25,11 +25,12 @@ pub fn check(scenario: &Scenario) -> Problems {
         if problems.has_too_many_errors() {
             break;
         }
-        if let Err(Problem { what, fix }) = planner.step(step) {
+        if let Err(Problem { message: what, fix }) = planner.step(step) {
             problems.error(&step.place, what).fix(fix);
         }
-        if let Some(Fault { verb, .. }) = step.fault()
-            && let Some(Problem { what, fix }) = fault::impossible(verb, scenario.cluster.layout)
+        if let Some(Fault { action, .. }) = step.fault()
+            && let Some(Problem { message: what, fix }) =
+                fault::impossible(action, scenario.cluster.layout)
         {
             problems.error(&step.place, what).fix(fix);
         }
@@ -68,30 +69,23 @@ pub(crate) fn check_next<'a>(
     for step in earlier {
         planner.step(step)?;
     }
-    check_after(planner, cluster, next)
-}
-
-/// Validates a step against the faults that are currently active according to `history`.
-pub(crate) fn check_now(cluster: &Cluster, history: &History, next: &Step) -> Result<(), Problem> {
-    check_after(Planner::after(cluster, history), cluster, next)
-}
-
-fn check_after(mut planner: Planner<'_>, cluster: &Cluster, next: &Step) -> Result<(), Problem> {
     planner.step(next)?;
     let impossible = next
         .fault()
-        .and_then(|fault| fault::impossible(&fault.verb, cluster.layout));
+        .and_then(|fault| fault::impossible(&fault.action, cluster.layout));
     impossible.map_or(Ok(()), Err)
 }
 
 impl Step {
     /// Returns the step's timeout, or the duration of a `hold`.
-    pub fn deadline(&self) -> Duration {
+    pub fn max_duration(&self) -> Duration {
         match &self.action {
             Action::Expect { within, .. } => *within,
             Action::Hold { time, .. } => *time,
             Action::Run(procedure) => procedure.within,
-            Action::Fault(step) => fault::spec(&step.verb).time_limit.unwrap_or(fault::LIMIT),
+            Action::Fault(step) => fault::spec(&step.action)
+                .time_limit
+                .unwrap_or(fault::INJECTION_TIMEOUT),
         }
     }
 }

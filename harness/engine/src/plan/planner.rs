@@ -3,8 +3,6 @@
 
 use std::fmt;
 
-use quorate_model::event::NO_LINE;
-use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_model::text::quoted;
 use quorate_model::{
@@ -18,6 +16,9 @@ use quorate_steps::fault::active::ActiveFaults;
 use quorate_steps::procedure::{Procedure, Snapshot};
 
 use crate::scenario::{Action, Step};
+
+/// The line of a fault that an earlier step of a Rust test injected, which is not known.
+const NO_LINE: u32 = 0;
 
 /// Bounds validation time, because each step is compared with every active fault. A fault counts
 /// once per machine.
@@ -105,25 +106,6 @@ impl<'a> Planner<'a> {
             any_snapshot: false,
             rejected: Vec::new(),
         }
-    }
-
-    /// Creates a planner for a run in progress. The faults in `history` have no line numbers, and
-    /// any earlier command may have saved a snapshot.
-    pub(super) fn after(cluster: &'a Cluster, history: &History) -> Self {
-        let mut planner = Self {
-            any_snapshot: true,
-            ..Self::new(cluster)
-        };
-        for fault in history.injected() {
-            let machine = PlannedTarget::Machine(MachineName(fault.machine.clone()));
-            if fault.over.is_none() {
-                planner.active.add(machine.clone(), &fault.verb);
-            }
-            planner
-                .injected
-                .push(((machine, fault.verb.clone()), NO_LINE));
-        }
-        planner
     }
 
     /// Validates the next step and updates the active faults.
@@ -280,7 +262,7 @@ impl<'a> Planner<'a> {
     pub fn machines(&mut self, step: &Step) -> Vec<MachineName> {
         let fault = step
             .fault()
-            .map(|Fault { verb, on, .. }| self.resolve_subjects(verb, on, step.line()));
+            .map(|Fault { action, on, .. }| self.resolve_subjects(action, on, step.line()));
         if let Action::Run(Procedure { on: Some(on), .. }) = &step.action {
             // Register the selection, because later steps may refer to it.
             _ = self.resolve_target(on, step.line());
@@ -297,18 +279,21 @@ impl<'a> Planner<'a> {
 
     /// Simulates injecting or reverting a fault.
     fn simulate_fault(&mut self, fault: &Fault, line: u32) -> Result<(), Problem> {
-        let Fault { verb, on, .. } = fault;
-        let subjects = self.resolve_subjects(verb, on, line)?;
-        if fault::spec(verb).acts_on.is_some_and(Service::is_balancer) {
+        let Fault { action, on, .. } = fault;
+        let subjects = self.resolve_subjects(action, on, line)?;
+        if fault::spec(action)
+            .target_service
+            .is_some_and(Service::is_balancer)
+        {
             self.require_proxy()?;
         }
-        if verb.is_restore() {
+        if action.is_restore() {
             return self.simulate_restore(&subjects, fault);
         }
-        if verb.has(&Effect::EtcdDataLost) {
+        if action.has(&Effect::EtcdDataLost) {
             self.require_quorum(&subjects)?;
         }
-        if !verb.reverts() && self.active.0.len() + subjects.len() > MAX_ACTIVE_FAULTS {
+        if !action.reverts() && self.active.0.len() + subjects.len() > MAX_ACTIVE_FAULTS {
             let problem = format!(
                 "more than {MAX_ACTIVE_FAULTS} faults would be active, counted once for each machine"
             );
@@ -316,12 +301,13 @@ impl<'a> Planner<'a> {
         }
         subjects
             .iter()
-            .try_for_each(|subject| self.require_no_conflict(verb, subject))?;
+            .try_for_each(|subject| self.require_no_conflict(action, subject))?;
         for subject in &subjects {
-            self.active.revert(subject, verb);
-            self.active.add(subject.clone(), verb);
-            if !verb.reverts() {
-                self.injected.push(((subject.clone(), verb.clone()), line));
+            self.active.revert(subject, action);
+            self.active.add(subject.clone(), action);
+            if !action.reverts() {
+                self.injected
+                    .push(((subject.clone(), action.clone()), line));
             }
         }
         Ok(())
@@ -330,18 +316,18 @@ impl<'a> Planner<'a> {
     /// Resolves and validates the targets of a fault or a revert.
     fn resolve_subjects(
         &mut self,
-        verb: &FaultAction,
+        action: &FaultAction,
         on: &Target,
         line: u32,
     ) -> Result<Vec<PlannedTarget>, Problem> {
-        if matches!(on, Target::Selector { .. }) && verb.reverts() {
+        if matches!(on, Target::Selector { .. }) && action.reverts() {
             let problem = format!(
                 "`{}` reverts an earlier fault, so it cannot use a selector",
-                verb.name
+                action.name
             );
-            return invalid(problem, self.suggest_alternative(verb, &[]));
+            return invalid(problem, self.suggest_alternative(action, &[]));
         }
-        if let Some(Peers::Selector(from)) = &verb.from {
+        if let Some(Peers::Selector(from)) = &action.from {
             if matches!((on, from), (Target::Chosen(None), Target::Selector { .. })) {
                 return invalid(
                     "`from` makes a new selection, so `chosen` would refer to the same machines",
@@ -351,7 +337,7 @@ impl<'a> Planner<'a> {
             self.resolve_target(from, line)?;
         }
         let subjects = self.resolve_target(on, line)?;
-        if let (Target::Chosen(name), Some(service)) = (on, fault::spec(verb).acts_on) {
+        if let (Target::Chosen(name), Some(service)) = (on, fault::spec(action).target_service) {
             self.require_role(
                 self.find_selection(name.as_ref())?,
                 service.roles(self.cluster.roles()),
@@ -414,7 +400,8 @@ impl<'a> Planner<'a> {
         Ok(vec![PlannedTarget::Chosen(selection)])
     }
 
-    /// Returns how many machines `rule` selects from `total` candidates. Fails if there are too few.
+    /// Returns how many machines `rule` selects from `total` candidates. Fails if there are too
+    /// few.
     fn selection_size(&self, rule: SelectorRule, total: usize) -> Result<usize, Problem> {
         if rule == SelectorRule::VipHolder {
             self.require_virtual_ip()?;
@@ -498,8 +485,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Fails if no candidate of `selection` has one of `roles`. `component` names the required component
-    /// in the error message.
+    /// Fails if no candidate of `selection` has one of `roles`. `component` names the required
+    /// component in the error message.
     fn require_role(
         &self,
         selection: &PlannedSelection,
@@ -559,7 +546,7 @@ impl<'a> Planner<'a> {
             .active
             .0
             .iter()
-            .filter(|(_, verb)| verb.takes_etcd())
+            .filter(|(_, action)| action.endangers_etcd_member())
             .map(|(subject, _)| subject);
         let (named, chosen) =
             self.count_machines(self.cluster.roles().etcd, wiped.iter().chain(lost));
@@ -576,21 +563,21 @@ impl<'a> Planner<'a> {
         )
     }
 
-    /// Fails if the state of `subject` or one of its active faults conflicts with `verb`.
+    /// Fails if the state of `subject` or one of its active faults conflicts with `action`.
     fn require_no_conflict(
         &self,
-        verb: &FaultAction,
+        action: &FaultAction,
         subject: &PlannedTarget,
     ) -> Result<(), Problem> {
-        if !verb.has(&Effect::PoweredOn) {
+        if !action.has(&Effect::PoweredOn) {
             self.require_running(subject)?;
         }
         let mut active = self.active.0.iter().filter(|(on, _)| on == subject);
         if let Some(other) = active
             .clone()
-            .find(|(_, active)| fault::conflict(active, verb))
+            .find(|(_, active)| fault::conflict(active, action))
         {
-            let step = verb.describe(subject);
+            let step = action.describe(subject);
             let since = self.since_suffix(other);
             let problem = format!(
                 "cannot `{step}` while `{}` is active on that machine{since}",
@@ -598,11 +585,11 @@ impl<'a> Planner<'a> {
             );
             return invalid(problem, self.suggest_revert(other));
         }
-        if verb.reverts() && !active.any(|(_, active)| active.has(&Effect::PoweredOff)) {
+        if action.reverts() && !active.any(|(_, active)| active.has(&Effect::PoweredOff)) {
             let problem = format!("{subject} is not off");
             return invalid(
                 problem,
-                self.suggest_alternative(verb, std::slice::from_ref(subject)),
+                self.suggest_alternative(action, std::slice::from_ref(subject)),
             );
         }
         Ok(())
@@ -614,7 +601,7 @@ impl<'a> Planner<'a> {
             .active
             .0
             .iter()
-            .find(|(on, verb)| on == subject && verb.halts())
+            .find(|(on, action)| on == subject && action.halts())
         else {
             return Ok(());
         };
@@ -677,7 +664,7 @@ impl<'a> Planner<'a> {
         if !fault.halts() {
             self.require_running(subject)?;
         }
-        let needed = fault::spec(fault).needs_to_restore;
+        let needed = fault::spec(fault).services_to_revert;
         let stopped = self.active.0.iter().find(|(on, other)| {
             on == subject
                 && other
@@ -714,7 +701,7 @@ impl<'a> Planner<'a> {
 
     /// Suggests a fix for a step that has nothing to revert: the correct revert for the fault on
     /// `subjects`, or else the same step on the machines that do have a matching fault.
-    fn suggest_alternative(&self, verb: &FaultAction, subjects: &[PlannedTarget]) -> String {
+    fn suggest_alternative(&self, action: &FaultAction, subjects: &[PlannedTarget]) -> String {
         let on_subjects: Vec<_> = self
             .active
             .0
@@ -723,13 +710,13 @@ impl<'a> Planner<'a> {
             .collect();
         let fault = on_subjects
             .iter()
-            .find(|(_, verb)| verb.halts())
+            .find(|(_, action)| action.halts())
             .or(on_subjects.last());
         let elsewhere = self
             .active
             .0
             .iter()
-            .filter(|(_, fault)| verb.is_restore() || fault.has(&Effect::PoweredOff));
+            .filter(|(_, fault)| action.is_restore() || fault.has(&Effect::PoweredOff));
         match fault
             .map_or_else(|| elsewhere.collect(), |fault| vec![*fault])
             .as_slice()
@@ -750,7 +737,7 @@ impl<'a> Planner<'a> {
     /// Formats the YAML steps that revert `faults`. If an earlier selection has no name, the text
     /// also shows how to name it.
     fn format_revert_steps(&self, faults: &[&PlannedFault]) -> String {
-        let undo = |(subject, verb): &&PlannedFault| {
+        let undo = |(subject, action): &&PlannedFault| {
             let mut naming = String::new();
             let on: &str = match subject {
                 PlannedTarget::Machine(name) => name.as_str(),
@@ -772,12 +759,12 @@ impl<'a> Planner<'a> {
                     "victim"
                 }
             };
-            if verb.powers_off() {
+            if action.powers_off() {
                 format!("`- start: {on}`{naming}")
             } else if self.active.on(subject).count() == 1 {
                 format!("`- restore: {on}`{naming}")
             } else {
-                let only = verb.short_name();
+                let only = action.short_name();
                 format!("`- restore: {{ on: {on}, only: {only} }}`{naming}")
             }
         };

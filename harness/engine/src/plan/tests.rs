@@ -239,7 +239,7 @@ fn steps_keep_their_order_lines_and_deadlines() {
     let steps: Vec<_> = scenario
         .steps
         .iter()
-        .map(|step| (step.to_string(), step.line(), step.deadline()))
+        .map(|step| (step.to_string(), step.line(), step.max_duration()))
         .collect();
     let expected = [
         (
@@ -247,7 +247,7 @@ fn steps_keep_their_order_lines_and_deadlines() {
             4,
             Duration::from_secs(90),
         ),
-        ("kill master1, master2", 5, fault::LIMIT),
+        ("kill master1, master2", 5, fault::INJECTION_TIMEOUT),
         ("hold for 30s", 6, Duration::from_secs(30)),
     ];
     assert_eq!(

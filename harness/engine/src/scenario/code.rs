@@ -18,7 +18,7 @@ use super::{LoadedScenario, StepSource};
 
 /// A scenario fragment, such as a step, and the call site that created it.
 #[derive(Debug, Clone)]
-pub struct Written {
+pub struct Fragment {
     /// The fragment, in the structure of a scenario file.
     pub value: Json,
     /// The call site in the test.
@@ -29,28 +29,28 @@ pub struct Written {
 #[derive(Debug, Clone)]
 pub struct TestDeclaration {
     /// The name or path of the topology.
-    pub topology: Written,
+    pub topology: Fragment,
     /// The manifests, charts and other workload parts to install.
-    pub workload: Vec<Written>,
+    pub workload: Vec<Fragment>,
     /// Local images that are not available from a registry.
-    pub images: Vec<Written>,
+    pub images: Vec<Fragment>,
     /// The clients of each application.
     pub clients: Vec<DeclaredClients>,
     /// The invariants.
-    pub always: Vec<Written>,
+    pub always: Vec<Fragment>,
     /// Steps declared in advance because they affect how the cluster is built, such as `upgrade`.
-    pub announced: Vec<Written>,
+    pub announced: Vec<Fragment>,
     /// Cleanup steps, which run regardless of the verdict.
-    pub finally: Vec<Written>,
+    pub finally: Vec<Fragment>,
     /// The background load.
-    pub load: Option<Written>,
+    pub load: Option<Fragment>,
 }
 
 /// The clients that a Rust test declares for one application.
 #[derive(Debug, Clone)]
 pub struct DeclaredClients {
     name: String,
-    settings: Written,
+    settings: Fragment,
     factory: Option<Factory>,
 }
 
@@ -60,7 +60,7 @@ impl DeclaredClients {
     pub fn here(name: &str, clients: Clients) -> Self {
         Self {
             name: name.to_owned(),
-            settings: Written::here(&clients),
+            settings: Fragment::here(&clients),
             factory: factory_of(clients),
         }
     }
@@ -92,10 +92,10 @@ impl TestDeclaration {
             place: place.clone(),
             value,
         };
-        let list = |all: &[Written]| here(Value::List(all.iter().map(Written::node).collect()));
+        let list = |all: &[Fragment]| here(Value::List(all.iter().map(Fragment::node).collect()));
         // The decoder requires at least one step, so add a placeholder.
         let mut steps = vec![node(&json!({ "hold": "1s" }), &place)];
-        steps.extend(self.announced.iter().map(Written::node));
+        steps.extend(self.announced.iter().map(Fragment::node));
         let mut entries = vec![
             entry("name", node(&json!("test"), &place)),
             entry("topology", self.topology.node()),
@@ -125,7 +125,7 @@ impl TestDeclaration {
     }
 }
 
-impl Written {
+impl Fragment {
     /// Serializes `value` and attaches the caller's location.
     #[track_caller]
     pub fn here(value: impl Serialize) -> Self {

@@ -23,7 +23,7 @@ const MAX_INVARIANTS: usize = 100;
 
 /// The top-level keys of a scenario file.
 pub static SCENARIO: Table = Table {
-    what: "a scenario",
+    display_name: "a scenario",
     fields: &[
         Field::required(
             "name: kill-master2",
@@ -91,7 +91,7 @@ pub fn schema(topology: Json) -> Json {
 }
 
 static PER_MASTER: Keywords<()> = Keywords {
-    what: "`per-master`",
+    display_name: "`per-master`",
     keywords: &[("per-master", ())],
 };
 
@@ -183,7 +183,7 @@ fn decode(
     if node.get("apiVersion").is_some() && node.get("kind").is_some() {
         problems
             .error(&node.place, "this is a Kubernetes manifest, not a scenario")
-            .fix("reference the manifest under `workload` in a scenario; for an example scenario, run `quorate scenarios kill-one-master`");
+            .fix("reference the manifest under `workload` in a scenario; for an example scenario, run `quorate scenarios kill-master2`");
         None
     } else if cluster_file::is_cluster(&node) {
         Some((
@@ -207,9 +207,12 @@ pub fn decode_scenario(
     problems: &mut Problems,
 ) -> Option<Scenario> {
     let mut node = node.clone();
-    let mut overrides = resolver.overrides();
     if node.get("workload").is_some() {
-        for change in overrides.extract_if(.., |change| change.is_about_workload()) {
+        for change in resolver
+            .overrides()
+            .iter()
+            .filter(|change| change.is_about_workload())
+        {
             change.apply(&mut node, problems)?;
         }
     }
@@ -266,11 +269,11 @@ pub fn decode_scenario(
         finally: finally.unwrap_or_default(),
         steps_from,
         written: node.clone(),
-        overrides,
-        resolver: resolver.without_overrides(),
         scope,
     };
-    if let Some(node) = fields.get("clients").filter(|_| !problems.has_errors()) {
+    if let Some(node) = fields.get("clients")
+        && !problems.has_errors()
+    {
         warn_about_unchecked_writes(node, &scenario, problems);
     }
     let requirements = requirements(&scenario);
@@ -319,7 +322,7 @@ fn requirements(scenario: &Scenario) -> Requirements {
 /// Collects the literal IPv4 addresses in a scenario's URLs, commands, scripts and manifests.
 fn literal_addresses(scenario: &Scenario) -> BTreeSet<Ipv4Addr> {
     let mut addresses: BTreeSet<_> = scenario
-        .apps()
+        .required_clients()
         .iter()
         .flat_map(|app| addresses_in(app.address()))
         .collect();

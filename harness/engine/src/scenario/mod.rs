@@ -1,8 +1,10 @@
 //! The [`Scenario`] type, loaded from a YAML file or declared by a Rust test. `quorate-steps`
-//! defines the syntax of each fault and check, and a [`Resolver`] loads the topology.
+//! defines the syntax of each fault and check, and a [`Resolver`](quorate_syntax::Resolver) loads
+//! the topology.
 //!
 //! Loading validates each step in isolation. [`crate::plan`] then validates the sequence.
 
+mod cluster;
 mod code;
 mod file;
 mod shipped;
@@ -11,11 +13,11 @@ mod step;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
+pub use cluster::load_cluster;
 pub(crate) use code::place;
-pub use code::{DeclaredClients, TestDeclaration, Written};
+pub use code::{DeclaredClients, Fragment, TestDeclaration};
 pub use file::{
     LoadedScenario, SCENARIO, decode_scenario, is_topology, load, load_text, load_topology, schema,
     validate,
@@ -23,16 +25,17 @@ pub use file::{
 use quorate_model::event::names::OTHER_LEASES;
 use quorate_model::problem::Problem;
 use quorate_model::source::Place;
-use quorate_model::{App, Cluster, CustomCommands, SelectorRule, Target, Workload, WorkloadPart};
+use quorate_model::{
+    ClientId, Cluster, CustomCommands, SelectorRule, Target, Workload, WorkloadPart,
+};
 use quorate_observers::client::ClientSpec;
 use quorate_observers::probe::ObserverTargets;
 use quorate_remote::capability::Capability;
-use quorate_steps::check::{Always, Check, Invariant, Requirement};
+use quorate_steps::check::{Check, DeclaredInvariant, Invariant, Requirement};
 use quorate_steps::fault::{self, Fault};
 use quorate_steps::load::Load;
 use quorate_steps::procedure::{Procedure, UpgradeStep};
-use quorate_syntax::overrides::Override;
-use quorate_syntax::{Node, Resolver, Scope};
+use quorate_syntax::{Node, Scope};
 pub use shipped::{SCENARIOS, ShippedScenario, read};
 pub(crate) use step::next as next_step;
 
@@ -54,8 +57,8 @@ pub struct Scenario {
     /// The background load.
     pub load: Load,
     /// The invariants, which must hold from the first step to the end.
-    pub always: Vec<Always>,
-    /// The steps, in order. Never empty. For Rust tests and the console, these steps are not run
+    pub always: Vec<DeclaredInvariant>,
+    /// The steps, in order. Never empty. For Rust tests and `quorate up`, these steps are not run
     /// and only determine how the cluster is built.
     pub steps: Vec<Step>,
     /// Cleanup `run` steps, which run regardless of the verdict.
@@ -64,10 +67,6 @@ pub struct Scenario {
     pub steps_from: StepSource,
     /// The parsed YAML.
     pub written: Node,
-    /// The topology overrides from the command line.
-    pub overrides: Vec<Override>,
-    /// A resolver without the overrides, for loading a saved copy that already includes them.
-    pub resolver: Arc<dyn Resolver>,
     /// The names that steps submitted during the run can refer to.
     pub scope: Scope,
 }
@@ -77,29 +76,18 @@ pub struct Scenario {
 pub enum StepSource {
     /// A scenario file.
     File,
-    /// A scenario file, followed by the console if the run fails.
-    FileThenConsole,
     /// A running Rust test.
     Test,
-    /// The console.
-    Console,
     /// No steps: the run only provides a healthy cluster, as in `quorate up`.
     NoSteps,
-}
-
-impl StepSource {
-    /// Returns true if the user may type steps.
-    pub fn has_console(self) -> bool {
-        matches!(self, Self::FileThenConsole | Self::Console)
-    }
 }
 
 impl Scenario {
     /// Returns the steps that are known before the run starts. Empty unless they come from a file.
     pub fn planned_steps(&self) -> &[Step] {
         match self.steps_from {
-            StepSource::File | StepSource::FileThenConsole => &self.steps,
-            StepSource::Test | StepSource::Console | StepSource::NoSteps => &[],
+            StepSource::File => &self.steps,
+            StepSource::Test | StepSource::NoSteps => &[],
         }
     }
 
@@ -145,10 +133,10 @@ impl Scenario {
 
     /// Returns the `description` key, or `None` if the file's steps will not be run.
     pub fn description(&self) -> Option<&str> {
-        self.written
-            .get("description")?
-            .scalar()
-            .filter(|_| !self.planned_steps().is_empty())
+        if self.planned_steps().is_empty() {
+            return None;
+        }
+        self.written.get("description")?.scalar()
     }
 
     /// Returns the invariants without their line numbers and exceptions.
@@ -190,8 +178,8 @@ impl Scenario {
     /// Returns true if the machines revert every fault automatically should Quorate die.
     pub fn faults_end_themselves(&self) -> bool {
         let faults = self.steps.iter().filter_map(Step::fault);
-        let mut changes = faults.filter_map(|step| fault::spec(&step.verb).changes);
-        changes.all(|change| change.ends_itself)
+        let mut changes = faults.filter_map(|step| fault::spec(&step.action).changes);
+        changes.all(|change| change.is_self_reverting)
     }
 
     /// Fails if the cluster is an existing one whose cluster file does not set `allow-disruption`.
@@ -228,23 +216,24 @@ impl Scenario {
             .any(|(_, check)| check.spec().requires == Some(Requirement::Dns))
             || self.steps.iter().any(is_chosen)
             || self.clients.iter().any(ClientSpec::needs_dns)
-            || self
-                .apps()
-                .iter()
-                .any(|app| app.is_in_pod() && !app.address().is_empty() && is_name(&app.host()))
+            || self.required_clients().iter().any(|client| {
+                client.is_in_pod() && !client.address().is_empty() && is_name(&client.host())
+            })
     }
 
     /// Returns the clients that thresholds and checks refer to.
-    pub fn apps(&self) -> BTreeSet<&App> {
-        let checked = self.checks().flat_map(|(_, check)| check.spec().apps);
-        self.apps_with_thresholds().chain(checked).collect()
+    pub fn required_clients(&self) -> BTreeSet<&ClientId> {
+        let checked = self
+            .checks()
+            .flat_map(|(_, check)| check.spec().required_clients);
+        self.clients_with_thresholds().chain(checked).collect()
     }
 
     /// Returns the clients that thresholds refer to. They start together with the observers.
-    pub fn apps_with_thresholds(&self) -> impl Iterator<Item = &App> {
+    pub fn clients_with_thresholds(&self) -> impl Iterator<Item = &ClientId> {
         self.always
             .iter()
-            .flat_map(|always| always.invariant.apps())
+            .flat_map(|always| always.invariant.required_clients())
     }
 
     /// Returns the time for an application client's in-flight write and its next one to time out.
@@ -270,7 +259,7 @@ impl Scenario {
     pub fn subjects(&self) -> ObserverTargets<'_> {
         ObserverTargets {
             cluster: &self.cluster,
-            apps: self.apps_with_thresholds().collect(),
+            required_clients: self.clients_with_thresholds().collect(),
             leases: self.has_unknown_steps()
                 || self
                     .checks()
@@ -291,8 +280,9 @@ impl Scenario {
 
     /// Returns true if any step fills etcd's disk, which requires a separate file system.
     pub fn fills_disk(&self) -> bool {
-        let needs_disk =
-            |step: &Fault| fault::spec(&step.verb).requires == Some(Capability::SeparateDisk);
+        let needs_disk = |step: &Fault| {
+            fault::spec(&step.action).required_capability == Some(Capability::SeparateDisk)
+        };
         self.steps.iter().filter_map(Step::fault).any(needs_disk)
     }
 
@@ -341,7 +331,7 @@ impl Step {
 
     /// Returns the commands of the custom fault that the step injects, if any.
     fn custom_fault(&self) -> Option<&CustomCommands> {
-        self.fault()?.verb.commands.as_deref()
+        self.fault()?.action.commands.as_deref()
     }
 
     /// Returns the fault that the step injects or reverts, if any.

@@ -58,11 +58,6 @@ pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
             ),
             scenario!(
                 3,
-                "kill-one-master",
-                "Does the cluster survive the loss of a random master?"
-            ),
-            scenario!(
-                3,
                 "kill-master2",
                 "Does the cluster survive the loss of master2?"
             )

@@ -45,18 +45,18 @@ static NON_FAULT_STEPS: [Field; 4] = [
 ];
 
 static FINALLY_STEP: Table = Table {
-    what: "a `finally` step",
+    display_name: "a `finally` step",
     fields: &[RUN],
 };
 
 static STEPS: LazyLock<TableUnion> = LazyLock::new(|| {
     let non_faults = NON_FAULT_STEPS.iter().map(|key| Table {
-        what: "a step",
+        display_name: "a step",
         fields: std::slice::from_ref(key),
     });
     let faults = fault::KEYS.iter().map(|key| key.table());
     TableUnion {
-        what: "a step",
+        display_name: "a step",
         example: "- kill: master2",
         tables: non_faults.chain(faults).collect(),
     }

@@ -270,7 +270,7 @@ fn example(key: &fault::Key) -> FaultAction {
     );
     let here = Path::new(".");
     let loaded = super::load_text(&text, here, here, &LoadOptions::default()).unwrap();
-    loaded.scenario.steps[0].fault().unwrap().verb.clone()
+    loaded.scenario.steps[0].fault().unwrap().action.clone()
 }
 
 /// Generates one section for each fault, or for each check that has documentation.
@@ -336,22 +336,26 @@ fn examples(kind: &str) -> String {
 fn changes(_: &str) -> String {
     let mut rows: Vec<(Vec<String>, Changes)> = Vec::new();
     for key in fault::KEYS {
-        let verb = &example(key);
-        let Some(changes) = fault::spec(verb).changes else {
+        let action = &example(key);
+        let Some(changes) = fault::spec(action).changes else {
             continue;
         };
         match rows.last_mut().filter(|(_, same)| *same == changes) {
-            Some((names, _)) => names.push(format!("`{}`", verb.name)),
-            None => rows.push((vec![format!("`{}`", verb.name)], changes)),
+            Some((names, _)) => names.push(format!("`{}`", action.name)),
+            None => rows.push((vec![format!("`{}`", action.name)], changes)),
         }
     }
     let row = |(names, changes): &(Vec<String>, Changes)| {
-        let end = if changes.ends_itself {
+        let end = if changes.is_self_reverting {
             "reverts after 5 minutes"
         } else {
             "**stays active** until `quorate clean`"
         };
-        format!("| {} | {} | {end} |\n", names.join(", "), changes.how)
+        format!(
+            "| {} | {} | {end} |\n",
+            names.join(", "),
+            changes.description
+        )
     };
     let rows: String = rows.iter().map(row).collect();
     format!("| Fault | Change | If the host fails |\n|---|---|---|\n{rows}")

@@ -2,6 +2,7 @@
 
 use quorate_model::event::EventKind;
 use quorate_model::event::Verdict::{Error, Failed, Passed};
+use quorate_model::{ErrorKind, SymptomKind};
 
 use super::fake_cluster::Anomaly::{
     ApiDown, AppDown, NotReady, ReplicaStuck, ScriptsFail, TestsFail, TwoPrimaries, WriteRepeated,
@@ -20,7 +21,7 @@ fn with_steps(steps: &str) -> Scenario {
 fn affected_machines(steps: &str) -> String {
     assert_eq!(plan_errors(steps), "");
     let events = events(&with_steps(steps), &[]).into_iter();
-    let machines = events.filter_map(|event| match event.what {
+    let machines = events.filter_map(|event| match event.kind {
         EventKind::Fault { machine, .. } => Some(machine),
         _ => None,
     });
@@ -74,26 +75,31 @@ fn node_of_retries_then_errors_without_matching_pods() {
     assert_verdict(
         &primary,
         &[(FOREVER, ApiDown)],
-        Error,
-        "within 30s: connection refused",
+        ErrorKind::NoTarget,
+        "connection refused",
     );
     assert_verdict(
         &primary,
         &[(FOREVER, NotReady("worker2"))],
-        Error,
+        ErrorKind::NoTarget,
         "down or NotReady",
     );
-    assert_verdict(&kill("node-of $(echo)"), &[], Error, "printed nothing");
+    assert_verdict(
+        &kill("node-of $(echo)"),
+        &[],
+        ErrorKind::NoTarget,
+        "printed nothing",
+    );
     assert_verdict(
         &kill("node-of app=typo"),
         &[],
-        Error,
+        ErrorKind::NoTarget,
         "no running pod matches the labels",
     );
     assert_verdict(
         &kill("workers except node-of app=web"),
         &[],
-        Error,
+        ErrorKind::NoTarget,
         "matches no machines",
     );
 }
@@ -105,7 +111,12 @@ fn holder_of_requires_renewal_after_a_fault() {
         format!("steps: [{kill}, {kill}]")
     };
     assert_verdict(&twice("lock"), &[], Passed, "");
-    assert_verdict(&twice("abandoned"), &[], Failed, "is not renewing it");
+    assert_verdict(
+        &twice("abandoned"),
+        &[],
+        SymptomKind::ConditionUnmet,
+        "is not renewing it",
+    );
 }
 
 #[test]
@@ -134,8 +145,10 @@ fn partition_selectors_pick_disjoint_sides() {
         ),
     ] {
         let events = events(&with_steps(&format!("partition: {{ {sides} }}")), &[]);
-        let mut partitions = events.iter().filter_map(|event| match &event.what {
-            EventKind::Fault { machine, verb, .. } => Some(verb.describe(machine)),
+        let mut partitions = events.iter().filter_map(|event| match &event.kind {
+            EventKind::Fault {
+                machine, action, ..
+            } => Some(action.describe(machine)),
             _ => None,
         });
         let first = partitions.next().unwrap();
@@ -174,7 +187,12 @@ fn check_accepts_except_target() {
         )
     };
     assert_verdict(&text("workers except a"), &[], Passed, "");
-    assert_verdict(&text("a"), &[], Failed, "worker1");
+    assert_verdict(
+        &text("a"),
+        &[],
+        [SymptomKind::NodeNotReady, SymptomKind::Unobservable],
+        "worker1",
+    );
 }
 
 #[test]
@@ -208,21 +226,36 @@ fn http_check_distinguishes_outage_from_client_error() {
     let expect = format!("steps: [{{ hold: 1s }}, {{ expect: {{ {check}, within: 30s }} }}]");
     let hold = format!("steps: [{{ hold: {{ {check}, for: 30s }} }}]");
     assert_verdict(&expect, &[(0.0..10.0, AppDown)], Passed, "");
-    assert_verdict(&expect, &[(FOREVER, AppDown)], Failed, "connection refused");
+    assert_verdict(
+        &expect,
+        &[(FOREVER, AppDown)],
+        SymptomKind::RequestsFailed,
+        "connection refused",
+    );
     assert_verdict(
         &hold,
         &[(10.0..11.0, AppDown)],
-        Failed,
+        SymptomKind::RequestsFailed,
         "connection refused",
     );
-    assert_verdict(&expect, &[(FOREVER, ScriptsFail)], Error, "nsenter");
+    assert_verdict(
+        &expect,
+        &[(FOREVER, ScriptsFail)],
+        ErrorKind::Unobserved,
+        "nsenter",
+    );
 }
 
 #[test]
 fn start_up_exception_ends_when_check_first_passes() {
     let text = "always: [{ object: cluster/db, has: condition=Ready, except: { during: start-up } }]\nsteps: [{ run: { command: sleep 30, within: 1m } }]";
     assert_verdict(text, &[(0.0..15.0, TestsFail)], Passed, "");
-    assert_verdict(text, &[(20.0..25.0, TestsFail)], Failed, "at all times");
+    assert_verdict(
+        text,
+        &[(20.0..25.0, TestsFail)],
+        SymptomKind::ConditionUnmet,
+        "at all times",
+    );
 }
 
 #[test]
@@ -250,7 +283,7 @@ fn consistency_thresholds_detect_their_anomalies() {
     // serves no stale read.
     let stuck = (27.0..99.0, ReplicaStuck);
     let silent = [stuck.clone(), (29.0..33.0, AppDown)];
-    assert_verdict(text, &silent, Failed, "behind (threshold 8s)");
+    assert_verdict(text, &silent, SymptomKind::DataInconsistent, "8s");
     assert_verdict(text, &[stuck, (29.0..999.0, AppDown)], Passed, "");
     let error = scenario(&text.replace("workers", "worker1")).unwrap_err();
     assert!(error.contains("at least two clients"), "{error}");

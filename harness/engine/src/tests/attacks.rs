@@ -1,7 +1,8 @@
 //! Adversarial scenarios, each designed to provoke a wrong verdict.
 
-use quorate_model::event::Verdict::{Error, Failed, Passed};
+use quorate_model::event::Verdict::{Failed, Passed};
 use quorate_model::history::History;
+use quorate_model::{ErrorKind, SymptomKind};
 
 use super::fake_cluster::Anomaly::*;
 use super::{assert_verdict, events, play, scenario};
@@ -16,8 +17,8 @@ fn watch_outage_includes_frozen_api() {
     assert_verdict(
         text,
         &[(5.0..45.0, ApiFrozen)],
-        Failed,
-        "delivered nothing for",
+        SymptomKind::ApiUnavailable,
+        "",
     );
     assert_verdict(text, &[(5.0..8.0, ApiFrozen)], Passed, "");
 }
@@ -30,7 +31,7 @@ fn power_loss_excuses_client_only_while_off() {
     assert_verdict(
         text,
         &[(2.5..110.0, ScriptsFail), (30.0..90.0, ApiDown)],
-        Error,
+        ErrorKind::Unobserved,
         "nsenter",
     );
 }
@@ -41,7 +42,7 @@ fn power_loss_does_not_excuse_earlier_gap() {
     assert_verdict(
         text,
         &[(5.0..FOREVER, ScriptsFail), (30.0..90.0, ApiDown)],
-        Error,
+        ErrorKind::Unobserved,
         "nsenter",
     );
 }
@@ -52,7 +53,7 @@ fn not_balanced_fails_on_healthy_five_master_cluster() {
         let text = format!(
             "topology: stacked-5\nsteps: [{{ expect: {{ not: {{ api: {{ is: balanced, on: {master} }} }}, within: 30s }} }}]"
         );
-        assert_verdict(&text, &[], Failed, "");
+        assert_verdict(&text, &[], SymptomKind::NotDisrupted, "");
     }
 }
 
@@ -89,7 +90,12 @@ fn run_step_does_not_imply_start_up_exception() {
 #[test]
 fn short_stall_does_not_hide_outage() {
     let text = "always: [{ api: { outage-below: 2s } }]\nsteps: [{ hold: 20s }]";
-    assert_verdict(text, &[(5.0..8.0, ApiFrozen)], Failed, "");
+    assert_verdict(
+        text,
+        &[(5.0..8.0, ApiFrozen)],
+        SymptomKind::ApiUnavailable,
+        "",
+    );
     let summary = play(
         &scenario(text).unwrap(),
         &[(5.0..8.0, ApiFrozen), (5.4..6.5, Stall)],
@@ -103,7 +109,7 @@ fn threshold_is_inconclusive_after_longer_unobserved_gap() {
     assert_verdict(
         text,
         &[(5.0..6.6, ScriptsFail), (5.0..6.6, ApiDown)],
-        Error,
+        ErrorKind::Unobserved,
         "nsenter",
     );
 }
@@ -121,14 +127,24 @@ fn host_stall_is_not_a_watch_outage() {
 #[test]
 fn pod_count_excludes_paused_machines() {
     let text = "always: [{ deployment: web, pods: 4 }]\nsteps: [{ pause: workers }, { hold: 15s }, { restore: workers }]";
-    assert_verdict(text, &[], Failed, "");
+    assert_verdict(
+        text,
+        &[],
+        [SymptomKind::LossUnnoticed, SymptomKind::PodsMissing],
+        "",
+    );
 }
 
 #[test]
 fn stopped_containerd_makes_pod_status_stale() {
     let text = "steps: [{ stop-service: { service: containerd, on: worker1 } }, \
                 { expect: { deployment: web, pods: 4, within: 28s } }]";
-    assert_verdict(text, &[], Failed, "no confirmed status from");
+    assert_verdict(
+        text,
+        &[],
+        [SymptomKind::PodsMissing, SymptomKind::Unobservable],
+        "",
+    );
 }
 
 #[test]
@@ -138,7 +154,7 @@ fn expect_errors_if_stall_consumes_timeout() {
     assert_verdict(
         text,
         &[(2.0..28.0, Stall), (5.0..25.0, NotReady("worker1"))],
-        Error,
+        ErrorKind::HostStalled,
         "",
     );
 }
@@ -157,7 +173,12 @@ fn outage_continues_across_client_pause() {
     let text = "
         always: [{ tcp: { address: 'master1:80', from: worker1, outage-below: 8s } }]
         steps: [{ hold: 7s }, { pause: worker1 }, { hold: 5s }, { restore: worker1 }, { hold: 9s }]";
-    let summary = assert_verdict(text, &[(1.0..18.0, AppDown)], Failed, "(threshold 8s)");
+    let summary = assert_verdict(
+        text,
+        &[(1.0..18.0, AppDown)],
+        SymptomKind::RequestsFailed,
+        "8s",
+    );
     let measurement = summary.always[0].result.measurement.as_ref().unwrap();
     assert_eq!(
         quorate_model::seconds::of(summary.apps[0].requests.longest_outage),
@@ -170,7 +191,12 @@ fn none_crashed_fails_if_kubelet_stops_reporting() {
     let text = "
         always: [{ containers: { none-crashed: true } }]
         steps: [{ stop-service: { service: kubelet, on: worker1 } }]";
-    assert_verdict(text, &[], Failed, "no confirmed status from worker1");
+    assert_verdict(
+        text,
+        &[],
+        [SymptomKind::ContainerCrashed, SymptomKind::Unobservable],
+        "worker1",
+    );
 }
 
 #[test]
@@ -179,8 +205,8 @@ fn verdict_times_are_relative_to_first_step() {
     let summary = assert_verdict(
         text,
         &[(20.0..FOREVER, NotReady("worker1"))],
-        Failed,
-        "NotReady since 20.",
+        SymptomKind::NodeNotReady,
+        "20.",
     );
     assert_eq!(
         summary.clock().seconds(summary.failure.unwrap().at).round(),
@@ -197,7 +223,12 @@ steps: [{{ hold: 2s }}, {{ isolate: [master1, master2] }}, {{ hold: 20s }}, {{ r
         )
     };
     let outage = [(3.0..15.0, ApiDown)];
-    assert_verdict(&scenario("local-fault"), &outage, Failed, "");
+    assert_verdict(
+        &scenario("local-fault"),
+        &outage,
+        SymptomKind::ApiUnavailable,
+        "",
+    );
     assert_verdict(&scenario("cut-off"), &outage, Passed, "");
 }
 
@@ -221,7 +252,7 @@ steps: [{{ hold: 2s }}, {{ {fault} }}, {{ hold: 30s }}]"
     assert_verdict(
         &scenario("delete-pod: { pods: app=web, on: worker1 }"),
         &outage,
-        Failed,
+        SymptomKind::ApiUnavailable,
         "",
     );
     assert_verdict(
@@ -242,7 +273,7 @@ fn worker_of_ignores_pod_faults() {
 /// Runs `steps`, and returns the machines of each selection.
 fn selections(steps: &str) -> Vec<Vec<String>> {
     let events = events(&scenario(&format!("steps: [{steps}]")).unwrap(), &[]);
-    let selections = History::of(&events).selections.into_iter();
+    let selections = History::from_events(&events).selections.into_iter();
     selections.map(|selection| selection.machines).collect()
 }
 
@@ -288,13 +319,13 @@ fn check_errors_if_its_only_client_is_off() {
     let text = "
         always: [api: { is: reachable, from: worker1 }]
         steps: [{ kill: worker1 }, { hold: 40s }]";
-    assert_verdict(text, &[], Error, "worker1 is down");
+    assert_verdict(text, &[], ErrorKind::Unobserved, "worker1");
 }
 
 #[test]
 fn selector_blames_cluster_if_it_matched_before() {
     let text = "steps: [{ kill: node-of role=primary as old }, { pause: node-of role=primary }]";
-    assert_verdict(text, &[], Failed, "cannot select");
+    assert_verdict(text, &[], SymptomKind::ConditionUnmet, "");
 }
 
 #[test]
@@ -322,12 +353,12 @@ fn repairs_ignores_faults_of_other_selections() {
         )
     };
     assert_verdict(&text("node"), &[], Passed, "");
-    assert_verdict(&text("chosen"), &[], Failed, "not repaired");
+    assert_verdict(&text("chosen"), &[], SymptomKind::CommandFailed, "");
     let on_selector = text("chosen, on: node-of role=primary");
     assert_verdict(
         &on_selector.replace("pause", "isolate"),
         &[],
-        Failed,
-        "not repaired",
+        SymptomKind::CommandFailed,
+        "",
     );
 }

@@ -1,6 +1,7 @@
 //! Verdict tests for clients that write to an application.
 
-use quorate_model::event::Verdict::{Error, Failed, Passed};
+use quorate_model::event::Verdict::Passed;
+use quorate_model::{ErrorKind, SymptomKind};
 
 use super::assert_verdict;
 use super::fake_cluster::Anomaly::{AppDown, ReplicaStuck, ScriptsFail, WriteLost, WritesUnlisted};
@@ -21,10 +22,15 @@ fn none_lost_fails_on_lost_or_unreadable_writes() {
     let none_lost = text("workers", "none-lost: true", CUT);
     assert_verdict(&none_lost, &[], Passed, "");
     let lost = [(9.0..FOREVER, WriteLost)];
-    let summary = assert_verdict(&none_lost, &lost, Failed, "acknowledged writes to db");
+    let summary = assert_verdict(&none_lost, &lost, SymptomKind::DataLost, "db");
     assert_eq!(summary.applications[0].read_back.as_ref().unwrap().lost, 1);
     let unread = [(9.0..FOREVER, WritesUnlisted)];
-    assert_verdict(&none_lost, &unread, Failed, "cannot evaluate");
+    assert_verdict(
+        &none_lost,
+        &unread,
+        [SymptomKind::DataLost, SymptomKind::Unobservable],
+        "",
+    );
 }
 
 /// Builds a scenario with a 20 s write outage threshold for clients on the workers.
@@ -36,11 +42,16 @@ fn outage_scenario(except: &str, steps: &str) -> String {
 #[test]
 fn outage_of_partitioned_client_counts_unless_excluded() {
     let reason = "the client of db on worker1 could not write for at least 20";
-    assert_verdict(&outage_scenario("[]", CUT), &[], Failed, reason);
+    assert_verdict(
+        &outage_scenario("[]", CUT),
+        &[],
+        SymptomKind::RequestsFailed,
+        reason,
+    );
     assert_verdict(
         &outage_scenario("{ on: worker2 }", CUT),
         &[],
-        Failed,
+        SymptomKind::RequestsFailed,
         reason,
     );
     for except in [
@@ -56,14 +67,14 @@ fn outage_of_partitioned_client_counts_unless_excluded() {
         assert_verdict(
             &outage_scenario(except, CUT),
             &down,
-            Failed,
-            "on worker2 could not write",
+            SymptomKind::RequestsFailed,
+            "worker2",
         );
     }
     assert_verdict(
         &outage_scenario("{ on: workers }", CUT),
         &[],
-        Error,
+        ErrorKind::Unobserved,
         "all of its requests are excluded",
     );
 }
@@ -73,14 +84,24 @@ fn local_fault_exception_ignores_pod_faults() {
     let steps = "{ isolate: { pods: app=db, on: workers } }, { hold: 1m }, { restore: workers }, { hold: 30s }";
     let text = outage_scenario("{ during: local-fault }", steps);
     assert_verdict(&text, &[], Passed, "");
-    assert_verdict(&text, &[(10.0..40.0, AppDown)], Failed, "at least 20");
+    assert_verdict(
+        &text,
+        &[(10.0..40.0, AppDown)],
+        SymptomKind::RequestsFailed,
+        "20",
+    );
 }
 
 #[test]
 fn outage_counts_again_after_excluded_period() {
     let text = outage_scenario("{ during: any-fault, plus: 90s }", CUT);
     assert_verdict(&text, &[(1.0..165.0, AppDown)], Passed, "");
-    assert_verdict(&text, &[(1.0..FOREVER, AppDown)], Failed, "at least 20");
+    assert_verdict(
+        &text,
+        &[(1.0..FOREVER, AppDown)],
+        SymptomKind::RequestsFailed,
+        "20",
+    );
 }
 
 #[test]
@@ -91,7 +112,12 @@ fn cut_off_exception_never_covers_quorum_side() {
     ] {
         let steps = format!("{{ partition: {{ {sides} }} }}, {{ hold: 5s }}");
         let text = outage_scenario("{ during: cut-off }", &steps).replace("workers", "masters");
-        let summary = assert_verdict(&text, &[(1.0..FOREVER, AppDown)], Failed, "on master2");
+        let summary = assert_verdict(
+            &text,
+            &[(1.0..FOREVER, AppDown)],
+            SymptomKind::RequestsFailed,
+            "master2",
+        );
         let excluded = summary.always[0].result.excluded.iter();
         let machines: Vec<_> = excluded
             .filter_map(|exclusion| exclusion.machine.as_deref())
@@ -107,8 +133,8 @@ fn outage_threshold_needs_one_running_client() {
         assert_verdict(
             &text("worker1", "outage-below: 20s", steps),
             &[],
-            Error,
-            "cannot evaluate",
+            ErrorKind::Unobserved,
+            "",
         );
     }
 }
@@ -116,7 +142,12 @@ fn outage_threshold_needs_one_running_client() {
 #[test]
 fn lost_writes_outrank_earlier_violation() {
     let text = text("workers", "outage-below: 20s, none-lost: true", CUT);
-    let summary = assert_verdict(&text, &[(9.0..FOREVER, WriteLost)], Failed, "1 lost of");
+    let summary = assert_verdict(
+        &text,
+        &[(9.0..FOREVER, WriteLost)],
+        SymptomKind::DataLost,
+        "1 lost of",
+    );
     assert!(
         summary
             .always
@@ -145,7 +176,7 @@ fn none_lost_tolerates_powered_off_but_not_silent_client() {
     assert_verdict(&text("worker1", "none-lost: true", KILL), &[], Passed, "");
     let silent = [(5.0..50.0, ScriptsFail)];
     let text = text("workers", "none-lost: true", "{ hold: 60s }");
-    assert_verdict(&text, &silent, Error, "cannot evaluate");
+    assert_verdict(&text, &silent, ErrorKind::Unobserved, "");
 }
 
 #[test]
@@ -157,15 +188,25 @@ fn writes_check_applies_to_every_client() {
         text("workers", "none-lost: true", &steps)
     };
     let down = [(1.0..35.0, AppDown)];
-    assert_verdict(&expect("acknowledged"), &[], Failed, "on worker1");
+    assert_verdict(
+        &expect("acknowledged"),
+        &[],
+        SymptomKind::RequestsFailed,
+        "worker1",
+    );
     assert_verdict(&expect("acknowledged, from: worker2"), &[], Passed, "");
-    assert_verdict(&expect("stopped"), &[], Failed, "on worker2");
+    assert_verdict(
+        &expect("stopped"),
+        &[],
+        SymptomKind::NotDisrupted,
+        "worker2",
+    );
     assert_verdict(&expect("stopped"), &down, Passed, "");
     assert_verdict(
         &expect("acknowledged"),
         &down,
-        Failed,
-        "was not acknowledged",
+        SymptomKind::RequestsFailed,
+        "",
     );
 }
 
@@ -176,7 +217,7 @@ fn one_primary_needs_two_running_clients() {
     assert_verdict(
         &one_primary("{ kill: worker1 }, { hold: 60s }"),
         &[],
-        Error,
+        ErrorKind::Unobserved,
         "at least two running clients",
     );
 }
@@ -188,12 +229,22 @@ fn staleness_counts_again_after_excluded_period() {
         let text = outage_scenario("{ during: any-fault, plus: 1m }", &steps)
             .replace("outage", "staleness");
         assert_verdict(&text, &[(7.0..50.0, ReplicaStuck)], Passed, "");
-        assert_verdict(&text, &[(7.0..FOREVER, ReplicaStuck)], Failed, "behind");
+        assert_verdict(
+            &text,
+            &[(7.0..FOREVER, ReplicaStuck)],
+            SymptomKind::DataInconsistent,
+            "",
+        );
     }
 }
 
 #[test]
 fn staleness_blames_application_that_serves_no_reads() {
     let text = text("workers", "staleness-below: 5s", "{ hold: 20s }");
-    assert_verdict(&text, &[(0.0..FOREVER, AppDown)], Failed, "");
+    assert_verdict(
+        &text,
+        &[(0.0..FOREVER, AppDown)],
+        [SymptomKind::DataInconsistent, SymptomKind::Unobservable],
+        "",
+    );
 }

@@ -22,7 +22,7 @@ fn mode_one_affects_a_single_node() {
             let events = events(&scenario(&text).unwrap(), &[]);
             let faults = events
                 .iter()
-                .filter(|event| matches!(event.what, EventKind::Fault { .. }));
+                .filter(|event| matches!(event.kind, EventKind::Fault { .. }));
             assert_eq!(faults.count(), expected, "{text}");
         }
     }
@@ -82,7 +82,10 @@ fn drain_deadline_uses_its_own_timeout() {
         ("{ on: worker1, expect-refusal: true }", 30),
     ] {
         let scenario = scenario(&format!("steps: [{{ drain: {drain} }}]")).unwrap();
-        assert_eq!(scenario.steps[0].deadline(), Duration::from_secs(seconds));
+        assert_eq!(
+            scenario.steps[0].max_duration(),
+            Duration::from_secs(seconds)
+        );
     }
 }
 

@@ -1,7 +1,5 @@
 //! A fake cluster for testing verdicts. It starts healthy, reacts to the scenario's faults, and
 //! exhibits the anomalies of a timeline.
-//!
-//! `quorate-console` also includes this file in its tests, so it may use only public engine items.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -10,9 +8,6 @@ use std::ops::Range;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate_engine::failure::{Failure, Result, failed, last_event};
-use quorate_engine::scenario::{Scenario, Step};
-use quorate_engine::{ClusterBackend, Console, Engine, Inspection, Monitor, record_plan};
 use quorate_model::event::{
     Etcd, EtcdHash, Event, EventKind, Exit, Pod, Ready, Readyz, Silence, StreamState, WriteOutcome,
     WritesAudit, names,
@@ -20,17 +15,20 @@ use quorate_model::event::{
 use quorate_model::history::History;
 use quorate_model::record::Recorder;
 use quorate_model::{
-    App, Effect, Evaluation, FaultAction, MachineName, Moment, Obstacle, PodSelector, Replicated,
-    Service, State, SymptomKind, Unknown,
+    ClientId, Effect, ErrorKind, Evaluation, FaultAction, MachineName, Moment, Obstacle, Owner,
+    PodSelector, Replicated, Service, State, SymptomKind, Unknown,
 };
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
-use quorate_steps::check::{Check, TestOutcome};
+use quorate_steps::check::{Check, ProbeOutcome};
 use quorate_steps::fault::active::ActiveFaults;
 use quorate_steps::fault::{RevertedFaults, inverse};
 use quorate_steps::procedure::Procedure;
-use serde_json::Value as Json;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
+
+use crate::failure::{Failure, Result, cluster_failure, last_event};
+use crate::scenario::{Scenario, Step};
+use crate::{ClusterBackend, Engine, Inspection, Monitor, record_plan};
 
 const TICK: Duration = Duration::from_millis(250);
 /// The clients' request timeout, in seconds.
@@ -83,7 +81,7 @@ pub(super) enum Anomaly {
     Evicted,
     /// The Deployment `late` has no pods.
     Undeployed,
-    /// On-demand tests fail.
+    /// On-demand probes fail.
     TestsFail,
     /// This health inspection fails.
     Unhealthy(Inspection),
@@ -99,7 +97,7 @@ pub(super) enum Anomaly {
     FaultsFail,
     /// No API server lists the writes.
     WritesUnlisted,
-    /// Observers report nothing, and on-demand tests hang.
+    /// Observers report nothing, and on-demand probes hang.
     Silent,
     /// The host stalls Quorate.
     Stall,
@@ -115,7 +113,6 @@ pub(super) type Timeline = [(Range<f64>, Anomaly)];
 pub(super) fn events_of(
     scenario: &Scenario,
     timeline: &Timeline,
-    console: Option<&dyn Console>,
     steps: impl AsyncFnOnce(&Engine<'_>) -> Result<()>,
 ) -> Vec<Event> {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -129,8 +126,7 @@ pub(super) fn events_of(
         let cancel = CancellationToken::new();
         let monitor = Monitor::new(&recorder, &scenario.cluster);
         let backend = FakeCluster::new(scenario, timeline, &recorder, &cancel);
-        let engine =
-            Engine::new(scenario, &backend, &monitor, &recorder, &cancel, 1).with_console(console);
+        let engine = Engine::new(scenario, &backend, &monitor, &recorder, &cancel, 1);
         record_plan(scenario, &recorder);
         let run = async {
             engine.check_health().await?;
@@ -154,13 +150,13 @@ pub(super) fn events_of(
 enum Client<'a> {
     Api,
     Writer,
-    App(&'a App),
+    Other(&'a ClientId),
 }
 
 struct FakeCluster<'a> {
     scenario: &'a Scenario,
     /// The scenario's application clients.
-    clients: &'a [App],
+    clients: &'a [ClientId],
     /// When readers last got new writes.
     replicated: Cell<Moment>,
     timeline: &'a Timeline,
@@ -172,7 +168,7 @@ struct FakeCluster<'a> {
     /// When each fault was injected, and when each machine booted.
     steps: RefCell<Vec<(MachineName, FaultAction, Moment)>>,
     /// The clients that have been started.
-    apps: RefCell<BTreeSet<&'a App>>,
+    apps: RefCell<BTreeSet<&'a ClientId>>,
     rebooting: RefCell<Vec<MachineName>>,
     /// The fault that `restore` is currently reverting.
     restoring: RefCell<Option<FaultAction>>,
@@ -205,11 +201,11 @@ impl<'a> FakeCluster<'a> {
                 clients.extend(
                     spec.places()
                         .into_iter()
-                        .map(|place| App::Reader(spec.name.clone(), place)),
+                        .map(|place| ClientId::Reader(spec.name.clone(), place)),
                 );
             }
         }
-        let reused: &[App] = App::reused_api_clients(&scenario.cluster).leak();
+        let reused: &[ClientId] = ClientId::reused_api_clients(&scenario.cluster).leak();
         Self {
             scenario,
             clients: clients.leak(),
@@ -220,7 +216,7 @@ impl<'a> FakeCluster<'a> {
             begun: Cell::default(),
             faults: RefCell::default(),
             steps: RefCell::default(),
-            apps: RefCell::new(scenario.apps_with_thresholds().chain(reused).collect()),
+            apps: RefCell::new(scenario.clients_with_thresholds().chain(reused).collect()),
             rebooting: RefCell::default(),
             restoring: RefCell::default(),
             disconnected: RefCell::default(),
@@ -286,7 +282,7 @@ impl<'a> FakeCluster<'a> {
         let steps = self.steps.borrow();
         let boot = steps
             .iter()
-            .rfind(|(on, verb, _)| on.as_str() == node && verb.boots());
+            .rfind(|(on, action, _)| on.as_str() == node && action.boots());
         let age = self.recorder.now()
             - boot.map_or(Moment::START, |(.., at)| *at + Duration::from_millis(5));
         let ended = self.recorder.wall();
@@ -350,7 +346,7 @@ impl<'a> FakeCluster<'a> {
         self.steps
             .borrow()
             .iter()
-            .rfind(|(on, verb, _)| on == machine && predicate(verb))
+            .rfind(|(on, action, _)| on == machine && predicate(action))
             .map(|(.., at)| *at)
     }
 
@@ -359,7 +355,11 @@ impl<'a> FakeCluster<'a> {
         let members = || self.scenario.cluster.members().map(|machine| &machine.name);
         let mut running = members().filter(|name| self.runs(Service::Etcd, name));
         let leader = running.next();
-        leader.filter(|_| 2 * (running.count() + 1) > members().count())
+        if 2 * (running.count() + 1) > members().count() {
+            leader
+        } else {
+            None
+        }
     }
 
     fn is_api_up(&self) -> bool {
@@ -405,24 +405,25 @@ impl<'a> FakeCluster<'a> {
             .borrow()
             .clone()
             .into_iter()
-            .filter(|app| !matches!(app, App::Client(..) | App::Reader(..)))
+            .filter(|app| !matches!(app, ClientId::Writer(..) | ClientId::Reader(..)))
             .chain(self.clients)
-            .map(Client::App);
+            .map(Client::Other);
         for client in [Client::Api, Client::Writer].into_iter().chain(apps) {
             let sends = match client {
                 Client::Writer => {
                     self.is_writing.get() && waiting.iter().all(|(other, ..)| *other != client)
                 }
-                Client::App(app)
+                Client::Other(app)
                     if app.machine().is_some_and(|on| {
                         self.is_off(on) || self.rebooting.borrow().contains(on)
                     }) =>
                 {
                     false
                 }
-                Client::App(app) if app.is_reused() && !tick.is_multiple_of(4) => false,
-                Client::App(app)
-                    if (app.is_in_pod() || matches!(app, App::Client(..) | App::Reader(..)))
+                Client::Other(app) if app.is_reused() && !tick.is_multiple_of(4) => false,
+                Client::Other(app)
+                    if (app.is_in_pod()
+                        || matches!(app, ClientId::Writer(..) | ClientId::Reader(..)))
                         && self.has(Anomaly::ScriptsFail) =>
                 {
                     self.recorder.record(EventKind::Unsent {
@@ -452,14 +453,14 @@ impl<'a> FakeCluster<'a> {
         waited: f64,
         number: usize,
     ) -> Option<Result<(), &'static str>> {
-        let is_app = matches!(client, Client::App(app) if !app.address().is_empty() || matches!(app, App::Client(..) | App::Reader(..)));
+        let is_app = matches!(client, Client::Other(app) if !app.address().is_empty() || matches!(app, ClientId::Writer(..) | ClientId::Reader(..)));
         let is_cut_off =
-            matches!(client, Client::App(App::Client(_, Some(on))) if !self.can_write(on));
+            matches!(client, Client::Other(ClientId::Writer(_, Some(on))) if !self.can_write(on));
         let is_stalled = self
             .timeline
             .iter()
             .any(|(_, anomaly)| match (anomaly, client) {
-                (Anomaly::ConnectionsHang(master), Client::App(App::ReusedApi(_, to))) => {
+                (Anomaly::ConnectionsHang(master), Client::Other(ClientId::ReusedApi(_, to))) => {
                     to.as_str() == *master && self.has(*anomaly)
                 }
                 _ => false,
@@ -487,7 +488,7 @@ impl<'a> FakeCluster<'a> {
         })
     }
 
-    fn record_staleness(&self, reader: &App, has_read: bool) {
+    fn record_staleness(&self, reader: &ClientId, has_read: bool) {
         let began = self.recorder.now();
         if !self.has(Anomaly::ReplicaStuck) {
             self.replicated.set(began);
@@ -497,7 +498,7 @@ impl<'a> FakeCluster<'a> {
                     reader: reader.clone(),
                     began,
                     write: 7,
-                    writer: App::Client("db".to_owned(), None),
+                    writer: ClientId::Writer("db".to_owned(), None),
                     acknowledged: self.replicated.get(),
                 }));
         }
@@ -513,7 +514,7 @@ impl<'a> FakeCluster<'a> {
         let ok = answer.is_ok();
         let error = answer.err().map(str::to_owned);
         let latency_ms = waited * 1e3;
-        if let Client::App(reader @ App::Reader(..)) = client {
+        if let Client::Other(reader @ ClientId::Reader(..)) = client {
             self.record_staleness(reader, ok);
         }
         self.recorder.record(match client {
@@ -550,7 +551,7 @@ impl<'a> FakeCluster<'a> {
                     error,
                 }
             }
-            Client::App(App::Client(of, from)) => EventKind::ClientWrite {
+            Client::Other(ClientId::Writer(of, from)) => EventKind::ClientWrite {
                 of: of.clone(),
                 from: from.clone(),
                 outcome: if ok {
@@ -567,7 +568,7 @@ impl<'a> FakeCluster<'a> {
                 }),
                 error,
             },
-            Client::App(app) => EventKind::AppSample {
+            Client::Other(app) => EventKind::AppSample {
                 app: app.clone(),
                 ok,
                 latency_ms,
@@ -745,12 +746,14 @@ impl<'a> FakeCluster<'a> {
         let now = self.recorder.now();
         let each = self.scenario.cluster.nodes().flat_map(|machine| {
             let name = &machine.name;
-            let stops = |verb: &FaultAction| {
-                verb.halts() || verb.has(&Effect::ServiceStopped(Service::Kubelet))
+            let stops = |action: &FaultAction| {
+                action.halts() || action.has(&Effect::ServiceStopped(Service::Kubelet))
             };
-            let stopped = self
-                .last(name, stops)
-                .filter(|_| !self.runs(Service::Kubelet, name));
+            let stopped = if !self.runs(Service::Kubelet, name) {
+                self.last(name, stops)
+            } else {
+                None
+            };
             let is_reported = |(_, anomaly): &(_, Anomaly)| {
                 matches!(anomaly, Anomaly::NotReady(node) if *node == name.as_str())
                     && self.has(*anomaly)
@@ -812,11 +815,11 @@ impl<'a> FakeCluster<'a> {
 
     /// `sh-cgi` runs on each master. All other workloads have four pods on the workers.
     fn pods(&self) -> Vec<EventKind> {
-        let pod = |owner: &str, index: usize, on: &MachineName, phase: &str| {
+        let pod = |owner: &Owner, index: usize, on: &MachineName, phase: &str| {
             let booted = self.last(on, FaultAction::boots).unwrap_or(Moment::START);
             let age = self.recorder.now() - booted;
             EventKind::Pod(Pod {
-                owner: owner.to_owned(),
+                owner: owner.clone(),
                 pod: format!("{owner}-{index}"),
                 node: Some(on.to_string()),
                 phase: phase.to_owned(),
@@ -838,7 +841,7 @@ impl<'a> FakeCluster<'a> {
             ready: 0,
         }];
         let controllers = [
-            ("sh-cgi".to_owned(), cluster.masters().count()),
+            ("sh-cgi".into(), cluster.masters().count()),
             (Replicated::Deployment.owner("web"), self.workers().count()),
             (Replicated::StatefulSet.owner("db"), self.workers().count()),
         ];
@@ -850,7 +853,7 @@ impl<'a> FakeCluster<'a> {
             cluster
                 .masters()
                 .enumerate()
-                .map(|(index, master)| pod("sh-cgi", index, &master.name, "Running")),
+                .map(|(index, master)| pod(&"sh-cgi".into(), index, &master.name, "Running")),
         );
         for (index, worker) in self.workers().enumerate() {
             pods.push(pod(
@@ -877,7 +880,11 @@ impl<'a> FakeCluster<'a> {
                 phase,
             ));
         }
-        let evicted = self.workers().next().filter(|_| self.has(Anomaly::Evicted));
+        let evicted = if self.has(Anomaly::Evicted) {
+            self.workers().next()
+        } else {
+            None
+        };
         pods.extend(
             evicted.map(|worker| pod(&Replicated::Deployment.owner("web"), 9, worker, "Failed")),
         );
@@ -916,22 +923,22 @@ impl ClusterBackend for FakeCluster<'_> {
     }
 
     /// Nothing to wait for: fake requests complete in the order in which they were sent.
-    async fn await_requests(&self, _: &[App]) {}
+    async fn await_requests(&self, _: &[ClientId]) {}
 
     fn refresh(&self) {
         self.is_refreshed.set(true);
     }
 
-    fn use_app(&self, app: &App) -> Result<()> {
-        if !self.apps.borrow().contains(app) {
+    fn start_client(&self, client: &ClientId) -> Result<()> {
+        if !self.apps.borrow().contains(client) {
             self.apps
                 .borrow_mut()
-                .insert(Box::leak(Box::new(app.clone())));
+                .insert(Box::leak(Box::new(client.clone())));
         }
         Ok(())
     }
 
-    async fn inject(&self, step: usize, verb: &FaultAction, on: &[MachineName]) -> Result<()> {
+    async fn inject(&self, step: usize, action: &FaultAction, on: &[MachineName]) -> Result<()> {
         let begun = self.recorder.wall();
         // Steps end between two ticks of the observers.
         sleep(Duration::from_millis(10)).await;
@@ -939,39 +946,42 @@ impl ClusterBackend for FakeCluster<'_> {
             sleep(Duration::from_secs_f64(rest)).await;
         }
         if self.has(Anomaly::FaultsFail) {
-            return Err(Failure::Error("the fault had no effect".to_owned()));
+            return Err(Failure::Error(
+                ErrorKind::Fault,
+                "the fault had no effect".to_owned(),
+            ));
         }
         if self.has(Anomaly::FaultsSlow) {
-            if verb.boots() {
+            if action.boots() {
                 self.rebooting.replace(on.to_vec());
             }
             sleep(Duration::from_secs(3)).await;
             self.rebooting.take();
-        } else if verb.has(&Effect::Rebooted) {
+        } else if action.has(&Effect::Rebooted) {
             // Pods need at least this long to restart.
             sleep(Duration::from_secs(1)).await;
         }
-        let verb = &verb.with_named_peers(self.scenario.cluster.machines.values(), on);
+        let action = &action.with_named_peers(self.scenario.cluster.machines.values(), on);
         for name in on {
-            if verb.boots() || verb.has(&Effect::PodsKilled) {
+            if action.boots() || action.has(&Effect::PodsKilled) {
                 self.exit(name.as_str(), "web");
             }
             let was_off = self.is_off(name);
             let reverted = match self.restoring.borrow().clone() {
-                Some(fault) if verb.is_restore() => {
+                Some(fault) if action.is_restore() => {
                     self.faults.borrow_mut().remove(name, &fault);
                     vec![fault]
                 }
-                _ => self.faults.borrow_mut().revert(name, verb),
+                _ => self.faults.borrow_mut().revert(name, action),
             };
-            self.faults.borrow_mut().add(name.clone(), verb);
+            self.faults.borrow_mut().add(name.clone(), action);
             self.steps
                 .borrow_mut()
-                .push((name.clone(), verb.clone(), self.recorder.now()));
+                .push((name.clone(), action.clone(), self.recorder.now()));
             if was_off != self.is_off(name) {
                 let state = if was_off {
                     State::Running
-                } else if verb.has(&Effect::Paused) {
+                } else if action.has(&Effect::Paused) {
                     State::Paused
                 } else {
                     State::Stopped
@@ -987,7 +997,7 @@ impl ClusterBackend for FakeCluster<'_> {
             self.recorder.record(EventKind::Fault {
                 step: Some(step),
                 machine,
-                verb: Box::new(verb.clone()),
+                action: Box::new(action.clone()),
                 reverted,
                 begun,
                 proof: String::new(),
@@ -1033,8 +1043,6 @@ impl ClusterBackend for FakeCluster<'_> {
         }
     }
 
-    async fn record_snapshot(&self) {}
-
     async fn wind_down(&self, _: &Result<()>) {
         self.faults.take();
     }
@@ -1067,13 +1075,16 @@ impl ClusterBackend for FakeCluster<'_> {
         });
         ended.ok_or(Failure::Interrupted)?;
         if procedure.command == "false" {
-            Err(failed(SymptomKind::CommandFailed, "`false` failed"))
+            Err(cluster_failure(
+                SymptomKind::CommandFailed,
+                "`false` failed",
+            ))
         } else {
             Ok(())
         }
     }
 
-    async fn test(&self, _: &Check, _: History, _: &CancellationToken) -> TestOutcome {
+    async fn probe(&self, _: &Check, _: History, _: &CancellationToken) -> ProbeOutcome {
         sleep(Duration::from_millis(100)).await;
         self.unless_silent().await;
         let evaluation = match () {
@@ -1081,15 +1092,16 @@ impl ClusterBackend for FakeCluster<'_> {
             () if !self.is_api_up() => {
                 Evaluation::unknown(Obstacle::Cluster, "the API could not be asked")
             }
-            () => Evaluation::unless(
+            () => Evaluation::from_problem(
                 self.has(Anomaly::TestsFail)
                     .then(|| "the test failed".to_owned()),
             ),
         };
-        (evaluation, Json::Null)
+        evaluation.into()
     }
 
-    /// `app=web` runs on the workers, and `role=primary` on the last of them. The DNS runs on master2.
+    /// `app=web` runs on the workers, and `role=primary` on the last of them. The DNS runs on
+    /// master2.
     async fn pods(&self, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown> {
         if !self.is_api_up() {
             return Err(Unknown::new(Obstacle::Cluster, "connection refused"));
@@ -1153,7 +1165,7 @@ impl ClusterBackend for FakeCluster<'_> {
 
     async fn inspect(&self, inspection: Inspection) -> Result<()> {
         if self.has(Anomaly::Unhealthy(inspection)) {
-            Err(failed(
+            Err(cluster_failure(
                 SymptomKind::NodeNotReady,
                 format!("{inspection:?} is unhealthy"),
             ))

@@ -183,8 +183,9 @@ impl Generator {
                 .collect(),
         };
         for lasting in [Anomaly::FaultsSlow, Anomaly::ClientsStuck] {
-            case.timeline
-                .extend(self.one_in(6).then_some((0.0..f64::MAX, lasting)));
+            if self.one_in(6) {
+                case.timeline.push((0.0..f64::MAX, lasting));
+            }
         }
         case
     }
@@ -259,7 +260,9 @@ impl Generator {
         };
         let mut steps = vec![fault];
         steps.extend(self.steps());
-        steps.extend((!self.one_in(6)).then_some(revert));
+        if !self.one_in(6) {
+            steps.push(revert);
+        }
         steps
     }
 

@@ -19,6 +19,7 @@ mod verdicts;
 use fake_cluster::{Timeline, events_of};
 use quorate_builder::topology::LoadOptions;
 use quorate_model::event::{Event, Verdict};
+use quorate_model::{ErrorKind, SymptomKind};
 use quorate_reports::report::Summary;
 use quorate_syntax::Rendering;
 
@@ -58,23 +59,80 @@ fn play(scenario: &Scenario, timeline: &Timeline) -> Summary {
 
 /// Runs a scenario against the fake cluster, and returns its event log.
 fn events(scenario: &Scenario, timeline: &Timeline) -> Vec<Event> {
-    events_of(scenario, timeline, None, async |engine| {
-        engine.take_all().await
+    events_of(scenario, timeline, async |engine| {
+        engine.run_planned_steps().await
     })
 }
 
-/// Runs a scenario, and asserts its verdict and a substring of the reason.
+/// How a run must end.
+#[derive(Debug)]
+enum Expected {
+    /// With this verdict, for any cause.
+    Verdict(Verdict),
+    /// With the verdict `failed`, and at least these symptoms.
+    Failure(Vec<SymptomKind>),
+    /// With the verdict `error`, of this kind.
+    Error(ErrorKind),
+}
+
+impl From<Verdict> for Expected {
+    fn from(verdict: Verdict) -> Self {
+        Self::Verdict(verdict)
+    }
+}
+
+impl From<SymptomKind> for Expected {
+    fn from(symptom: SymptomKind) -> Self {
+        Self::Failure(vec![symptom])
+    }
+}
+
+impl From<[SymptomKind; 2]> for Expected {
+    fn from(symptoms: [SymptomKind; 2]) -> Self {
+        Self::Failure(symptoms.to_vec())
+    }
+}
+
+impl From<ErrorKind> for Expected {
+    fn from(kind: ErrorKind) -> Self {
+        Self::Error(kind)
+    }
+}
+
+impl Expected {
+    /// Asserts how a run ended, and that its reason mentions `detail`, such as a machine or a
+    /// figure.
+    #[track_caller]
+    fn assert(&self, summary: &Summary, detail: &str) {
+        let symptoms = summary.failure.as_ref().map(|failure| &failure.symptoms);
+        let has = |symptom| symptoms.is_some_and(|symptoms| symptoms.contains(symptom));
+        let is_met = match self {
+            Self::Verdict(verdict) => summary.verdict == *verdict,
+            Self::Failure(expected) => {
+                summary.verdict == Verdict::Failed && expected.iter().all(has)
+            }
+            Self::Error(kind) => summary.verdict == Verdict::Error && summary.error == Some(*kind),
+        };
+        assert!(
+            is_met && summary.reason.contains(detail),
+            "expected {self:?} with `{detail}`, but got {} ({:?}, {symptoms:?}): {}",
+            summary.verdict,
+            summary.error,
+            summary.reason
+        );
+    }
+}
+
+/// Runs a scenario, and [asserts](Expected::assert) how it ends.
 #[track_caller]
-fn assert_verdict(text: &str, timeline: &Timeline, verdict: Verdict, reason: &str) -> Summary {
-    let summary = play(
-        &scenario(text).unwrap_or_else(|problems| panic!("{problems}")),
-        timeline,
-    );
-    assert!(
-        summary.verdict == verdict && summary.reason.contains(reason),
-        "{text}\n{timeline:?}\nexpected {verdict}: …{reason}…\n but got {}: {}",
-        summary.verdict,
-        summary.reason
-    );
+fn assert_verdict(
+    text: &str,
+    timeline: &Timeline,
+    expected: impl Into<Expected>,
+    detail: &str,
+) -> Summary {
+    let scenario = scenario(text).unwrap_or_else(|problems| panic!("{problems}"));
+    let summary = play(&scenario, timeline);
+    expected.into().assert(&summary, detail);
     summary
 }

@@ -14,7 +14,7 @@ fn log(text: &str, timeline: &Timeline) -> Vec<Event> {
 
 /// Returns the times of the progress events that contain `text`.
 fn reports(log: &[Event], text: &str) -> Vec<Moment> {
-    let is_match = |event: &&Event| matches!(&event.what, EventKind::Progress { message, .. } if message.contains(text));
+    let is_match = |event: &&Event| matches!(&event.kind, EventKind::Progress { message, .. } if message.contains(text));
     log.iter().filter(is_match).map(|event| event.at).collect()
 }
 
@@ -31,7 +31,7 @@ fn unchanged_progress_is_reported_once() {
     assert_eq!(reports(&log, "worker1 has been NotReady").len(), 1);
     assert_eq!(reports(&log, "Workload is unhealthy").len(), 1);
     assert!(log.iter().any(
-        |event| matches!(&event.what, EventKind::SpanStarted { title, .. } if title == "check the workload")
+        |event| matches!(&event.kind, EventKind::SpanStarted { title, .. } if title == "check the workload")
     ));
 }
 
@@ -43,7 +43,7 @@ fn final_wait_is_reported_once_after_one_second() {
     );
     let ended = log
         .iter()
-        .find(|event| matches!(event.what, EventKind::Fault { .. }))
+        .find(|event| matches!(event.kind, EventKind::Fault { .. }))
         .unwrap()
         .at;
     let waited: Vec<u64> = reports(&log, "waiting for `less than 1 %")
@@ -59,7 +59,7 @@ fn stall_is_recorded_only_above_one_second() {
         let log = log("steps: [{ hold: 5s }]", &[(2.0..end, Stall)]);
         assert_eq!(
             log.iter()
-                .filter(|event| matches!(event.what, EventKind::Stall { .. }))
+                .filter(|event| matches!(event.kind, EventKind::Stall { .. }))
                 .count(),
             expected,
             "{end}"
@@ -75,13 +75,13 @@ fn fault_step_passes_if_injection_completes_after_interrupt() {
     );
     let mut later = log
         .iter()
-        .skip_while(|event| !matches!(event.what, EventKind::Fault { .. }));
+        .skip_while(|event| !matches!(event.kind, EventKind::Fault { .. }));
     let end = later
-        .find(|event| matches!(event.what, EventKind::SpanEnded { .. }))
+        .find(|event| matches!(event.kind, EventKind::SpanEnded { .. }))
         .unwrap();
     assert!(
         matches!(
-            end.what,
+            end.kind,
             EventKind::SpanEnded {
                 verdict: Verdict::Passed,
                 ..

@@ -2,6 +2,7 @@
 //! and thresholds are covered automatically.
 
 use proptest::prelude::*;
+use quorate_model::ClientId;
 use quorate_model::event::Verdict;
 use quorate_model::event::Verdict::{Error, Failed, Passed};
 use quorate_reports::report::Summary;
@@ -44,7 +45,9 @@ fn variants(field: &Field) -> Vec<String> {
     if variants.is_empty() {
         variants.push(format!("{}, ", field.example));
     }
-    variants.extend((!field.required).then(String::new));
+    if !field.required {
+        variants.push(String::new());
+    }
     variants
 }
 
@@ -211,10 +214,10 @@ fn thresholds_error_if_client_goes_silent() {
 
 /// Returns true if the metrics in a report exceed `threshold`.
 fn is_exceeded(threshold: &Invariant, summary: &Summary) -> bool {
-    let of_client = |client: &Traffic| {
-        let Traffic::App(client) = client else {
+    let of_client = |client: &ClientId| {
+        if client.always_runs() {
             return summary.api.clone();
-        };
+        }
         let app = summary
             .apps
             .iter()
@@ -226,15 +229,17 @@ fn is_exceeded(threshold: &Invariant, summary: &Summary) -> bool {
     let writes = summary.observed.writes.clone().unwrap_or_default();
     let watch = summary.observed.watch.clone().unwrap_or_default();
     match threshold {
-        Invariant::OutageBelow(Traffic::Writes, bound) => writes.longest_gap >= *bound,
+        Invariant::OutageBelow(Traffic::Client(ClientId::ApiWriter), bound) => {
+            writes.longest_gap >= *bound
+        }
         Invariant::OutageBelow(Traffic::Watch, bound) => watch.longest_gap >= *bound,
         Invariant::OutageBelow(on, bound) => {
             requests(on).any(|client| client.longest_outage >= *bound)
         }
         Invariant::ErrorRateBelow(on, bound) => requests(on)
             .any(|client| 100.0 * client.failed as f64 / client.samples as f64 >= bound.0),
-        Invariant::LatencyBelow(on, bound) => {
-            let latencies = if *on == Traffic::Writes {
+        Invariant::P99LatencyBelow(on, bound) => {
+            let latencies = if *on == Traffic::API_WRITES {
                 vec![writes.latency_ms]
             } else {
                 requests(on).map(|client| client.latency_ms).collect()
@@ -244,16 +249,16 @@ fn is_exceeded(threshold: &Invariant, summary: &Summary) -> bool {
                 .flatten()
                 .any(|latency| latency.p99 >= quorate_model::milliseconds(*bound))
         }
-        Invariant::WritesNoneLost(Traffic::Writes) => writes.lost > Some(0),
+        Invariant::WritesNoneLost(Traffic::Client(ClientId::ApiWriter)) => writes.lost > Some(0),
         Invariant::WatchNoneMissed => watch.missed > 0,
         Invariant::WatchNoneRepeated => watch.repeated > 0,
         Invariant::WritesNoneLost(_)
-        | Invariant::RefusedAbsent(_)
+        | Invariant::WritesRefusedAbsent(_)
         | Invariant::WritesNoneRepeated(_)
         | Invariant::OnePrimary(_)
         | Invariant::StalenessBelow(..)
         | Invariant::NoneCrashed(_)
-        | Invariant::Stays(_) => false,
+        | Invariant::Check(_) => false,
     }
 }
 
@@ -289,8 +294,8 @@ proptest! {
             let scenario = scenario(&text(TEMPLATES[2].1, &threshold, "20s")).unwrap();
             let summary = play(&scenario, &timeline);
             let expected = if is_exceeded(&scenario.always[0].invariant, &summary) { Failed } else { Passed };
-            // Skip inconclusive results. They are failures if the cluster prevented the observation,
-            // and errors if the client sent requests too rarely to measure the outage.
+            // Skip inconclusive results. They are failures if the cluster prevented the
+            // observation, and errors if the client sent requests too rarely to measure the outage.
             let may_be_inconclusive = summary.verdict == Failed || summary.reason.contains("`rate` is low");
             let is_evaluated = !(may_be_inconclusive && summary.reason.starts_with("cannot evaluate"));
             if is_evaluated {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures::future::join;
 use quorate_builder::topology::LoadOptions;
-use quorate_model::event::Verdict;
-use quorate_model::event::Verdict::{Error, Failed, Interrupted, Passed};
+use quorate_model::event::Verdict::{Failed, Interrupted, Passed};
+use quorate_model::{ErrorKind, SymptomKind};
 use quorate_reports::report::Summary;
 use quorate_steps::constructors::{Check, Fault, Pods, Procedure, Requests, Target};
 use quorate_syntax::Rendering;
@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::fake_cluster::Anomaly::{ApiDown, Interrupt, NotReady, Stall};
 use super::fake_cluster::{Timeline, events_of};
-use crate::scenario::{TestDeclaration, Written};
+use crate::scenario::{Fragment, TestDeclaration};
 use crate::{CustomStep, Line, PassedStep, StepServer, TestRequest};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -32,7 +32,7 @@ impl Code {
         taken.await.ok()
     }
 
-    async fn take(&self, step: Written) -> Option<PassedStep> {
+    async fn take(&self, step: Fragment) -> Option<PassedStep> {
         self.ask(|reply| TestRequest::Take { step, reply }).await
     }
 
@@ -83,8 +83,8 @@ fn line(number: u32) -> Line {
 
 fn declaration() -> TestDeclaration {
     TestDeclaration {
-        topology: Written::here("stacked-3"),
-        always: vec![Written::here(Requests::api().outage_below(MINUTE / 4))],
+        topology: Fragment::here("stacked-3"),
+        always: vec![Fragment::here(Requests::api().outage_below(MINUTE / 4))],
         workload: Vec::new(),
         images: Vec::new(),
         clients: Vec::new(),
@@ -99,14 +99,14 @@ fn declaration() -> TestDeclaration {
 fn assert_verdict<T>(
     code: impl AsyncFnOnce(&Code) -> T,
     timeline: &Timeline,
-    verdict: Verdict,
-    reason: &str,
+    expected: impl Into<super::Expected>,
+    detail: &str,
 ) -> Summary {
     let scenario = declaration()
         .load("rust", &LoadOptions::default())
         .unwrap()
         .scenario;
-    let events = events_of(&scenario, timeline, None, async |engine| {
+    let events = events_of(&scenario, timeline, async |engine| {
         let (requests, received) = mpsc::unbounded_channel();
         let test = async {
             let test = Code(requests);
@@ -117,12 +117,7 @@ fn assert_verdict<T>(
         join(server.serve(received), test).await.0
     });
     let summary = Summary::of(&events);
-    assert!(
-        summary.verdict == verdict && summary.reason.contains(reason),
-        "expected {verdict}: …{reason}…\n but got {}: {}",
-        summary.verdict,
-        summary.reason
-    );
+    expected.into().assert(&summary, detail);
     summary
 }
 
@@ -132,7 +127,7 @@ fn step_supports_known_failure() {
         (Check::node_not_ready("master1"), Failed, Passed),
         (Check::node_ready("master1"), Passed, Failed),
     ] {
-        let step = Written::expect(check, MINUTE).known_failure("https://example.com/1");
+        let step = Fragment::expect(check, MINUTE).known_failure("https://example.com/1");
         let summary = assert_verdict(async |test| test.take(step).await, &[], verdict, "");
         assert_eq!(summary.effective_verdict(), effective_verdict);
     }
@@ -143,10 +138,10 @@ fn steps_are_reported_with_source_lines() {
     let first = line!();
     let code = async |test: &Code| {
         let fault = test
-            .take(Written::here(Fault::kill(Target::EtcdLeader)))
+            .take(Fragment::here(Fault::kill(Target::EtcdLeader)))
             .await?;
         test.revert(&fault).await?;
-        test.take(Written::expect(Check::nodes_ready(), MINUTE))
+        test.take(Fragment::expect(Check::nodes_ready(), MINUTE))
             .await
     };
     let summary = assert_verdict(code, &[], Passed, "");
@@ -170,69 +165,79 @@ fn steps_are_reported_with_source_lines() {
 #[test]
 fn failed_step_fails_test_even_if_ignored() {
     let code = async |test: &Code| {
-        test.take(Written::expect(Check::api_unreachable(), MINUTE))
+        test.take(Fragment::expect(Check::api_unreachable(), MINUTE))
             .await
     };
-    assert_verdict(code, &[], Failed, "step 1 (line ");
+    assert_verdict(code, &[], SymptomKind::NotDisrupted, "step 1 (line ");
 }
 
 #[test]
 fn step_counts_even_if_not_awaited() {
     let code = async |test: &Code| {
-        let step = test.take(Written::expect(Check::api_unreachable(), MINUTE));
+        let step = test.take(Fragment::expect(Check::api_unreachable(), MINUTE));
         tokio::time::timeout(Duration::from_secs(1), step).await
     };
-    assert_verdict(code, &[], Failed, "step 1 (line ");
+    assert_verdict(code, &[], SymptomKind::NotDisrupted, "step 1 (line ");
 }
 
 #[test]
 fn invariants_are_monitored_between_steps() {
     let code = async |_: &Code| tokio::time::sleep(MINUTE).await;
     assert_verdict(code, &[(5.0..10.0, ApiDown)], Passed, "");
-    assert_verdict(code, &[(5.0..30.0, ApiDown)], Failed, "(threshold 15s)");
+    assert_verdict(
+        code,
+        &[(5.0..30.0, ApiDown)],
+        SymptomKind::ApiUnavailable,
+        "15s",
+    );
     assert_verdict(code, &[(5.0..6.0, Interrupt)], Interrupted, "");
 }
 
 #[test]
 fn hold_detects_concurrent_fault() {
     let code = async |test: &Code| {
-        let hold = test.take(Written::hold(Check::node_ready("master2"), 2 * MINUTE));
+        let hold = test.take(Fragment::hold(Check::node_ready("master2"), 2 * MINUTE));
         let kill = async {
             tokio::time::sleep(Duration::from_secs(5)).await;
-            test.take(Written::here(Fault::kill("master2"))).await
+            test.take(Fragment::here(Fault::kill("master2"))).await
         };
         join(hold, kill).await
     };
-    assert_verdict(code, &[], Failed, "hold master2 Ready");
+    assert_verdict(
+        code,
+        &[],
+        [SymptomKind::NodeNotReady, SymptomKind::Unobservable],
+        "master2",
+    );
 }
 
 #[test]
 fn invalid_step_errors_without_injecting() {
     let twice = async |test: &Code| {
-        test.take(Written::here(Fault::kill(Target::OneMaster)))
+        test.take(Fragment::here(Fault::kill(Target::OneMaster)))
             .await?;
-        test.take(Written::here(Fault::kill(Target::Chosen))).await
+        test.take(Fragment::here(Fault::kill(Target::Chosen))).await
     };
     assert_eq!(
-        assert_verdict(twice, &[], Error, "step 2 (line ")
+        assert_verdict(twice, &[], ErrorKind::Other, "step 2 (line ")
             .faults
             .len(),
         1
     );
-    let unknown = async |test: &Code| test.take(Written::here(Fault::kill("master9"))).await;
-    assert_verdict(unknown, &[], Error, "engine/src/tests/rust.rs:");
+    let unknown = async |test: &Code| test.take(Fragment::here(Fault::kill("master9"))).await;
+    assert_verdict(unknown, &[], ErrorKind::Other, "engine/src/tests/rust.rs:");
 }
 
 #[test]
 fn selection_names_can_be_reused_in_a_loop() {
     let code = async |test: &Code| {
         for _ in 0..3 {
-            test.take(Written::here(Fault::kill(
+            test.take(Fragment::here(Fault::kill(
                 Target::NextMaster.named("victim"),
             )))
             .await?;
-            test.take(Written::here(Fault::start("victim"))).await?;
-            test.take(Written::expect(Check::node_ready("victim"), MINUTE))
+            test.take(Fragment::here(Fault::start("victim"))).await?;
+            test.take(Fragment::expect(Check::node_ready("victim"), MINUTE))
                 .await?;
         }
         Some(())
@@ -260,18 +265,18 @@ fn custom_step_must_succeed_before_timeout() {
     assert_verdict(
         custom(soon, Some(Err("no"))),
         &[],
-        Failed,
+        SymptomKind::ConditionUnmet,
         "step 1 (line 7, a widget): no",
     );
-    assert_verdict(custom(soon, None), &[], Error, "the test dropped this step");
-    let late = || custom(2 * MINUTE, Some(Ok(())));
-    assert_verdict(late(), &[], Failed, "timed out after 1m: no widget yet");
     assert_verdict(
-        late(),
-        &[(10.0..50.0, Stall)],
-        Error,
-        "Quorate was stalled on the host",
+        custom(soon, None),
+        &[],
+        ErrorKind::Other,
+        "the test dropped this step",
     );
+    let late = || custom(2 * MINUTE, Some(Ok(())));
+    assert_verdict(late(), &[], SymptomKind::ConditionUnmet, "no widget yet");
+    assert_verdict(late(), &[(10.0..50.0, Stall)], ErrorKind::HostStalled, "");
 }
 
 #[test]
@@ -285,7 +290,7 @@ fn failure_between_steps_is_reported_as_a_step() {
     let summary = assert_verdict(
         code,
         &[],
-        Failed,
+        SymptomKind::ConditionUnmet,
         "step 1 (line 9, the test's own code): panicked",
     );
     assert_eq!(summary.failure.unwrap().actual, "panicked");
@@ -294,12 +299,12 @@ fn failure_between_steps_is_reported_as_a_step() {
 #[test]
 fn invalid_declaration_is_rejected_with_source_line() {
     let invalid = TestDeclaration {
-        topology: Written::here("stacked-33"),
+        topology: Fragment::here("stacked-33"),
         ..declaration()
     };
     let problems = invalid.load("rust", &LoadOptions::default()).unwrap_err();
     let text = problems.render(Rendering::Plain);
-    assert!(text.contains("Written::here(\"stacked-33\")"), "{text}");
+    assert!(text.contains("Fragment::here(\"stacked-33\")"), "{text}");
     assert!(text.contains("`stacked-3`"), "{text}");
 }
 
@@ -315,21 +320,26 @@ fn panic_outranks_dropped_custom_step() {
             at: line(9),
         })
     };
-    assert_verdict(code, &[], Failed, "(line 9, the test's own code): panicked");
+    assert_verdict(
+        code,
+        &[],
+        SymptomKind::ConditionUnmet,
+        "(line 9, the test's own code): panicked",
+    );
 }
 
 /// `chosen` is bound when the step starts.
 #[test]
 fn hold_keeps_passing_after_concurrent_selection() {
     let code = async |test: &Code| {
-        test.take(Written::here(Fault::kill(Target::OneMaster)))
+        test.take(Fragment::here(Fault::kill(Target::OneMaster)))
             .await?;
         let down = Check::api_unreachable_on(Target::Chosen);
-        let hold = test.take(Written::hold(down, MINUTE));
+        let hold = test.take(Fragment::hold(down, MINUTE));
         let look = async {
             tokio::time::sleep(Duration::from_secs(10)).await;
             let command = Procedure::command("true").on(Target::OneMaster);
-            test.take(Written::here(command)).await
+            test.take(Fragment::here(command)).await
         };
         join(hold, look).await.0
     };
@@ -341,24 +351,29 @@ fn hold_keeps_passing_after_concurrent_selection() {
 fn hold_still_fails_after_concurrent_selection() {
     let code = async |test: &Code| {
         let choose = || Procedure::command("true").on(Target::NextMaster);
-        test.take(Written::here(choose())).await?;
-        let hold = test.take(Written::hold(Check::node_ready(Target::Chosen), MINUTE));
+        test.take(Fragment::here(choose())).await?;
+        let hold = test.take(Fragment::hold(Check::node_ready(Target::Chosen), MINUTE));
         let next = async {
             tokio::time::sleep(Duration::from_secs(10)).await;
-            test.take(Written::here(choose())).await
+            test.take(Fragment::here(choose())).await
         };
         join(hold, next).await.0
     };
     let lost = NotReady("master1");
-    assert_verdict(code, &[(30.0..50.0, lost)], Failed, "master1");
+    assert_verdict(
+        code,
+        &[(30.0..50.0, lost)],
+        SymptomKind::NodeNotReady,
+        "master1",
+    );
 }
 
 #[test]
 fn finally_can_use_name_from_announced_step() {
     let collect = Procedure::command("true").on("victim");
     let with_finally = TestDeclaration {
-        finally: vec![Written::here(collect)],
-        announced: vec![Written::here(Fault::kill(
+        finally: vec![Fragment::here(collect)],
+        announced: vec![Fragment::here(Fault::kill(
             Target::OneMaster.named("victim"),
         ))],
         ..declaration()
@@ -375,7 +390,7 @@ fn finally_can_use_name_from_announced_step() {
 #[test]
 fn faults_with_same_labels_are_reverted_separately() {
     let code = async |test: &Code| {
-        let pause = || Written::here(Fault::pause(Pods::with("k8s-app=kube-dns")));
+        let pause = || Fragment::here(Fault::pause(Pods::with("k8s-app=kube-dns")));
         let first = test.take(pause()).await?;
         let second = test.take(pause()).await?;
         test.revert(&first).await?;
@@ -389,12 +404,12 @@ fn restore_spares_pods_of_other_selection_on_same_node() {
     let code = async |test: &Code| {
         let dns = "k8s-app=kube-dns";
         let pods = |name| Pods::with(dns).on(Target::node_of(dns).named(name));
-        test.take(Written::here(Fault::pause(pods("first"))))
+        test.take(Fragment::here(Fault::pause(pods("first"))))
             .await?;
-        test.take(Written::here(Fault::pause(pods("second"))))
+        test.take(Fragment::here(Fault::pause(pods("second"))))
             .await?;
-        test.take(Written::here(Fault::restore("first"))).await?;
-        test.take(Written::here(Fault::restore("second"))).await
+        test.take(Fragment::here(Fault::restore("first"))).await?;
+        test.take(Fragment::here(Fault::restore("second"))).await
     };
     assert_eq!(assert_verdict(code, &[], Passed, "").steps.len(), 4);
 }
@@ -402,15 +417,15 @@ fn restore_spares_pods_of_other_selection_on_same_node() {
 #[test]
 fn hold_detects_fault_submitted_simultaneously() {
     let code = async |test: &Code| {
-        let hold = test.take(Written::hold(Check::api_reachable_on("master2"), MINUTE));
+        let hold = test.take(Fragment::hold(Check::api_reachable_on("master2"), MINUTE));
         let outage = async {
-            let fault = test.take(Written::here(Fault::kill("master2"))).await?;
+            let fault = test.take(Fragment::here(Fault::kill("master2"))).await?;
             tokio::time::sleep(Duration::from_secs(15)).await;
             test.revert(&fault).await
         };
         join(hold, outage).await
     };
-    assert_verdict(code, &[], Failed, "master2");
+    assert_verdict(code, &[], SymptomKind::ApiUnavailable, "master2");
 }
 
 #[test]
@@ -425,7 +440,12 @@ fn step_title_includes_location_in_other_file() {
             at,
         })
     };
-    let summary = assert_verdict(code, &[], Failed, "own code at tests/common.rs:9999)");
+    let summary = assert_verdict(
+        code,
+        &[],
+        SymptomKind::ConditionUnmet,
+        "own code at tests/common.rs:9999)",
+    );
     assert_eq!(summary.steps[0].line, declaration().topology.at.line());
 }
 
@@ -434,6 +454,6 @@ fn procedure_rejects_two_snapshot_settings() {
     let twice = Procedure::command("true")
         .restores_snapshot()
         .saves_snapshot();
-    let code = async |test: &Code| test.take(Written::here(twice)).await;
-    assert_verdict(code, &[], Error, "found a list");
+    let code = async |test: &Code| test.take(Fragment::here(twice)).await;
+    assert_verdict(code, &[], ErrorKind::Other, "found a list");
 }

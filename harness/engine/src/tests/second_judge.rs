@@ -87,7 +87,7 @@ fn log(scenario: &Scenario, events: &[Event]) -> String {
     ];
     let needed = events.iter().filter(|event| {
         !matches!(
-            event.what,
+            event.kind,
             EventKind::Pod(_)
                 | EventKind::Progress { .. }
                 | EventKind::ComponentLease { .. }

@@ -1,8 +1,9 @@
 //! Tests of the engine's timeouts and the messages that they produce.
 
 use quorate_model::event::EventKind;
-use quorate_model::event::Verdict::{Error, Failed, Interrupted, Passed};
-use quorate_model::slowness::slowness;
+use quorate_model::event::Verdict::{Interrupted, Passed};
+use quorate_model::timeouts::timeout_multiplier;
+use quorate_model::{ErrorKind, SymptomKind};
 
 use super::fake_cluster::Anomaly::*;
 use super::fake_cluster::Timeline;
@@ -16,17 +17,12 @@ const FAULT: &str = "{ stop-service: { on: master1, service: cron } }";
 #[test]
 fn failed_or_hung_injection_errors_unless_interrupted() {
     let text = "steps: [{ kill: master1 }]";
-    assert_verdict(
-        text,
-        &[(0.0..FOREVER, FaultsFail)],
-        Error,
-        "the fault had no effect",
-    );
+    assert_verdict(text, &[(0.0..FOREVER, FaultsFail)], ErrorKind::Fault, "");
     assert_verdict(
         text,
         &[(0.0..400.0, FaultsHang), (0.0..FOREVER, Silent)],
-        Error,
-        "timed out after 6m",
+        ErrorKind::Timeout,
+        "6m",
     );
     assert_verdict(
         text,
@@ -47,7 +43,7 @@ fn write_audit_retries_for_45_seconds() {
     assert_verdict(
         &text,
         &[(0.0..46.75, WritesUnlisted)],
-        Failed,
+        [SymptomKind::DataLost, SymptomKind::Unobservable],
         "no API server lists the writes",
     );
 }
@@ -67,12 +63,7 @@ fn expect_errors_if_stall_spans_deadline() {
     let text = format!(
         "steps: [{FAULT}, {{ expect: {{ api: {{ is: reachable, on: master1 }}, within: 3s }} }}]"
     );
-    assert_verdict(
-        &text,
-        &[(1.0..7.0, Stall)],
-        Error,
-        "Quorate was stalled on the host",
-    );
+    assert_verdict(&text, &[(1.0..7.0, Stall)], ErrorKind::HostStalled, "");
 }
 
 #[test]
@@ -88,7 +79,7 @@ fn existing_cluster_has_shorter_initial_health_timeout() {
 #[test]
 fn timeout_multiplier_scales_all_timeouts() {
     // The multiplier is read once per process, so rerun this test in a child process.
-    if slowness() != 3 {
+    if timeout_multiplier() != 3 {
         let output = duct::cmd!(
             std::env::current_exe().unwrap(),
             "timeout_multiplier_scales_all_timeouts"
@@ -145,20 +136,20 @@ fn timeout_multiplier_scales_all_timeouts() {
     );
     assert!(
         !log.iter()
-            .any(|event| matches!(event.what, EventKind::Stall { .. }))
+            .any(|event| matches!(event.kind, EventKind::Stall { .. }))
     );
     let silent = &[(1.0..FOREVER, Silent)];
     assert_verdict(
         "steps: [{ hold: { api: reachable, for: 2m } }]",
         silent,
-        Error,
-        "the result was unknown for 1m30s",
+        ErrorKind::Unobserved,
+        "1m30s",
     );
     assert_verdict(
         "always: [{ api: reachable }]\nsteps: [{ hold: 2m }]",
         silent,
-        Error,
-        "the result was unknown for 1m30s",
+        ErrorKind::Unobserved,
+        "1m30s",
     );
     let unhealthy = &[
         (0.0..FOREVER, Unhealthy(Inspection::Workload)),
@@ -167,14 +158,9 @@ fn timeout_multiplier_scales_all_timeouts() {
     assert_verdict(
         "steps: [{ hold: 1s }]",
         unhealthy,
-        Failed,
-        "still failing after 18m",
+        [SymptomKind::NodeNotReady, SymptomKind::PodsMissing],
+        "18m",
     );
     let too_early = "steps: [{ hold: 5s }, { run: { command: sleep 1, within: 1m } }, { expect: { nodes: ready, within: 1s } }]";
-    assert_verdict(
-        too_early,
-        &[],
-        Error,
-        "timed out before the check could be evaluated",
-    );
+    assert_verdict(too_early, &[], ErrorKind::TooEarly, "");
 }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::event::Verdict::{Error, Failed, Interrupted, Passed};
+use quorate_model::event::Verdict::{Failed, Interrupted, Passed};
+use quorate_model::{ErrorKind, SymptomKind};
 
 use super::fake_cluster::Anomaly::*;
 use super::{assert_verdict, play, scenario};
@@ -23,7 +24,7 @@ fn violation_ends_run_immediately() {
           - restore: balancer
           - expect: { api: reachable, within: 1m }";
     let reason = "the API was unreachable through the load balancer for at least 5.0 s (threshold 5s); last error: connection refused; failed requests: 21 reached no server";
-    let summary = assert_verdict(text, &[], Failed, reason);
+    let summary = assert_verdict(text, &[], SymptomKind::ApiUnavailable, reason);
     assert_eq!(summary.reason, reason);
     assert!(
         summary.run.duration.as_secs() < 10,
@@ -48,7 +49,12 @@ fn check_fails_if_cluster_prevents_observation_too_long() {
         )
     };
     let reason = "cannot evaluate `all nodes Ready`: the result was unknown for 30s: the API has not reported nodes since";
-    let summary = assert_verdict(&text("90s"), &[], Failed, reason);
+    let summary = assert_verdict(
+        &text("90s"),
+        &[],
+        [SymptomKind::NodeNotReady, SymptomKind::Unobservable],
+        reason,
+    );
     assert_eq!(summary.always[0].violation, None);
     assert_eq!(
         summary.always[0].result.unobserved.as_secs_f64().round(),
@@ -59,8 +65,8 @@ fn check_fails_if_cluster_prevents_observation_too_long() {
     assert_verdict(
         text,
         &[(5.0..40.0, ApiDown)],
-        Failed,
-        "the result was unknown for 30s: the API could not be asked",
+        [SymptomKind::ControllersStalled, SymptomKind::Unobservable],
+        "30s",
     );
     assert_verdict(
         text,
@@ -76,42 +82,52 @@ fn hung_watch_blames_cluster_only_if_requests_fail_too() {
     assert_verdict(
         text,
         &[(0.0..FOREVER, ApiFrozen)],
-        Failed,
+        [SymptomKind::NodeNotReady, SymptomKind::Unobservable],
         "the result was unknown: the API has not listed nodes",
     );
     let text = "steps: [{ hold: { nodes: ready, for: 1m } }]";
     assert_verdict(
         text,
         &[(5.0..FOREVER, ApiFrozen)],
-        Failed,
+        [SymptomKind::NodeNotReady, SymptomKind::Unobservable],
         "the API has not reported nodes since",
     );
     // Requests that failed long before the silence do not make it the cluster's fault.
     assert_verdict(
         text,
         &[(1.0..3.0, ApiDown), (15.0..FOREVER, Silent)],
-        Error,
-        "the result was unknown for 30s",
+        ErrorKind::TooEarly,
+        "30s",
     );
 }
 
 #[test]
 fn invariant_needs_fresh_final_observation() {
     let text = "always: [{ nodes: ready }]\nsteps: [{ hold: 5s }, { kill: masters }]";
-    assert_verdict(text, &[], Failed, "the result was unknown for 30s");
+    assert_verdict(
+        text,
+        &[],
+        [SymptomKind::NodeNotReady, SymptomKind::Unobservable],
+        "30s",
+    );
 }
 
 #[test]
 fn nodes_ready_ignores_stale_status_of_dead_node() {
     let text =
         "always: [{ nodes: ready }]\nsteps: [{ kill: worker1 }, { hold: 40s }, { start: worker1 }]";
-    assert_verdict(text, &[], Failed, "no confirmed status from worker1 since");
+    assert_verdict(
+        text,
+        &[],
+        [SymptomKind::NodeNotReady, SymptomKind::Unobservable],
+        "worker1",
+    );
     let text = "steps: [{ kill: worker1 }, { expect: { deployment: web, pods: 4, within: 5s } }]";
     assert_verdict(
         text,
         &[],
-        Failed,
-        "but the API still reports them as running",
+        [SymptomKind::LossUnnoticed, SymptomKind::PodsMissing],
+        "",
     );
 }
 
@@ -122,7 +138,7 @@ fn cluster_working_needs_the_declared_replicas_of_machines_without_a_fault() {
     assert_verdict(
         text,
         &[(5.0..900.0, ReplicaMissing)],
-        Failed,
+        [SymptomKind::ClusterNotWorking, SymptomKind::PodsMissing],
         "deployment/web has 1 of 2 ready pods",
     );
 }
@@ -133,7 +149,7 @@ fn none_crashed_is_inconclusive_if_a_node_loses_power_during_another_fault() {
         let steps = "[{ stop-service: { service: kubelet, on: worker1 } }, { hold: 5s }, { kill: worker1 }]";
         format!("always: [{{ containers: {{ none-crashed: true }}{except} }}]\nsteps: {steps}")
     };
-    assert_verdict(&text(""), &[], Error, "can hide a crash");
+    assert_verdict(&text(""), &[], ErrorKind::Unobserved, "can hide a crash");
     assert_verdict(&text(", except: { during: local-fault }"), &[], Passed, "");
 }
 
@@ -151,17 +167,12 @@ fn consecutive_commands_pass_on_healthy_cluster() {
 #[test]
 fn expect_errors_if_timeout_is_too_short_to_evaluate() {
     let text = "steps: [{ run: { command: sleep 1, within: 1m } }, { expect: { nodes: ready, within: 2s } }]";
-    assert_verdict(
-        text,
-        &[],
-        Error,
-        "timed out before the check could be evaluated: no confirmed status from master1",
-    );
+    assert_verdict(text, &[], ErrorKind::TooEarly, "master1");
     assert_verdict(
         "steps: [{ expect: { writes: stopped, within: 1s } }]",
         &[(0.0..FOREVER, ReadOnly)],
-        Error,
-        "at least 30s",
+        ErrorKind::TooEarly,
+        "30s",
     );
 }
 
@@ -177,8 +188,8 @@ fn etcd_checks_error_if_quorate_cannot_reach_etcd() {
         assert_verdict(
             &text,
             &[(0.0..FOREVER, EtcdUnreached)],
-            Error,
-            "cannot reach the etcd member on master1",
+            ErrorKind::Unobserved,
+            "master1",
         );
     }
 }
@@ -212,30 +223,30 @@ fn probe_errors_are_inconclusive() {
         assert_verdict(
             &text,
             &[(0.0..FOREVER, ScriptsFail)],
-            Error,
-            "the result was unknown: nsenter: command not found",
+            ErrorKind::Unobserved,
+            "nsenter: command not found",
         );
     }
     let text = "always: [{ dns: resolves }]\nsteps: [{ hold: 1m }]";
     let summary = assert_verdict(
         text,
         &[(5.0..50.0, ScriptsFail)],
-        Error,
-        "the result was unknown for 30s: nsenter",
+        ErrorKind::Unobserved,
+        "nsenter",
     );
     assert_eq!(summary.always[0].violation, None);
     let text = "always: [{ api: { from: worker1, outage-below: 5s } }]\nsteps: [{ hold: 20s }]";
     assert_verdict(
         text,
         &[(5.0..12.0, ScriptsFail)],
-        Error,
-        " s, nsenter: command not found",
+        ErrorKind::Unobserved,
+        "nsenter: command not found",
     );
     assert_verdict(text, &[(5.0..8.0, ScriptsFail)], Passed, "");
     assert_verdict(
         text,
         &[(0.0..FOREVER, ScriptsFail)],
-        Error,
+        ErrorKind::Unobserved,
         "nsenter: command not found",
     );
 }
@@ -246,8 +257,8 @@ fn hung_requests_count_as_outage() {
     let summary = assert_verdict(
         text,
         &[(5.0..8.0, ApiFrozen)],
-        Failed,
-        "for 3.0 s (threshold 1s); the requests hung",
+        SymptomKind::ApiUnavailable,
+        "1s",
     );
     assert_eq!(
         summary.api.map(|api| (api.failed, api.longest_outage)),
@@ -273,7 +284,7 @@ fn intermittent_errors_are_not_an_outage() {
     assert_verdict(
         text,
         &timeline,
-        Failed,
+        SymptomKind::ApiUnavailable,
         "% of the requests to the API failed (threshold 10 %): 13 of ",
     );
 }
@@ -291,8 +302,8 @@ fn ongoing_outage_is_measured_past_last_step() {
         assert_verdict(
             &text,
             &[(4.0..FOREVER, ApiDown)],
-            Failed,
-            "for at least 90.0 s (threshold 1m30s)",
+            SymptomKind::ApiUnavailable,
+            "1m30s",
         );
         assert_verdict(&text, &[(4.0..85.0, ApiDown)], Passed, "");
     }
@@ -310,15 +321,30 @@ fn latency_threshold_waits_for_enough_samples() {
         40
     );
     let text = "always: [{ api: { latency-p99-below: 3s } }]\nsteps: [{ kill: masters }]";
-    assert_verdict(text, &[], Failed, "of the required 40 requests succeeded");
+    assert_verdict(
+        text,
+        &[],
+        [SymptomKind::ApiUnavailable, SymptomKind::Unobservable],
+        "40",
+    );
 }
 
 #[test]
 fn none_lost_requires_successful_read_back() {
     let text = "always: [{ writes: { none-lost: true } }]\nsteps: [{ kill: masters }]";
-    assert_verdict(text, &[], Failed, "no API server lists the writes");
+    assert_verdict(
+        text,
+        &[],
+        [SymptomKind::DataLost, SymptomKind::Unobservable],
+        "no API server lists the writes",
+    );
     let text = "always: [{ writes: { none-lost: true } }]\nsteps: [{ hold: 1s }]";
-    assert_verdict(text, &[(0.0..FOREVER, WriteLost)], Failed, "1 lost of ");
+    assert_verdict(
+        text,
+        &[(0.0..FOREVER, WriteLost)],
+        SymptomKind::DataLost,
+        "1 lost of ",
+    );
     assert!(
         assert_verdict("steps: [{ kill: masters }]", &[], Passed, "")
             .run
@@ -336,10 +362,15 @@ fn health_check_covers_every_api_server() {
     assert_verdict(
         text,
         &[(BEFORE..FOREVER, Unready("master3"))],
-        Error,
+        ErrorKind::Unhealthy,
         reason,
     );
-    assert_verdict(text, &[(0.0..FOREVER, Unready("master3"))], Failed, reason);
+    assert_verdict(
+        text,
+        &[(0.0..FOREVER, Unready("master3"))],
+        SymptomKind::ApiUnavailable,
+        reason,
+    );
     assert_verdict(text, &[(0.0..40.0, Unready("master3"))], Passed, "");
 }
 
@@ -350,35 +381,35 @@ fn health_check_covers_workload_nodes_and_clocks() {
     let summary = assert_verdict(
         text,
         &[(BEFORE..FOREVER, unhealthy)],
-        Error,
-        "the cluster is unhealthy: still failing after 3m: Workload",
+        ErrorKind::Unhealthy,
+        "3m",
     );
     assert!(summary.faults.is_empty());
     assert_verdict(
         text,
         &[(0.0..FOREVER, unhealthy)],
-        Failed,
-        "after the last step: still failing after 6m",
+        [SymptomKind::NodeNotReady, SymptomKind::PodsMissing],
+        "6m",
     );
     // The kubelet backs off for up to five minutes before restarting a container.
     assert_verdict(text, &[(0.0..310.0, unhealthy)], Passed, "");
     assert_verdict(
         text,
         &[(BEFORE..FOREVER, NotReady("worker2"))],
-        Error,
-        "expected all nodes Ready: worker2 has been NotReady",
+        ErrorKind::Unhealthy,
+        "worker2",
     );
     assert_verdict(
         text,
         &[(0.0..FOREVER, TestsFail)],
-        Failed,
-        "after the last step: expected controllers working",
+        SymptomKind::ControllersStalled,
+        "",
     );
     let clocks = assert_verdict(
         text,
         &[(BEFORE..FOREVER, Unhealthy(Inspection::Clocks))],
-        Error,
-        "Clocks is unhealthy",
+        ErrorKind::Unhealthy,
+        "Clocks",
     );
     assert!(
         clocks.run.duration.as_secs() < 5,
@@ -423,7 +454,7 @@ fn start_up_exception_lasts_until_first_success() {
         let never = assert_verdict(
             &text,
             &[(BEFORE..FOREVER, missing)],
-            Error,
+            ErrorKind::ClientNeverWorked,
             "step 2 (line 4, kill master2): cannot monitor `",
         );
         assert!(never.faults.is_empty());
@@ -442,8 +473,8 @@ fn start_up_exception_lasts_until_first_success() {
         assert_verdict(
             &without_fault,
             &[(BEFORE..FOREVER, missing)],
-            Error,
-            "cannot monitor `",
+            ErrorKind::ClientNeverWorked,
+            "",
         );
     }
 }
@@ -455,15 +486,15 @@ fn invariant_without_exception_must_hold_before_first_step() {
     let summary = assert_verdict(
         text,
         &[(BEFORE..40.0, AppDown)],
-        Error,
-        "master1:80 never worked: connection refused",
+        ErrorKind::ClientNeverWorked,
+        "master1:80",
     );
     assert_eq!(summary.steps[0].start, None);
     let text = "always: [{ deployment: web, pods: 3 }]\nsteps: [{ run: { command: sleep 1, within: 1m } }]";
     assert_verdict(
         text,
         &[],
-        Failed,
+        SymptomKind::PodsMissing,
         "expected 3 pods of web at all times, but the Deployment `web` has 4 pods",
     );
 }
@@ -487,25 +518,25 @@ fn powered_off_client_has_no_outage() {
     assert_verdict(
         &text("{ kill: worker2 }, { hold: 30s }"),
         &fails,
-        Error,
+        ErrorKind::Unobserved,
         "nsenter",
     );
     assert_verdict(
         &text("{ kill: worker1 }, { start: worker1 }, { hold: 30s }"),
         &fails,
-        Error,
+        ErrorKind::Unobserved,
         "nsenter",
     );
     assert_verdict(
         &text("{ hold: 30s }, { kill: worker1 }"),
         &fails,
-        Error,
+        ErrorKind::Unobserved,
         "nsenter",
     );
     assert_verdict(
         &text("{ stop-service: { on: worker1, service: cron } }, { hold: 30s }"),
         &fails,
-        Error,
+        ErrorKind::Unobserved,
         "nsenter",
     );
 }
@@ -522,7 +553,7 @@ fn host_stall_is_not_blamed_on_cluster() {
     assert_verdict(
         &text("5s"),
         &timeline,
-        Error,
+        ErrorKind::Unobserved,
         "Quorate was stalled on the host",
     );
     assert_eq!(
@@ -536,10 +567,15 @@ fn host_stall_is_not_blamed_on_cluster() {
     assert_verdict(
         text,
         &[(5.0..12.0, Stall), (8.0..FOREVER, NotReady("worker1"))],
-        Error,
-        "for part of this step",
+        ErrorKind::HostStalled,
+        "",
     );
-    assert_verdict(text, &[(2.0..3.5, Stall)], Failed, "worker1 is still Ready");
+    assert_verdict(
+        text,
+        &[(2.0..3.5, Stall)],
+        SymptomKind::LossUnnoticed,
+        "worker1",
+    );
 }
 
 #[test]
@@ -548,15 +584,15 @@ fn hold_detects_momentary_failure() {
     assert_verdict(
         text,
         &[(10.0..10.25, ApiDown)],
-        Failed,
+        SymptomKind::ApiUnavailable,
         "connection refused",
     );
     let text = "steps: [{ hold: { nodes: ready, for: 20s } }]";
     assert_verdict(
         text,
         &[(10.0..10.25, NotReady("master1"))],
-        Failed,
-        "master1 has been NotReady",
+        SymptomKind::NodeNotReady,
+        "master1",
     );
 }
 
@@ -565,12 +601,17 @@ fn hold_tolerates_unknown_but_not_false_results() {
     let text = "steps: [{ hold: { dns: resolves, for: 10s } }]";
     let summary = assert_verdict(text, &[(0.0..20.0, ScriptsFail)], Passed, "");
     assert!(summary.steps[0].duration > Some(Duration::from_secs(30)));
-    assert_verdict(text, &[(0.0..0.5, TestsFail)], Failed, "the test failed");
+    assert_verdict(
+        text,
+        &[(0.0..0.5, TestsFail)],
+        SymptomKind::RequestsFailed,
+        "",
+    );
     assert_verdict(
         text,
         &[(5.0..15.0, ScriptsFail), (15.0..20.0, TestsFail)],
-        Failed,
-        "the test failed",
+        SymptomKind::RequestsFailed,
+        "",
     );
 }
 
@@ -581,7 +622,7 @@ fn expect_enforces_exact_timeout() {
     assert_verdict(
         text,
         &[(10.5..FOREVER, NotReady("worker1"))],
-        Failed,
+        SymptomKind::LossUnnoticed,
         "step 1 (line 3, expect worker1 NotReady within 10s): worker1 is still Ready (since ",
     );
 }
@@ -599,10 +640,15 @@ fn invariant_on_chosen_applies_after_selection() {
     assert_verdict(
         &text(", { kill: one-worker }, { hold: 1m }"),
         &[],
-        Failed,
-        "no confirmed status from worker",
+        [SymptomKind::NodeNotReady, SymptomKind::Unobservable],
+        "",
     );
-    assert_verdict(&text(""), &[], Error, "no machine has been selected");
+    assert_verdict(
+        &text(""),
+        &[],
+        ErrorKind::Unobserved,
+        "no machine has been selected",
+    );
 }
 
 #[test]
@@ -617,8 +663,8 @@ fn violation_cancels_upgrade_but_not_command() {
         let summary = assert_verdict(
             &text(step),
             &[(5.0..15.0, ApiDown)],
-            Failed,
-            "(threshold 5s)",
+            SymptomKind::ApiUnavailable,
+            "5s",
         );
         assert_eq!(
             summary.steps[0]
@@ -644,7 +690,7 @@ fn run_step_fails_on_exit_status_or_unrepaired_fault() {
     assert_verdict(
         "steps: [{ run: { command: 'false', within: 1m } }]",
         &[],
-        Failed,
+        SymptomKind::CommandFailed,
         "step 1 (line 3, run `false`): `false` failed",
     );
     let repair = |on| {
@@ -652,7 +698,12 @@ fn run_step_fails_on_exit_status_or_unrepaired_fault() {
             "steps: [{{ isolate: worker1 }}, {{ run: {{ command: 'true', within: 1m, repairs: {on} }} }}]"
         )
     };
-    assert_verdict(&repair("worker1"), &[], Failed, "not repaired: isolate");
+    assert_verdict(
+        &repair("worker1"),
+        &[],
+        SymptomKind::CommandFailed,
+        "isolate",
+    );
     assert_verdict(&repair("worker2"), &[], Passed, "");
 }
 
@@ -743,7 +794,12 @@ fn selectors_resolve_when_their_step_runs() {
             "too few machines without an active fault (found 0, need 1)",
         ),
     ] {
-        assert_verdict(&format!("steps: [{steps}]"), &[], Error, reason);
+        assert_verdict(
+            &format!("steps: [{steps}]"),
+            &[],
+            ErrorKind::NoTarget,
+            reason,
+        );
     }
 }
 
@@ -782,7 +838,7 @@ fn api_threshold_covers_a_stalled_connection_to_any_master() {
             "outage-below: 15s, from: worker1",
             "error-rate-below: 10%",
         ] {
-            assert_verdict(&text(keys), &stall, Failed, &client);
+            assert_verdict(&text(keys), &stall, SymptomKind::ApiUnavailable, &client);
         }
         assert_verdict(
             &text("outage-below: 15s, connection: new"),

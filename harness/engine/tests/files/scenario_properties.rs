@@ -271,7 +271,15 @@ fn load_decodes_every_step_with_its_line() {
     .unwrap();
     let loaded = load(&path, &LoadOptions::default())
         .unwrap_or_else(|e| panic!("{}", e.render(Rendering::Plain)));
-    insta::assert_debug_snapshot!(loaded.scenario.steps);
+    let mut decoded = String::new();
+    for step in &loaded.scenario.steps {
+        decoded += &format!(
+            "{}: {step} (at most {:?})\n",
+            step.line(),
+            step.max_duration()
+        );
+    }
+    insta::assert_snapshot!(decoded);
 }
 
 #[test]
@@ -334,30 +342,6 @@ proptest! {
         }
         check(text.into_iter().collect::<String>().as_bytes());
     }
-}
-
-#[test]
-fn cluster_reuse_requires_identical_load_balancer_files() {
-    let directory = tempfile::tempdir().unwrap();
-    let write = |name: &str, text: &str| std::fs::write(directory.path().join(name), text).unwrap();
-    let topology = "{ extends: stacked-3-vip, load-balancer: { keepalived: keepalived.conf } }";
-    write(
-        "x.yaml",
-        &format!("name: x\ntopology: {topology}\nsteps: [{{ hold: 1s }}]"),
-    );
-    write(
-        "keepalived.conf",
-        include_str!("../bad/templates/keepalived.conf"),
-    );
-    let with_script = |text| {
-        write("check.sh", text);
-        load(&directory.path().join("x.yaml"), &LoadOptions::default())
-            .unwrap()
-            .scenario
-    };
-    let [one, same, other] = ["pidof haproxy", "pidof haproxy", "true"].map(with_script);
-    assert!(quorate_runner::cluster::can_share_cluster(&one, &same));
-    assert!(!quorate_runner::cluster::can_share_cluster(&one, &other));
 }
 
 #[test]

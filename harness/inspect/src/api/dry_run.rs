@@ -13,7 +13,7 @@ use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::core::PartialObjectMeta;
 use quorate_model::snapshot::{Obstacle, Snapshot, Unknown};
-use quorate_model::{qualified_name, secret};
+use quorate_model::{Owner, OwnerKind, secret};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -36,7 +36,7 @@ pub(crate) async fn recreate_pods(api: &ApiServers, objects: &Objects, snapshot:
     let is_complete = config_maps.is_ok();
     let config_maps = known(config_maps, &mut snapshot.unknown);
     if is_complete {
-        let existing = BTreeSet::from_iter(config_maps.iter().map(full_name));
+        let existing: BTreeSet<_> = config_maps.iter().map(full_name).collect();
         add_missing_config_maps(objects, &existing, snapshot);
     }
     let reason = match may_create {
@@ -68,9 +68,9 @@ pub(super) fn add_missing_config_maps(
     snapshot: &mut Snapshot,
 ) {
     for (pod, summary) in objects.pods.iter().zip(&snapshot.pods) {
-        if summary.owner.is_empty() || !summary.ready {
+        let (Some(owner), true) = (&summary.owner, summary.ready) else {
             continue;
-        }
+        };
         let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
         walk(&json!(pod.spec), &mut |key, reference| {
             if !["configMap", "configMapRef", "configMapKeyRef"].contains(&key)
@@ -81,7 +81,7 @@ pub(super) fn add_missing_config_maps(
             if let Some(name) = reference["name"].as_str()
                 && !existing.contains(&format!("{namespace}/{name}"))
             {
-                let obstacles = snapshot.obstacles.entry(summary.owner.clone()).or_default();
+                let obstacles = snapshot.obstacles.entry(owner.clone()).or_default();
                 obstacles.insert(Obstacle::MissingConfigMap(name.to_owned()));
             }
         });
@@ -148,11 +148,13 @@ async fn obstacle(api: &ApiServers, controller: &Value) -> Result<Option<Obstacl
     }
 }
 
-/// Returns the snapshot's owner key for a controller's pods, such as `deployment/shop/web`.
-fn owner(controller: &Value) -> String {
+fn owner(controller: &Value) -> Owner {
     let [namespace, name] = ["namespace", "name"].map(|key| text(&controller["metadata"][key]));
-    let kind = text(&controller["kind"]).to_lowercase();
-    format!("{kind}/{}", qualified_name(&namespace, &name))
+    Owner::new(
+        OwnerKind::from_kind(&text(&controller["kind"])),
+        &namespace,
+        &name,
+    )
 }
 
 /// Builds a pod from a controller's template. A running pod cannot be used, because admission has

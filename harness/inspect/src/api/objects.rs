@@ -11,8 +11,8 @@ use k8s_openapi::api::core::v1::{
     ConfigMap, Endpoints, Namespace, Node, PersistentVolume, Pod, Service,
 };
 use kube::{Resource, ResourceExt};
+use quorate_model::NodeName;
 use quorate_model::snapshot::Unknown;
-use quorate_observers::probe;
 use serde_json::{Value, json};
 
 use super::{ApiError, ApiServers, is_visible, items};
@@ -101,7 +101,7 @@ impl Objects {
         if self.needs_full_names {
             node.to_owned()
         } else {
-            probe::machine(node)
+            NodeName(node).short().to_owned()
         }
     }
 
@@ -142,10 +142,9 @@ pub(super) fn known<K: Resource<DynamicType = ()>>(
 
 pub(super) fn needs_full_names(nodes: &[Node]) -> bool {
     let mut short_names = BTreeSet::new();
-    nodes
-        .iter()
-        .map(ResourceExt::name_any)
-        .any(|name| name.parse::<IpAddr>().is_ok() || !short_names.insert(probe::machine(&name)))
+    nodes.iter().map(ResourceExt::name_any).any(|name| {
+        name.parse::<IpAddr>().is_ok() || !short_names.insert(NodeName(&name).short().to_owned())
+    })
 }
 
 fn remove_free_text(value: &mut Value) {

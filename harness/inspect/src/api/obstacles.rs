@@ -9,6 +9,7 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::ResourceExt;
 use kube::core::{Selector, SelectorExt};
+use quorate_model::Owner;
 use quorate_model::snapshot::{Obstacle, PodSnapshot};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -23,14 +24,14 @@ const MAX_LISTED_IMAGES: usize = 50;
 pub(super) fn by_owner(
     objects: &Objects,
     snapshots: &[PodSnapshot],
-) -> BTreeMap<String, BTreeSet<Obstacle>> {
-    let nodes = Vec::from_iter(objects.nodes.iter().map(|node| json!(node)));
+) -> BTreeMap<Owner, BTreeSet<Obstacle>> {
+    let nodes: Vec<_> = objects.nodes.iter().map(|node| json!(node)).collect();
     let attached_claims = attached_claims(objects, &nodes);
-    let mut by_owner: BTreeMap<String, BTreeSet<Obstacle>> = BTreeMap::new();
+    let mut by_owner: BTreeMap<Owner, BTreeSet<Obstacle>> = BTreeMap::new();
     for (pod, snapshot) in objects.pods.iter().zip(snapshots) {
-        if snapshot.owner.is_empty() || !snapshot.ready {
+        let (Some(owner), true) = (&snapshot.owner, snapshot.ready) else {
             continue;
-        }
+        };
         let spec = json!(pod.spec);
         let others = || {
             let all = nodes.iter();
@@ -46,8 +47,7 @@ pub(super) fn by_owner(
             own_webhook(objects, pod, &snapshot.services).map(Obstacle::OwnWebhook),
         ];
         for obstacle in obstacles.into_iter().flatten() {
-            let owner = snapshot.owner.clone();
-            by_owner.entry(owner).or_default().insert(obstacle);
+            by_owner.entry(owner.clone()).or_default().insert(obstacle);
         }
     }
     by_owner

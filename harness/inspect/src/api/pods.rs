@@ -49,12 +49,10 @@ fn pod(
     let waiting = containers
         .filter_map(|container| container["state"].get("waiting"))
         .find(|state| state["reason"] != "PodInitializing");
-    let waiting = waiting.map(
-        |state| match state["message"].as_str().filter(|_| is_visible) {
-            Some(message) => format!("{} {message}", text(&state["reason"])),
-            None => text(&state["reason"]),
-        },
-    );
+    let waiting = waiting.map(|state| match state["message"].as_str() {
+        Some(message) if is_visible => format!("{} {message}", text(&state["reason"])),
+        _ => text(&state["reason"]),
+    });
     // Keep only the first sentence of the scheduler's message. The rest is about preemption.
     let unscheduled = condition(&status, "PodScheduled")
         [if is_visible { "message" } else { "reason" }]
@@ -66,7 +64,7 @@ fn pod(
     PodSnapshot {
         name: watch::key(pod),
         uid: pod.uid().unwrap_or_default(),
-        owner: watch::application(pod).unwrap_or_default(),
+        owner: watch::application(pod),
         node: objects.machine(&text(&spec["nodeName"])),
         address: text(&status["podIP"]),
         ready: condition(&status, "Ready")["status"] == "True",
@@ -165,9 +163,9 @@ fn selects(service: &Service, pod: &Pod) -> bool {
 
 pub(super) fn services(objects: &Objects) -> Vec<ServiceSnapshot> {
     let endpoints = objects.endpoints.iter();
-    let subsets = BTreeMap::from_iter(
-        endpoints.filter_map(|list| Some((full_name(list), list.subsets.as_ref()?))),
-    );
+    let subsets: BTreeMap<_, _> = endpoints
+        .filter_map(|list| Some((full_name(list), list.subsets.as_ref()?)))
+        .collect();
     let each = objects.services.iter().map(|service| {
         let name = full_name(service);
         let spec = service.spec.clone().unwrap_or_default();

@@ -31,7 +31,7 @@ pub(crate) fn differences(machines: &[MachineFlags]) -> Vec<Difference> {
     }
     let mut differences = Vec::new();
     for ((_, program), peers) in peers {
-        let mut names = BTreeSet::from_iter(peers.iter().flat_map(|(_, flags)| flags.keys()));
+        let mut names: BTreeSet<_> = peers.iter().flat_map(|(_, flags)| flags.keys()).collect();
         names.retain(|flag| !EXPECTED_TO_DIFFER.contains(&flag.as_str()));
         for flag in names {
             let values = peers
@@ -90,8 +90,12 @@ mod tests {
                 ("--shared".to_owned(), "master1,master2".to_owned()),
                 ("--odd".to_owned(), (number == 1).to_string()),
             ]);
-            flags.extend((number == 1).then(|| ("--extra".to_owned(), String::new())));
-            flags.extend((number == 1).then(|| ("/ca.crt".to_owned(), "digest".to_owned())));
+            if number == 1 {
+                flags.insert("--extra".to_owned(), String::new());
+            }
+            if number == 1 {
+                flags.insert("/ca.crt".to_owned(), "digest".to_owned());
+            }
             MachineFlags {
                 name,
                 address,

@@ -164,7 +164,7 @@ async fn run(machines: &Machines<'_>, ssh: &Ssh, script: &str, args: &[&str]) ->
     let script = ssh
         .script(script, args)
         .label(format!("reading the state of {}", ssh.machine()))
-        .deadline(deadline - Instant::now())
+        .timeout(deadline - Instant::now())
         .on_line(move |line| _ = sender.send(line.to_owned()));
     let result = timeout_at(deadline, script.run_async(machines.cancel)).await;
     // Do not log the error: it quotes the script's output, which may contain secrets.

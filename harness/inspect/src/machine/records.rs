@@ -148,7 +148,11 @@ fn etcd_members(response: &Value, peers: &BTreeMap<&str, bool>) -> Vec<EtcdMembe
             address: host_and_port(url).0.to_owned(),
             is_learner: member["isLearner"] == true,
             is_local,
-            is_connected: peers.get(url).copied().filter(|_| !is_local),
+            is_connected: if is_local {
+                None
+            } else {
+                peers.get(url).copied()
+            },
         }
     });
     converted.collect()

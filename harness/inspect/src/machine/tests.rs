@@ -36,7 +36,7 @@ fn programs(change: &str) -> MachineSnapshot {
 }
 
 fn paths(files: &[ProgramFile]) -> Vec<&str> {
-    let mut paths = Vec::from_iter(files.iter().map(|file| file.path.as_str()));
+    let mut paths: Vec<_> = files.iter().map(|file| file.path.as_str()).collect();
     paths.sort_unstable();
     paths
 }
@@ -207,7 +207,7 @@ fn scripts_report_differences_from_boot_configuration() {
         let changes = read(change, &[SETTINGS_SCRIPT, BOOT_SCRIPT])
             .machine
             .boot_changes;
-        let kinds = Vec::from_iter(changes.iter().map(|change| change.kind));
+        let kinds: Vec<_> = changes.iter().map(|change| change.kind).collect();
         assert_eq!(kinds, Vec::from_iter(expected), "{change}");
     }
 }

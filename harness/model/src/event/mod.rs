@@ -33,15 +33,12 @@ use crate::comparison::Comparison;
 use crate::named::named;
 use crate::snapshot::Snapshot;
 use crate::{
-    App, Evaluation, FaultAction, MachineName, Moment, Object, ScenarioPart, SelectorRule, Service,
-    State, Symptom, Unknown,
+    ClientId, ErrorKind, Evaluation, FaultAction, MachineName, Moment, Object, Owner, OwnerKind,
+    ScenarioPart, SelectorRule, Service, State, Symptom, Unknown,
 };
 
 /// The format version of `events.jsonl`. Increment it when an old reader would misread new logs.
 pub const FORMAT: u32 = 3;
-
-/// The line number recorded for a step that was typed into the console.
-pub const NO_LINE: u32 = 0;
 
 /// The log of Vagrant destroying the machines, relative to the run directory that created them.
 pub const REMOVAL_LOG: &str = "logs/removal.log";
@@ -58,7 +55,7 @@ pub struct Event {
     pub wall: Timestamp,
     /// The kind of event and its data.
     #[serde(flatten)]
-    pub what: EventKind,
+    pub kind: EventKind,
 }
 
 impl Event {
@@ -78,7 +75,7 @@ impl Event {
             since: Some(begun), ..
         }
         | EventKind::Crash(Crash { since: begun, .. })
-        | EventKind::Warning { since: begun, .. }) = &self.what
+        | EventKind::Warning { since: begun, .. }) = &self.kind
         else {
             return self.at;
         };
@@ -232,8 +229,8 @@ pub enum RestartPolicy {
 /// The status of a pod, as the API reports it. Static control plane pods are not reported.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Pod {
-    /// The owning workload as `KIND/NAME`, such as `deployment/web`. A DaemonSet has no `KIND/`.
-    pub owner: String,
+    /// The workload that the pod belongs to.
+    pub owner: Owner,
     /// The pod's name: `NAME` in the `default` namespace, and `NAMESPACE/NAME` elsewhere.
     pub pod: String,
     /// The UID, which distinguishes successive pods with the same name, as in a StatefulSet.
@@ -268,9 +265,7 @@ impl Pod {
     /// The restart policy alone is not enough, because some operators also disable restarts for
     /// their servers. Unlike batch pods, those servers report readiness.
     pub fn is_expected_to_exit(&self) -> bool {
-        let has_operator = !["job/", "pod/"]
-            .iter()
-            .any(|prefix| self.owner.starts_with(prefix));
+        let has_operator = !matches!(self.owner.kind, OwnerKind::Job | OwnerKind::Pod);
         self.restart_policy != RestartPolicy::Always && !(has_operator && self.reports_readiness)
     }
 
@@ -398,13 +393,13 @@ pub struct WritesAudit {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct StaleRead {
     /// The client that performed the read.
-    pub reader: App,
+    pub reader: ClientId,
     /// When the read began.
     pub began: Moment,
     /// The sequence number of the oldest missed write.
     pub write: u64,
     /// The client that sent the write.
-    pub writer: App,
+    pub writer: ClientId,
     /// When the write was acknowledged.
     pub acknowledged: Moment,
 }
@@ -448,9 +443,9 @@ pub struct Readyz {
     pub error: Option<String>,
 }
 
-/// The result of an on-demand test, which a check runs when the observers lack the data it needs.
+/// The result of an on-demand probe, which a check runs when the observers lack the data it needs.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Test {
+pub struct ProbeResult {
     /// The check's scenario key, followed by a space and its parameters.
     pub id: String,
     /// A human-readable description of the check.
@@ -600,7 +595,7 @@ pub enum EventKind {
         step: usize,
         /// A human-readable description of the step.
         title: String,
-        /// The step's line in the scenario file, or [`NO_LINE`].
+        /// The step's line in the scenario file.
         line: u32,
         /// A description of the step's check, if it has one.
         expects: Option<String>,
@@ -680,7 +675,7 @@ pub enum EventKind {
         machine: String,
         /// The action and its declared effects.
         #[serde(flatten)]
-        verb: Box<FaultAction>,
+        action: Box<FaultAction>,
         /// The faults that the action reverted.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         reverted: Vec<FaultAction>,
@@ -804,8 +799,8 @@ pub enum EventKind {
     /// A Deployment, StatefulSet, DaemonSet or standalone ReplicaSet was created, scaled or
     /// deleted.
     Scale {
-        /// The name of the workload, as in [`Pod::owner`].
-        owner: String,
+        /// The workload.
+        owner: Owner,
         /// The desired replica count. Zero if the workload is being deleted or the user excluded
         /// it.
         replicas: usize,
@@ -846,7 +841,7 @@ pub enum EventKind {
     /// One request to an application, or an API request that is not an [`EventKind::ApiSample`].
     AppSample {
         /// The client that sent the request.
-        app: App,
+        app: ClientId,
         /// Whether the request succeeded.
         ok: bool,
         /// The time until the response or the error, in milliseconds.
@@ -857,7 +852,7 @@ pub enum EventKind {
     /// A client was unable to send a request, so the state of its destination is unknown.
     Unsent {
         /// The affected client.
-        client: App,
+        client: ClientId,
         /// The reason why the request was not sent.
         unknown: Unknown,
     },
@@ -934,8 +929,9 @@ pub enum EventKind {
         /// The error message, if any.
         error: Option<String>,
     },
-    /// A check ran an on-demand test.
-    Test(Test),
+    /// A check ran an on-demand probe.
+    #[serde(rename = "test")]
+    ProbeResult(ProbeResult),
     /// The etcd members' data was hashed.
     EtcdHash(EtcdHash),
     /// An etcd member was queried for its status.
@@ -1004,8 +1000,6 @@ pub enum EventKind {
         /// When the violation began, if earlier than this event.
         since: Option<Moment>,
     },
-    /// The interactive console took control of the run.
-    ConsoleOpened,
     /// The measurement window closed.
     Measured(Window),
     /// The final result of an invariant, recorded in the order of [`EventKind::InvariantPlanned`].
@@ -1043,6 +1037,9 @@ pub enum EventKind {
         /// was not ready for the first step.
         #[serde(skip_serializing_if = "Option::is_none")]
         symptom: Option<Symptom>,
+        /// The kind of error, if that is the verdict.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        error: Option<ErrorKind>,
     },
     /// The run was compared with a baseline.
     Compared {

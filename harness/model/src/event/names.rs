@@ -1,4 +1,4 @@
-//! Well-known names used in events: watches, annotations and owner prefixes.
+//! Well-known names used in events: watches and annotations.
 
 /// The watch on nodes.
 pub const NODES: &str = "nodes";
@@ -22,6 +22,3 @@ pub const REPLICA_SETS: &str = "replicasets";
 pub const PODS: &str = "pods";
 /// The annotation that excludes a workload from `cluster: working` when set to `true`.
 pub const IGNORE_REPLICAS: &str = "quorate/ignore-replicas";
-
-/// The prefix of a static pod's owner, which is followed by the name of the pod.
-pub const STATIC_POD: &str = "static-pod/";

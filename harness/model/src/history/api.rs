@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::Periods;
 use crate::Moment;
 use crate::event::{Event, EventKind, WriteOutcome};
-use crate::slowness::slowness;
+use crate::timeouts::timeout_multiplier;
 
 /// The shortest gap in responses that counts as an outage. Clients send four requests per second,
 /// so a shorter gap is a single failed or slow request.
@@ -18,7 +18,7 @@ pub const MIN_OUTAGE: Duration = Duration::from_millis(500);
 /// Returns the longest normal delay between a client's requests, even at the lowest rate.
 /// A longer idle period ends an outage, and is shown as a gap in reports.
 pub fn longest_break() -> Duration {
-    Duration::from_secs(2) * slowness()
+    Duration::from_secs(2) * timeout_multiplier()
 }
 
 /// One client request: a read or write, sent to the Kubernetes API or to an application.
@@ -39,8 +39,8 @@ pub struct Request {
 impl Request {
     /// Extracts the request from `event`. Returns `None` for other kinds of event, and for a failed
     /// request that overlaps one of `stalls`, the periods in which Quorate itself was suspended.
-    pub(super) fn of(event: &Event, stalls: &[(Moment, Moment)]) -> Option<Self> {
-        let (ok, latency_ms, server, error) = match &event.what {
+    pub(super) fn from_event(event: &Event, stalls: &[(Moment, Moment)]) -> Option<Self> {
+        let (ok, latency_ms, server, error) = match &event.kind {
             EventKind::ApiSample {
                 ok,
                 latency_ms,
@@ -88,15 +88,17 @@ impl Request {
             server,
             error,
         };
-        stalls
-            .iter()
-            .all(|(from, to)| request.adjust_for_stall(*from, *to))
-            .then_some(request)
+        for (from, to) in stalls {
+            if !request.adjust_for_pause(*from, *to) {
+                return None;
+            }
+        }
+        Some(request)
     }
 
     /// Adjusts the request for a stall during `from..to`, and returns whether to keep it. A
     /// failure that overlaps the stall is dropped, and a success is kept with zero latency.
-    pub(super) fn adjust_for_stall(&mut self, from: Moment, to: Moment) -> bool {
+    pub(super) fn adjust_for_pause(&mut self, from: Moment, to: Moment) -> bool {
         if self.sent >= to || self.done <= from {
             return true;
         }
@@ -118,7 +120,7 @@ impl Request {
     }
 
     /// Returns the error message, or a placeholder if there is none.
-    pub fn why(&self) -> &str {
+    pub fn error_message(&self) -> &str {
         self.error.as_deref().unwrap_or("no reason given")
     }
 }

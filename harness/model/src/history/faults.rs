@@ -13,7 +13,7 @@ use crate::{Cluster, Effect, FaultAction, Machine, Moment, State};
 #[derive(Debug, Clone)]
 pub struct FaultRecord {
     /// The fault, or a revert that found no active fault.
-    pub verb: FaultAction,
+    pub action: FaultAction,
     /// The index of the step that injected the fault, if any.
     pub step: Option<usize>,
     /// The affected machine.
@@ -29,7 +29,7 @@ pub struct FaultRecord {
     /// The output that verifies the effect.
     pub proof: String,
     /// When the fault ended, or `None` while it is active.
-    pub over: Option<Moment>,
+    pub ended_at: Option<Moment>,
     /// When the revert completed. This is later than `over` if the machine had to boot.
     pub restored: Option<Moment>,
 }
@@ -48,30 +48,41 @@ pub struct Injection {
 }
 
 impl FaultRecord {
+    /// Returns true until the fault has ended.
+    pub fn is_active(&self) -> bool {
+        self.ended_at.is_none()
+    }
+
     /// Returns the period from the start of the injection to the completion of the revert.
     pub fn period(&self) -> Range<Moment> {
-        self.begun..self.restored.or(self.over).unwrap_or(Moment::NEVER)
+        self.begun..self.restored.or(self.ended_at).unwrap_or(Moment::NEVER)
     }
 
     /// Returns true if this fault is on `one` and drops its traffic with `other`.
     fn separates(&self, one: &Machine, other: &Machine) -> bool {
-        let peers = self.verb.partitioned_from();
-        let drops_packets = self.verb.has(&Effect::Unplugged)
+        let peers = self.action.partitioned_from();
+        let drops_packets = self.action.has(&Effect::Unplugged)
             || peers.is_some_and(|peers| peers.include(&other.name, other.role));
         drops_packets && self.machine == one.name.as_str() && one.name != other.name
     }
 }
 
 impl History {
+    /// Returns true if `machine` has an active fault that is not confined to pods.
+    pub fn has_active_machine_fault(&self, machine: &str) -> bool {
+        self.machine_level_faults(machine)
+            .any(FaultRecord::is_active)
+    }
+
     /// Returns all injected faults, skipping reverts that found nothing to revert.
-    pub fn injected(&self) -> impl Iterator<Item = &FaultRecord> + Clone {
-        self.faults.iter().filter(|fault| !fault.verb.reverts())
+    pub fn injected_faults(&self) -> impl Iterator<Item = &FaultRecord> + Clone {
+        self.faults.iter().filter(|fault| !fault.action.reverts())
     }
 
     /// Returns the faults injected into `machine`, except those that are confined to pods.
-    pub fn faults_of(&self, machine: &str) -> impl Iterator<Item = &FaultRecord> {
-        self.injected()
-            .filter(move |fault| fault.machine == machine && !fault.verb.hits_only_pods())
+    pub fn machine_level_faults(&self, machine: &str) -> impl Iterator<Item = &FaultRecord> {
+        self.injected_faults()
+            .filter(move |fault| fault.machine == machine && !fault.action.hits_only_pods())
     }
 
     /// Returns the injection in flight, unless it is a revert or a fault in pods.
@@ -92,17 +103,17 @@ impl History {
     /// Returns when the latest fault was verified or a [new injection](Self::new_fault) began,
     /// whichever is later.
     pub fn last_change(&self) -> Moment {
-        let confirmed = self.injected().map(|fault| fault.confirmed);
+        let confirmed = self.injected_faults().map(|fault| fault.confirmed);
         confirmed
             .chain(self.new_fault().map(|injection| injection.begun))
             .fold(Moment::START, Moment::max)
     }
 
     /// Returns the periods in which `machine` was powered off, paused or rebooting.
-    pub fn off(&self, machine: &str) -> Periods {
-        self.injected()
+    pub fn off_periods(&self, machine: &str) -> Periods {
+        self.injected_faults()
             .filter(|fault| {
-                fault.machine == machine && (fault.verb.halts() || fault.verb.powers_off())
+                fault.machine == machine && (fault.action.halts() || fault.action.powers_off())
             })
             .map(FaultRecord::period)
             .collect()
@@ -123,7 +134,9 @@ impl History {
         others: impl IntoIterator<Item = &'a Machine>,
         at: Moment,
     ) -> bool {
-        let active = self.injected().filter(|fault| fault.period().contains(&at));
+        let active = self
+            .injected_faults()
+            .filter(|fault| fault.period().contains(&at));
         let mut others = others.into_iter().peekable();
         others.peek().is_some()
             && others.all(|other| {
@@ -134,21 +147,24 @@ impl History {
     }
 
     /// Returns the periods in which `machine` was unreachable because it was off or unplugged.
-    pub fn lost(&self, machine: &str) -> Periods {
+    pub fn lost_periods(&self, machine: &str) -> Periods {
         let unplugged = self
-            .injected()
-            .filter(|fault| fault.machine == machine && fault.verb.has(&Effect::Unplugged));
+            .injected_faults()
+            .filter(|fault| fault.machine == machine && fault.action.has(&Effect::Unplugged));
         unplugged
             .map(FaultRecord::period)
-            .chain(self.off(machine).iter())
+            .chain(self.off_periods(machine).iter())
             .collect()
     }
 
     /// Returns the periods in which `machine` was off, or separated from at least half of the etcd
     /// members. Faults on either side count, and so do combinations of faults.
-    pub fn cut_off(&self, machine: &str, cluster: &Cluster) -> Periods {
+    pub fn cut_off_periods(&self, machine: &str, cluster: &Cluster) -> Periods {
         let separated = self.without_quorum(machine, cluster, |_| true);
-        separated.iter().chain(self.off(machine).iter()).collect()
+        separated
+            .iter()
+            .chain(self.off_periods(machine).iter())
+            .collect()
     }
 
     /// Returns the periods in which the faults that match `include` separated `machine` from at
@@ -170,7 +186,7 @@ impl History {
             .members()
             .map(|member| {
                 let faults = self
-                    .injected()
+                    .injected_faults()
                     .filter(|fault| include(fault))
                     .filter(|fault| fault.separates(own, member) || fault.separates(member, own));
                 faults.map(FaultRecord::period).collect()
@@ -196,9 +212,9 @@ impl History {
 
     /// Returns the periods in which `machine` had a fault. A partition counts only against the side
     /// that is cut off from the etcd quorum, whichever side it was injected into.
-    pub fn faulty(&self, machine: &str, cluster: &Cluster) -> Periods {
-        let is_partition = |fault: &FaultRecord| fault.verb.partitioned_from().is_some();
-        self.faults_of(machine)
+    pub fn faulty_periods(&self, machine: &str, cluster: &Cluster) -> Periods {
+        let is_partition = |fault: &FaultRecord| fault.action.partitioned_from().is_some();
+        self.machine_level_faults(machine)
             .filter(|fault| !is_partition(fault))
             .map(FaultRecord::period)
             .chain(self.without_quorum(machine, cluster, is_partition).iter())
@@ -210,33 +226,33 @@ impl History {
 pub(super) fn apply(faults: &mut Vec<FaultRecord>, event: &Event) {
     let EventKind::Fault {
         step,
-        verb,
+        action,
         machine,
         reverted,
         proof,
         ..
-    } = &event.what
+    } = &event.kind
     else {
         return;
     };
     for ended in reverted {
         if let Some(fault) = faults
             .iter_mut()
-            .rfind(|fault| fault.machine == *machine && fault.verb == *ended)
+            .rfind(|fault| fault.machine == *machine && fault.action == *ended)
         {
-            fault.over.get_or_insert(event.at);
+            fault.ended_at.get_or_insert(event.at);
             fault.restored.get_or_insert(event.at);
         }
     }
-    if verb.reverts() && !reverted.is_empty() {
+    if action.reverts() && !reverted.is_empty() {
         return;
     }
-    let over = (!verb.lasts()).then_some(event.at);
-    let verb = FaultAction::clone(verb);
+    let over = (!action.lasts()).then_some(event.at);
+    let action = FaultAction::clone(action);
     let machine = machine.clone();
     let proof = proof.clone();
     faults.push(FaultRecord {
-        verb,
+        action,
         step: *step,
         machine,
         pods: BTreeMap::new(),
@@ -244,25 +260,27 @@ pub(super) fn apply(faults: &mut Vec<FaultRecord>, event: &Event) {
         confirmed: event.at,
         confirmed_wall: event.wall,
         proof,
-        over,
+        ended_at: over,
         restored: over,
     });
 }
 
 /// Ends the power-off and pause faults of a machine that is running again. This does not wait for
 /// the step that starts the machine, which may finish later or fail.
-pub(super) fn machine_is(faults: &mut [FaultRecord], machine: &str, state: State, since: Moment) {
+pub(super) fn apply_power_state(
+    faults: &mut [FaultRecord],
+    machine: &str,
+    state: State,
+    since: Moment,
+) {
     if state != State::Running {
         return;
     }
     let off = |fault: &&mut FaultRecord| {
-        fault.verb.halts()
-            && fault.machine == machine
-            && fault.begun < since
-            && fault.over.is_none()
+        fault.action.halts() && fault.machine == machine && fault.begun < since && fault.is_active()
     };
     faults
         .iter_mut()
         .filter(off)
-        .for_each(|fault| fault.over = Some(since));
+        .for_each(|fault| fault.ended_at = Some(since));
 }

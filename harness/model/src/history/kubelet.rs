@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use super::History;
 use crate::event::Ready;
 use crate::event::names::LEASES;
-use crate::slowness::slowness;
+use crate::timeouts::timeout_multiplier;
 use crate::{Cluster, Effect, Evaluation, Moment, Obstacle, Service, Unknown};
 
 /// How often a kubelet syncs the status of its pods, and by default renews its Lease.
@@ -68,8 +68,10 @@ pub fn confirms_pod(
     is_working(machine, cluster, history)?;
     // Kubernetes truncates these times to whole seconds, so a later time is certainly after the
     // step. However, an active fault such as clock skew can make them meaningless.
-    let has_fault = history.faults_of(machine).any(|fault| fault.over.is_none());
-    if updated > history.last_step && !has_fault {
+    let has_fault = history
+        .machine_level_faults(machine)
+        .any(|fault| fault.is_active());
+    if updated > history.last_cluster_change_at && !has_fault {
         return Ok(());
     }
     // The second renewal can come slightly early.
@@ -91,7 +93,7 @@ fn is_working(machine: &str, cluster: &Cluster, history: &History) -> Result<(),
         });
     }
     let renewed = last_renewal(machine, history);
-    let has_expired = history.is_older(renewed, EXPIRED * renewal_interval(cluster));
+    let has_expired = history.exceeds_scaled_age(renewed, EXPIRED * renewal_interval(cluster));
     if has_expired || renewals(machine, history).is_empty() {
         return Err(explain_silence(renewed, machine, cluster, history));
     }
@@ -103,7 +105,11 @@ fn is_working(machine: &str, cluster: &Cluster, history: &History) -> Result<(),
 fn unable_since(machine: &str, history: &History) -> Option<Moment> {
     let stopped = history
         .active_faults(machine)
-        .find(|fault| fault.verb.has(&Effect::ServiceStopped(Service::Containerd)))
+        .find(|fault| {
+            fault
+                .action
+                .has(&Effect::ServiceStopped(Service::Containerd))
+        })
         .map(|fault| fault.begun);
     let unresponsive = history
         .runtime_outages(machine)
@@ -126,7 +132,7 @@ fn has_renewed_for(
     cluster: &Cluster,
     history: &History,
 ) -> Result<(), KubeletSilence> {
-    let Some(step) = history.last_step else {
+    let Some(step) = history.last_cluster_change_at else {
         return Ok(());
     };
     let all = renewals(machine, history);
@@ -153,13 +159,16 @@ fn explain_silence(
     let alive = last_renewal(machine, history);
     let is_stopped = history
         .active_faults(machine)
-        .any(|fault| fault.verb.disables(Service::Kubelet));
+        .any(|fault| fault.action.disables(Service::Kubelet));
     // A renewal can be declared missing only as of the Lease watch's last report or error.
-    let observed = history
-        .watches
-        .get(LEASES)
-        .and_then(|watch| watch.error.as_ref().map(|error| error.at).or(watch.at));
-    let limit = renewal_interval(cluster).mul_f64(OVERDUE) * slowness();
+    let observed = history.watches.get(LEASES).and_then(|watch| {
+        watch
+            .error
+            .as_ref()
+            .map(|error| error.at)
+            .or(watch.synced_at)
+    });
+    let limit = renewal_interval(cluster).mul_f64(OVERDUE) * timeout_multiplier();
     let is_overdue = observed.is_some_and(|at| at - alive > limit);
     let obstacle = if is_stopped || is_overdue {
         Obstacle::Cluster

@@ -74,7 +74,7 @@ fn validate_event(event: Event) -> Result<Event, serde_json::Error> {
     /// A hundred years, in seconds.
     const MAX_SECONDS: f64 = 100.0 * 366.0 * 86400.0;
     const MAX_STEP: usize = 1 << 20;
-    let (time, step) = match &event.what {
+    let (time, step) = match &event.kind {
         EventKind::StepPlanned { step, .. } | EventKind::Selection { step, .. } => {
             (None, Some(*step))
         }
@@ -115,7 +115,7 @@ fn validate_event(event: Event) -> Result<Event, serde_json::Error> {
 
 fn check_start(event: &Event, path: &Path) -> Result<(), String> {
     let path = path.display();
-    match event.what {
+    match event.kind {
         EventKind::RunStarted { format, .. } if format != FORMAT => Err(format!(
             "{path} has format {format}, but this version reads only format {FORMAT}: use the version of Quorate that recorded the run"
         )),

@@ -3,15 +3,30 @@
 //! The API keeps reporting a pod's last status after a fault has killed or paused the pod.
 //! [`Liveness`] corrects for this, using the recorded faults and power states.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use jiff::Timestamp;
 
-use super::History;
-use crate::event::{Pod, Ready};
+use super::{History, Observation};
+use crate::event::{Event, Exit, ForcedDeletion, Pod, Ready};
 use crate::machine::State;
-use crate::{Effect, Moment};
+use crate::{Effect, Moment, Owner};
+
+/// The part of a [`History`] that describes pods and their controllers.
+#[derive(Debug, Default, Clone)]
+pub struct PodHistory {
+    current: BTreeMap<String, Pod>,
+    /// Every status reported for each pod, oldest first. Includes pods that run to completion.
+    reports: BTreeMap<String, Vec<(Moment, Pod)>>,
+    deletions: Vec<PodDeletion>,
+    forced_deletions: Vec<Observation<ForcedDeletion>>,
+    desired_replicas: BTreeMap<Owner, usize>,
+    daemon_sets: BTreeSet<String>,
+    exits: Vec<ContainerExit>,
+    volume_errors: BTreeMap<String, String>,
+    refusals: Vec<Refusal>,
+}
 
 /// The actual state of a pod that the API reports as running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,28 +61,81 @@ pub struct PodDeletion {
     pub pod: Pod,
 }
 
-impl History {
+/// A container exit, with its times converted to the run clock.
+#[derive(Debug, Clone)]
+pub struct ContainerExit {
+    /// When the container started.
+    pub started: Option<Moment>,
+    /// When the container exited.
+    pub ended: Moment,
+    /// When Kubernetes reported the exit.
+    pub reported: Moment,
+    /// The exit as Kubernetes reported it.
+    pub exit: Exit,
+}
+
+impl PodHistory {
+    /// The pods that exist now, by name, except those that run to completion.
+    pub fn current(&self) -> &BTreeMap<String, Pod> {
+        &self.current
+    }
+
+    /// All pod deletions, including those of pods that run to completion.
+    pub fn deletions(&self) -> &[PodDeletion] {
+        &self.deletions
+    }
+
+    /// The running pods that were deleted without a grace period.
+    pub fn forced_deletions(&self) -> &[Observation<ForcedDeletion>] {
+        &self.forced_deletions
+    }
+
+    /// The desired replica count of each workload.
+    pub fn desired_replicas(&self) -> &BTreeMap<Owner, usize> {
+        &self.desired_replicas
+    }
+
+    /// The names of all DaemonSets.
+    pub fn daemon_sets(&self) -> &BTreeSet<String> {
+        &self.daemon_sets
+    }
+
+    /// The exits of containers that should have kept running.
+    pub fn exits(&self) -> &[ContainerExit] {
+        &self.exits
+    }
+
+    /// The latest error from mounting a pod's volumes, by pod name without the namespace.
+    pub fn volume_errors(&self) -> &BTreeMap<String, String> {
+        &self.volume_errors
+    }
+
+    /// The pod creations that the API rejected. Collected only after the last step.
+    pub fn refusals(&self) -> &[Refusal] {
+        &self.refusals
+    }
+
     /// Returns the last status reported for the pod `name` at or before `at`.
-    fn pod_at(&self, name: &str, at: Moment) -> Option<&Pod> {
-        let reports = self.pod_reports.get(name)?;
+    fn at(&self, name: &str, at: Moment) -> Option<&Pod> {
+        let reports = self.reports.get(name)?;
         let (_, pod) = reports.iter().rfind(|(reported, _)| *reported <= at)?;
         Some(pod)
     }
 
     /// Returns the pods that [counted as replicas](Pod::is_live) at time `at`.
-    pub fn live_pods_at(&self, at: Moment) -> impl Iterator<Item = &Pod> {
-        let names = self.pod_reports.keys();
+    pub fn live_at(&self, at: Moment) -> impl Iterator<Item = &Pod> {
+        let names = self.reports.keys();
         names
-            .filter_map(move |name| self.pod_at(name, at))
+            .filter_map(move |name| self.at(name, at))
             .filter(|pod| pod.is_live())
     }
 
     /// Returns the latest rejected pod creation of the workload `owner` within `time`.
-    pub fn refusal(&self, owner: &str, time: &Range<Moment>) -> Option<&Refusal> {
-        let pods = self.pods.values().chain(self.deleted_pods());
+    pub fn refusal(&self, owner: &Owner, time: &Range<Moment>) -> Option<&Refusal> {
+        let pods = self.current.values().chain(self.deleted());
         // A pod's name is its controller's name followed by a hyphen and a suffix.
         let controllers: BTreeSet<&str> = pods
-            .filter(|pod| pod.owner == owner)
+            .filter(|pod| pod.owner == *owner)
             .filter_map(|pod| Some(pod.pod.rsplit('/').next()?.rsplit_once('-')?.0))
             .collect();
         self.refusals
@@ -78,10 +146,69 @@ impl History {
             .max_by(|one, other| one.at.total_cmp(&other.at))
     }
 
+    /// Returns true if the API reported the pod `name` of `owner` as ready at time `at`.
+    pub fn was_ready(&self, owner: &Owner, name: &str, at: Moment) -> bool {
+        self.at(name, at)
+            .is_some_and(|pod| pod.owner == *owner && pod.ready && pod.is_live())
+    }
+
+    /// Returns the deleted pods, except those that run to completion.
+    pub fn deleted(&self) -> impl Iterator<Item = &Pod> {
+        let pods = self.deletions.iter().map(|deletion| &deletion.pod);
+        pods.filter(|pod| !pod.is_expected_to_exit())
+    }
+
+    pub(super) fn record_status(&mut self, at: Moment, pod: &Pod) {
+        let reports = self.reports.entry(pod.pod.clone()).or_default();
+        reports.push((at, pod.clone()));
+        if pod.is_gone() {
+            self.current.remove(&pod.pod);
+            let pod = pod.clone();
+            self.deletions.push(PodDeletion { at, pod });
+        } else if !pod.is_expected_to_exit() {
+            self.current.insert(pod.pod.clone(), pod.clone());
+        }
+    }
+
+    pub(super) fn record_forced_deletion(&mut self, at: Moment, deletion: &ForcedDeletion) {
+        self.forced_deletions.push(Observation::new(at, deletion));
+    }
+
+    pub(super) fn record_scale(&mut self, owner: &Owner, replicas: usize) {
+        self.desired_replicas.insert(owner.clone(), replicas);
+    }
+
+    pub(super) fn record_daemon_set(&mut self, name: &str, exists: bool) {
+        if exists {
+            self.daemon_sets.insert(name.to_owned());
+        } else {
+            self.daemon_sets.remove(name);
+        }
+    }
+
+    /// Records a Kubernetes warning about `object`, if it explains a missing pod.
+    pub(super) fn record_warning(&mut self, at: Moment, object: &str, reason: &str, message: &str) {
+        let (object, message) = (object.to_owned(), message.to_owned());
+        match reason {
+            "FailedCreate" => self.refusals.push(Refusal {
+                at,
+                controller: object,
+                message,
+            }),
+            "FailedMount" | "FailedAttachVolume" => _ = self.volume_errors.insert(object, message),
+            _ => {}
+        }
+    }
+}
+
+impl History {
     /// Returns the liveness of a pod on `machine`, given the start time of its newest container.
     pub fn liveness(&self, machine: &str, started: Option<Timestamp>) -> Liveness {
         // A machine is already running before the step that starts it is recorded.
-        let booted = self.booted.get(machine).max(self.last_off.get(machine));
+        let booted = self
+            .booted_at
+            .get(machine)
+            .max(self.last_off_at.get(machine));
         // Kubernetes reports whole seconds.
         let predates_boot = started
             .zip(booted)
@@ -90,7 +217,7 @@ impl History {
             .nodes
             .get(machine)
             .is_some_and(|node| node.ready != Ready::True);
-        match self.halted(machine) {
+        match self.halted_state(machine) {
             _ if predates_boot => Liveness::Dead,
             Some(State::Paused) => Liveness::Frozen,
             Some(_) => Liveness::Dead,
@@ -113,12 +240,12 @@ impl History {
     /// Returns true if `kill-pod` hit the containers that started at `started`. Returns false while
     /// the machine has an active fault, which could hide their restart.
     fn is_killed(&self, name: &str, machine: &str, started: Option<Timestamp>) -> bool {
-        let has_fault = self.faults_of(machine).any(|fault| fault.over.is_none());
+        let has_fault = self.has_active_machine_fault(machine);
         let was_hit = self
-            .injected()
-            .filter(|fault| fault.verb.has(&Effect::PodsKilled))
+            .injected_faults()
+            .filter(|fault| fault.action.has(&Effect::PodsKilled))
             .filter(|kill| kill.pods.contains_key(name))
-            .filter_map(|kill| self.pod_at(name, kill.begun))
+            .filter_map(|kill| self.pods.at(name, kill.begun))
             .any(|victim| started.is_some() && victim.started == started);
         was_hit && !has_fault
     }
@@ -126,36 +253,23 @@ impl History {
     /// Returns true if `pause` has frozen a container of the pod. The pause ends early if the
     /// kubelet replaces the frozen containers after a failed liveness probe.
     fn is_paused(&self, name: &str, machine: &str) -> bool {
-        let pod = self.pod_at(name, self.now);
+        let pod = self.pods.at(name, self.now);
         let oldest_container = pod.and_then(|pod| pod.first_started);
         self.active_faults(machine).any(|fault| {
-            fault.verb.has(&Effect::PodsFrozen)
+            fault.action.has(&Effect::PodsFrozen)
                 && fault.pods.contains_key(name)
                 && oldest_container <= Some(fault.confirmed_wall)
         })
     }
 
-    /// Returns true if the API reported the pod `name` of `owner` as ready at time `at`.
-    pub fn was_ready(&self, owner: &str, name: &str, at: Moment) -> bool {
-        self.pod_at(name, at)
-            .is_some_and(|pod| pod.owner == owner && pod.ready && pod.is_live())
-    }
-
-    /// Returns the deleted pods, except those that run to completion.
-    pub fn deleted_pods(&self) -> impl Iterator<Item = &Pod> {
-        let pods = self.deletions.iter().map(|deletion| &deletion.pod);
-        pods.filter(|pod| !pod.is_expected_to_exit())
-    }
-
-    pub(super) fn pod(&mut self, at: Moment, pod: &Pod) {
-        let reports = self.pod_reports.entry(pod.pod.clone()).or_default();
-        reports.push((at, pod.clone()));
-        if pod.is_gone() {
-            self.pods.remove(&pod.pod);
-            let pod = pod.clone();
-            self.deletions.push(PodDeletion { at, pod });
-        } else if !pod.is_expected_to_exit() {
-            self.pods.insert(pod.pod.clone(), pod.clone());
-        }
+    pub(super) fn record_exit(&mut self, event: &Event, exit: &Exit) {
+        let in_run = |time| event.at - self.timestamp_age(event, &exit.node, time);
+        let exit = ContainerExit {
+            started: exit.started.map(in_run),
+            ended: exit.ended.map_or(event.at, in_run),
+            reported: event.at,
+            exit: exit.clone(),
+        };
+        self.pods.exits.push(exit);
     }
 }

@@ -56,10 +56,11 @@ impl History {
         from: Moment,
         to: Moment,
     ) -> impl Iterator<Item = &Request> {
-        let new = self.first_writes.get(application).map(Vec::as_slice);
+        let new = self.clients.first_writes(application);
         let clients = self
-            .clients(application)
-            .map(|client| self.requests_of(client))
+            .clients
+            .writers(application)
+            .map(|client| self.clients.requests_of(client))
             .chain(new);
         clients.flat_map(move |writes| between(writes, from, to))
     }
@@ -108,13 +109,15 @@ fn group_into_terms(mut writes: Vec<&Request>) -> Vec<Term<'_>> {
         let latency = one.latency().min(next.latency());
         one.server == next.server && next.done - one.done <= latency + MAX_PAUSE
     });
-    let mut terms = Vec::from_iter(chunks.filter_map(|writes| {
-        Some(Term {
-            server: writes[0].server.as_deref()?,
-            first_acknowledged: writes[0].done,
-            last_sent: writes.iter().map(|write| write.sent).reduce(Moment::max)?,
+    let mut terms: Vec<_> = chunks
+        .filter_map(|writes| {
+            Some(Term {
+                server: writes[0].server.as_deref()?,
+                first_acknowledged: writes[0].done,
+                last_sent: writes.iter().map(|write| write.sent).reduce(Moment::max)?,
+            })
         })
-    }));
+        .collect();
     terms.sort_by(|one, other| one.first_acknowledged.total_cmp(&other.first_acknowledged));
     terms
 }
@@ -125,13 +128,16 @@ mod tests {
 
     /// Counts the terms of one server, given the (sent, acknowledged) times of its writes.
     fn count_terms(times: &[(f64, f64)]) -> usize {
-        let writes = Vec::from_iter(times.iter().map(|(sent, done)| Request {
-            sent: Moment::from_secs(*sent),
-            done: Moment::from_secs(*done),
-            ok: true,
-            server: Some("a".to_owned()),
-            error: None,
-        }));
+        let writes: Vec<_> = times
+            .iter()
+            .map(|(sent, done)| Request {
+                sent: Moment::from_secs(*sent),
+                done: Moment::from_secs(*done),
+                ok: true,
+                server: Some("a".to_owned()),
+                error: None,
+            })
+            .collect();
         group_into_terms(writes.iter().collect()).len()
     }
 

@@ -12,7 +12,7 @@ pub struct StepClock {
 
 impl StepClock {
     /// Creates the clock for a run from its events.
-    pub fn of(events: &[Event]) -> Self {
+    pub fn from_events(events: &[Event]) -> Self {
         let mut clock = Self::default();
         events.iter().for_each(|event| clock.apply(event));
         clock
@@ -25,7 +25,7 @@ impl StepClock {
 
     /// Starts the clock if `event` begins the first step.
     pub fn apply(&mut self, event: &Event) {
-        if let EventKind::SpanStarted { step: Some(_), .. } = event.what {
+        if let EventKind::SpanStarted { step: Some(_), .. } = event.kind {
             self.first_step.get_or_insert(event.at);
         }
     }

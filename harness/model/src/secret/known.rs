@@ -156,7 +156,7 @@ fn is_ordinary(value: &str) -> bool {
 /// Returns the path segments if `word` is the tail of a URL, such as `//host/hooks/TOKEN`.
 fn path_of(word: &str) -> impl Iterator<Item = &str> {
     let path = word.trim_start_matches('/').split_once('/');
-    let path = path.filter(|_| word.len() <= MAX_LENGTH);
+    let path = if word.len() <= MAX_LENGTH { path } else { None };
     path.into_iter()
         .flat_map(|(_, path)| path.split(['/', '?']))
 }

@@ -2,10 +2,11 @@
 
 mod machine;
 
+use crate::Owner;
 use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 pub use self::machine::*;
 
@@ -30,7 +31,7 @@ pub struct Snapshot {
     /// The pods that are not in a terminal phase.
     pub pods: Vec<PodSnapshot>,
     /// The reasons why lost pods could not be replaced, by [`PodSnapshot::owner`].
-    pub obstacles: BTreeMap<String, BTreeSet<Obstacle>>,
+    pub obstacles: BTreeMap<Owner, BTreeSet<Obstacle>>,
     /// The Services.
     pub services: Vec<ServiceSnapshot>,
     /// The Service behind each admission webhook that fails closed, by webhook name.
@@ -128,8 +129,9 @@ pub struct PodSnapshot {
     pub name: String,
     /// The pod's UID.
     pub uid: String,
-    /// The owning workload, as in [`crate::event::Pod::owner`]. Empty for a static pod.
-    pub owner: String,
+    /// The owning workload, or `None` for a static pod or one that runs to completion.
+    #[serde(deserialize_with = "owner_or_empty")]
+    pub owner: Option<Owner>,
     /// The machine that runs the pod. Empty if the pod is not scheduled.
     pub node: String,
     /// The pod's IP address. Empty if none is assigned.
@@ -177,4 +179,10 @@ pub struct ServiceSnapshot {
     pub endpoints: Vec<String>,
     /// The value of `publishNotReadyAddresses`.
     pub publishes_not_ready: bool,
+}
+
+/// Reads an optional owner. Earlier recordings have an empty string instead of null.
+fn owner_or_empty<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Owner>, D::Error> {
+    let text = Option::<String>::deserialize(deserializer)?;
+    Ok(text.filter(|text| !text.is_empty()).map(Owner::from))
 }

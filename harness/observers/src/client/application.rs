@@ -17,7 +17,7 @@ use futures::FutureExt;
 use futures::future::join_all;
 use quorate_model::event::{EventKind, FileRole, Loss, WriteOutcome, WritesAudit};
 use quorate_model::record::{Recorder, Span};
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{MachineName, Moment, Obstacle, Unknown};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -119,13 +119,15 @@ impl Application {
             reason = self.crashed() => return Err(reason),
             () = self.await_first_writes(span) => {}
         }
-        for writer in self.writers.iter().filter(|_| self.has_new_clients) {
-            let writer = Arc::clone(writer);
-            let next = Arc::clone(&self.next);
-            self.supervise(
-                writer.name(),
-                async move { writer.run_new_clients(&next).await },
-            );
+        if self.has_new_clients {
+            for writer in &self.writers {
+                let writer = Arc::clone(writer);
+                let next = Arc::clone(&self.next);
+                self.supervise(
+                    writer.name(),
+                    async move { writer.run_new_clients(&next).await },
+                );
+            }
         }
         for client in &self.readers {
             let client = Arc::clone(client);
@@ -276,7 +278,7 @@ impl Application {
             at + Duration::from_secs(lag) - self.recorder.now()
         });
         if audit.lost > 0 || !remaining_lag.is_zero() {
-            sleep(remaining_lag.max(RECHECK_DELAY * slowness())).await;
+            sleep(remaining_lag.max(RECHECK_DELAY * timeout_multiplier())).await;
             found = self.read_all(&readers).await?;
             audit = self.compare(&ended, &found);
         }
@@ -396,7 +398,7 @@ impl Application {
         let mut result = Ok(());
         for writer in self.writers() {
             result = match timeout(
-                CLEAN_UP_TIMEOUT * slowness(),
+                CLEAN_UP_TIMEOUT * timeout_multiplier(),
                 writer.new_client().clean_up(),
             )
             .await
@@ -442,12 +444,12 @@ fn add_example(examples: &mut Vec<String>, write: &Write) {
 /// Adds a lost write to its client's loss intervals, extending the last one if they are adjacent.
 fn add_loss(losses: &mut Vec<Loss>, writer: &Writer, write: &Write, follows_loss: bool) {
     let is_merged = follows_loss || losses.len() >= MAX_LOSSES;
-    match losses.last_mut().filter(|_| is_merged) {
-        Some(loss) => {
+    match losses.last_mut() {
+        Some(loss) if is_merged => {
             loss.end = write.at;
             loss.writes += 1;
         }
-        None => losses.push(Loss {
+        _ => losses.push(Loss {
             client: writer.name(),
             start: write.at,
             end: write.at,

@@ -41,7 +41,7 @@ struct Running {
 impl Running {
     fn start(command: Command) -> io::Result<Self> {
         let (command, ours) = command
-            .deadline(Duration::MAX)
+            .timeout(Duration::MAX)
             .kill_leftovers()
             .connected()?;
         Ok(Self {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use quorate_model::event::{EventKind, StaleRead, WriteOutcome};
 use quorate_model::milliseconds;
-use quorate_model::{App, Moment, Obstacle};
+use quorate_model::{ClientId, Moment, Obstacle};
 use tokio::time::sleep;
 
 use super::writer::{BACK_OFF, ReadFailure, Writer};
@@ -14,7 +14,7 @@ use super::writer::{BACK_OFF, ReadFailure, Writer};
 /// Continuously checks the reads of `reader` against `writers`. Returns only if the client crashes.
 pub(super) async fn run(reader: &Writer, writers: &[Arc<Writer>]) -> Result<Infallible, String> {
     let recorder = &reader.recorder;
-    let id = App::Reader(reader.application.clone(), reader.node.clone());
+    let id = ClientId::Reader(reader.application.clone(), reader.node.clone());
     let mut connected = None;
     loop {
         let mut client = connected.take().unwrap_or_else(|| reader.new_client());
@@ -50,7 +50,7 @@ pub(super) async fn run(reader: &Writer, writers: &[Arc<Writer>]) -> Result<Infa
 /// Finds the oldest write that was acknowledged before a read began but is missing from its result.
 /// `numbers` must be sorted.
 fn oldest_missing(
-    reader: &App,
+    reader: &ClientId,
     began: Moment,
     numbers: &[u64],
     writers: &[Arc<Writer>],

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_model::{App, MachineName};
+use quorate_model::{ClientId, MachineName};
 
 use super::{Address, Database, Factory, Protocol};
 
@@ -60,8 +60,8 @@ impl ClientSpec {
     }
 
     /// The identities of the clients in thresholds and events.
-    pub fn clients(&self) -> Vec<App> {
-        let client = |node| App::Client(self.name.clone(), node);
+    pub fn clients(&self) -> Vec<ClientId> {
+        let client = |node| ClientId::Writer(self.name.clone(), node);
         self.places().into_iter().map(client).collect()
     }
 

@@ -286,7 +286,7 @@ async fn writer_logs_every_write_but_samples_events() {
     bench.start().await.unwrap();
     sleep(Duration::from_secs(10)).await;
     let events = std::iter::from_fn(|| events.try_recv().ok());
-    let events = events.filter(|event| matches!(event.what, EventKind::ClientWrite { .. }));
+    let events = events.filter(|event| matches!(event.kind, EventKind::ClientWrite { .. }));
     assert!((40..60).contains(&events.count()));
     let log = bench.directory.path().join("logs/writes-db-worker1.log");
     assert!(std::fs::read_to_string(log).unwrap().lines().count() > 1900);
@@ -329,7 +329,7 @@ async fn writer_omits_loopback_addresses_as_primary_names() {
         bench.start().await.unwrap();
         sleep(Duration::from_secs(1)).await;
         let mut events = std::iter::from_fn(|| events.try_recv().ok());
-        let server = events.find_map(|event| match &event.what {
+        let server = events.find_map(|event| match &event.kind {
             EventKind::ClientWrite { server, .. } => Some(server.clone()),
             _ => None,
         });
@@ -412,11 +412,28 @@ async fn reader_reports_only_missing_acknowledged_writes() {
     let mut events = bench.recorder.follow();
     bench.start().await.unwrap();
     sleep(Duration::from_secs(15)).await;
-    let history = quorate_model::history::History::of(&Vec::from_iter(std::iter::from_fn(|| {
-        events.try_recv().ok()
-    })));
-    assert!(history.stale_reads.iter().all(|read| read.write == 20));
-    assert!((9.5..11.0).contains(&history.stale_reads.last().unwrap().age().as_secs_f64()));
+    let history =
+        quorate_model::history::History::from_events(&Vec::from_iter(std::iter::from_fn(|| {
+            events.try_recv().ok()
+        })));
+    assert!(
+        history
+            .clients
+            .stale_reads()
+            .iter()
+            .all(|read| read.write == 20)
+    );
+    assert!(
+        (9.5..11.0).contains(
+            &history
+                .clients
+                .stale_reads()
+                .last()
+                .unwrap()
+                .age()
+                .as_secs_f64()
+        )
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -17,9 +17,9 @@ use futures::stream::FuturesUnordered;
 use quorate_model::event::{EventKind, WriteOutcome};
 use quorate_model::milliseconds;
 use quorate_model::record::Recorder;
-use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
-use quorate_model::{App, MachineName, Moment, Obstacle, Unknown};
+use quorate_model::timeouts::timeout_multiplier;
+use quorate_model::{ClientId, MachineName, Moment, Obstacle, Unknown};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 
 use super::{AnyClient, ClientLoss, ClientSpec, Endpoint, Factory, Outcome};
@@ -84,7 +84,7 @@ impl Writer {
             factory,
             endpoint,
             interval: Duration::from_secs(1) / spec.rate,
-            timeout: spec.timeout * slowness(),
+            timeout: spec.timeout * timeout_multiplier(),
             recorder: recorder.clone(),
             writes: Mutex::default(),
             last_error: Mutex::default(),
@@ -97,8 +97,8 @@ impl Writer {
     }
 
     /// The client's identity in events.
-    pub(super) fn id(&self) -> App {
-        App::Client(self.application.clone(), self.node.clone())
+    pub(super) fn id(&self) -> ClientId {
+        ClientId::Writer(self.application.clone(), self.node.clone())
     }
 
     /// The path of the client's log, relative to the run directory.
@@ -181,7 +181,7 @@ impl Writer {
                 () = sleep_until(due) => {
                     if in_flight.is_empty() || self.is_served_quickly() {
                         let write = self.write_as_new_client(next.fetch_add(1, Ordering::Relaxed));
-                        in_flight.push(timeout(NEW_CLIENT_TIMEOUT * slowness(), write));
+                        in_flight.push(timeout(NEW_CLIENT_TIMEOUT * timeout_multiplier(), write));
                     }
                     due = Instant::now() + NEW_CLIENT_INTERVAL;
                 }
@@ -230,7 +230,7 @@ impl Writer {
             Some(Ok(outcome)) => {
                 *client = Some(current);
                 let has_failed = !matches!(outcome, Outcome::Acknowledged { .. });
-                Ok((outcome, tunnel_error.filter(|_| has_failed)))
+                Ok((outcome, if has_failed { tunnel_error } else { None }))
             }
             Some(Err(ClientLoss::Gone(error))) => {
                 Ok((Outcome::Unknown(error.clone()), Some(error)))
@@ -249,7 +249,7 @@ impl Writer {
 
     /// Reads all numbers over a new connection, and sorts them.
     pub(super) async fn read(&self) -> Result<Vec<u64>, ReadFailure> {
-        let limit = self.timeout.max(READ_TIMEOUT * slowness());
+        let limit = self.timeout.max(READ_TIMEOUT * timeout_multiplier());
         self.read_with(&mut *self.new_client(), limit).await
     }
 

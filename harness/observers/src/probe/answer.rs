@@ -7,7 +7,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use quorate_connector::RequestError;
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Obstacle, Unknown};
 use rustix::io::Errno;
 
@@ -109,7 +109,7 @@ pub(super) async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Re
             other => other.map(Ok),
         }
     };
-    within(ANSWER_TIMEOUT * slowness(), "answer", answered)
+    within(ANSWER_TIMEOUT * timeout_multiplier(), "answer", answered)
         .await
         .map_err(|error| {
             Unknown::new(error.obstacle(), format!("the API request failed: {error}"))

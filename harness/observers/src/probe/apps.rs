@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quorate_connector::{Connector, ReusedConnection};
-use quorate_model::{App, Cluster, Destination, Probe};
+use quorate_model::{ClientId, Cluster, Destination, Probe};
 use quorate_remote::access::AccessError;
 use quorate_remote::fleet::Fleet;
 use tokio::task::JoinError;
@@ -24,12 +24,12 @@ use crate::Relay;
 
 /// One background task per client. The tasks end when the observers are canceled.
 pub(super) struct AppClients {
-    tasks: Mutex<BTreeMap<App, AbortOnDropHandle<()>>>,
+    tasks: Mutex<BTreeMap<ClientId, AbortOnDropHandle<()>>>,
     /// Connects to the API through the load balancer.
     connector: Connector,
     certificates: ServerCertificates,
     /// The relay of each client that runs on a machine, shared with its reused connections.
-    relays: Mutex<BTreeMap<App, Relay>>,
+    relays: Mutex<BTreeMap<ClientId, Relay>>,
     context: ObserverContext,
 }
 
@@ -51,7 +51,7 @@ impl AppClients {
     /// Starts a client, unless it is already running.
     pub(super) fn start(
         &self,
-        app: &App,
+        app: &ClientId,
         cluster: &Cluster,
         fleet: &Arc<Fleet>,
     ) -> Result<(), AccessError> {
@@ -69,11 +69,11 @@ impl AppClients {
             context: self.context.clone(),
         };
         let client = match app {
-            App::ApiFromWorker(_) => {
+            ClientId::ApiFromWorker(_) => {
                 let request = Request::to_api(self.api_connector(&sampler, cluster));
                 sampler.sample(request).boxed()
             }
-            App::ReusedApi(_, master) => {
+            ClientId::ReusedApi(_, master) => {
                 let connector = self.api_connector(&sampler, cluster);
                 let pinned = PinnedConnection {
                     connection: Arc::new(ReusedConnection::new(connector.clone())),
@@ -98,14 +98,14 @@ impl AppClients {
     }
 
     /// The relay that carries a client's requests, or `None` if the client runs on the host.
-    fn relay(&self, app: &App, fleet: &Arc<Fleet>) -> Option<Relay> {
-        if let App::ReusedApi(route, _) = app {
+    fn relay(&self, client: &ClientId, fleet: &Arc<Fleet>) -> Option<Relay> {
+        if let ClientId::ReusedApi(route, _) = client {
             return self.relay(route, fleet);
         }
-        let machine = app.machine()?;
+        let machine = client.machine()?;
         let mut relays = self.relays.lock().unwrap_or_else(PoisonError::into_inner);
-        let relay = relays.entry(app.clone()).or_insert_with(|| {
-            if app.is_in_pod() {
+        let relay = relays.entry(client.clone()).or_insert_with(|| {
+            if client.is_in_pod() {
                 Relay::in_observer_pod(fleet, machine)
             } else {
                 Relay::on_machine(fleet, machine, "")
@@ -151,7 +151,7 @@ impl AppClients {
         Ok(sampler.sample(request).boxed())
     }
 
-    fn tasks(&self) -> MutexGuard<'_, BTreeMap<App, AbortOnDropHandle<()>>> {
+    fn tasks(&self) -> MutexGuard<'_, BTreeMap<ClientId, AbortOnDropHandle<()>>> {
         self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use quorate_connector::{Connector, HttpConnection, RequestError};
 use quorate_model::event::{Etcd, EventKind, Silence};
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -151,7 +151,7 @@ impl Poller {
     }
 
     async fn status(&mut self) -> Result<Etcd, (Silence, String)> {
-        let timeout = TIMEOUT * slowness();
+        let timeout = TIMEOUT * timeout_multiplier();
         // A failure on a reused connection is inconclusive, so fall through and reconnect.
         if let Some(mut connection) = self.connection.take() {
             self.members

@@ -7,9 +7,10 @@ use k8s_openapi::api::core::v1::{ContainerState, ContainerStatus, Pod};
 use kube::{Api, Client, ResourceExt};
 use quorate_model::event::names::CONTAINERS;
 use quorate_model::event::{EventKind, Exit, ForcedDeletion, RestartPolicy};
+use quorate_model::{NodeMapping, NodeName};
 
 use super::ObserverContext;
-use super::watch::{self, containers, key, machine, restart_policy, watch};
+use super::watch::{self, containers, key, restart_policy, watch};
 
 /// The exit code that kubelet reports for a container that the runtime has lost.
 const LOST_EXIT_CODE: i32 = 137;
@@ -17,7 +18,7 @@ const LOST_EXIT_CODE: i32 = 137;
 /// Records container exits in all namespaces until canceled.
 pub(super) async fn record(client: Client, context: ObserverContext) {
     let mut seen = SeenContainers::default();
-    let exits = move |pod: &Pod, deleted| seen.exits(pod, deleted);
+    let exits = move |pod: &Pod, deleted, nodes: &NodeMapping| seen.exits(pod, deleted, nodes);
     watch(CONTAINERS, Api::all(client), exits, context).await;
 }
 
@@ -29,18 +30,21 @@ struct SeenContainers(BTreeMap<String, BTreeMap<String, ContainerState>>);
 
 impl SeenContainers {
     /// Returns events for the latest exits of a pod's restartable containers, including sidecars.
-    fn exits(&mut self, pod: &Pod, deleted: bool) -> Vec<EventKind> {
+    fn exits(&mut self, pod: &Pod, deleted: bool, nodes: &NodeMapping) -> Vec<EventKind> {
         let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
-        let Some(node) = node.filter(|_| !deleted) else {
+        let (Some(node), false) = (node, deleted) else {
             self.0.remove(&key(pod));
-            return Vec::from_iter(forced_deletion(pod));
+            return Vec::from_iter(forced_deletion(pod, nodes));
         };
         let seen = self.0.entry(key(pod)).or_default();
         let mut exits = Vec::new();
         for container in containers(pod) {
             let name = &container.name;
-            let current = container.state.iter();
-            let current = current.filter(|_| awaits_restart(pod, container));
+            let current = if awaits_restart(pod, container) {
+                container.state.as_ref()
+            } else {
+                None
+            };
             let reported = container.last_state.iter().chain(current);
             let reported = Vec::from_iter(reported.filter(|state| finish_time(state).is_some()));
 
@@ -76,7 +80,7 @@ impl SeenContainers {
                 exits.push(EventKind::Exit(Exit {
                     pod: key(pod),
                     container: name.clone(),
-                    node: machine(node),
+                    node: nodes.machine_of(NodeName(node)).0,
                     code,
                     is_out_of_memory: reason == Some("OOMKilled"),
                     memory_limit: memory_limit(pod, name),
@@ -100,7 +104,7 @@ fn memory_limit(pod: &Pod, name: &str) -> Option<String> {
 
 /// Returns an event if the pod was force-deleted. A crash just before the deletion would never
 /// appear in the pod's status.
-fn forced_deletion(pod: &Pod) -> Option<EventKind> {
+fn forced_deletion(pod: &Pod, nodes: &NodeMapping) -> Option<EventKind> {
     let node = pod.spec.as_ref()?.node_name.as_deref()?;
     let is_forced = pod.metadata.deletion_grace_period_seconds == Some(0);
     let is_running = watch::starts(pod).next().is_some();
@@ -112,7 +116,7 @@ fn forced_deletion(pod: &Pod) -> Option<EventKind> {
     (is_forced && is_running && can_crash && !is_mirror).then(|| {
         EventKind::ForcedDeletion(ForcedDeletion {
             pod: key(pod),
-            node: machine(node),
+            node: nodes.machine_of(NodeName(node)).0,
         })
     })
 }
@@ -226,7 +230,11 @@ mod tests {
         let mut seen = SeenContainers::default();
         let events = statuses.into_iter().flat_map(|status| {
             let pod = json!({ "spec": spec, "status": status });
-            seen.exits(&serde_json::from_value(pod).unwrap(), false)
+            seen.exits(
+                &serde_json::from_value(pod).unwrap(),
+                false,
+                &NodeMapping::default(),
+            )
         });
         let code = |event| match event {
             EventKind::Exit(exit) => exit.code,
@@ -266,7 +274,12 @@ mod tests {
                 },
             });
             let pod = serde_json::from_value(pod).unwrap();
-            assert_eq!(SeenContainers::default().exits(&pod, false).len(), exits);
+            assert_eq!(
+                SeenContainers::default()
+                    .exits(&pod, false, &NodeMapping::default())
+                    .len(),
+                exits
+            );
         }
     }
 
@@ -312,7 +325,10 @@ mod tests {
                 "spec": { "nodeName": "worker1" },
                 "status": { "containerStatuses": [{ "state": state }] },
             }));
-            assert_eq!(forced_deletion(&pod.unwrap()).is_some(), expected);
+            assert_eq!(
+                forced_deletion(&pod.unwrap(), &NodeMapping::default()).is_some(),
+                expected
+            );
         }
     }
 }

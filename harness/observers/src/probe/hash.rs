@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_connector::RequestError;
 use quorate_model::event::{EtcdHash, EventKind};
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use tokio::time::{Instant, timeout_at};
 
 use super::etcd::Member;
@@ -31,12 +31,12 @@ pub(super) async fn compare(members: Vec<Member>, mut context: ObserverContext) 
             () = context.cancel.cancelled() => break,
             _ = context.refresh.changed() => due = true,
             _ = ticks.tick(), if !due => due = true,
-            compared = collect_hashes(&members, TIMEOUT * slowness()), if due => {
+            compared = collect_hashes(&members, TIMEOUT * timeout_multiplier()), if due => {
                 due = false;
                 if let Some(compared) = compared {
                     // The missing member may be back soon, and a step may be waiting for it.
                     if compared.hashes.len() < members.len() {
-                        ticks.reset_after(RETRY_INTERVAL * slowness());
+                        ticks.reset_after(RETRY_INTERVAL * timeout_multiplier());
                     }
                     context.recorder.record(EventKind::EtcdHash(compared));
                 }

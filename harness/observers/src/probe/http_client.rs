@@ -3,7 +3,7 @@
 use http::{HeaderMap, Uri};
 use quorate_connector::{Connector, HttpConnection, RequestError};
 use quorate_model::Probe;
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_remote::access;
 use quorate_remote::access::AccessError;
 
@@ -54,7 +54,7 @@ impl HttpClient {
 
     /// Sends the request over the persistent connection, without a response timeout. Like common
     /// HTTP clients, retries on a new connection if the old one closes without a response.
-    pub(super) async fn retry_request(&mut self) -> Result<u16, RequestError> {
+    pub(super) async fn request_with_retry(&mut self) -> Result<u16, RequestError> {
         if let Some(connection) = &mut self.open
             && let Ok(head) = connection.ask(&self.path, &self.headers).await
         {
@@ -78,7 +78,7 @@ impl HttpClient {
     }
 
     async fn connect(&self) -> Result<HttpConnection, RequestError> {
-        let timeout = ANSWER_TIMEOUT * slowness();
+        let timeout = ANSWER_TIMEOUT * timeout_multiplier();
         tokio::time::timeout(timeout, self.connector.connect())
             .await
             .map_err(|_| RequestError::ConnectTimeout(timeout))?
@@ -123,7 +123,7 @@ mod tests {
     async fn retry_request_reuses_connections_and_sends_the_host_header() {
         let (mut client, requests) = serve("Content-Length: 0\r\n\r\n", 2);
         for expected in [0, 0, 1, 1, 2] {
-            assert_eq!(client.retry_request().await.unwrap(), 200);
+            assert_eq!(client.request_with_retry().await.unwrap(), 200);
             let (connection, mut lines) = requests.recv().unwrap();
             lines.retain(|line| line.starts_with("host:"));
             assert_eq!(
@@ -145,7 +145,11 @@ mod tests {
         ] {
             let (mut client, _) = serve(rest, 1);
             assert_eq!(client.ask_once().await.is_ok(), is_complete, "{rest}");
-            assert_eq!(client.retry_request().await.is_ok(), is_complete, "{rest}");
+            assert_eq!(
+                client.request_with_retry().await.is_ok(),
+                is_complete,
+                "{rest}"
+            );
         }
     }
 }

@@ -2,16 +2,16 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use quorate_model::App;
+use quorate_model::ClientId;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The client of each request, with a token that is canceled when the request ends.
 #[derive(Debug, Clone, Default)]
-pub(super) struct InFlightRequests(Arc<Mutex<Vec<(App, CancellationToken)>>>);
+pub(super) struct InFlightRequests(Arc<Mutex<Vec<(ClientId, CancellationToken)>>>);
 
 impl InFlightRequests {
     /// Registers a request. Drop the returned guard when the request has been recorded.
-    pub(super) fn add(&self, client: &App) -> DropGuard {
+    pub(super) fn add(&self, client: &ClientId) -> DropGuard {
         let ended = CancellationToken::new();
         let mut all = self.all();
         all.retain(|(_, ended)| !ended.is_cancelled());
@@ -20,14 +20,14 @@ impl InFlightRequests {
     }
 
     /// Waits for the requests of these clients that are in flight now.
-    pub(super) async fn ended(&self, clients: &[App]) {
+    pub(super) async fn ended(&self, clients: &[ClientId]) {
         let all = self.all().clone();
         for (_, ended) in all.iter().filter(|(client, _)| clients.contains(client)) {
             ended.cancelled().await;
         }
     }
 
-    fn all(&self) -> MutexGuard<'_, Vec<(App, CancellationToken)>> {
+    fn all(&self) -> MutexGuard<'_, Vec<(ClientId, CancellationToken)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

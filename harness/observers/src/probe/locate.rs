@@ -11,10 +11,9 @@ use k8s_openapi::api::core::v1::{ContainerState, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::event::RestartPolicy;
-use quorate_model::{Cluster, Obstacle, PodSelector, Unknown};
+use quorate_model::{Cluster, NodeName, Obstacle, Owner, PodSelector, Unknown};
 
 use super::answer::ask;
-use super::machine;
 use super::watch::{application, restart_policy, starts};
 
 const RUNNING: &str = "status.phase=Running";
@@ -27,7 +26,7 @@ pub struct RunningPod {
     /// The pod's name.
     pub name: String,
     /// The [application] that the pod belongs to.
-    pub application: Option<String>,
+    pub application: Option<Owner>,
     /// The machine that runs the pod.
     pub machine: String,
     /// The pod's IP address.
@@ -65,17 +64,21 @@ pub struct Holder {
 
 /// Lists the running pods that match a selector, excluding terminating ones. Fails if they are in
 /// more than one namespace.
-pub async fn pods(client: &Client, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown> {
+pub async fn pods(
+    client: &Client,
+    cluster: &Cluster,
+    selector: &PodSelector,
+) -> Result<Vec<RunningPod>, Unknown> {
     in_one_namespace(
-        without_terminating(list_matching_pods(client, selector).await?),
+        without_terminating(list_matching_pods(client, cluster, selector).await?),
         selector,
     )
 }
 
 /// All running pods that are not being deleted.
-async fn all_pods(client: &Client) -> Result<Vec<RunningPod>, Unknown> {
+async fn all_pods(client: &Client, cluster: &Cluster) -> Result<Vec<RunningPod>, Unknown> {
     let params = ListParams::default().fields(RUNNING);
-    list(&Api::all(client.clone()), &params)
+    list(cluster, &Api::all(client.clone()), &params)
         .await
         .map(without_terminating)
 }
@@ -90,18 +93,23 @@ fn without_terminating(mut pods: Vec<RunningPod>) -> Vec<RunningPod> {
 pub async fn resolve(client: &Client, name: &str, cluster: &Cluster) -> Result<NodeOrPod, Unknown> {
     let host = name.trim_start_matches("pod/").trim_start_matches("node/");
     let host = host.split(':').next().unwrap_or(host);
-    let mut nodes = cluster.nodes().filter(|_| !name.starts_with("pod/"));
-    if let Some(node) =
-        nodes.find(|node| node.name.as_str() == machine(host) || node.ip.to_string() == host)
+    let machine = cluster.node_mapping().machine_of(NodeName(host));
+    let mut nodes = cluster.nodes();
+    if !name.starts_with("pod/")
+        && let Some(node) = nodes.find(|node| node.name == machine || node.ip.to_string() == host)
     {
         let node = node.name.as_str();
         if !name.starts_with("node/") {
             // A node must be found even if the API cannot list pods.
-            reject_ambiguous_name(host, node, &all_pods(client).await.unwrap_or_default())?;
+            reject_ambiguous_name(
+                host,
+                node,
+                &all_pods(client, cluster).await.unwrap_or_default(),
+            )?;
         }
         return Ok(NodeOrPod::Node(node.to_owned()));
     }
-    let running = all_pods(client).await?;
+    let running = all_pods(client, cluster).await?;
     if let Some(pod) = pod_at(host, &running) {
         return Ok(NodeOrPod::Pod(pod.clone()));
     }
@@ -128,7 +136,7 @@ fn reject_ambiguous_name(host: &str, node: &str, pods: &[RunningPod]) -> Result<
 
 /// Finds the only pod that matches `host`: an IP address, a pod name, or `POD.SERVICE.NAMESPACE…`.
 fn pod_at<'a>(host: &str, pods: &'a [RunningPod]) -> Option<&'a RunningPod> {
-    let labels = Vec::from_iter(host.split('.'));
+    let labels: Vec<_> = host.split('.').collect();
     let mut named = pods.iter().filter(|pod| {
         pod.address.as_deref() == Some(host)
             || pod.name == host
@@ -159,6 +167,7 @@ fn in_one_namespace(
 
 async fn list_matching_pods(
     client: &Client,
+    cluster: &Cluster,
     selector: &PodSelector,
 ) -> Result<Vec<RunningPod>, Unknown> {
     let api = match &selector.namespace {
@@ -166,11 +175,16 @@ async fn list_matching_pods(
         None => Api::all(client.clone()),
     };
     let params = ListParams::default().labels(&selector.labels);
-    list(&api, &params.fields(RUNNING)).await
+    list(cluster, &api, &params.fields(RUNNING)).await
 }
 
-async fn list(api: &Api<Pod>, params: &ListParams) -> Result<Vec<RunningPod>, Unknown> {
+async fn list(
+    cluster: &Cluster,
+    api: &Api<Pod>,
+    params: &ListParams,
+) -> Result<Vec<RunningPod>, Unknown> {
     let pods = ask(api.list(params)).await?;
+    let mapping = cluster.node_mapping();
     let placed = pods.iter().filter_map(|pod| {
         Some(RunningPod {
             namespace: pod.namespace()?,
@@ -180,7 +194,9 @@ async fn list(api: &Api<Pod>, params: &ListParams) -> Result<Vec<RunningPod>, Un
             started: starts(pod).max(),
             address: pod.status.as_ref().and_then(|status| status.pod_ip.clone()),
             is_terminating: pod.metadata.deletion_timestamp.is_some(),
-            machine: machine(pod.spec.as_ref()?.node_name.as_ref()?),
+            machine: mapping
+                .machine_of(NodeName(pod.spec.as_ref()?.node_name.as_ref()?))
+                .0,
         })
     });
     Ok(placed.collect())
@@ -213,7 +229,7 @@ pub async fn holder(client: &Client, lease: &str, cluster: &Cluster) -> Result<H
         .holder_identity
         .filter(|identity| !identity.is_empty())
         .ok_or_else(|| missing("the Lease has no holder".to_owned()))?;
-    let pods = all_pods(client).await?;
+    let pods = all_pods(client, cluster).await?;
     let nodes: Vec<&str> = cluster.nodes().map(|node| node.name.as_str()).collect();
     let machine = machine_of(&identity, namespace, &pods, &nodes).ok_or_else(|| {
         missing(format!(
@@ -239,9 +255,10 @@ fn machine_of(
     let host = identity.split('_').next()?;
     let is_named =
         |pod: &&RunningPod| pod.name == host || Some(&*pod.name) == host.split('.').next();
-    let mut named = Vec::from_iter(pods.iter().filter(is_named));
-    if named.is_empty() && nodes.contains(&machine(host).as_str()) {
-        return Some(machine(host));
+    let mut named: Vec<_> = pods.iter().filter(is_named).collect();
+    let node = NodeName(host).short();
+    if named.is_empty() && nodes.contains(&node) {
+        return Some(node.to_owned());
     }
     if named.is_empty() && host == identity {
         let is_prefix = |pod: &&RunningPod| host.starts_with(&format!("{}-", pod.name));

@@ -44,8 +44,10 @@ use futures::FutureExt;
 use kube::Client;
 use quorate_model::event::{EventKind, WritesAudit};
 use quorate_model::record::Recorder;
-use quorate_model::slowness::slowness;
-use quorate_model::{App, Cluster, Destination, MachineName, Probe, Role, Unknown};
+use quorate_model::timeouts::timeout_multiplier;
+use quorate_model::{
+    ClientId, Cluster, Destination, MachineName, NodeMapping, Probe, Role, Unknown,
+};
 use quorate_remote::access::{Access, AccessError};
 use quorate_remote::fleet::Fleet;
 use readyz::ApiServer;
@@ -59,7 +61,6 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-pub use watch::{machine, workload};
 pub use writer::NAMESPACE;
 use writer::{Writer, Writes};
 
@@ -83,6 +84,7 @@ const RESTART: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 struct ObserverContext {
     recorder: Recorder,
+    nodes: NodeMapping,
     /// Changes when all observers must report the current state again, even if nothing has
     /// changed.
     refresh: tokio::sync::watch::Receiver<u64>,
@@ -94,7 +96,7 @@ impl ObserverContext {
     /// Creates a ticker. The interval is scaled by the timeout multiplier, so that observers put
     /// less load on a slow host.
     fn ticks(&self, interval: Duration) -> Interval {
-        let mut ticks = tokio::time::interval(interval * slowness());
+        let mut ticks = tokio::time::interval(interval * timeout_multiplier());
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         ticks
     }
@@ -119,7 +121,7 @@ impl ObserverContext {
                 let script = session
                     .script(script, args)
                     .label(format!("an observer on {machine}"))
-                    .deadline(Duration::MAX)
+                    .timeout(Duration::MAX)
                     .on_line(on_line.clone());
                 if let Err(error) = script.run_async(&self.cancel).await
                     && !error.is_cancelled()
@@ -161,7 +163,7 @@ pub struct ObserverTargets<'a> {
     /// The cluster.
     pub cluster: &'a Cluster,
     /// The applications to send requests to.
-    pub apps: BTreeSet<&'a App>,
+    pub required_clients: BTreeSet<&'a ClientId>,
     /// Whether to watch the Leases of applications.
     pub leases: bool,
     /// Whether to watch for restarts of the control plane.
@@ -185,6 +187,7 @@ impl Observers {
         let cancel = CancellationToken::new();
         let context = ObserverContext {
             recorder: recorder.clone(),
+            nodes: fleet.cluster().node_mapping(),
             refresh: refreshed,
             in_flight: Default::default(),
             cancel,
@@ -206,7 +209,7 @@ impl Observers {
             certificates: certificates.clone(),
         };
         let sampler = Sampler {
-            client: App::API,
+            client: ClientId::API,
             relay: None,
             probe: Probe::to(Destination::Api),
             context: context.clone(),
@@ -215,12 +218,12 @@ impl Observers {
         let workers = cluster
             .balancers()
             .filter(|_| cluster.has_local_balancers());
-        let built_in: Vec<App> = workers
-            .map(|worker| App::ApiFromWorker(worker.name.clone()))
-            .chain(App::reused_api_clients(cluster))
+        let built_in: Vec<ClientId> = workers
+            .map(|worker| ClientId::ApiFromWorker(worker.name.clone()))
+            .chain(ClientId::reused_api_clients(cluster))
             .collect();
         let clients = AppClients::new(connector, certificates.clone(), context.clone());
-        for app in targets.apps.into_iter().chain(&built_in) {
+        for app in targets.required_clients.into_iter().chain(&built_in) {
             clients.start(app, cluster, fleet)?;
         }
         if let Some(address) = cluster.virtual_ip {
@@ -297,7 +300,7 @@ impl Observers {
     }
 
     /// Waits until the requests that these clients have sent so far are recorded.
-    pub async fn await_requests(&self, clients: &[App]) {
+    pub async fn await_requests(&self, clients: &[ClientId]) {
         self.context.in_flight.ended(clients).await;
     }
 
@@ -307,13 +310,13 @@ impl Observers {
     }
 
     /// Starts the client of an application, unless it is already running.
-    pub fn use_app(
+    pub fn start_client(
         &self,
-        app: &App,
+        client: &ClientId,
         cluster: &Cluster,
         fleet: &Arc<Fleet>,
     ) -> Result<(), AccessError> {
-        self.apps.start(app, cluster, fleet)
+        self.apps.start(client, cluster, fleet)
     }
 
     /// Stops the writer, and waits until its watch has delivered all acknowledged writes or timed
@@ -348,7 +351,7 @@ impl Observers {
                 tokio::time::sleep(AUDIT_HEAD_START * index).await;
                 let writes = self.writes.lock().clone();
                 within(
-                    AUDIT_TIMEOUT * slowness(),
+                    AUDIT_TIMEOUT * timeout_multiplier(),
                     "answer",
                     audit::read(client.clone(), name, writes),
                 )

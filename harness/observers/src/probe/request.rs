@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use quorate_connector::{Connector, RequestError, ReusedConnection};
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Destination, Probe, Unknown};
 use quorate_remote::access::AccessError;
 use tokio::net::{TcpStream, lookup_host};
@@ -114,7 +114,7 @@ pub async fn failures(
     let probe = Probe::to(to);
     let request =
         Request::new(&probe, Some(from)).map_err(|error| NoAnswer::own(&error).unknown())?;
-    let _ = tokio::time::timeout(START_TIMEOUT * slowness(), from.start()).await;
+    let _ = tokio::time::timeout(START_TIMEOUT * timeout_multiplier(), from.start()).await;
     let started = Instant::now();
     from.problem_since(started).map_or(Ok(()), Err)?;
     let send = async || match request.send(&mut None).await? {
@@ -122,8 +122,9 @@ pub async fn failures(
         status => Err(RequestError::Status(status)),
     };
     let answers =
-        join_all((0..count).map(|_| within(timeout * slowness(), "answer", send()))).await;
-    let errors = Vec::from_iter(answers.into_iter().filter_map(Result::err));
+        join_all((0..count).map(|_| within(timeout * timeout_multiplier(), "answer", send())))
+            .await;
+    let errors: Vec<_> = answers.into_iter().filter_map(Result::err).collect();
     let unsent = errors
         .iter()
         .find(|error| error.was_not_sent())

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_connector::{Connector, ReusedConnection};
 use quorate_model::MachineName;
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use tokio::time::{sleep, timeout};
 
 use super::ANSWER_TIMEOUT;
@@ -38,7 +38,7 @@ impl PinnedConnection {
     pub(super) async fn maintain(&self) {
         let mut interval = MIN_INTERVAL;
         loop {
-            sleep(interval * slowness()).await;
+            sleep(interval * timeout_multiplier()).await;
             if self.connection.certificate().is_none() || self.leads_to_master(&self.connection) {
                 interval = MIN_INTERVAL;
             } else if let Some(replacement) = self.connect_to_master().await {
@@ -55,7 +55,7 @@ impl PinnedConnection {
     async fn connect_to_master(&self) -> Option<ReusedConnection> {
         let attempts = (0..2 * self.masters).map(|_| async {
             let candidate = ReusedConnection::new(self.connector.clone());
-            let answer = timeout(ANSWER_TIMEOUT * slowness(), candidate.get(PATH)).await;
+            let answer = timeout(ANSWER_TIMEOUT * timeout_multiplier(), candidate.get(PATH)).await;
             let works = matches!(answer, Ok(Ok(status)) if status.is_success());
             (works && self.leads_to_master(&candidate)).then_some(candidate)
         });

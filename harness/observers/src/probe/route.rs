@@ -10,7 +10,7 @@ use futures::FutureExt;
 use quorate_connector::{Connector, RequestError, Stream};
 use quorate_model::MachineName;
 use quorate_model::event::Silence;
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_remote::fleet::Fleet;
 
 use super::answer::{NoAnswer, NoAnswerCause, within};
@@ -43,29 +43,31 @@ impl Route {
     where
         F: Future<Output = Result<T, RequestError>>,
     {
-        let timeout = TIMEOUT * slowness();
+        let timeout = TIMEOUT * timeout_multiplier();
         let accepted = Arc::new(AtomicBool::new(false));
         let mut direct = Box::pin(within(timeout, "answer", request(self.direct.clone())));
         let inside =
             async || within(timeout, "answer", request(self.tunnel_connector(&accepted))).await;
-        let (direct, inside) = match tokio::time::timeout(HEAD_START * slowness(), &mut direct)
-            .await
-        {
-            Ok(Ok(answer)) => return Ok(answer),
-            Ok(Err(direct)) => match inside().await {
-                Ok(answer) => return Ok(answer),
-                Err(inside) => (direct, inside),
-            },
-            // Swap `Ok` and `Err`, so that `try_join` returns on the first success.
-            Err(_) => {
-                match futures::future::try_join(direct.map(swap_result), inside().map(swap_result))
+        let (direct, inside) =
+            match tokio::time::timeout(HEAD_START * timeout_multiplier(), &mut direct).await {
+                Ok(Ok(answer)) => return Ok(answer),
+                Ok(Err(direct)) => match inside().await {
+                    Ok(answer) => return Ok(answer),
+                    Err(inside) => (direct, inside),
+                },
+                // Swap `Ok` and `Err`, so that `try_join` returns on the first success.
+                Err(_) => {
+                    match futures::future::try_join(
+                        direct.map(swap_result),
+                        inside().map(swap_result),
+                    )
                     .await
-                {
-                    Err(answer) => return Ok(answer),
-                    Ok(errors) => errors,
+                    {
+                        Err(answer) => return Ok(answer),
+                        Ok(errors) => errors,
+                    }
                 }
-            }
-        };
+            };
         Err(classify_silence(
             direct,
             inside,

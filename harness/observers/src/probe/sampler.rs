@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use quorate_model::event::EventKind;
 use quorate_model::milliseconds;
-use quorate_model::slowness::slowness;
-use quorate_model::{App, Probe};
+use quorate_model::timeouts::timeout_multiplier;
+use quorate_model::{ClientId, Probe};
 use tokio::task::JoinSet;
 
 use super::answer::{NoAnswer, NoAnswerCause, within};
@@ -24,7 +24,7 @@ const HANGS: &str = "the open connection hangs, with no response and no reset";
 /// The request loop of one client.
 pub(super) struct Sampler {
     /// The client's identity in events.
-    pub(super) client: App,
+    pub(super) client: ClientId,
     pub(super) probe: Probe,
     /// The relay that carries the requests, or `None` to send them from the host.
     pub(super) relay: Option<Relay>,
@@ -53,8 +53,8 @@ impl Sampler {
     /// Sends requests sequentially over one HTTP connection, until canceled. While the connection
     /// hangs, a failure is recorded for each request that was due.
     pub(super) async fn sample_in_turn(self, mut client: HttpClient) {
-        let timeout = ANSWER_TIMEOUT * slowness();
-        let interval = self.probe.interval() * slowness();
+        let timeout = ANSWER_TIMEOUT * timeout_multiplier();
+        let interval = self.probe.interval() * timeout_multiplier();
         let mut ticks = self.context.ticks(self.probe.interval());
         let work = async {
             loop {
@@ -62,7 +62,7 @@ impl Sampler {
                 self.start_relay().await;
                 let mut started = Instant::now();
                 let answer = {
-                    let mut request = pin!(client.retry_request());
+                    let mut request = pin!(client.request_with_retry());
                     loop {
                         match tokio::time::timeout_at((started + timeout).into(), &mut request)
                             .await
@@ -93,7 +93,7 @@ impl Sampler {
     /// Records a request, and those that were queued behind it. This corrects for coordinated
     /// omission, which would otherwise underweight slow periods.
     fn record_with_waiting(&self, started: Instant, answer: &Result<u16, NoAnswer>) {
-        let interval = self.probe.interval() * slowness();
+        let interval = self.probe.interval() * timeout_multiplier();
         let attempts = started.elapsed().div_duration_f64(interval) as u32;
         for index in 0..attempts.max(1) {
             self.record(started + interval * index, None, answer.clone());
@@ -105,13 +105,13 @@ impl Sampler {
         let started = Instant::now();
         let mut server = None;
         let attempt = within(
-            ANSWER_TIMEOUT * slowness(),
+            ANSWER_TIMEOUT * timeout_multiplier(),
             "answer",
             request.send(&mut server),
         );
         let answer = match self.context.cancel.run_until_cancelled(attempt).await {
             Some(answer) => answer,
-            None if started.elapsed() < OVERDUE * slowness() => return,
+            None if started.elapsed() < OVERDUE * timeout_multiplier() => return,
             None => Err(no_answer("no answer before the observers stopped")),
         };
         self.record(started, server, answer);
@@ -143,7 +143,7 @@ impl Sampler {
             Err(error) => (None, Some(error.reason)),
         };
         let ok = error.is_none();
-        recorder.record(if app == App::API {
+        recorder.record(if app == ClientId::API {
             EventKind::ApiSample {
                 ok,
                 status,

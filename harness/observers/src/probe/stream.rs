@@ -12,7 +12,7 @@ use kube::api::{ListParams, WatchEvent, WatchParams};
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client};
 use quorate_model::event::{EventKind, StreamState};
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use tokio_util::sync::CancellationToken;
 
 use super::ObserverContext;
@@ -122,7 +122,7 @@ impl LongWatch {
     /// writes are delivered or [`DRAIN`] expires.
     pub(super) async fn run(mut self, complete: &CancellationToken) {
         let cancel = self.context.cancel.clone();
-        let drain = DRAIN * slowness();
+        let drain = DRAIN * timeout_multiplier();
         let late = async {
             complete.cancelled().await;
             tokio::time::sleep(drain).await;
@@ -145,7 +145,7 @@ impl LongWatch {
 
     /// Watches until everything is delivered. Fails when the watch is disconnected.
     async fn watch(&mut self, complete: &CancellationToken) -> Result<(), String> {
-        let timeout = TIMEOUT * slowness();
+        let timeout = TIMEOUT * timeout_multiplier();
         if self.delivery.listed == 0 {
             let list = within(
                 timeout,
@@ -233,7 +233,7 @@ impl LongWatch {
 
     /// Records an event if the watch's state or its error counts have changed.
     fn update(&mut self) {
-        let stall = STALL * slowness();
+        let stall = STALL * timeout_multiplier();
         let late = {
             let writes = self.writes.lock();
             self.delivery.settle(&writes);

@@ -12,12 +12,14 @@ use kube::runtime::watcher;
 use kube::{Api, Client, Resource, ResourceExt};
 use quorate_model::event::names::{
     COMPONENT_LEASES, DAEMON_SETS, DEPLOYMENTS, IGNORE_REPLICAS, LEASES, NODES, OTHER_LEASES, PODS,
-    REPLICA_SETS, STATEFUL_SETS, STATIC_POD,
+    REPLICA_SETS, STATEFUL_SETS,
 };
 use quorate_model::event::{EventKind, Ready, RestartPolicy};
 use quorate_model::record::Recorder;
-use quorate_model::slowness::slowness;
-use quorate_model::{DEFAULT_NAMESPACE, Replicated, Service, event, qualified_name};
+use quorate_model::timeouts::timeout_multiplier;
+use quorate_model::{
+    DEFAULT_NAMESPACE, NodeMapping, NodeName, Owner, OwnerKind, Service, event, qualified_name,
+};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
@@ -81,12 +83,13 @@ pub(super) async fn other_leases(client: Client, context: ObserverContext) {
 }
 
 /// Converts an object to events. The second argument is true if the object was deleted.
-type ToEvents<K, E> = Box<dyn FnMut(&K, bool) -> E + Send>;
+type ToEvents<K, E> = Box<dyn FnMut(&K, bool, &NodeMapping) -> E + Send>;
 
 /// All objects of a kind, each with its last events.
 struct WatchedObjects<K, E> {
     known: BTreeMap<String, (K, Vec<EventKind>)>,
     to_events: ToEvents<K, E>,
+    nodes: NodeMapping,
     recorder: Recorder,
 }
 
@@ -95,7 +98,7 @@ struct WatchedObjects<K, E> {
 pub(super) async fn watch<K, E: IntoIterator<Item = EventKind>>(
     of: &'static str,
     api: Api<K>,
-    to_events: impl FnMut(&K, bool) -> E + Send + 'static,
+    to_events: impl FnMut(&K, bool, &NodeMapping) -> E + Send + 'static,
     mut context: ObserverContext,
 ) where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug + Send + 'static,
@@ -111,6 +114,7 @@ pub(super) async fn watch<K, E: IntoIterator<Item = EventKind>>(
     let mut objects = WatchedObjects {
         known: BTreeMap::new(),
         to_events: Box::new(to_events),
+        nodes: context.nodes.clone(),
         recorder: recorder.clone(),
     };
     loop {
@@ -119,7 +123,7 @@ pub(super) async fn watch<K, E: IntoIterator<Item = EventKind>>(
         // When the watch was last reported as current. `None` until the list is complete.
         let mut reported: Option<Instant> = None;
         loop {
-            let idle = reported.unwrap_or_else(Instant::now) + IDLE * slowness();
+            let idle = reported.unwrap_or_else(Instant::now) + IDLE * timeout_multiplier();
             let event = tokio::select! {
                 biased;
                 () = context.cancel.cancelled() => return,
@@ -167,7 +171,7 @@ impl<K: Resource<DynamicType = ()>, E: IntoIterator<Item = EventKind>> WatchedOb
         if known.is_some_and(|(old, _)| old.uid() != object.uid()) {
             self.delete(&key(&object));
         }
-        let events = Vec::from_iter((self.to_events)(&object, false));
+        let events = Vec::from_iter((self.to_events)(&object, false, &self.nodes));
         let last = self.known.insert(key(&object), (object, events.clone()));
         let last = last.map(|(_, events)| events).unwrap_or_default();
         for event in events.into_iter().filter(|event| !last.contains(event)) {
@@ -177,7 +181,7 @@ impl<K: Resource<DynamicType = ()>, E: IntoIterator<Item = EventKind>> WatchedOb
 
     fn delete(&mut self, name: &str) {
         if let Some((object, _)) = self.known.remove(name) {
-            for event in (self.to_events)(&object, true) {
+            for event in (self.to_events)(&object, true, &self.nodes) {
                 self.recorder.record(event);
             }
         }
@@ -206,12 +210,7 @@ fn qualified(object: &impl ResourceExt, name: &str) -> String {
     qualified_name(namespace.as_deref().unwrap_or(DEFAULT_NAMESPACE), name)
 }
 
-/// Converts a node name to a machine name by removing the domain, which some distributions add.
-pub fn machine(node: &str) -> String {
-    node.split('.').next().unwrap_or(node).to_owned()
-}
-
-fn node(node: &Node, deleted: bool) -> Option<EventKind> {
+fn node(node: &Node, deleted: bool, nodes: &NodeMapping) -> Option<EventKind> {
     let conditions = node
         .status
         .as_ref()
@@ -244,17 +243,17 @@ fn node(node: &Node, deleted: bool) -> Option<EventKind> {
         .map(str::to_owned)
         .collect();
     Some(EventKind::Node {
-        node: machine(&node.name_any()),
+        node: nodes.machine_of(NodeName(&node.name_any())).0,
         ready,
         reason,
         roles,
     })
 }
 
-fn lease(lease: &Lease, deleted: bool) -> Option<EventKind> {
+fn lease(lease: &Lease, deleted: bool, nodes: &NodeMapping) -> Option<EventKind> {
     let renewed = lease.spec.as_ref()?.renew_time.as_ref()?.0;
     (!deleted).then(|| EventKind::NodeLease {
-        node: machine(&lease.name_any()),
+        node: nodes.machine_of(NodeName(&lease.name_any())).0,
         renewed,
     })
 }
@@ -262,7 +261,7 @@ fn lease(lease: &Lease, deleted: bool) -> Option<EventKind> {
 /// Converts a leader election Lease. The holder identity has the form `HOSTNAME_RANDOMID`.
 /// Source: cmd/kube-scheduler/app/server.go and
 /// cmd/kube-controller-manager/app/controllermanager.go of Kubernetes.
-fn component_lease(lease: &Lease, deleted: bool) -> Option<EventKind> {
+fn component_lease(lease: &Lease, deleted: bool, nodes: &NodeMapping) -> Option<EventKind> {
     // API server identity Leases are not used for leader election.
     let spec = lease.spec.as_ref().filter(|_| {
         !lease
@@ -279,14 +278,14 @@ fn component_lease(lease: &Lease, deleted: bool) -> Option<EventKind> {
         .map(|(host, _)| host);
     Some(EventKind::ComponentLease {
         component: lease.name_any(),
-        machine: host.map(machine),
+        machine: host.map(|name| nodes.machine_of(NodeName(name)).0),
         holder: holder.unwrap_or_default(),
         transitions: spec.lease_transitions.unwrap_or_default(),
         acquired: spec.acquire_time.as_ref().map(|time| time.0),
     })
 }
 
-fn other_lease(lease: &Lease, deleted: bool) -> Option<EventKind> {
+fn other_lease(lease: &Lease, deleted: bool, _: &NodeMapping) -> Option<EventKind> {
     let name = key(lease);
     let is_component = COMPONENTS
         .iter()
@@ -303,7 +302,7 @@ fn other_lease(lease: &Lease, deleted: bool) -> Option<EventKind> {
     })
 }
 
-fn daemon_set(daemon_set: &DaemonSet, deleted: bool) -> [EventKind; 2] {
+fn daemon_set(daemon_set: &DaemonSet, deleted: bool, _: &NodeMapping) -> [EventKind; 2] {
     let status = daemon_set.status.clone().unwrap_or_default();
     // A NotReady node drops out of the desired count, but its pod stays and counts as misscheduled.
     let pods = status.desired_number_scheduled + status.number_misscheduled;
@@ -315,7 +314,7 @@ fn daemon_set(daemon_set: &DaemonSet, deleted: bool) -> [EventKind; 2] {
             ready: status.number_ready,
         },
         EventKind::Scale {
-            owner: key(daemon_set),
+            owner: owner_in_namespace_of(daemon_set, OwnerKind::DaemonSet, &daemon_set.name_any()),
             replicas: declared_replicas(daemon_set, deleted, pods.unsigned_abs() as usize),
         },
     ]
@@ -324,11 +323,16 @@ fn daemon_set(daemon_set: &DaemonSet, deleted: bool) -> [EventKind; 2] {
 fn scale<K: Resource<DynamicType = ()> + Serialize>(
     object: &K,
     deleted: bool,
+    _: &NodeMapping,
 ) -> Option<EventKind> {
     // `spec` is optional only in some versions of the API.
     let replicas = serde_json::json!(object)["spec"]["replicas"].as_u64()?;
     Some(EventKind::Scale {
-        owner: format!("{}/{}", K::kind(&()).to_lowercase(), key(object)),
+        owner: owner_in_namespace_of(
+            object,
+            OwnerKind::from_kind(&K::kind(&())),
+            &object.name_any(),
+        ),
         replicas: declared_replicas(object, deleted, replicas as usize),
     })
 }
@@ -346,28 +350,11 @@ fn declared_replicas(controller: &impl Resource, deleted: bool, replicas: usize)
 }
 
 /// Skips the ReplicaSets of Deployments, because their pods are attributed to the Deployment.
-fn replica_set(set: &ReplicaSet, deleted: bool) -> Option<EventKind> {
+fn replica_set(set: &ReplicaSet, deleted: bool, nodes: &NodeMapping) -> Option<EventKind> {
     if set.labels().contains_key("pod-template-hash") {
         return None;
     }
-    scale(set, deleted)
-}
-
-/// The kind and qualified name of a pod's workload. The kind is `None` for a DaemonSet.
-pub fn workload(pod: &Pod) -> Option<(Option<Replicated>, String)> {
-    pod.owner_references()
-        .iter()
-        .find_map(|owner| match owner.kind.as_str() {
-            "DaemonSet" => Some((None, qualified(pod, &owner.name))),
-            "StatefulSet" => Some((Some(Replicated::StatefulSet), qualified(pod, &owner.name))),
-            // A Deployment's ReplicaSets are named `DEPLOYMENT-HASH`.
-            "ReplicaSet" => {
-                let hash = pod.labels().get("pod-template-hash")?;
-                let name = owner.name.strip_suffix(hash.as_str())?.strip_suffix('-')?;
-                Some((Some(Replicated::Deployment), qualified(pod, name)))
-            }
-            _ => None,
-        })
+    scale(set, deleted, nodes)
 }
 
 /// The status of each container of a pod, including init containers and sidecars.
@@ -387,9 +374,12 @@ pub fn starts(pod: &Pod) -> impl Iterator<Item = jiff::Timestamp> {
 
 /// The application that a pod belongs to. `None` for static pods and pods that are expected to
 /// exit.
-pub fn application(pod: &Pod) -> Option<String> {
-    let pod = pod_event(pod, false)?;
-    (!pod.is_expected_to_exit() && !pod.owner.starts_with(STATIC_POD)).then_some(pod.owner)
+pub fn application(pod: &Pod) -> Option<Owner> {
+    let pod = pod_event(pod, false, &NodeMapping::default())?;
+    if pod.is_expected_to_exit() || pod.owner.kind == OwnerKind::StaticPod {
+        return None;
+    }
+    Some(pod.owner)
 }
 
 fn reports_readiness(pod: &Pod) -> bool {
@@ -415,32 +405,42 @@ pub(super) fn restart_policy(pod: &Pod) -> RestartPolicy {
     }
 }
 
-/// The name of a pod's owner in events. `None` for control plane static pods, which have their own
+/// The workload that a pod belongs to. `None` for control plane static pods, which have their own
 /// observers.
-fn owner(pod: &Pod) -> Option<String> {
-    if let Some((kind, name)) = workload(pod) {
-        return Some(kind.map_or_else(|| name.clone(), |kind| kind.owner(&name)));
-    }
-    match pod.owner_references().first() {
-        Some(owner) if owner.kind == "Node" => {
-            let tier = pod.labels().get("tier");
-            tier.is_none_or(|tier| tier != "control-plane")
-                .then(|| format!("{STATIC_POD}{}", key(pod)))
-        }
-        Some(owner) => Some(format!(
-            "{}/{}",
-            owner.kind.to_lowercase(),
-            qualified(pod, &owner.name)
-        )),
-        None => Some(format!("pod/{}", key(pod))),
+fn owner(pod: &Pod) -> Option<Owner> {
+    let owner = |kind, name: &str| Some(owner_in_namespace_of(pod, kind, name));
+    let references = pod.owner_references();
+    let controller = references.iter().find(|it| it.controller == Some(true));
+    let Some(reference) = controller.or(references.first()) else {
+        return owner(OwnerKind::Pod, &pod.name_any());
+    };
+    let label = |key| pod.labels().get(key).map(String::as_str);
+    match (reference.kind.as_str(), label("pod-template-hash")) {
+        ("Node", _) if label("tier") == Some("control-plane") => None,
+        ("Node", _) => owner(OwnerKind::StaticPod, &pod.name_any()),
+        // A Deployment's ReplicaSets are named `DEPLOYMENT-HASH`.
+        ("ReplicaSet", Some(hash)) => match reference.name.strip_suffix(&format!("-{hash}")) {
+            Some(deployment) => owner(OwnerKind::Deployment, deployment),
+            None => owner(OwnerKind::ReplicaSet, &reference.name),
+        },
+        (kind, _) => owner(OwnerKind::from_kind(kind), &reference.name),
     }
 }
 
-fn pod(pod: &Pod, deleted: bool) -> Option<EventKind> {
-    pod_event(pod, deleted).map(EventKind::Pod)
+fn owner_in_namespace_of(object: &impl ResourceExt, kind: OwnerKind, name: &str) -> Owner {
+    let namespace = object.namespace();
+    Owner::new(
+        kind,
+        namespace.as_deref().unwrap_or(DEFAULT_NAMESPACE),
+        name,
+    )
 }
 
-fn pod_event(pod: &Pod, deleted: bool) -> Option<event::Pod> {
+fn pod(pod: &Pod, deleted: bool, nodes: &NodeMapping) -> Option<EventKind> {
+    pod_event(pod, deleted, nodes).map(EventKind::Pod)
+}
+
+fn pod_event(pod: &Pod, deleted: bool, nodes: &NodeMapping) -> Option<event::Pod> {
     let owner = owner(pod)?;
     let status = pod.status.as_ref();
     let phase = if deleted {
@@ -461,7 +461,7 @@ fn pod_event(pod: &Pod, deleted: bool) -> Option<event::Pod> {
             .spec
             .as_ref()
             .and_then(|spec| spec.node_name.as_deref())
-            .map(machine),
+            .map(|name| nodes.machine_of(NodeName(name)).0),
         phase: phase.unwrap_or_else(|| "Unknown".to_owned()),
         ready,
         terminating: pod.metadata.deletion_timestamp.is_some(),
@@ -485,7 +485,7 @@ mod tests {
     #[test]
     fn application_includes_never_restarted_pods_only_if_they_are_servers() {
         for (kind, probes, expected) in [
-            ("EtcdCluster", [true, true], Some("etcdcluster/a")),
+            ("EtcdCluster", [true, true], Some("etcdcluster/default/a")),
             ("Workflow", [false, true], None),
             ("Job", [true, true], None),
         ] {
@@ -498,7 +498,7 @@ mod tests {
                 "metadata": { "name": "a-1", "namespace": "default", "ownerReferences": [owner] },
                 "spec": { "restartPolicy": "Never", "containers": containers },
             }));
-            assert_eq!(application(&described.unwrap()).as_deref(), expected);
+            assert_eq!(application(&described.unwrap()), expected.map(Owner::from));
         }
     }
 
@@ -509,8 +509,8 @@ mod tests {
                 "metadata": { "name": "agent", "annotations": { IGNORE_REPLICAS: excluded } },
                 "status": { "desiredNumberScheduled": 2, "numberMisscheduled": 1 },
             }));
-            let [_, scale] = daemon_set(&described.unwrap(), false);
-            let owner = "agent".to_owned();
+            let [_, scale] = daemon_set(&described.unwrap(), false, &NodeMapping::default());
+            let owner = "agent".into();
             assert_eq!(scale, EventKind::Scale { owner, replicas });
         }
     }
@@ -524,8 +524,8 @@ mod tests {
             },
         }))
         .unwrap();
-        match pod(&described, false)? {
-            EventKind::Pod(event::Pod { owner, .. }) => Some(owner),
+        match pod(&described, false, &NodeMapping::default())? {
+            EventKind::Pod(event::Pod { owner, .. }) => Some(owner.to_string()),
             other => panic!("{other:?}"),
         }
     }
@@ -577,6 +577,7 @@ mod tests {
         let mut events = recorder.follow();
         let context = ObserverContext {
             recorder,
+            nodes: NodeMapping::default(),
             refresh,
             in_flight: Default::default(),
             cancel: cancel.clone(),
@@ -588,7 +589,7 @@ mod tests {
             let event = event
                 .unwrap_or_else(|_| panic!("nothing after {reported:?}"))
                 .unwrap();
-            reported.extend(if let EventKind::Watch { connected, .. } = event.what {
+            reported.extend(if let EventKind::Watch { connected, .. } = event.kind {
                 Some(connected)
             } else {
                 None
@@ -607,6 +608,7 @@ mod tests {
             match pod(
                 &serde_json::from_value(serde_json::json!({ "metadata": metadata })).unwrap(),
                 false,
+                &NodeMapping::default(),
             ) {
                 Some(EventKind::Pod(event::Pod { pod, .. })) => pod,
                 other => panic!("{other:?}"),
@@ -629,7 +631,6 @@ mod tests {
             owner_of("StatefulSet", "db", None).as_deref(),
             Some("statefulset/db")
         );
-        assert_eq!(machine("master1.example.com"), "master1");
         // A ReplicaSet without a Deployment.
         assert_eq!(
             owner_of("ReplicaSet", "web", None).unwrap(),
@@ -645,6 +646,7 @@ mod tests {
         let mut pods = WatchedObjects {
             known: BTreeMap::new(),
             to_events: Box::new(pod),
+            nodes: NodeMapping::default(),
             recorder,
         };
         for uid in ["old", "new"] {
@@ -653,7 +655,7 @@ mod tests {
         }
         let mut events = std::iter::from_fn(|| events.try_recv().ok());
         assert!(events.any(
-            |event| matches!(event.what, EventKind::Pod(pod) if pod.is_gone() && pod.uid == "old")
+            |event| matches!(event.kind, EventKind::Pod(pod) if pod.is_gone() && pod.uid == "old")
         ));
     }
 
@@ -664,8 +666,8 @@ mod tests {
                 "name": "a", "namespace": "default", "labels": { "tier": tier }, "ownerReferences": [{ "kind": "Node" }],
             } });
             assert_eq!(
-                owner(&serde_json::from_value(pod).unwrap()).as_deref(),
-                expected
+                owner(&serde_json::from_value(pod).unwrap()),
+                expected.map(Owner::from)
             );
         }
     }

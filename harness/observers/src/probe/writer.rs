@@ -13,8 +13,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::PostParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::event::EventKind;
-use quorate_model::slowness::slowness;
-use quorate_model::{App, milliseconds};
+use quorate_model::timeouts::timeout_multiplier;
+use quorate_model::{ClientId, milliseconds};
 use tokio_util::sync::CancellationToken;
 
 use super::answer::{NoAnswer, NoAnswerCause, within};
@@ -104,7 +104,7 @@ impl Writer {
 
     /// Writes until stopped. Writes are sequential, so their order is known.
     pub(super) async fn run(mut self, stop: &CancellationToken) {
-        let timeout = ANSWER_TIMEOUT * slowness();
+        let timeout = ANSWER_TIMEOUT * timeout_multiplier();
         let mut ticks = self.context.ticks(WRITE_INTERVAL);
         let mut prepared = false;
         let mut seq = 1;
@@ -159,7 +159,7 @@ impl Writer {
 
     fn record_unsent(&self, error: NoAnswer) {
         self.context.recorder.record(EventKind::Unsent {
-            client: App::ApiWriter,
+            client: ClientId::ApiWriter,
             unknown: error.unknown(),
         });
     }

@@ -4,7 +4,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Obstacle, Unknown};
 
 /// A relay that sends no heartbeat for this long is considered frozen or disconnected.
@@ -63,7 +63,7 @@ impl Health {
         let mut activity = lock(&self.0);
         if activity
             .last_frame
-            .is_some_and(|received| received.elapsed() > MAX_SILENCE * slowness())
+            .is_some_and(|received| received.elapsed() > MAX_SILENCE * timeout_multiplier())
         {
             activity.problem = Some((Instant::now(), silence_error()));
         }
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn silence_invalidates_only_requests_in_flight() {
-        let before = Instant::now() - 2 * MAX_SILENCE * slowness();
+        let before = Instant::now() - 2 * MAX_SILENCE * timeout_multiplier();
         let health = Health(Mutex::new(Activity {
             last_frame: Some(before),
             problem: None,

@@ -61,7 +61,11 @@ impl Relay {
         arguments: [&str; 2],
     ) -> Self {
         let script = ["bash", "-c", include_str!("enter.sh"), "enter.sh", PROGRAM];
-        let argv = Vec::from_iter(script.into_iter().chain(arguments).map(str::to_owned));
+        let argv: Vec<_> = script
+            .into_iter()
+            .chain(arguments)
+            .map(str::to_owned)
+            .collect();
         let fleet = Arc::clone(fleet);
         let machine = machine.clone();
         Self::new(place, move || {
@@ -97,7 +101,7 @@ impl Relay {
             return Arc::clone(last);
         }
         let command =
-            (self.command)().map(|command| command.label("relay.pl").deadline(Duration::MAX));
+            (self.command)().map(|command| command.label("relay.pl").timeout(Duration::MAX));
         Arc::clone(session.insert(Session::start(command, Arc::clone(&self.health))))
     }
 

@@ -8,7 +8,7 @@ use quorate_remote::process::Command;
 use semver::Version;
 use tokio_util::sync::CancellationToken;
 
-use super::context::Context;
+use super::context::BuildContext;
 use super::download::{architecture, checksums};
 use super::error::{ArtifactError, Result};
 use super::kubernetes::Kubernetes;
@@ -226,7 +226,7 @@ impl Component for RequiredVersion {
         )
     }
 
-    async fn get(&self, source: &SoftwareSource, context: &Context) -> Result<Binaries> {
+    async fn get(&self, source: &SoftwareSource, context: &BuildContext) -> Result<Binaries> {
         let Self {
             project, preferred, ..
         } = self;
@@ -290,7 +290,7 @@ impl Project {
     }
 
     /// Installs a version from conda-forge, and returns its cache directory.
-    async fn install(&self, version: &Version, context: &Context) -> Result<PathBuf> {
+    async fn install(&self, version: &Version, context: &BuildContext) -> Result<PathBuf> {
         let packages = [format!("{}={version}", self.name.to_lowercase())];
         conda::install(self.name, &packages, self.binaries, context, async |_| {
             Ok(version.clone())
@@ -300,7 +300,12 @@ impl Project {
 
     /// Downloads a release from `URL/vVERSION/`, the layout of the official site, and returns its
     /// cache directory.
-    async fn download(&self, url: &str, version: &Version, context: &Context) -> Result<PathBuf> {
+    async fn download(
+        &self,
+        url: &str,
+        version: &Version,
+        context: &BuildContext,
+    ) -> Result<PathBuf> {
         let release = RemoteRelease {
             component: self.name,
             url,
@@ -379,7 +384,7 @@ impl Project {
 }
 
 impl RequiredVersion {
-    fn miss(&self, context: &Context) -> CachedMiss {
+    fn miss(&self, context: &BuildContext) -> CachedMiss {
         CachedMiss::of(self, &self.preferred, context)
     }
 
@@ -388,7 +393,7 @@ impl RequiredVersion {
     async fn optional(
         &self,
         sources: &[SoftwareSource],
-        context: &Context,
+        context: &BuildContext,
     ) -> Result<Option<Binaries>> {
         let context = context.step(self.name());
         let found = match try_all(self, sources, &context).await {
@@ -411,7 +416,7 @@ impl RequiredVersion {
 pub(super) async fn etcd(
     kubernetes: &Kubernetes,
     sources: &[SoftwareSource],
-    context: &Context,
+    context: &BuildContext,
 ) -> Result<Binaries> {
     use SoftwareSource::{Cache, Debian, Upstream};
 
@@ -441,7 +446,7 @@ pub(super) async fn coredns(
     kubernetes: &Kubernetes,
     sources: &[SoftwareSource],
     is_required: bool,
-    context: &Context,
+    context: &BuildContext,
 ) -> Result<Option<Binaries>> {
     use SoftwareSource::{Cache, CondaForge, Debian, Upstream};
 
@@ -471,7 +476,7 @@ pub(super) async fn coredns(
 pub(super) async fn crictl(
     kubernetes: &Kubernetes,
     sources: &[SoftwareSource],
-    context: &Context,
+    context: &BuildContext,
 ) -> Result<Option<Binaries>> {
     use SoftwareSource::{Cache, Debian, Upstream};
 

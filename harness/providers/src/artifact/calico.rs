@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use quorate_model::CalicoRelease;
 use tokio_util::sync::CancellationToken;
 
-use super::context::Context;
+use super::context::BuildContext;
 use super::download::checksums;
 use super::error::{ArtifactError, Result};
 use super::images::archive;
@@ -66,7 +66,7 @@ impl Component for CalicoRelease {
         format!("Calico {}", self.version)
     }
 
-    async fn get(&self, source: &SoftwareSource, context: &Context) -> Result<Calico> {
+    async fn get(&self, source: &SoftwareSource, context: &BuildContext) -> Result<Calico> {
         let missing = || ArtifactError::Unavailable(format!("does not have {}", self.version));
         let url = match source {
             SoftwareSource::Directory(path) => {
@@ -104,7 +104,12 @@ impl Component for CalicoRelease {
 
 /// Downloads a release such as `URL/v3.32.1/release-v3.32.1.tgz`, verifies it against the adjacent
 /// `SHA256SUMS`, and keeps only the manifest and its images.
-async fn download(url: &str, release: &CalicoRelease, to: &Path, context: &Context) -> Result<()> {
+async fn download(
+    url: &str,
+    release: &CalicoRelease,
+    to: &Path,
+    context: &BuildContext,
+) -> Result<()> {
     let version = &release.version;
     let directory = format!("{url}/v{version}");
     let name = archive_name(version);

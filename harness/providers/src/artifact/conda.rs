@@ -8,7 +8,7 @@ use semver::Version;
 use tokio_util::sync::CancellationToken;
 
 use super::cache::commit_release;
-use super::context::Context;
+use super::context::BuildContext;
 use super::error::{ArtifactError, Result};
 
 /// The channel name, which is also the prefix of its releases in the cache.
@@ -35,7 +35,7 @@ pub(super) async fn install(
     component: &str,
     packages: &[String],
     binaries: &[&str],
-    context: &Context,
+    context: &BuildContext,
     version: impl AsyncFnOnce(&Path) -> Result<Version>,
 ) -> Result<PathBuf> {
     let client = client()?;
@@ -84,7 +84,7 @@ impl Download<'_> {
             .arg(&environment)
             .args(self.packages)
             .env("CONDA_PKGS_DIRS", self.work.join("packages"))
-            .deadline(TIMEOUT);
+            .timeout(TIMEOUT);
         self.run("download", create).await?;
         self.copy(binaries, &environment.join("bin"), to).await?;
         // Unregister the environment from the client's global list.

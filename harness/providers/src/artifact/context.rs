@@ -11,7 +11,7 @@ use super::error::{ArtifactError, Result};
 
 /// The cache, event recorder and cancellation token, plus the progress span of the current step.
 #[derive(Debug, Clone)]
-pub(super) struct Context {
+pub(super) struct BuildContext {
     pub(super) cache: Cache,
     pub(super) recorder: Recorder,
     pub(super) cancel: CancellationToken,
@@ -19,7 +19,7 @@ pub(super) struct Context {
     span: Arc<OnceLock<Span>>,
 }
 
-impl Context {
+impl BuildContext {
     pub(super) fn new(cache: Cache, recorder: &Recorder, cancel: &CancellationToken) -> Self {
         Self {
             cache,

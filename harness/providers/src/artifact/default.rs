@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::binaries::{ETCD, RequiredVersion};
 use super::cache::Cache;
-use super::context::Context;
+use super::context::BuildContext;
 use super::error::{ArtifactError, Result};
 use super::kubernetes::{Kubernetes, UPSTREAM, release};
 use super::source::{SoftwareSource, obtain, upstream_url};
@@ -41,7 +41,7 @@ impl DefaultKubernetes {
                 has_conda: conda::client().is_ok(),
             };
             sources
-                .decide(&Context::new(
+                .decide(&BuildContext::new(
                     Cache::of_user()?,
                     &Recorder::unwritten(),
                     cancel,
@@ -69,7 +69,7 @@ struct DefaultSources<'a> {
 }
 
 impl DefaultSources<'_> {
-    async fn decide(&self, context: &Context) -> Result<DefaultKubernetes> {
+    async fn decide(&self, context: &BuildContext) -> Result<DefaultKubernetes> {
         if let Some(cached) = self.find_cached_default(context).await? {
             return Ok(cached);
         }
@@ -97,7 +97,10 @@ impl DefaultSources<'_> {
     }
 
     /// Returns the cached default version, or else a cached copy of its conda-forge replacement.
-    async fn find_cached_default(&self, context: &Context) -> Result<Option<DefaultKubernetes>> {
+    async fn find_cached_default(
+        &self,
+        context: &BuildContext,
+    ) -> Result<Option<DefaultKubernetes>> {
         let site = cache::site_name(self.kubernetes);
         if let Some(version) =
             newest_cached_patch(&DEFAULT_KUBERNETES.into(), &site, context).await?
@@ -163,7 +166,7 @@ fn conda_forge_version() -> KubernetesVersion {
 async fn newest_cached_patch(
     wanted: &KubernetesVersion,
     origin: &str,
-    context: &Context,
+    context: &BuildContext,
 ) -> Result<Option<KubernetesVersion>> {
     let newest = context
         .cache

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use ureq::http::StatusCode;
 use ureq::http::header::{CONTENT_RANGE, RANGE};
 
-use super::context::Context;
+use super::context::BuildContext;
 use super::error::{ArtifactError, Result};
 
 const CHUNK_SIZE: usize = 256 << 10;
@@ -33,7 +33,12 @@ pub(super) fn architecture() -> &'static str {
 
 /// Downloads `url` and verifies its SHA-256 checksum. `to` is created only once the download is
 /// complete, and an existing file with the right checksum is reused.
-pub(super) async fn fetch(url: &str, to: &Path, sha256: &str, context: &Context) -> Result<()> {
+pub(super) async fn fetch(
+    url: &str,
+    to: &Path,
+    sha256: &str,
+    context: &BuildContext,
+) -> Result<()> {
     let cancel = &context.cancel;
     if to.is_file() {
         if checksum(to, cancel).await? == sha256 {
@@ -115,7 +120,7 @@ pub(super) async fn published_checksum(
     directory: &str,
     sums: &str,
     name: &str,
-    context: &Context,
+    context: &BuildContext,
 ) -> Result<String> {
     let list = text(format!("{directory}/{sums}"), &context.cancel).await?;
     let alone = list.trim();
@@ -135,7 +140,7 @@ pub(super) async fn published_checksum(
 /// to its relative destination, or to `None` to skip it.
 pub(super) async fn unpack(
     archive: PathBuf,
-    context: &Context,
+    context: &BuildContext,
     wanted: impl Fn(&Path) -> Option<PathBuf> + Send + 'static,
 ) -> Result<()> {
     context.span().progress(format!(
@@ -149,8 +154,8 @@ pub(super) async fn unpack(
             if cancel.is_cancelled() {
                 return Ok(());
             }
-            if let Some(path) =
-                wanted(&entry.path()?).filter(|_| entry.header().entry_type().is_file())
+            if let Some(path) = wanted(&entry.path()?)
+                && entry.header().entry_type().is_file()
             {
                 let to = archive.with_file_name(path);
                 std::fs::create_dir_all(to.parent().unwrap_or(&to))?;
@@ -180,7 +185,7 @@ async fn blocking<T: Send + 'static>(
 }
 
 /// Downloads `url` to `part`, resuming from the file's current length if the server supports it.
-fn receive(url: &str, part: &Path, context: &Context) -> Result<(), Attempt> {
+fn receive(url: &str, part: &Path, context: &BuildContext) -> Result<(), Attempt> {
     let mut file = File::options()
         .create(true)
         .append(true)

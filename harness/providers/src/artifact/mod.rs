@@ -37,7 +37,7 @@ use self::apt::Apt;
 use self::binaries::RequiredVersion;
 use self::cache::Cache;
 pub use self::calico::{Calico, CalicoImage};
-use self::context::Context;
+use self::context::BuildContext;
 pub(crate) use self::default::DefaultKubernetes;
 pub use self::error::ArtifactError;
 use self::error::Result;
@@ -92,7 +92,7 @@ impl SoftwareRequest {
         (is_requested && wanted != software.etcd.version).then(|| wanted.to_string())
     }
 
-    async fn kubernetes(&self, context: &Context) -> Result<Kubernetes> {
+    async fn kubernetes(&self, context: &BuildContext) -> Result<Kubernetes> {
         let mut version = self.version.clone();
         let mut sources = self.sources.kubernetes.clone();
         if let Some(default) = self.default_kubernetes(&context.cancel).await? {
@@ -112,7 +112,7 @@ impl SoftwareRequest {
     }
 
     /// Fetches Kubernetes and compatible versions of the other components.
-    async fn obtain(&self, context: &Context) -> Result<Software> {
+    async fn obtain(&self, context: &BuildContext) -> Result<Software> {
         let kubernetes = self.kubernetes(context).await?;
         let packaged = &[
             SoftwareSource::Debian,
@@ -249,7 +249,7 @@ pub async fn node_image(
     recorder: &Recorder,
     cancel: &CancellationToken,
 ) -> Result<NodeImage> {
-    let context = &Context::new(Cache::of_user()?.create()?, recorder, cancel);
+    let context = &BuildContext::new(Cache::of_user()?.create()?, recorder, cancel);
     let record = |name: &str, binaries: &Binaries, wanted| {
         let Binaries {
             version,
@@ -315,7 +315,7 @@ pub async fn node_image(
 async fn get_or_build(
     form: ImageFormat,
     software: &Software,
-    context: &Context,
+    context: &BuildContext,
 ) -> Result<(String, String)> {
     let reference = form.reference(software);
     if let Some(checksum) = form.checksum(&reference, context).await? {

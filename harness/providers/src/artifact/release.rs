@@ -7,7 +7,7 @@ use semver::Version;
 use serde::{Deserialize, Serialize};
 
 use super::cache::{commit_release, create_directory, lock, site_name};
-use super::context::Context;
+use super::context::BuildContext;
 use super::error::{ArtifactError, Result};
 
 /// The binaries of one component release.
@@ -39,7 +39,7 @@ impl RemoteRelease<'_> {
     /// `download` to fill a staging directory, which may contain files from an interrupted attempt.
     pub(super) async fn get(
         &self,
-        context: &Context,
+        context: &BuildContext,
         is_complete: impl Fn(&Path) -> bool,
         download: impl AsyncFnOnce(&Path) -> Result<()>,
     ) -> Result<PathBuf> {

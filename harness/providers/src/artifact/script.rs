@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_remote::process::{Command, ProcessError};
 use tokio_util::sync::CancellationToken;
 
-use super::context::Context;
+use super::context::BuildContext;
 use super::error::{ArtifactError, Result};
 use crate::root;
 
@@ -17,12 +17,17 @@ const PROGRESS_PREFIX: &str = "@say ";
 
 /// Runs a script and displays its progress. `what` completes the error message "failed to ...", and
 /// `log` names the log file.
-pub(super) async fn run(what: &str, script: Command, log: &str, context: &Context) -> Result<()> {
+pub(super) async fn run(
+    what: &str,
+    script: Command,
+    log: &str,
+    context: &BuildContext,
+) -> Result<()> {
     // Start the span now, because some scripts take a while to report progress.
     context.span();
     let progress_context = context.clone();
     let script = script
-        .deadline(TIMEOUT)
+        .timeout(TIMEOUT)
         .log(context.cache.log(log))
         .on_line(move |line| {
             if let Some(message) = line.strip_prefix(PROGRESS_PREFIX) {

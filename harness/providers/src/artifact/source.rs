@@ -22,7 +22,7 @@ use std::time::Duration;
 use quorate_model::problem::Problem;
 use quorate_model::url::is_safe;
 
-use super::context::Context;
+use super::context::BuildContext;
 use super::error::{ArtifactError, Result};
 
 /// A place to get Kubernetes or another cluster component from.
@@ -107,7 +107,7 @@ pub(super) trait Component {
     fn wanted(&self) -> String;
 
     /// Finds or downloads the component from a single source.
-    async fn get(&self, source: &SoftwareSource, context: &Context) -> Result<Self::Found>;
+    async fn get(&self, source: &SoftwareSource, context: &BuildContext) -> Result<Self::Found>;
 }
 
 /// Gets a component from the first source that has it. If none does, the error lists each source's
@@ -115,7 +115,7 @@ pub(super) trait Component {
 pub(super) async fn obtain<C: Component>(
     component: &C,
     sources: &[SoftwareSource],
-    context: &Context,
+    context: &BuildContext,
 ) -> Result<C::Found> {
     let context = context.step(component.name());
     context.end(try_all(component, sources, &context).await)
@@ -125,7 +125,7 @@ pub(super) async fn obtain<C: Component>(
 pub(super) async fn try_all<C: Component>(
     component: &C,
     sources: &[SoftwareSource],
-    context: &Context,
+    context: &BuildContext,
 ) -> Result<C::Found> {
     let mut reasons = String::new();
     let mut is_temporary = false;
@@ -164,7 +164,7 @@ impl CachedMiss {
     pub(super) fn of(
         component: &impl Component,
         version: &impl std::fmt::Display,
-        context: &Context,
+        context: &BuildContext,
     ) -> Self {
         let directory = context.cache.directory(component.name());
         Self {
@@ -191,7 +191,7 @@ pub(super) async fn obtain_if_available<C: Component>(
     miss: &CachedMiss,
     chosen: &[SoftwareSource],
     default: &[SoftwareSource],
-    context: &Context,
+    context: &BuildContext,
 ) -> Result<Option<C::Found>> {
     let uses_default = chosen.is_empty() && !miss.is_recent();
     let sources: &[SoftwareSource] = match chosen {
@@ -244,8 +244,8 @@ pub(super) mod tests {
     use crate::artifact::cache::Cache;
     use crate::artifact::kubernetes::tests::{fake_binaries, wanted};
 
-    pub(in crate::artifact) fn context(cache: &Cache) -> Context {
-        Context::new(
+    pub(in crate::artifact) fn context(cache: &Cache) -> BuildContext {
+        BuildContext::new(
             cache.clone(),
             &Recorder::unwritten(),
             &CancellationToken::new(),
@@ -304,7 +304,7 @@ pub(super) mod tests {
             assert!(
                 text.parse::<SoftwareSource>()
                     .unwrap_err()
-                    .what
+                    .message
                     .contains("is not a source"),
                 "{text}"
             );
@@ -313,7 +313,7 @@ pub(super) mod tests {
             "mirror:http://m/"
                 .parse::<SoftwareSource>()
                 .unwrap_err()
-                .what
+                .message
                 .starts_with("plain HTTP is not safe")
         );
     }

@@ -31,7 +31,7 @@ impl Sources {
         sources
             .replace(&std::env::var(VARIABLE).unwrap_or_default())
             .map_err(|problem| {
-                Problem::new(format!("{VARIABLE}: {}", problem.what), problem.fix)
+                Problem::new(format!("{VARIABLE}: {}", problem.message), problem.fix)
             })?;
         for option in options {
             sources.replace(option)?;

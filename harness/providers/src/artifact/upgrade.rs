@@ -5,7 +5,7 @@ use quorate_model::{KubernetesVersion, RELEASES, Release};
 use semver::Version;
 
 use super::binaries::RequiredVersion;
-use super::context::Context;
+use super::context::BuildContext;
 use super::error::{ArtifactError, Result};
 use super::source::try_all;
 use super::{Binaries, Software, SoftwareRequest, SoftwareSource, or_default};
@@ -47,7 +47,7 @@ impl Upgrade {
         &self,
         request: &SoftwareRequest,
         mut new: Software,
-        context: &Context,
+        context: &BuildContext,
     ) -> Result<[Software; 2]> {
         let version = Some(self.first_version(new.kubernetes.release())?);
         let mut request = SoftwareRequest {
@@ -79,7 +79,7 @@ async fn etcd(
     old: &Software,
     new: &Software,
     sources: &[SoftwareSource],
-    context: &Context,
+    context: &BuildContext,
 ) -> Result<[Binaries; 2]> {
     let sources = or_default(
         sources,

@@ -6,7 +6,7 @@ use quorate_model::record::Recorder;
 use tokio_util::sync::CancellationToken;
 
 use super::cache::{Cache, create_directory};
-use super::context::Context;
+use super::context::BuildContext;
 use super::download;
 use super::error::Result;
 use super::source::upstream_url;
@@ -23,11 +23,11 @@ pub(crate) fn site() -> &'static str {
 /// Downloads and verifies the `.deb` package, and returns its path in the cache.
 pub(crate) async fn package() -> Result<PathBuf> {
     let cancel = CancellationToken::new();
-    let context = Context::new(Cache::of_user()?.create()?, &Recorder::unwritten(), &cancel);
+    let context = BuildContext::new(Cache::of_user()?.create()?, &Recorder::unwritten(), &cancel);
     download_from(site(), &context).await
 }
 
-async fn download_from(site: &str, context: &Context) -> Result<PathBuf> {
+async fn download_from(site: &str, context: &BuildContext) -> Result<PathBuf> {
     let release = format!("{site}/{VERSION}");
     let name = format!("vagrant_{VERSION}-1_{}.deb", download::architecture());
     let sums = format!("vagrant_{VERSION}_SHA256SUMS");
@@ -63,7 +63,7 @@ mod tests {
             let directory = tempfile::tempdir().unwrap();
             let cancel = CancellationToken::new();
             let context =
-                Context::new(Cache::at(directory.path()), &Recorder::unwritten(), &cancel);
+                BuildContext::new(Cache::at(directory.path()), &Recorder::unwritten(), &cancel);
             let result = download_from(&url, &context).await;
             assert_eq!(result.is_ok(), is_kept, "{result:?}");
             let kept = directory.path().join("vagrant").read_dir().unwrap();

@@ -78,7 +78,7 @@ mod tests {
     fn check_refuses_interactive_runs_until_approved() {
         let (_temp, approval) = unapproved();
         let problem = approval.check("docker", true).unwrap_err();
-        assert!(problem.what.contains(CHANGES.trim_end()), "{problem}");
+        assert!(problem.message.contains(CHANGES.trim_end()), "{problem}");
         approval.grant().unwrap();
         assert_eq!(approval.check("docker", true), Ok(None));
         assert_eq!(approval.check("docker", false), Ok(None));

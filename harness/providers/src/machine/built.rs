@@ -148,8 +148,12 @@ impl BuiltMachines {
 
 #[async_trait]
 impl Power for BuiltMachines {
-    async fn lacks(&self, _machines: &[MachineName], capability: Capability) -> Option<Problem> {
-        self.provider.lacks(capability).await
+    async fn why_unsupported(
+        &self,
+        _machines: &[MachineName],
+        capability: Capability,
+    ) -> Option<Problem> {
+        self.provider.why_unsupported(capability).await
     }
 
     async fn ssh_config(

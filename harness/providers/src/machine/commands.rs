@@ -31,7 +31,7 @@ impl Commands {
         Ok(run.output().await?.stdout)
     }
 
-    pub(super) fn lacks(&self, capability: Capability) -> Option<Problem> {
+    pub(super) fn why_unsupported(&self, capability: Capability) -> Option<Problem> {
         match capability {
             Capability::Power if self.0.is_none() => Some(missing_commands()),
             Capability::Pause => Some(unsupported(
@@ -160,7 +160,7 @@ mod tests {
     #[tokio::test]
     async fn power_control_fails_without_commands() {
         let commands = Commands(None);
-        assert!(commands.lacks(Capability::Power).is_some());
+        assert!(commands.why_unsupported(Capability::Power).is_some());
         assert!(commands.off("m").await.is_err());
     }
 }

@@ -24,7 +24,7 @@ use quorate_remote::power::{Link, PowerCutBarrier, PowerReport};
 use quorate_remote::process::Command;
 use tokio_util::sync::CancellationToken;
 
-use super::finding::Finding;
+use super::finding::HostCheck;
 use super::host::Host;
 use super::provider::{Provider, ResourceKind, Switch};
 use super::site::MachineSite;
@@ -40,8 +40,8 @@ pub(super) struct Docker;
 
 #[async_trait]
 impl Provider for Docker {
-    async fn lacks(&self, capability: Capability) -> Option<Problem> {
-        kernel::lacks(capability, &Host::here()).await
+    async fn why_unsupported(&self, capability: Capability) -> Option<Problem> {
+        kernel::why_unsupported(capability, &Host::here()).await
     }
 
     async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {
@@ -82,15 +82,15 @@ impl Provider for Docker {
         "docker"
     }
 
-    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> {
+    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<HostCheck> {
         findings::all(host, cluster).await
     }
 
-    async fn limits(&self, host: &Host) -> Vec<Finding> {
+    async fn limits(&self, host: &Host) -> Vec<HostCheck> {
         findings::limits(host).await
     }
 
-    fn form(&self, _custom_box: bool) -> ImageFormat {
+    fn image_format(&self, _custom_box: bool) -> ImageFormat {
         ImageFormat::Image
     }
 
@@ -241,7 +241,7 @@ fn resource_kinds() -> [ResourceKind; 2] {
         let list = Command::new("docker")
             .args(args)
             .args(["--filter", &filter, "--format", format]);
-        list.deadline(Duration::from_secs(20))
+        list.timeout(Duration::from_secs(20))
     };
     [
         ResourceKind {

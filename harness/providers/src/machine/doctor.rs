@@ -6,7 +6,7 @@ use std::fmt;
 use quorate_model::Cluster;
 use quorate_remote::error::MachineError;
 
-use super::finding::{Finding, Status};
+use super::finding::{HostCheck, Status};
 use super::host::Host;
 use super::provider::Provider;
 use super::{network, providers, tools};
@@ -20,7 +20,7 @@ pub struct HostFindings {
     /// The private network that the machines would use, in CIDR notation.
     pub network: String,
     /// Findings about requirements that all providers share.
-    pub host: Vec<Finding>,
+    pub host: Vec<HostCheck>,
     /// Findings for each provider, in order of preference.
     pub providers: Vec<ProviderFindings>,
     /// The provider that a run would use, or `None` if no run can start.
@@ -37,7 +37,7 @@ pub struct ProviderFindings {
     /// Whether none of the findings blocks a run.
     pub usable: bool,
     /// All findings, including successful checks.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<HostCheck>,
 }
 
 /// Checks whether `host` can run `cluster` with the `requested` provider, or with each provider if
@@ -66,7 +66,7 @@ pub async fn examine(
     let mut findings = tools::findings(host);
     if host.has("vagrant") && host.run("vagrant", &["--version"]).await.is_err() {
         findings.retain(|finding| finding.part != "vagrant");
-        findings.push(Finding::new(
+        findings.push(HostCheck::new(
             "vagrant",
             Status::Unusable,
             "`vagrant --version` fails",
@@ -84,7 +84,7 @@ pub async fn examine(
         topology: cluster.name,
         network: cluster.network.to_string(),
         takes: chosen
-            .filter(|_| !findings.iter().any(Finding::blocks))
+            .filter(|_| !findings.iter().any(HostCheck::blocks))
             .map(|provider| provider.name().to_owned()),
         host: findings,
         providers: examined,
@@ -98,12 +98,12 @@ async fn examine_provider(
     cluster: &Cluster,
 ) -> ProviderFindings {
     let mut findings = providers::findings(provider, host, cluster).await;
-    if !findings.iter().any(Finding::blocks) {
+    if !findings.iter().any(HostCheck::blocks) {
         findings.extend(provider.limits(host).await);
     }
     ProviderFindings {
         name: provider.name().to_owned(),
-        usable: !findings.iter().any(Finding::blocks),
+        usable: !findings.iter().any(HostCheck::blocks),
         findings,
     }
 }
@@ -145,13 +145,13 @@ impl fmt::Display for HostFindings {
     }
 }
 
-fn list(f: &mut fmt::Formatter<'_>, findings: &[Finding]) -> fmt::Result {
+fn list(f: &mut fmt::Formatter<'_>, findings: &[HostCheck]) -> fmt::Result {
     let width = findings
         .iter()
         .map(|finding| finding.part.chars().count())
         .max()
         .unwrap_or_default();
-    for Finding {
+    for HostCheck {
         part,
         status,
         found,

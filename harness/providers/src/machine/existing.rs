@@ -116,18 +116,24 @@ impl ExistingMachines {
 
 #[async_trait]
 impl Power for ExistingMachines {
-    async fn lacks(&self, machines: &[MachineName], capability: Capability) -> Option<Problem> {
+    async fn why_unsupported(
+        &self,
+        machines: &[MachineName],
+        capability: Capability,
+    ) -> Option<Problem> {
         let mut names = Vec::new();
         let mut lacks = None;
         for machine in machines {
             let missing = match &self.machines.get(machine)?.power {
-                Backend::Provider(provider) => provider.lacks(capability).await,
-                Backend::Commands(commands) => commands.lacks(capability),
+                Backend::Provider(provider) => provider.why_unsupported(capability).await,
+                Backend::Commands(commands) => commands.why_unsupported(capability),
             };
-            names.extend(missing.is_some().then(|| machine.clone()));
+            if missing.is_some() {
+                names.push(machine.clone());
+            }
             lacks = lacks.or(missing);
         }
-        let Problem { what, fix } = lacks?;
+        let Problem { message: what, fix } = lacks?;
         Some(Problem::new(
             format!("{what} ({})", MachineName::list(&names)),
             fix,

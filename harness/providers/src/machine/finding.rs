@@ -28,7 +28,7 @@ pub enum Status {
 
 /// The result of checking one host requirement.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Finding {
+pub struct HostCheck {
     /// The subject of the check, such as a tool or kernel module.
     pub part: String,
     /// The outcome of the check.
@@ -39,7 +39,7 @@ pub struct Finding {
     pub fix: Option<String>,
 }
 
-impl Finding {
+impl HostCheck {
     /// Creates a finding for a successful check.
     pub(super) fn ok(part: &str, found: impl Into<String>) -> Self {
         Self {
@@ -68,7 +68,7 @@ impl Finding {
     /// Creates a blocking finding from a failure to determine the default Kubernetes version.
     pub fn downloads(error: &ArtifactError) -> Self {
         let message = error.to_string();
-        let Problem { what, fix } =
+        let Problem { message: what, fix } =
             Problem::parse(&message).unwrap_or_else(|| Problem::new(&message, "try again"));
         Self::new("downloads", Status::Unusable, what, fix)
     }
@@ -79,7 +79,7 @@ impl Finding {
     }
 }
 
-impl fmt::Display for Finding {
+impl fmt::Display for HostCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.fix {
             Some(fix) => Problem::new(&self.found, fix).fmt(f),
@@ -89,7 +89,7 @@ impl fmt::Display for Finding {
 }
 
 /// Returns an error that lists all blocking findings, if there are any.
-pub(super) fn fail_if_blocking(findings: &[Finding]) -> Result<(), MachineError> {
+pub(super) fn fail_if_blocking(findings: &[HostCheck]) -> Result<(), MachineError> {
     let blocking: Vec<String> = findings
         .iter()
         .filter(|finding| finding.blocks())

@@ -105,7 +105,7 @@ impl Host {
         let command = Command::new(program)
             .args(args)
             .label(format!("{tool} {}", args.join(" ")))
-            .deadline(TIMEOUT);
+            .timeout(TIMEOUT);
         command
             .env("LC_ALL", "C")
             .env("VAGRANT_CHECKPOINT_DISABLE", "1")

@@ -7,7 +7,7 @@ use quorate_model::Cluster;
 use quorate_remote::power::PowerReport;
 use quorate_remote::process::Command;
 
-use super::finding::Finding;
+use super::finding::HostCheck;
 use super::host::Host;
 use super::provider::{ResourceKind, Switch};
 use super::vm::{Hypervisor, power_report, value};
@@ -26,7 +26,7 @@ pub(super) struct Libvirt;
 impl Hypervisor for Libvirt {
     const NAME: &'static str = "libvirt";
 
-    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> {
+    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<HostCheck> {
         findings::all(host, cluster).await
     }
 

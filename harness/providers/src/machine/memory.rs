@@ -3,12 +3,12 @@
 use quorate_model::Cluster;
 use quorate_model::text::gib;
 
-use super::finding::{Finding, Status};
+use super::finding::{HostCheck, Status};
 use super::host::Host;
 
 /// Compares available memory with the machines' total memory. `shortage` is the status to report if
 /// there is not enough: virtual machines soon use their full allocation, but containers do not.
-pub(super) fn findings(host: &Host, cluster: &Cluster, shortage: Status) -> Option<Finding> {
+pub(super) fn findings(host: &Host, cluster: &Cluster, shortage: Status) -> Option<HostCheck> {
     let part = "memory";
     let free = free(host)?;
     let needed = cluster.memory();
@@ -20,11 +20,11 @@ pub(super) fn findings(host: &Host, cluster: &Cluster, shortage: Status) -> Opti
         gib(free)
     );
     if free >= needed {
-        return Some(Finding::ok(part, found));
+        return Some(HostCheck::ok(part, found));
     }
     let fix = "stop other processes, remove other clusters (see `quorate runs --machines`), or \
         reduce `memory` in the topology";
-    Some(Finding::new(part, shortage, found, fix))
+    Some(HostCheck::new(part, shortage, found, fix))
 }
 
 /// Returns the bytes of memory available without swapping (`MemAvailable`), or `None` if unknown.

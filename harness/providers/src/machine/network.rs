@@ -10,7 +10,7 @@ use quorate_model::{Cluster, DEFAULT_NETWORK};
 use quorate_remote::error::{MachineError, cannot};
 use serde::Deserialize;
 
-use super::finding::{Finding, Status, fail_if_blocking};
+use super::finding::{HostCheck, Status, fail_if_blocking};
 use super::host::Host;
 use super::provider::Provider;
 
@@ -53,7 +53,10 @@ pub async fn reserve(
     provider: &dyn Provider,
     cluster: &mut Cluster,
 ) -> Option<Reservation> {
-    let pods = cluster.pod_subnet.filter(|_| cluster.disposable)?;
+    if !cluster.disposable {
+        return None;
+    }
+    let pods = cluster.pod_subnet?;
     if !cluster.any_network {
         return Reservation::of(cluster.network);
     }
@@ -103,12 +106,12 @@ pub(super) async fn check(network: Ipv4Net) -> Result<(), MachineError> {
 }
 
 /// Checks `network` against the host's routes.
-pub(super) async fn finding(host: &Host, network: Ipv4Net) -> Finding {
+pub(super) async fn finding(host: &Host, network: Ipv4Net) -> HostCheck {
     match routes(host).await {
         Ok(routes) => check_routes(&routes, network),
         Err(error) => {
             let found = format!("cannot read this host's routes: {error}");
-            Finding::new(
+            HostCheck::new(
                 PART,
                 Status::Unusable,
                 found,
@@ -118,12 +121,12 @@ pub(super) async fn finding(host: &Host, network: Ipv4Net) -> Finding {
     }
 }
 
-fn check_routes(routes: &[HostRoute], network: Ipv4Net) -> Finding {
+fn check_routes(routes: &[HostRoute], network: Ipv4Net) -> HostCheck {
     match routes
         .iter()
         .find(|route| destination(&route.dst).is_some_and(|other| overlap(network, other)))
     {
-        None => Finding::ok(PART, format!("{network} is free")),
+        None => HostCheck::ok(PART, format!("{network} is free")),
         Some(HostRoute { dst, dev, .. }) => {
             let found = format!(
                 "{network} is in use on this host: there is a route to {dst} through {dev}"
@@ -131,7 +134,7 @@ fn check_routes(routes: &[HostRoute], network: Ipv4Net) -> Finding {
             let fix = "remove the cluster that uses the network (see `quorate runs --machines`), \
                 choose another with `--network`, or leave the network unset so that Quorate \
                 picks a free one";
-            Finding::new(PART, Status::Conflict, found, fix)
+            HostCheck::new(PART, Status::Conflict, found, fix)
         }
     }
 }

@@ -12,7 +12,7 @@ use quorate_remote::power::{Link, PowerCutBarrier, PowerReport};
 use quorate_remote::process::{Command, ProcessError, is_on_path};
 use tokio_util::sync::CancellationToken;
 
-use super::finding::Finding;
+use super::finding::HostCheck;
 use super::host::Host;
 use super::site::MachineSite;
 use super::vagrant::Vagrant;
@@ -30,11 +30,11 @@ pub trait Provider: std::fmt::Debug + Send + Sync {
 
     /// Checks whether the provider works on `host`, and whether the host has room for `cluster`.
     /// The first finding must describe the provider's own tool, such as `VBoxManage`.
-    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<Finding>;
+    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<HostCheck>;
 
     /// Runs additional checks for `quorate doctor`, such as support for individual faults. Slower
     /// than [`Provider::findings`].
-    async fn limits(&self, _host: &Host) -> Vec<Finding> {
+    async fn limits(&self, _host: &Host) -> Vec<HostCheck> {
         Vec::new()
     }
 
@@ -45,7 +45,7 @@ pub trait Provider: std::fmt::Debug + Send + Sync {
 
     /// Returns the image format that the machines need. `custom_box` is true if the user supplied a
     /// Vagrant box.
-    fn form(&self, custom_box: bool) -> ImageFormat;
+    fn image_format(&self, custom_box: bool) -> ImageFormat;
 
     /// Creates the resources that the machines need but Vagrant does not create. Fails if the
     /// network is in use. Returns a warning for problems that do not prevent the run.
@@ -65,7 +65,7 @@ pub trait Provider: std::fmt::Debug + Send + Sync {
     ) -> Result<String, MachineError>;
 
     /// Returns the reason that the machines lack a capability, or `None` if it is available.
-    async fn lacks(&self, _capability: Capability) -> Option<Problem> {
+    async fn why_unsupported(&self, _capability: Capability) -> Option<Problem> {
         None
     }
 

@@ -3,7 +3,7 @@
 use quorate_model::Cluster;
 use quorate_remote::error::MachineError;
 
-use super::finding::{Finding, Status, fail_if_blocking};
+use super::finding::{HostCheck, Status, fail_if_blocking};
 use super::host::Host;
 use super::provider::Provider;
 use super::vm::Vms;
@@ -38,7 +38,7 @@ pub(super) async fn findings(
     provider: &dyn Provider,
     host: &Host,
     cluster: &Cluster,
-) -> Vec<Finding> {
+) -> Vec<HostCheck> {
     let mut cluster = cluster.clone();
     drop(network::reserve(host, provider, &mut cluster).await);
     provider.findings(host, Some(&cluster)).await
@@ -55,7 +55,7 @@ pub async fn usable_hypervisor(
     let prepared = host.prepared_provider();
     let requested = requested.or(prepared.as_deref());
     for provider in all() {
-        if provider.form(false) != ImageFormat::Image
+        if provider.image_format(false) != ImageFormat::Image
             && requested.is_none_or(|name| name == provider.name())
             && fail_if_blocking(&findings(provider.as_ref(), host, cluster).await).is_ok()
         {

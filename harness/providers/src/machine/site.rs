@@ -35,12 +35,12 @@ impl VmBox {
     /// Returns the user's `chosen` box if a bundle was built for it, and otherwise the `built`
     /// image.
     pub fn new(chosen: Option<&str>, built: &NodeImage) -> Self {
-        match chosen.filter(|_| built.bundle.is_some()) {
-            Some(name) => Self {
+        match (chosen, &built.bundle) {
+            (Some(name), Some(_)) => Self {
                 name: name.to_owned(),
                 file: None,
             },
-            None => Self {
+            _ => Self {
                 name: built.reference.clone(),
                 file: built.vm_box.clone(),
             },

@@ -1,6 +1,6 @@
 //! Host checks that several providers share: required tools and CPU virtualization support.
 
-use super::finding::{Finding, Status};
+use super::finding::{HostCheck, Status};
 use super::host::Host;
 use crate::artifact::tools::{MACHINES, SKOPEO, Tool, VAGRANT, all_missing};
 
@@ -8,11 +8,11 @@ use crate::artifact::tools::{MACHINES, SKOPEO, Tool, VAGRANT, all_missing};
 pub(super) const VAGRANT_SITE: &str = "https://developer.hashicorp.com/vagrant/install";
 
 /// Checks the tools that every provider needs.
-pub(super) fn findings(host: &Host) -> Vec<Finding> {
+pub(super) fn findings(host: &Host) -> Vec<HostCheck> {
     let check = |tool: &Tool| {
         let Tool { name, purpose, .. } = tool;
         if host.has(name) {
-            return Finding::ok(name, "installed");
+            return HostCheck::ok(name, "installed");
         }
         let found = format!("{name} is not on the PATH; Quorate needs it to {purpose}");
         let fix = if *tool == VAGRANT {
@@ -20,17 +20,17 @@ pub(super) fn findings(host: &Host) -> Vec<Finding> {
         } else {
             install(tool)
         };
-        Finding::new(name, Status::Missing, found, fix)
+        HostCheck::new(name, Status::Missing, found, fix)
     };
     MACHINES.iter().map(check).collect()
 }
 
 /// Checks skopeo, which downloads container images for pods.
-pub(super) async fn images(host: &Host) -> Finding {
+pub(super) async fn images(host: &Host) -> HostCheck {
     let help = host.run(SKOPEO.name, &["copy", "--help"]).await;
     if help.is_ok_and(|output| !output.stdout.contains("--preserve-digests")) {
         let found = "skopeo is too old, so pods can only use the images that come with Quorate";
-        return Finding::new(
+        return HostCheck::new(
             SKOPEO.name,
             Status::Limited,
             found,
@@ -38,21 +38,21 @@ pub(super) async fn images(host: &Host) -> Finding {
         );
     }
     if host.has(SKOPEO.name) {
-        return Finding::ok(SKOPEO.name, "installed");
+        return HostCheck::ok(SKOPEO.name, "installed");
     }
     let found = "skopeo is not on the PATH, so pods can only use the images that come with Quorate";
-    Finding::new(SKOPEO.name, Status::Limited, found, install(&SKOPEO))
+    HostCheck::new(SKOPEO.name, Status::Limited, found, install(&SKOPEO))
 }
 
 /// Checks the tools that build the node image. `more` lists those specific to the image format.
-pub(super) fn build(host: &Host, more: &[Tool]) -> Finding {
+pub(super) fn build(host: &Host, more: &[Tool]) -> HostCheck {
     let part = "build tools";
     match all_missing(more, |tool| host.has_tool(tool)) {
-        None => Finding::ok(part, "installed"),
+        None => HostCheck::ok(part, "installed"),
         Some((missing, fix)) => {
             let found =
                 format!("without {missing}, Quorate can only use a node image from the cache");
-            Finding::new(part, Status::Limited, found, fix)
+            HostCheck::new(part, Status::Limited, found, fix)
         }
     }
 }
@@ -63,7 +63,7 @@ pub(super) fn install(Tool { package, .. }: &Tool) -> String {
 }
 
 /// Checks for hardware virtualization support. Returns `None` if `/proc/cpuinfo` is unreadable.
-pub(super) fn virtualization(host: &Host) -> Option<Finding> {
+pub(super) fn virtualization(host: &Host) -> Option<HostCheck> {
     let cpus = host.read("/proc/cpuinfo")?;
     let flags = cpus
         .lines()
@@ -72,7 +72,7 @@ pub(super) fn virtualization(host: &Host) -> Option<Finding> {
     let has = |flag: &str| flags.split_whitespace().any(|word| word == flag);
     let part = "processor";
     if has("vmx") || has("svm") {
-        return Some(Finding::ok(part, "supports virtualization"));
+        return Some(HostCheck::ok(part, "supports virtualization"));
     }
     let fix = if has("hypervisor") {
         "this host is itself a virtual machine: enable nested virtualization in its hypervisor"
@@ -80,5 +80,5 @@ pub(super) fn virtualization(host: &Host) -> Option<Finding> {
         "enable VT-x (Intel), or AMD-V or SVM (AMD), in the firmware settings"
     };
     let found = "the processor does not support virtualization, or it is disabled (no vmx or svm in /proc/cpuinfo)";
-    Some(Finding::new(part, Status::Missing, found, fix))
+    Some(HostCheck::new(part, Status::Missing, found, fix))
 }

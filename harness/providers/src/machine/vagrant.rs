@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use minijinja::{Environment, UndefinedBehavior, context};
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Cluster, Machine, MachineName, paths};
 use quorate_remote::process::{Command, ProcessError};
 use tokio_util::sync::CancellationToken;
@@ -56,8 +56,8 @@ pub fn render(
         run => site.run.as_str(),
         topology => cluster.name.as_str(),
         provider,
-        boot_timeout => 120 * slowness(),
-        halt_timeout => 60 * slowness(),
+        boot_timeout => 120 * timeout_multiplier(),
+        halt_timeout => 60 * timeout_multiplier(),
         netmask => cluster.network.netmask().to_string(),
         prefix => site.prefix(),
         private_key => site.private_key().display().to_string(),
@@ -115,7 +115,7 @@ impl Vagrant {
             Some(machine) => up.arg(machine.as_str()),
             None => up.env("QUORATE_CREATES", "1"),
         };
-        up.deadline(UP_TIMEOUT * slowness())
+        up.timeout(UP_TIMEOUT * timeout_multiplier())
             .run_async(cancel)
             .await
             .map(drop)
@@ -124,7 +124,7 @@ impl Vagrant {
     /// Returns the command that shuts a machine down cleanly.
     pub(super) fn halt(&self, machine: &MachineName) -> Command {
         let halt = self.command("halt").arg(machine.as_str());
-        halt.deadline(HALT_TIMEOUT * slowness())
+        halt.timeout(HALT_TIMEOUT * timeout_multiplier())
     }
 
     /// Removes all machines.
@@ -133,7 +133,7 @@ impl Vagrant {
             .command("destroy")
             .args(["--force", "--parallel"])
             .env("QUORATE_STOP_TIMEOUT", "0");
-        destroy.deadline(DESTROY_TIMEOUT).output().await.map(drop)
+        destroy.timeout(DESTROY_TIMEOUT).output().await.map(drop)
     }
 
     /// Validates the Vagrantfile. The provider does not have to be installed.
@@ -253,7 +253,7 @@ pub async fn ensure_box(
         Some(file) => add.args(["--name", name]).arg(file),
         None => add.arg(name),
     };
-    add.deadline(DOWNLOAD_TIMEOUT)
+    add.timeout(DOWNLOAD_TIMEOUT)
         .run_async(cancel)
         .await
         .map(drop)

@@ -9,7 +9,7 @@ use quorate_model::Cluster;
 use quorate_remote::power::PowerReport;
 use quorate_remote::process::Command;
 
-use super::finding::Finding;
+use super::finding::HostCheck;
 use super::host::Host;
 use super::provider::{ResourceKind, Switch};
 use super::vm::{Hypervisor, power_report, value};
@@ -22,7 +22,7 @@ pub(super) struct VirtualBox;
 impl Hypervisor for VirtualBox {
     const NAME: &'static str = "virtualbox";
 
-    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> {
+    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<HostCheck> {
         findings::all(host, cluster).await
     }
 

@@ -14,7 +14,7 @@ use quorate_remote::power::{Link, PowerReport};
 use quorate_remote::process::{Command, Output, ProcessError};
 use tokio_util::sync::CancellationToken;
 
-use super::finding::Finding;
+use super::finding::HostCheck;
 use super::host::Host;
 use super::provider::{Provider, ResourceKind, Switch};
 use super::site::{MachineSite, VmBox};
@@ -30,7 +30,7 @@ pub(super) trait Hypervisor: std::fmt::Debug + Send + Sync {
     const NAME: &'static str;
 
     /// See [`Provider::findings`].
-    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<Finding>;
+    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<HostCheck>;
     /// Returns a command that changes a VM's power state.
     fn switch(&self, vm: &str, to: Switch) -> Command;
     /// Returns a command that lists a VM's network interfaces.
@@ -141,11 +141,11 @@ impl<H: Hypervisor> Provider for Vms<H> {
         H::NAME
     }
 
-    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> {
+    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<HostCheck> {
         self.0.findings(host, cluster).await
     }
 
-    async fn limits(&self, host: &Host) -> Vec<Finding> {
+    async fn limits(&self, host: &Host) -> Vec<HostCheck> {
         vec![tools::build(host, BOX)]
     }
 
@@ -153,7 +153,7 @@ impl<H: Hypervisor> Provider for Vms<H> {
         self.0.allows(host, network)
     }
 
-    fn form(&self, custom_box: bool) -> ImageFormat {
+    fn image_format(&self, custom_box: bool) -> ImageFormat {
         if custom_box {
             ImageFormat::Bundle
         } else {

@@ -18,7 +18,7 @@ use crate::job::Job;
 ///
 /// ```no_run
 /// # async fn test() -> quorate::Result {
-/// quorate::scenario("scenarios/kill-one-master.yaml").await
+/// quorate::scenario("scenarios/kill-master2.yaml").await
 /// # }
 /// ```
 ///

@@ -104,7 +104,7 @@ fn status_error_includes_signal() {
 fn deadline_terminates_process() {
     let started = Instant::now();
     let error =
-        run(&sh("echo begun; exec sleep 1000").deadline(Duration::from_millis(500))).unwrap_err();
+        run(&sh("echo begun; exec sleep 1000").timeout(Duration::from_millis(500))).unwrap_err();
     assert!(matches!(error, ProcessError::Deadline { .. }), "{error:?}");
     assert!(started.elapsed() < GRACE, "SIGTERM is enough");
 }
@@ -217,7 +217,7 @@ fn commands_run_in_concurrent_and_successive_runtimes() {
 async fn process_continues_while_future_is_not_polled() {
     let (send, mut lines) = tokio::sync::mpsc::unbounded_channel();
     let command = sh("seq 100000").on_line(move |line| send.send(line.to_owned()).unwrap());
-    let mut run = pin!(command.deadline(Duration::MAX).output());
+    let mut run = pin!(command.timeout(Duration::MAX).output());
     assert!(futures::poll!(&mut run).is_pending());
     while lines.recv().await.unwrap() != "100000" {}
     assert_eq!(run.await.unwrap().stdout.lines().count(), 100_000);
@@ -225,13 +225,13 @@ async fn process_continues_while_future_is_not_polled() {
 
 #[test]
 fn deadline_terminates_process_with_endless_output() {
-    let error = run(&sh("exec yes").deadline(Duration::from_millis(200))).unwrap_err();
+    let error = run(&sh("exec yes").timeout(Duration::from_millis(200))).unwrap_err();
     assert!(matches!(error, ProcessError::Deadline { .. }), "{error:?}");
 }
 
 #[test]
 fn deadline_terminates_process_with_closed_output() {
-    let command = sh("printf begun; exec sleep 1000 >&- 2>&-").deadline(Duration::from_secs(1));
+    let command = sh("printf begun; exec sleep 1000 >&- 2>&-").timeout(Duration::from_secs(1));
     let error = run(&command).unwrap_err();
     assert!(matches!(error, ProcessError::Deadline { .. }), "{error:?}");
     assert_eq!(error.tail(), ["begun"]);
@@ -262,7 +262,7 @@ fn run_stops_immediately_if_already_canceled() {
 #[test]
 fn deadline_terminates_background_processes_holding_output() {
     for streamed in [true, false] {
-        let command = sh("sleep 1000 & echo $!").deadline(Duration::from_secs(5));
+        let command = sh("sleep 1000 & echo $!").timeout(Duration::from_secs(5));
         let command = if streamed {
             command.on_line(|_| {})
         } else {
@@ -277,7 +277,7 @@ fn deadline_terminates_background_processes_holding_output() {
 #[test]
 fn deadline_does_not_wait_for_daemon_holding_output() {
     for streamed in [true, false] {
-        let command = sh("setsid sleep 20 & echo begun").deadline(Duration::from_secs(1));
+        let command = sh("setsid sleep 20 & echo begun").timeout(Duration::from_secs(1));
         let command = if streamed {
             command.on_line(|_| {})
         } else {
@@ -298,7 +298,7 @@ fn deadline_does_not_wait_for_daemon_holding_output() {
 #[test]
 fn leader_is_not_reaped_while_group_may_be_signaled() {
     let (send, pid) = std::sync::mpsc::channel();
-    let command = sh("echo $$; setsid sleep 20 &").deadline(Duration::from_secs(3));
+    let command = sh("echo $$; setsid sleep 20 &").timeout(Duration::from_secs(3));
     let command = command.on_line(move |line| send.send(line.to_owned()).unwrap());
     let running = std::thread::spawn(move || run(&command));
     let pid = pid.recv().unwrap();
@@ -322,7 +322,7 @@ fn kill_leftovers_kills_background_processes() {
     let left = Arc::new(Mutex::new(String::new()));
     let pid = Arc::clone(&left);
     let command = sh("sleep 1000 & echo $!")
-        .deadline(Duration::from_secs(60))
+        .timeout(Duration::from_secs(60))
         .kill_leftovers();
     run(&command.on_line(move |line| line.clone_into(&mut pid.lock().unwrap()))).unwrap();
     assert!(ends(&left.lock().unwrap()));

@@ -50,15 +50,15 @@ impl Baseline {
         }
     }
 
-    /// Builds a baseline from the runs that passed. Interactive runs are excluded, as are runs that
-    /// did not pass, because they ended early.
+    /// Builds a baseline from the runs that passed. Other runs are excluded, because they ended
+    /// early.
     ///
     /// # Errors
     /// Fails if no run passed, or if the runs differ in scenario, settings or versions.
     pub fn of<'a>(runs: impl IntoIterator<Item = &'a Summary>) -> Result<Self, String> {
         Self::combined(
             runs.into_iter()
-                .filter(|run| run.verdict == Verdict::Passed && !run.run.is_interactive)
+                .filter(|run| run.verdict == Verdict::Passed)
                 .map(Self::of_run),
         )
     }

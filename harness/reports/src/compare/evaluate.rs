@@ -120,12 +120,12 @@ fn evaluate_metric(id: &str, entry: &BaselineEntry, earlier: usize, p: f64) -> M
 
 /// Estimates how much higher `after` is than `before`, using the median of all pairwise differences
 /// (the Hodges-Lehmann estimator). Returns `None` if either side is empty.
-pub fn change(before: &[f64], after: &[f64]) -> Option<f64> {
+fn change(before: &[f64], after: &[f64]) -> Option<f64> {
     Spread::of(differences(before, after)).map(|differences| differences.median)
 }
 
 /// Returns `new - old` for every pair of values.
-pub fn differences(before: &[f64], after: &[f64]) -> Vec<f64> {
+fn differences(before: &[f64], after: &[f64]) -> Vec<f64> {
     let differences_from_before =
         |after: &f64| before.iter().map(|old| after - old).collect::<Vec<_>>();
     after.iter().flat_map(differences_from_before).collect()

@@ -104,38 +104,14 @@ impl Rule {
     }
 }
 
-const FAILED: &str = "api.failed-requests";
 const OUTAGE: Rule = Rule::higher_is_worse(Unit::Seconds, 25.0, 1.0);
 const FAILED_REQUESTS: Rule = Rule::higher_is_worse(Unit::Percent, 25.0, 1.0);
 const MEDIAN_LATENCY: Rule = Rule::higher_is_worse(Unit::Milliseconds, 25.0, 10.0);
 const P99_LATENCY: Rule = Rule::higher_is_worse(Unit::Milliseconds, 50.0, 100.0);
 const COUNT: Rule = Rule::higher_is_worse(Unit::Times, 50.0, 2.0);
+const LOST_WRITES: Rule = Rule::higher_is_worse(Unit::Times, 25.0, 0.0);
 /// The tolerance is wide because a hanging write or watch takes several seconds to time out.
 const GAP: Rule = Rule::higher_is_worse(Unit::Seconds, 50.0, 5.0);
-
-/// Returns metrics for comparing runs of different lengths, such as variants.
-///
-/// Failed requests are a count instead of a rate, because a shorter run has fewer successful
-/// requests. Each application's failed requests and lost writes are added.
-pub fn length_independent(summary: &Summary) -> IndexMap<String, BaselineEntry> {
-    let mut metrics = of(summary);
-    let failed = Rule::higher_is_worse(Unit::Times, 25.0, 4.0);
-    let lost = Rule::higher_is_worse(Unit::Times, 25.0, 0.0);
-    if let Some(api) = &summary.api {
-        metrics.insert(FAILED.to_owned(), failed.entry(api.failed as f64));
-    }
-    for app in apps(summary) {
-        let id = format!("{}.failed-requests", app.id);
-        metrics.insert(id, failed.entry(app.requests.failed as f64));
-    }
-    for application in &summary.applications {
-        if let Some(read) = &application.read_back {
-            let id = format!("{}.lost-writes", application.name);
-            metrics.insert(id, lost.entry(read.lost as f64));
-        }
-    }
-    metrics
-}
 
 /// Returns the requests of all clients except the main API client.
 fn apps(summary: &Summary) -> impl Iterator<Item = &ClientRequests> {
@@ -146,18 +122,9 @@ fn apps(summary: &Summary) -> impl Iterator<Item = &ClientRequests> {
     summary.apps.iter().chain(clients)
 }
 
-/// Builds a metric that is 100% for each run in which an event occurred, and 0% otherwise.
-pub fn rate(happened: impl Iterator<Item = Option<bool>>) -> BaselineEntry {
-    let percent = |happened: bool| 100.0 * f64::from(happened);
-    BaselineEntry {
-        samples: FlowSeq(happened.map(|event| event.map(percent)).collect()),
-        ..Rule::higher_is_worse(Unit::Percent, 0.0, 10.0).entry(0.0)
-    }
-}
-
 /// Returns a run's metrics in display order, keyed by IDs such as `bring-up` or
 /// `step-3.fault-to-not-ready`.
-pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
+pub(crate) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
     let mut metrics = IndexMap::new();
     let mut add = |id: &str, value: f64, rule: Rule| {
         let entry = metrics
@@ -181,7 +148,7 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
             seconds::of(api.longest_outage),
             OUTAGE,
         );
-        add(FAILED, api.failed_percent, FAILED_REQUESTS);
+        add("api.failed-requests", api.failed_percent, FAILED_REQUESTS);
         if let Some(latency) = api.latency_ms {
             add("api.median-latency", latency.median, MEDIAN_LATENCY);
             add("api.p99-latency", latency.p99, P99_LATENCY);
@@ -201,6 +168,14 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
     for app in apps(summary) {
         let id = format!("{}.longest-outage", app.id);
         add(&id, seconds::of(app.requests.longest_outage), OUTAGE);
+        let id = format!("{}.failed-requests", app.id);
+        add(&id, app.requests.failed_percent, FAILED_REQUESTS);
+    }
+    for application in &summary.applications {
+        if let Some(read) = &application.read_back {
+            let id = format!("{}.lost-writes", application.name);
+            add(&id, read.lost as f64, LOST_WRITES);
+        }
     }
     let measurements = summary
         .always
@@ -240,17 +215,17 @@ mod tests {
     }
 
     #[test]
-    fn length_independent_counts_application_failures_and_lost_writes() {
+    fn of_includes_application_failures_and_lost_writes() {
         let mut summary = Summary::of(&testing::recorded("worker-lost"));
         let read = json!({ "acknowledged": 9, "lost": 2, "losses": [], "rejected-present": 0 });
         let db = json!({ "name": "db", "clients": [], "read-back": read, "split-brains": [] });
         summary
             .applications
             .push(serde_json::from_value(db).unwrap());
-        let metrics = length_independent(&summary);
+        let metrics = of(&summary);
         assert_eq!(metrics["db.lost-writes"].samples.0, [Some(2.0)]);
         let failed = &metrics["http://master1:30081/.failed-requests"];
-        assert!(failed.samples.0[0] > Some(20.0), "{failed:?}");
+        assert!(failed.samples.0[0] > Some(5.0), "{failed:?}");
     }
 
     #[test]

@@ -6,8 +6,8 @@
 
 pub mod baseline;
 pub mod evaluate;
-pub mod metric;
-pub mod permutation;
+pub(crate) mod metric;
+mod permutation;
 
 #[cfg(test)]
 mod testing;

@@ -27,8 +27,9 @@ const SEED: u64 = 0x0051_756f_7261_7465;
 /// Relative differences below this are rounding errors.
 const EPSILON: f64 = 1e-9;
 
-/// Returns the adjusted p-value of each metric. The last `new_runs` samples of each are the new ones.
-pub fn p_values(
+/// Returns the adjusted p-value of each metric. The last `new_runs` samples of each are the new
+/// ones.
+pub(super) fn p_values(
     metrics: &IndexMap<String, BaselineEntry>,
     total_runs: usize,
     new_runs: usize,

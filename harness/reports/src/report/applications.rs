@@ -47,10 +47,10 @@ pub(super) fn applications(
     steps_ended: Moment,
 ) -> Vec<Application> {
     let application = |name: &str| {
-        let client = |client: &quorate_model::App| {
+        let client = |client: &quorate_model::ClientId| {
             let requests = Requests::across(
-                &history.client_off(client),
-                history.requests_of(client),
+                &history.client_off_periods(client),
+                history.clients.requests_of(client),
                 from,
                 to,
             )?;
@@ -58,7 +58,7 @@ pub(super) fn applications(
         };
         Application {
             name: name.to_owned(),
-            clients: history.clients(name).filter_map(client).collect(),
+            clients: history.clients.writers(name).filter_map(client).collect(),
             read_back: last_read_back(history, Some(name), steps_ended).map(|audit| ReadBack {
                 acknowledged: audit.acknowledged,
                 lost: audit.lost,
@@ -68,7 +68,7 @@ pub(super) fn applications(
             split_brains: history.split_brains(name, from, to),
         }
     };
-    history.applications().map(application).collect()
+    history.clients.applications().map(application).collect()
 }
 
 #[cfg(test)]
@@ -89,9 +89,10 @@ mod tests {
                 let write = EventKind::ClientWrite {
                     of: "db".to_owned(),
                     from: Some(MachineName(format!("worker{index}"))),
-                    outcome: match is_acknowledged {
-                        true => WriteOutcome::Acknowledged,
-                        false => WriteOutcome::Unknown,
+                    outcome: if is_acknowledged {
+                        WriteOutcome::Acknowledged
+                    } else {
+                        WriteOutcome::Unknown
                     },
                     latency_ms: 0.1,
                     server: is_acknowledged.then(|| server.to_string()),
@@ -101,7 +102,12 @@ mod tests {
             }
         }
         let end = Moment::from_secs(99.0);
-        let all = applications(&History::of(&log.finish()), Moment::START, end, end);
+        let all = applications(
+            &History::from_events(&log.finish()),
+            Moment::START,
+            end,
+            end,
+        );
         all[0]
             .split_brains
             .iter()

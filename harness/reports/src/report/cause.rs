@@ -20,7 +20,7 @@ const CLOCK_TOLERANCE: Duration = Duration::from_secs(2);
 const ASSUMED_UPTIME: Duration = Duration::from_secs(30);
 
 /// The circumstances of a failure.
-pub(super) struct Context<'a> {
+pub(super) struct Circumstances<'a> {
     pub(super) events: &'a [Event],
     pub(super) summary: &'a Summary,
     /// The time at which the failure was detected.
@@ -76,7 +76,7 @@ impl CrashedContainer<'_> {
     }
 }
 
-impl<'a> Context<'a> {
+impl<'a> Circumstances<'a> {
     /// Returns the crash, faults or restarts that preceded the failure, if any.
     pub(super) fn cause(&self) -> Option<Cause<'a>> {
         let crash = || {
@@ -139,7 +139,7 @@ impl<'a> Context<'a> {
             .iter()
             .filter(|event| event.at >= since)
             .filter_map(|event| {
-                let EventKind::Crash(crash) = &event.what else {
+                let EventKind::Crash(crash) = &event.kind else {
                     return None;
                 };
                 let in_run = |time: Timestamp| event.at - event.wall.duration_since(time);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::text::time;
-use quorate_model::{App, Destination, Probe};
+use quorate_model::{ClientId, Destination, Probe};
 
 use super::Summary;
 use super::applications::Application;
@@ -28,7 +28,7 @@ pub fn client_results(summary: &Summary) -> Vec<String> {
         let longest = outage(writes.longest_gap, writes.is_truncated);
         lines.push(format!("API writes: longest outage {longest}"));
     }
-    let reused = App::Probe(Probe {
+    let reused = ClientId::Probe(Probe {
         is_reused: true,
         ..Probe::to(Destination::Api)
     })

@@ -7,7 +7,7 @@ use std::mem::{Discriminant, discriminant};
 use std::time::Duration;
 
 use quorate_model::event::{
-    Etcd, EtcdHash, Event, EventKind, Provider, Ready, Readyz, Silence, StreamState, Test,
+    Etcd, EtcdHash, Event, EventKind, ProbeResult, Provider, Ready, Readyz, Silence, StreamState,
     WritesAudit,
 };
 use quorate_model::history::History;
@@ -53,17 +53,17 @@ impl EventLine {
 /// Returns a line for each notable event, step and API outage, in chronological order.
 pub(super) fn event_lines(events: &[Event], summary: &Summary) -> Vec<EventLine> {
     let mut describer = Describer {
-        members: History::of(events).members,
+        members: History::from_events(events).etcd.machines_by_id().clone(),
         ..Describer::default()
     };
     // The kubeconfig is useful only while the machines exist.
     let relevant_events = events
         .iter()
-        .filter(|event| !matches!(event.what, EventKind::Kubeconfig { .. }));
+        .filter(|event| !matches!(event.kind, EventKind::Kubeconfig { .. }));
     let line = |event: &Event| {
         Some(EventLine {
             at: event.began(),
-            class: class(&event.what),
+            class: class(&event.kind),
             text: describer.describe_change(event)?,
         })
     };
@@ -125,7 +125,7 @@ pub(super) fn highlights(events: &[Event], summary: &Summary) -> Vec<EventLine> 
 
 fn class(what: &EventKind) -> &'static str {
     match what {
-        EventKind::Fault { verb, .. } if verb.reverts() => "revert",
+        EventKind::Fault { action, .. } if action.reverts() => "revert",
         EventKind::Fault { .. } => "fault",
         EventKind::Violation { .. } | EventKind::Unexplained { .. } | EventKind::Crash(_) => {
             "failed"
@@ -141,7 +141,7 @@ fn class(what: &EventKind) -> &'static str {
 impl Describer {
     /// Describes an event, or returns `None` if it is routine or repeats its subject's last state.
     pub(super) fn describe_change(&mut self, event: &Event) -> Option<String> {
-        let what = &event.what;
+        let what = &event.kind;
         if let EventKind::Etcd(Etcd {
             machine,
             member: Some(member),
@@ -155,7 +155,7 @@ impl Describer {
             EventKind::Etcd(Etcd { machine, .. })
             | EventKind::Readyz(Readyz { machine, .. })
             | EventKind::VirtualIp { machine, .. } => (machine.clone(), text.clone()),
-            EventKind::Test(test) => (test.id.clone(), text.clone()),
+            EventKind::ProbeResult(test) => (test.id.clone(), text.clone()),
             EventKind::Unsent { client, .. } => (client.to_string(), text.clone()),
             // One error usually interrupts all watches and recurs on every reconnection attempt.
             EventKind::Watch {
@@ -169,7 +169,7 @@ impl Describer {
         let before = self
             .reported
             .insert((discriminant(what), subject), state.clone());
-        text.filter(|_| before != Some(state))
+        if before != Some(state) { text } else { None }
     }
 
     /// Describes an event, or returns `None` if it is routine.
@@ -191,16 +191,16 @@ impl Describer {
                 format!("{machine} {has} the virtual IP")
             }
             EventKind::Fault {
-                verb,
+                action,
                 machine,
                 reverted,
                 ..
             } => {
-                let kind = if verb.reverts() { "revert" } else { "fault" };
-                match &verb.subject {
+                let kind = if action.reverts() { "revert" } else { "fault" };
+                match &action.subject {
                     // A custom fault's YAML key is `fault`, which would repeat the prefix.
-                    Some(name) if verb.name == "fault" => format!("{kind}: {name} on {machine}"),
-                    _ => format!("{kind}: {}", title(verb, machine, reverted)),
+                    Some(name) if action.name == "fault" => format!("{kind}: {name} on {machine}"),
+                    _ => format!("{kind}: {}", title(action, machine, reverted)),
                 }
             }
             EventKind::Selection {
@@ -261,7 +261,7 @@ impl Describer {
                 state, gap, error, ..
             } => describe_stream(*state, *gap, error)?,
             EventKind::WritesAudit(audit) => describe_audit(audit),
-            EventKind::Test(test) => describe_test(test),
+            EventKind::ProbeResult(test) => describe_test(test),
             EventKind::Unsent { client, unknown } => {
                 format!(
                     "could not send a request for {client}: {}",
@@ -362,7 +362,7 @@ fn describe_audit(audit: &WritesAudit) -> String {
     )
 }
 
-fn describe_test(test: &Test) -> String {
+fn describe_test(test: &ProbeResult) -> String {
     let check = &test.check;
     match &test.evaluation {
         Evaluation::True => check.clone(),

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 
 use quorate_diagnosis::logs::condense;
 use quorate_diagnosis::{Diagnosis, Finding, FindingKind, diagnose};
-use quorate_model::event::{Event, EventKind, NO_LINE, Phase, Verdict};
+use quorate_model::event::{Event, EventKind, Phase, Verdict};
 use quorate_model::history::History;
-use quorate_model::{Moment, ScenarioPart, Symptom};
+use quorate_model::{Moment, ScenarioPart};
 
-use super::cause::{Cause, Context};
+use super::cause::{Cause, Circumstances};
 use super::describe::shorten;
 use super::formatting::{first_line, label};
 use super::span::{Outcome, Span, Step};
@@ -26,7 +26,7 @@ impl Failure {
         if summary.verdict == Verdict::Passed {
             return None;
         }
-        let recorded = events.iter().rev().find_map(|event| match &event.what {
+        let recorded = events.iter().rev().find_map(|event| match &event.kind {
             EventKind::RunEnded { symptom, .. } => symptom.as_ref(),
             _ => None,
         });
@@ -35,7 +35,7 @@ impl Failure {
             Some(ScenarioPart::Invariant(index)) => Some(index),
             _ => None,
         };
-        let span = decisive_span(summary, &symptom);
+        let span = decisive_span(summary);
         let ended = span
             .and_then(|span| span.end)
             .unwrap_or(summary.run.last_event());
@@ -52,11 +52,11 @@ impl Failure {
         };
         let mut machines = BTreeSet::from_iter(symptom.machines());
         machines.extend(span.and_then(|span| span.machine.as_deref()));
-        machines.extend(events.iter().filter_map(|event| match &event.what {
+        machines.extend(events.iter().filter_map(|event| match &event.kind {
             EventKind::Unexplained { machine, .. } if recorded.is_none() => Some(machine.as_str()),
             _ => None,
         }));
-        let context = Context {
+        let context = Circumstances {
             events,
             summary,
             at,
@@ -81,7 +81,9 @@ impl Failure {
             diagnosis.findings.retain(|finding| finding.fix.is_some());
         }
         // If a finding has a fix, the crash is probably a consequence of that finding.
-        if let Some(crashed) = crashed.filter(|_| !diagnosis.has_remedy()) {
+        if let Some(crashed) = crashed
+            && !diagnosis.has_remedy()
+        {
             let crash = Finding::new(FindingKind::CrashLoop, condense(&crashed.crash.to_string()));
             diagnosis.findings.insert(0, crash);
         }
@@ -119,12 +121,12 @@ impl Failure {
 fn history_before_revert(events: &[Event], failed: Moment) -> History {
     let snapshot = events
         .iter()
-        .find(|event| event.at > failed && matches!(event.what, EventKind::Snapshot(_)));
+        .find(|event| event.at > failed && matches!(event.kind, EventKind::Snapshot(_)));
     let collected = events.iter().filter(|event| {
-        event.at > failed && matches!(event.what, EventKind::Warning { .. } | EventKind::Crash(_))
+        event.at > failed && matches!(event.kind, EventKind::Warning { .. } | EventKind::Crash(_))
     });
     let before = events.iter().take_while(|event| event.at <= failed);
-    History::of(before.chain(collected).chain(snapshot))
+    History::from_events(before.chain(collected).chain(snapshot))
 }
 
 /// Returns the invariant at `index` and its violation. If no violation was recorded, for example
@@ -167,16 +169,7 @@ fn step_at(summary: &Summary, at: Moment) -> Option<usize> {
 /// - that was interrupted, for example because a machine was stopped externally,
 /// - in cleanup whose outcome equals the verdict, or
 /// - that is unfinished because the run was killed.
-fn decisive_span<'a>(summary: &'a Summary, symptom: &Symptom) -> Option<&'a Span> {
-    // In the console, interactive steps can fail without determining the verdict.
-    let counts = |step: usize| match symptom.origin {
-        _ if !summary.run.is_interactive => true,
-        Some(origin) => origin == ScenarioPart::Step(step),
-        None => summary
-            .steps
-            .get(step)
-            .is_some_and(|step| step.line != NO_LINE),
-    };
+fn decisive_span(summary: &Summary) -> Option<&Span> {
     let rank = |span: &&Span| match (span.outcome, span.phase == Phase::CleanUp) {
         (outcome, false) if outcome == summary.verdict.into() => 4,
         (Outcome::Interrupted, false) => 3,
@@ -187,7 +180,7 @@ fn decisive_span<'a>(summary: &'a Summary, symptom: &Symptom) -> Option<&'a Span
     summary
         .spans
         .iter()
-        .filter(|span| rank(span) > 0 && span.step.is_none_or(counts))
+        .filter(|span| rank(span) > 0)
         .max_by_key(|span| (rank(span), span.step.is_some()))
 }
 
@@ -211,14 +204,11 @@ fn expected_and_actual<'a>(summary: &'a Summary, span: Option<&'a Span>) -> (Str
             }),
             _,
         ) => {
-            let expected = expects
-                .as_ref()
-                .filter(|_| summary.verdict == Verdict::Failed)
-                .unwrap_or(title);
-            match *line {
-                NO_LINE => format!("{expected} (step {})", step + 1),
-                line => format!("{expected} (step {}, line {line})", step + 1),
-            }
+            let expected = match expects {
+                Some(expects) if summary.verdict == Verdict::Failed => expects,
+                _ => title,
+            };
+            format!("{expected} (step {}, line {line})", step + 1)
         }
         (None, Some(span)) => label(None, span.machine.as_deref(), &span.title),
         (None, None) => "a complete run".to_owned(),
@@ -228,7 +218,7 @@ fn expected_and_actual<'a>(summary: &'a Summary, span: Option<&'a Span>) -> (Str
 
 /// Returns the most recent Kubernetes warning events about pending pods, and about the objects
 /// involved in the failure since `from`.
-fn warnings(context: &Context<'_>, from: Moment) -> Vec<String> {
+fn warnings(context: &Circumstances<'_>, from: Moment) -> Vec<String> {
     let verdict = context.summary.verdict;
     let mut found = Vec::new();
     // Earlier warnings belong to a cluster that was replaced.
@@ -239,7 +229,7 @@ fn warnings(context: &Context<'_>, from: Moment) -> Vec<String> {
             message,
             since,
             pending,
-        } = &event.what
+        } = &event.kind
         else {
             continue;
         };
@@ -276,6 +266,8 @@ fn warnings(context: &Context<'_>, from: Moment) -> Vec<String> {
 mod tests {
     use quorate_model::event::Crash;
     use quorate_model::{Subject, SymptomKind};
+
+    use quorate_model::Symptom;
 
     use super::*;
     use crate::report::explanation::{explanation, next_steps};
@@ -365,10 +357,11 @@ mod tests {
         let verdict = Verdict::Failed;
         let reason = "the API does not answer".to_owned();
         no_quorum.push(Event {
-            what: EventKind::RunEnded {
+            kind: EventKind::RunEnded {
                 verdict,
                 reason,
                 symptom: Some(SymptomKind::ApiUnavailable.into()),
+                error: None,
             },
             ..last
         });

@@ -140,7 +140,7 @@ mod tests {
             ..InvariantResult::default()
         };
         let mut evaluated = events.last().unwrap().clone();
-        evaluated.what = EventKind::Evaluated {
+        evaluated.kind = EventKind::Evaluated {
             index: 0,
             invariant: String::new(),
             result,

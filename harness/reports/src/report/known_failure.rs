@@ -11,10 +11,13 @@ use super::summary::{KnownFailure, Reproduction, Summary};
 
 /// Returns the known failure that determines the result, or `None` if the scenario has none.
 pub(super) fn of(events: &[Event], summary: &Summary) -> Option<KnownFailure> {
-    let marks = Vec::from_iter(events.iter().filter_map(|event| match &event.what {
-        EventKind::KnownFailure { of, link } => Some((of, link)),
-        _ => None,
-    }));
+    let marks: Vec<_> = events
+        .iter()
+        .filter_map(|event| match &event.kind {
+            EventKind::KnownFailure { of, link } => Some((of, link)),
+            _ => None,
+        })
+        .collect();
     let failures = failures(summary);
     let is_marked =
         |failure: &Option<ScenarioPart>| marks.iter().any(|mark| Some(mark.0) == failure.as_ref());
@@ -47,10 +50,12 @@ fn failures(summary: &Summary) -> Vec<Option<ScenarioPart>> {
     };
     // Skip earlier spans, which may belong to a reused cluster that was then replaced.
     let since_first_step = summary.spans.iter().skip_while(|span| span.step.is_none());
-    let spans = since_first_step.filter(counts).map(|span| {
-        let step = span.step.filter(|_| span.phase == Phase::Scenario);
-        step.map(ScenarioPart::Step)
-    });
+    let spans = since_first_step
+        .filter(counts)
+        .map(|span| match span.phase {
+            Phase::Scenario => span.step.map(ScenarioPart::Step),
+            _ => None,
+        });
     let invariants = summary
         .always
         .iter()
@@ -152,7 +157,13 @@ mod tests {
             link: LINK.to_owned(),
         };
         let first = events[0].clone();
-        events.insert(1, Event { what, ..first });
+        events.insert(
+            1,
+            Event {
+                kind: what,
+                ..first
+            },
+        );
         events
     }
 
@@ -222,7 +233,7 @@ mod tests {
         let last = events
             .iter_mut()
             .rev()
-            .find_map(|event| match &mut event.what {
+            .find_map(|event| match &mut event.kind {
                 EventKind::SpanEnded { verdict, .. } => Some(verdict),
                 _ => None,
             });

@@ -72,7 +72,7 @@ pub fn window(
 ) -> Result<RangeInclusive<Moment>, String> {
     let (from, to) = match around {
         LogFocus::At(seconds) => {
-            let at = StepClock::of(&log.events).time_of(seconds);
+            let at = StepClock::from_events(&log.events).time_of(seconds);
             (at, at)
         }
         LogFocus::Step(step) => {
@@ -221,7 +221,9 @@ fn read_log_stream(
         if let Some((wall, source, text)) = parsed {
             add(wall, source, text);
             last = Some((wall, source.to_owned()));
-        } else if let Some((wall, source)) = last.as_ref().filter(|_| line.starts_with(' ')) {
+        } else if let Some((wall, source)) = last.as_ref()
+            && line.starts_with(' ')
+        {
             add(*wall, source, line.trim());
         } else {
             last = None;

@@ -370,7 +370,7 @@ mod tests {
             }
             assert_eq!(
                 time_to_status(
-                    &History::of(&log.finish()),
+                    &History::from_events(&log.finish()),
                     "master2",
                     Moment::from_secs(10.0),
                     Moment::from_secs(60.0),
@@ -406,7 +406,7 @@ mod tests {
                     leader,
                 );
             }
-            let history = History::of(&log.finish());
+            let history = History::from_events(&log.finish());
             assert_eq!(
                 time_to_another(
                     &leaders(&history),
@@ -446,7 +446,7 @@ mod tests {
                 },
             );
         }
-        let history = History::of(&log.finish());
+        let history = History::from_events(&log.finish());
         assert_eq!(
             time_to_another(
                 &history.virtual_ip_moves,
@@ -485,7 +485,8 @@ mod tests {
             for (node, renewed) in renewals {
                 log.lease(renewed + 3.0, node, *renewed);
             }
-            lease_renewal(&History::of(&log.finish())).map(|interval| interval.as_secs_f64())
+            lease_renewal(&History::from_events(&log.finish()))
+                .map(|interval| interval.as_secs_f64())
         };
         assert_eq!(of(&[]), None);
         assert_eq!(of(&[("a", 1.0), ("b", 5.0)]), None);

@@ -82,13 +82,14 @@ pub(super) fn observed(
     let window = from..=to;
     // The first election happened before the run started observing etcd.
     let elections = history
-        .elections
+        .etcd
+        .elections()
         .iter()
         .skip(1)
         .filter(|election| window.contains(&election.at));
     let audit = last_read_back(history, None, steps_ended);
     Observations {
-        writes: summarize_writes(&history.writes, from, to).map(|writes| Writes {
+        writes: summarize_writes(history.clients.api_writes(), from, to).map(|writes| Writes {
             lost: audit.map(|audit| audit.lost),
             out_of_order: audit.map(|audit| audit.out_of_order),
             leftover: audit.map_or(0, |audit| audit.leftover),
@@ -110,7 +111,7 @@ pub(super) fn last_read_back<'a>(
     of: Option<&str>,
     steps_ended: Moment,
 ) -> Option<&'a WritesAudit> {
-    let audit = history.audit(of)?;
+    let audit = history.clients.audit(of)?;
     (audit.at >= steps_ended || audit.lost > 0).then_some(audit)
 }
 
@@ -187,7 +188,7 @@ mod tests {
         };
         log.add(15.0, EventKind::WritesAudit(audit));
         let observed = observed(
-            &History::of(&log.finish()),
+            &History::from_events(&log.finish()),
             Moment::from_secs(10.0),
             Moment::from_secs(20.0),
             Moment::from_secs(10.0),
@@ -247,7 +248,7 @@ mod tests {
         }
         assert_eq!(
             observed(
-                &History::of(&log.finish()),
+                &History::from_events(&log.finish()),
                 Moment::from_secs(10.0),
                 Moment::from_secs(20.0),
                 Moment::from_secs(10.0)

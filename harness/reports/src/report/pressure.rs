@@ -38,7 +38,7 @@ pub(super) fn note(events: &[Event], summary: &Summary) -> Option<String> {
     let time = began.min(failure.at - MIN_SAMPLES as u32 * interval)..=failure.at + interval;
     let (cpu, io): (Vec<usize>, Vec<usize>) = events
         .iter()
-        .filter_map(|event| match event.what {
+        .filter_map(|event| match event.kind {
             EventKind::Pressure { cpu, io } if time.contains(&event.at) => {
                 Some((usize::from(cpu), usize::from(io)))
             }
@@ -69,7 +69,7 @@ mod tests {
         let sample = Event {
             at: failure.at,
             wall: events[0].wall,
-            what: EventKind::Pressure { cpu: 98, io: 0 },
+            kind: EventKind::Pressure { cpu: 98, io: 0 },
         };
         events.extend(std::iter::repeat_n(sample, MIN_SAMPLES));
         assert!(note(&events, &summary).is_some());
@@ -94,7 +94,7 @@ mod tests {
             let samples = [4.0, 2.0, 0.0].map(|ago| Event {
                 at: Moment::from_secs(until - ago),
                 wall: events[0].wall,
-                what: EventKind::Pressure { cpu, io },
+                kind: EventKind::Pressure { cpu, io },
             });
             events.splice(1..1, samples);
             let notes = Summary::of(&events).caveats;

@@ -42,7 +42,11 @@ pub fn markdown(comparison: &Comparison) -> String {
 
 /// Returns one line per regression or error, or a single line if there is none.
 pub fn verdict(comparison: &Comparison) -> Vec<String> {
-    let mut problems = Vec::from_iter(comparison.findings.iter().filter_map(describe_regression));
+    let mut problems: Vec<_> = comparison
+        .findings
+        .iter()
+        .filter_map(describe_regression)
+        .collect();
     problems.extend(
         comparison
             .mismatch()
@@ -96,7 +100,11 @@ fn title(comparison: &Comparison) -> String {
 fn row(comparison: &Comparison, finding: &MetricResult) -> [String; 7] {
     let unit = finding.unit;
     // With too few runs, no p-value can be significant, so showing one would be misleading.
-    let p = finding.p.filter(|_| comparison.needed.is_none());
+    let p = if comparison.needed.is_none() {
+        finding.p
+    } else {
+        None
+    };
     let signed = |change: f64| {
         format!(
             "{}{}",

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_model::history::{Outage, Periods, Request, between, percentile};
 use quorate_model::milliseconds;
-use quorate_model::{App, Moment};
+use quorate_model::{ClientId, Moment};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -40,7 +40,8 @@ pub struct Requests {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct ClientRequests {
-    /// A stable identifier, such as `api@worker1+reused`. Baselines store the client's metrics under it.
+    /// A stable identifier, such as `api@worker1+reused`. Baselines store the client's metrics
+    /// under it.
     pub id: String,
     /// The client's name in reports.
     pub name: String,
@@ -50,9 +51,9 @@ pub struct ClientRequests {
 }
 
 impl ClientRequests {
-    pub(super) fn new(client: &App, requests: Requests) -> Self {
+    pub(super) fn new(client: &ClientId, requests: Requests) -> Self {
         let name = match client {
-            App::ReusedApi(route, _) => format!("{route} over a reused connection"),
+            ClientId::ReusedApi(route, _) => format!("{route} over a reused connection"),
             _ => client.to_string(),
         };
         Self {
@@ -174,7 +175,7 @@ mod tests {
 
     fn api(log: LogBuilder, from: f64, to: f64) -> Option<Requests> {
         Requests::among(
-            &History::of(&log.finish()).requests,
+            History::from_events(&log.finish()).clients.api_reads(),
             Moment::from_secs(from),
             Moment::from_secs(to),
         )

@@ -44,7 +44,7 @@ pub(super) fn restarts(
             .iter()
             .filter(|event| from < event.at && event.at <= to)
     };
-    let Some(parallel) = events().find_map(|event| match event.what {
+    let Some(parallel) = events().find_map(|event| match event.kind {
         EventKind::Procedure { parallel, .. } => Some(parallel),
         _ => None,
     }) else {
@@ -54,7 +54,7 @@ pub(super) fn restarts(
     for event in events() {
         let EventKind::Restart {
             machine, service, ..
-        } = &event.what
+        } = &event.kind
         else {
             continue;
         };
@@ -76,11 +76,11 @@ pub(super) fn restarts(
             let next = later
                 .iter()
                 .find(|(_, other, _)| *other == machine)
-                .or(later.first().filter(|_| !parallel));
+                .or(if parallel { None } else { later.first() });
             let end = next.map_or(to, |(at, ..)| *at);
             // Attribute requests by send time, because a hanging request may fail during the next
             // restart.
-            let requests = history.requests.iter();
+            let requests = history.clients.api_reads().iter();
             let sent = Vec::from_iter(
                 requests
                     .filter(|request| (start..end).contains(&request.sent))
@@ -146,7 +146,7 @@ mod tests {
             };
             restarts(
                 &events,
-                &History::of(&events),
+                &History::from_events(&events),
                 Moment::from_secs(1.0),
                 Moment::from_secs(to),
             )
@@ -188,7 +188,7 @@ mod tests {
             let events = log.finish();
             let restarts = restarts(
                 &events,
-                &History::of(&events),
+                &History::from_events(&events),
                 Moment::from_secs(1.0),
                 Moment::from_secs(20.0),
             );

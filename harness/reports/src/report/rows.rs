@@ -64,7 +64,9 @@ pub(super) fn metrics(summary: &Summary) -> Vec<[String; 3]> {
         ("etcd: leader elections", summary.observed.leader_elections),
         ("cluster watches: interruptions", summary.watch_cuts),
     ] {
-        rows.extend((count > 0).then(|| row(name, count.to_string(), "")));
+        if count > 0 {
+            rows.push(row(name, count.to_string(), ""));
+        }
     }
     rows
 }

@@ -118,7 +118,7 @@ pub struct FaultSummary {
     /// The zero-based index of the scenario step. Absent for reverts during cleanup.
     pub step: Option<usize>,
     /// The step's name in scenario files, such as `kill`.
-    pub verb: String,
+    pub action: String,
     /// The affected machine.
     pub machine: String,
     /// A description, such as `stop-service etcd on master2`.
@@ -129,9 +129,17 @@ pub struct FaultSummary {
 
 /// Returns the time of each etcd election and the machine of the new leader.
 pub(super) fn leaders(history: &History) -> Vec<(Moment, String)> {
-    let machine = |id: &String| history.members.get(id).cloned().unwrap_or_default();
+    let machine = |id: &String| {
+        history
+            .etcd
+            .machines_by_id()
+            .get(id)
+            .cloned()
+            .unwrap_or_default()
+    };
     history
-        .elections
+        .etcd
+        .elections()
         .iter()
         .map(|election| (election.at, machine(&election.leader)))
         .collect()
@@ -142,11 +150,11 @@ pub(super) fn faults(events: &[Event], history: &History) -> Vec<FaultSummary> {
     let fault = |event: &Event| {
         let EventKind::Fault {
             step,
-            verb,
+            action,
             machine,
             reverted,
             ..
-        } = &event.what
+        } = &event.kind
         else {
             return None;
         };
@@ -157,12 +165,15 @@ pub(super) fn faults(events: &[Event], history: &History) -> Vec<FaultSummary> {
             .find(|fault| fault.machine == *machine && fault.begun == begun);
         Some(FaultSummary {
             begun,
-            over: same.filter(|_| !verb.reverts()).and_then(|same| same.over),
+            over: match same {
+                Some(same) if !action.reverts() => same.ended_at,
+                _ => None,
+            },
             step: *step,
-            verb: verb.name.clone(),
+            action: action.name.clone(),
             machine: machine.clone(),
-            title: title(verb, machine, reverted),
-            reverts: verb.reverts(),
+            title: title(action, machine, reverted),
+            reverts: action.reverts(),
         })
     };
     let mut faults: Vec<FaultSummary> = events.iter().filter_map(fault).collect();
@@ -172,10 +183,10 @@ pub(super) fn faults(events: &[Event], history: &History) -> Vec<FaultSummary> {
 
 /// Describes a fault or revert on a machine. `restore` can revert several kinds of faults, so its
 /// title names the reverted one, as in `restore master2 from pause`.
-pub(super) fn title(verb: &FaultAction, machine: &str, reverted: &[FaultAction]) -> String {
-    let title = verb.describe(&machine);
+pub(super) fn title(action: &FaultAction, machine: &str, reverted: &[FaultAction]) -> String {
+    let title = action.describe(&machine);
     match reverted {
-        [fault, ..] if verb.is_restore() => format!("{title} from {fault}"),
+        [fault, ..] if action.is_restore() => format!("{title} from {fault}"),
         _ => title,
     }
 }

@@ -7,7 +7,7 @@ use quorate_model::event::{
 };
 use quorate_model::history::{History, Request};
 use quorate_model::text::time;
-use quorate_model::{App, Moment};
+use quorate_model::{ClientId, Moment};
 
 use super::applications::applications;
 use super::metrics::metrics;
@@ -20,7 +20,7 @@ use super::{known_failure, pressure, versions};
 
 fn is_sample(event: &Event) -> bool {
     matches!(
-        event.what,
+        event.kind,
         EventKind::ApiSample { .. } | EventKind::AppSample { .. }
     )
 }
@@ -32,7 +32,7 @@ impl Summary {
         for event in events {
             summary.add(event);
         }
-        let history = History::of(events);
+        let history = History::from_events(events);
         summary.close_unfinished();
         summary.add_results(events);
         summary.measure_steps(events, &history);
@@ -44,14 +44,14 @@ impl Summary {
                 .rfind(|event| is_sample(event))
                 .map_or(to, |last| to.max(last.at));
         }
-        summary.api = Requests::among(&history.requests, from, to);
+        summary.api = Requests::among(history.clients.api_reads(), from, to);
         summary.apps = apps(&history, from, to);
         summary.applications = applications(&history, from, to, summary.steps_ended());
         summary.observed = observed(&history, from, to, summary.steps_ended());
         summary.stops = quorate_diagnosis::stops(events, &history, from..summary.steps_ended());
         summary.weaknesses =
             quorate_diagnosis::weaknesses(events, &history, &summary.stops, summary.steps_ended());
-        summary.watch_cuts = history.watch_cuts;
+        summary.watch_cuts = history.watch_disconnections;
         summary.faults = faults(events, &history);
         let end = summary.run.ended.then_some(summary.run.last_event());
         summary.metrics = metrics(end, &summary.spans, &summary.faults, &history);
@@ -90,7 +90,11 @@ impl Summary {
             step.message.clone_from(&span.message);
             step.start = Some(span.start);
             step.duration = Some(span.duration);
-            step.api = Requests::among(&history.requests, span.start, span.start + span.duration);
+            step.api = Requests::among(
+                history.clients.api_reads(),
+                span.start,
+                span.start + span.duration,
+            );
             let end = span.end.unwrap_or(self.run.last_event());
             step.restarts = restarts(events, history, span.start, end);
         }
@@ -99,7 +103,7 @@ impl Summary {
     /// Sets each invariant's result. Truncated logs and logs from earlier versions record only
     /// violations, so their results are inferred.
     fn add_results(&mut self, events: &[Event]) {
-        let mut results = events.iter().filter_map(|event| match &event.what {
+        let mut results = events.iter().filter_map(|event| match &event.kind {
             EventKind::Evaluated { result, .. } => Some(result.clone()),
             _ => None,
         });
@@ -166,11 +170,10 @@ impl Summary {
     fn add(&mut self, event: &Event) {
         let at = event.at;
         // Comparisons are appended after the run has ended.
-        if !matches!(event.what, EventKind::Compared { .. }) {
+        if !matches!(event.kind, EventKind::Compared { .. }) {
             self.run.duration = at - Moment::START;
         }
-        match event.what.clone() {
-            EventKind::ConsoleOpened => self.run.is_interactive = true,
+        match event.kind.clone() {
             EventKind::RunStarted {
                 description,
                 run,
@@ -187,7 +190,6 @@ impl Summary {
                 self.run = Run {
                     id: run,
                     description,
-                    is_interactive: false,
                     scenario,
                     path,
                     seed,
@@ -286,10 +288,14 @@ impl Summary {
                 }
             }
             EventKind::RunEnded {
-                verdict, reason, ..
+                verdict,
+                reason,
+                error,
+                ..
             } => {
                 self.verdict = verdict;
                 self.reason = reason;
+                self.error = error;
                 self.run.ended = true;
             }
             _ => {}
@@ -303,13 +309,15 @@ impl Summary {
 /// comparable.
 fn apps(history: &History, from: Moment, to: Moment) -> Vec<ClientRequests> {
     let mut apps: Vec<ClientRequests> = Vec::new();
-    for (client, all) in &history.apps {
-        // `applications` lists the writers.
-        if matches!(client, App::Client(..)) {
+    for (client, all) in history.clients.logs() {
+        // `applications` lists the writers, and the API has its own summary.
+        if matches!(client, ClientId::Writer(..)) || client.always_runs() {
             continue;
         }
         let since = Request::first_answered(all).map_or(from, |sent| sent.max(from));
-        if let Some(requests) = Requests::across(&history.client_off(client), all, since, to) {
+        if let Some(requests) =
+            Requests::across(&history.client_off_periods(client), all, since, to)
+        {
             match apps.iter_mut().find(|app| app.id == client.metric_id()) {
                 Some(app) => app.requests.keep_worst(requests),
                 None => apps.push(ClientRequests::new(client, requests)),
@@ -324,7 +332,7 @@ fn apps(history: &History, from: Moment, to: Moment) -> Vec<ClientRequests> {
 fn unchecked_health(summary: &Summary, history: &History) -> Option<String> {
     let ended = summary.window?.steps_ended;
     let has_fault = history
-        .injected()
+        .injected_faults()
         .any(|fault| fault.period().end > ended + Duration::from_millis(1));
     (summary.verdict == Verdict::Passed && has_fault).then(|| {
         "a fault was still active after the last step, so recovery was not checked".to_owned()
@@ -347,7 +355,7 @@ fn caveats(summary: &Summary) -> Vec<String> {
 
 /// Returns the distinct caveats that the run recorded.
 fn recorded_caveats(events: &[Event]) -> std::collections::BTreeSet<String> {
-    let messages = events.iter().filter_map(|event| match &event.what {
+    let messages = events.iter().filter_map(|event| match &event.kind {
         EventKind::Caveat { message } => Some(message.clone()),
         _ => None,
     });

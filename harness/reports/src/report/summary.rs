@@ -9,7 +9,7 @@ use quorate_diagnosis::{Diagnosis, Finding, Stop};
 use quorate_model::comparison::Comparison;
 use quorate_model::event::{Artifact, InvariantResult, Provider, Verdict, Window};
 use quorate_model::history::StepClock;
-use quorate_model::{Moment, SymptomKind};
+use quorate_model::{ErrorKind, Moment, SymptomKind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +30,9 @@ pub struct Summary {
     pub verdict: Verdict,
     /// The reason for the verdict.
     pub reason: String,
+    /// The kind of error, if that is the verdict.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<ErrorKind>,
     /// The details of the failure. Absent if the run passed.
     pub failure: Option<Failure>,
     /// The outcome of the scenario's `known-failure`, if it has one.
@@ -151,9 +154,6 @@ pub struct Run {
     /// The scenario's `description`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
-    /// Whether steps were entered in the console. Interactive runs are excluded from baselines.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_interactive: bool,
     /// The path of the scenario file.
     pub path: String,
     /// The seed for random selections.

@@ -86,7 +86,7 @@ impl LogBuilder {
         self.events.push(Event {
             at: Moment::from_secs(at).rounded(),
             wall: wall(at),
-            what,
+            kind: what,
         });
     }
 
@@ -268,19 +268,19 @@ impl LogBuilder {
     }
 
     /// Adds the injection or revert of a fault.
-    pub(crate) fn fault(&mut self, at: f64, verb: FaultAction, machine: &str) {
-        self.fault_since(at, at, verb, machine);
+    pub(crate) fn fault(&mut self, at: f64, action: FaultAction, machine: &str) {
+        self.fault_since(at, at, action, machine);
     }
 
     /// Like [`Self::fault`], for a fault that began before it was confirmed.
-    pub(crate) fn fault_since(&mut self, begun: f64, at: f64, verb: FaultAction, machine: &str) {
+    pub(crate) fn fault_since(&mut self, begun: f64, at: f64, action: FaultAction, machine: &str) {
         let machine = machine.to_owned();
         let proof = "seen".to_owned();
         self.add(
             at,
             EventKind::Fault {
                 step: None,
-                verb: Box::new(verb),
+                action: Box::new(action),
                 machine,
                 reverted: Vec::new(),
                 begun: wall(begun),
@@ -334,6 +334,7 @@ impl LogBuilder {
                 verdict,
                 reason: reason.to_owned(),
                 symptom,
+                error: None,
             },
         );
     }
@@ -347,19 +348,18 @@ impl LogBuilder {
         for event in &mut self.events {
             let EventKind::Fault {
                 machine,
-                verb,
+                action,
                 reverted,
                 ..
-            } = &mut event.what
+            } = &mut event.kind
             else {
                 continue;
             };
-            let ended = active.extract_if(.., |(on, fault)| on == machine && verb.ends(fault));
+            let ended = active.extract_if(.., |(on, fault)| on == machine && action.ends(fault));
             reverted.extend(ended.map(|(_, fault)| fault));
-            active.extend(
-                verb.lasts()
-                    .then(|| (machine.clone(), FaultAction::clone(verb))),
-            );
+            if action.lasts() {
+                active.push((machine.clone(), FaultAction::clone(action)));
+            }
         }
         self.events
     }
@@ -505,7 +505,7 @@ pub(crate) fn regressed() -> Vec<Event> {
     events.push(Event {
         at: Moment::from_secs(at),
         wall: wall(at),
-        what: EventKind::Compared { comparison },
+        kind: EventKind::Compared { comparison },
     });
     events
 }

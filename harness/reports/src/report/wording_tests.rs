@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::{Summary, testing};
 use crate::compare::metric;
 
-const RECORDINGS: [&str; 2] = ["src/report/recorded", "../../bugs/misconfigured/evidence"];
+const RECORDINGS: [&str; 2] = ["src/report/recorded", "../../tests/misconfigured/evidence"];
 
 /// The event fields that hold human-readable text.
 const TEXT_FIELDS: [&str; 10] = [
@@ -49,7 +49,7 @@ fn scramble(value: &mut Value) {
 }
 
 fn scrambled(event: &Event) -> Event {
-    match event.what {
+    match event.kind {
         // The text in these events comes from Kubernetes and from component logs.
         EventKind::Warning { .. } | EventKind::Snapshot(_) | EventKind::FirstSnapshot(_) => {
             event.clone()
@@ -92,7 +92,7 @@ fn results(events: &[Event]) -> Value {
         "invariants": Vec::from_iter(invariants),
         "weaknesses": kinds(&summary.weaknesses),
         "stops": summary.stops,
-        "metrics": metric::length_independent(&summary),
+        "metrics": metric::of(&summary),
     })
 }
 
@@ -103,7 +103,7 @@ fn scrambled_messages_keep_verdicts_findings_and_metrics() {
         for entry in fs::read_dir(directory).unwrap() {
             let path = entry.unwrap().path();
             let events = testing::read(&path);
-            let nonsense = Vec::from_iter(events.iter().map(scrambled));
+            let nonsense: Vec<_> = events.iter().map(scrambled).collect();
             assert_eq!(results(&nonsense), results(&events), "{}", path.display());
             replayed += 1;
         }

@@ -40,7 +40,7 @@ pub(crate) async fn record(testbed: &Testbed, ended: &Result<()>) {
             Some(format!("cannot check {name} for crashes: {error}"))
         });
     let state = async {
-        if !matches!(ended, Err(Failure::Error(_))) {
+        if !matches!(ended, Err(Failure::Error(..))) {
             Box::pin(snapshot::record(testbed, deadline)).await;
         }
     };

@@ -101,7 +101,7 @@ async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) ->
     // Log timestamps use the machine's clock.
     let now = session
         .script("date --utc +%FT%T.%NZ", &[])
-        .deadline(deadline);
+        .timeout(deadline);
     let now: Timestamp = now.run_async(&cancel).await?.stdout.trim().parse()?;
     let started = now - run_age;
     let save = async |command: Command, file: &str, role: FileRole, copy: MaskedCopy| {
@@ -111,7 +111,7 @@ async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) ->
         let command = command
             .label(format!("reading {file} from {name}"))
             .stdout_to(raw.path())
-            .deadline(deadline);
+            .timeout(deadline);
         command.run_async(&cancel).await?;
         // A machine that has not joined the cluster has no pod logs.
         if raw.as_file().metadata()?.len() > 0 {

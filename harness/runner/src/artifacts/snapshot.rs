@@ -33,8 +33,8 @@ pub(crate) async fn record_first(testbed: &Testbed) {
 pub(crate) async fn record(testbed: &Testbed, deadline: Instant) {
     let activity = {
         let history = testbed.monitor.history();
-        let active = history.injected().find(|fault| fault.over.is_none());
-        let fault = active.or(history.injected().last());
+        let active = history.injected_faults().find(|fault| fault.is_active());
+        let fault = active.or(history.injected_faults().last());
         Activity {
             age_of_fault: testbed.recorder.now() - fault.map_or(Moment::START, |fault| fault.begun),
             is_active: active.is_some(),
@@ -56,8 +56,17 @@ async fn read(
 ) -> Snapshot {
     let all = testbed.fleet.machines().map(|machine| {
         let name = &machine.name;
-        let is_running = testbed.monitor.history().halted(name.as_str()).is_none();
-        (machine, testbed.fleet.ssh(name).ok().filter(|_| is_running))
+        let is_running = testbed
+            .monitor
+            .history()
+            .halted_state(name.as_str())
+            .is_none();
+        let ssh = if is_running {
+            testbed.fleet.ssh(name).ok()
+        } else {
+            None
+        };
+        (machine, ssh)
     });
     let machines = Machines {
         all: all.collect(),

@@ -4,7 +4,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 
@@ -38,8 +38,11 @@ pub(crate) async fn start(servers: Vec<SocketAddr>) -> std::io::Result<SocketAdd
 
 async fn forward(mut client: TcpStream, servers: Vec<SocketAddr>) {
     for server in servers {
-        if let Ok(Ok(mut server)) =
-            tokio::time::timeout(CONNECT_TIMEOUT * slowness(), TcpStream::connect(server)).await
+        if let Ok(Ok(mut server)) = tokio::time::timeout(
+            CONNECT_TIMEOUT * timeout_multiplier(),
+            TcpStream::connect(server),
+        )
+        .await
         {
             // Errors need no handling, because both peers see the connection close.
             let _ = copy_bidirectional(&mut client, &mut server).await;

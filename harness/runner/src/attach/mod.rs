@@ -21,9 +21,9 @@ use kube::{Api, ResourceExt};
 use quorate_model::problem::{Error, Problem};
 use quorate_model::record::Recorder;
 use quorate_model::{
-    API_PORT, Attachment, Cluster, Layout, Login, Machine, MachineAccess, MachineName, Origin, Role,
+    API_PORT, Attachment, Cluster, Layout, Login, Machine, MachineAccess, MachineName, NodeMapping,
+    NodeName, Origin, Role,
 };
-use quorate_observers::probe;
 use quorate_providers::machine::existing::ExistingMachines;
 use quorate_providers::machine::vagrant;
 use quorate_remote::access::Access;
@@ -108,15 +108,16 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
     };
     if logins.is_empty() {
         let directory = vagrant.display();
-        let (problem, fix) = match vagrant.join("Vagrantfile").exists() {
-            true => (
+        let (problem, fix) = if vagrant.join("Vagrantfile").exists() {
+            (
                 format!("Vagrant has created no machines in {directory}"),
                 "run `vagrant up` in that directory",
-            ),
-            false => (
+            )
+        } else {
+            (
                 format!("{directory}/Vagrantfile does not exist"),
                 "pass the directory that contains your Vagrantfile",
-            ),
+            )
         };
         let fix =
             format!("{fix}, or log in without Vagrant: `quorate attach --ssh root@10.0.0.11,…`");
@@ -294,9 +295,13 @@ async fn describe(
     nodes: &[Node],
     network: Ipv4Net,
 ) -> Option<FoundMachine> {
+    let names: Vec<String> = nodes.iter().map(Node::name_any).collect();
+    let names: Vec<NodeName<'_>> = names.iter().map(|name| NodeName(name)).collect();
+    let mapping = NodeMapping::for_nodes(&names);
+    let machine_of = |name: &str| mapping.machine_of(NodeName(name)).0;
     let matches_machine = |node: &&Node| {
         let ip = internal_ip(node).filter(|ip| *ip != NAT_ADDRESS);
-        probe::machine(&node.name_any()) == probe::machine(facts.host())
+        machine_of(&node.name_any()) == machine_of(facts.host())
             || ip.is_some_and(|ip| facts.addresses().any(|address| address.addr() == ip))
     };
     let node = nodes.iter().find(matches_machine);
@@ -318,7 +323,7 @@ async fn describe(
         }
         None => return None,
     };
-    let name = probe::machine(&node.map_or_else(|| facts.host().to_owned(), Node::name_any));
+    let name = machine_of(&node.map_or_else(|| facts.host().to_owned(), Node::name_any));
     // Take the first match: a virtual IP is listed later, or has a /32 prefix.
     let ip = facts
         .addresses()

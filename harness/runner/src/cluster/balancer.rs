@@ -16,17 +16,17 @@ pub(super) async fn start_keepalived(testbed: &Testbed) -> Result<()> {
     let cluster = &testbed.scenario.cluster;
     let has_user_config =
         Recipe::of(cluster).is_some_and(|recipe| !recipe.load_balancer.keepalived.is_empty());
-    let each = cluster
-        .balancers()
-        .filter(|_| has_user_config)
-        .map(async |machine| {
-            let ssh = fleet.ssh(&machine.name).map_err(run_error)?;
-            let start = ssh.command(["systemctl", "start", "keepalived"]);
-            start
-                .run_async(cancel)
-                .await
-                .map_err(|error| stopped(&error, cancel))
-        });
+    if !has_user_config {
+        return Ok(());
+    }
+    let each = cluster.balancers().map(async |machine| {
+        let ssh = fleet.ssh(&machine.name).map_err(run_error)?;
+        let start = ssh.command(["systemctl", "start", "keepalived"]);
+        start
+            .run_async(cancel)
+            .await
+            .map_err(|error| stopped(&error, cancel))
+    });
     try_join_all(each).await.map(drop)
 }
 
@@ -41,7 +41,10 @@ pub(super) async fn start_host_balancer(testbed: &Testbed) -> Result<()> {
 
 /// Undoes [`start_host_balancer`], so that the kubeconfig still works after this process exits.
 pub(super) fn restore_kubeconfig_server(testbed: &Testbed) -> Result<()> {
-    match servers(testbed).filter(|_| testbed.access.identity().exists()) {
+    if !testbed.access.identity().exists() {
+        return Ok(());
+    }
+    match servers(testbed) {
         Some(servers) => testbed.access.use_server(servers[0]).map_err(run_error),
         None => Ok(()),
     }

@@ -7,7 +7,7 @@ use futures::FutureExt;
 use quorate_builder::balancer::Balancer;
 use quorate_builder::provisioner::{Provisioner, Secrets};
 use quorate_builder::recipe::Recipe;
-use quorate_engine::failure::{Result, end, run_error, stopped};
+use quorate_engine::failure::{Result, end_span, run_error, stopped};
 use quorate_model::event::Phase;
 use quorate_providers::artifact::NodeImage;
 use quorate_providers::machine::built::BuiltMachines;
@@ -19,17 +19,17 @@ use tokio_util::sync::CancellationToken;
 
 use super::disposable::DisposableCluster;
 use super::persistent::ClusterRecord;
-use super::{Context, Outcome};
+use super::{RunContext, RunOutcome};
 use crate::state::Entry;
 use crate::testbed::{PersistentClusterState, Testbed};
 use crate::{Ending, workload};
 
 pub(super) async fn run(
-    context: &mut Context,
+    context: &mut RunContext,
     provider: &dyn Provider,
     recipe: &Recipe,
     image: &NodeImage,
-) -> Result<Outcome> {
+) -> Result<RunOutcome> {
     // Move the machines to a free network, unless the user chose one.
     let before = context.scenario.cluster.network;
     let _reservation =
@@ -103,7 +103,7 @@ async fn start(testbed: &Testbed, machines: &BuiltMachines, recipe: &Recipe) -> 
         // Record each machine's state for the failure report.
         testbed.fleet.record_states(&CancellationToken::new()).await;
     }
-    end(
+    end_span(
         &span,
         started.map_err(|error| stopped(&error, &testbed.cancel)),
     )

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{LocalBoxFuture, try_join, try_join_all};
-use quorate_engine::failure::{Failure, Result, end, run_error, within};
+use quorate_engine::failure::{Failure, Result, end_span, run_error, with_timeout};
 use quorate_model::event::{FileRole, Phase};
 use quorate_providers::machine::built::BuiltMachines;
 use quorate_providers::machine::providers;
 use quorate_providers::machine::site::{MachineSite, VmBox};
 
 use super::volumes::Volumes;
-use super::{Context, Outcome, balancer, disk_space, images, refused};
+use super::{RunContext, RunOutcome, balancer, disk_space, images, refused};
 use crate::execute::Execution;
 use crate::state::RunDirectory;
 use crate::testbed::{ClusterCondition, PersistentClusterState, Testbed, secrets};
@@ -28,7 +28,7 @@ pub(super) struct DisposableCluster<'a> {
     pub(super) testbed: Testbed,
     /// Whether the run builds a new cluster after a [`startup_failure`](Self::startup_failure).
     pub(super) is_replaceable: bool,
-    context: &'a Context,
+    context: &'a RunContext,
     /// The directory of the run that created the cluster. For a new cluster, this is the current
     /// run.
     owner: &'a RunDirectory,
@@ -38,7 +38,7 @@ impl<'a> DisposableCluster<'a> {
     /// Creates a handle to the cluster in `owner` without touching its machines. `persistent` is
     /// set for the persistent cluster.
     pub(super) fn new(
-        context: &'a Context,
+        context: &'a RunContext,
         owner: &'a RunDirectory,
         provider: &str,
         vm_box: VmBox,
@@ -66,7 +66,7 @@ impl<'a> DisposableCluster<'a> {
 
     /// Awaits `bring_up` and runs the scenario. Reverts the faults and collects the logs even if
     /// either fails.
-    pub(super) async fn run(&self, bring_up: LocalBoxFuture<'_, Result<()>>) -> Outcome {
+    pub(super) async fn run(&self, bring_up: LocalBoxFuture<'_, Result<()>>) -> RunOutcome {
         secrets::watch_during(
             &self.testbed,
             self.serve_and_execute(bring_up).boxed_local(),
@@ -74,7 +74,7 @@ impl<'a> DisposableCluster<'a> {
         .await
     }
 
-    async fn serve_and_execute(&self, bring_up: LocalBoxFuture<'_, Result<()>>) -> Outcome {
+    async fn serve_and_execute(&self, bring_up: LocalBoxFuture<'_, Result<()>>) -> RunOutcome {
         let testbed = &self.testbed;
         let registry = images::serve(&self.context.images, testbed, self.owner);
         let masters = testbed.scenario.cluster.masters().map(|master| master.ip);
@@ -89,7 +89,7 @@ impl<'a> DisposableCluster<'a> {
             balancer::start_keepalived(testbed).await?;
             balancer::start_host_balancer(testbed).await?;
             let host_full = disk_space::wait_until_full(self.machines.provider.as_ref());
-            execution.run(&self.context.input, host_full).await
+            execution.run(self.context.link.take(), host_full).await
         };
         let ended = tokio::select! {
             ended = work.boxed_local() => ended,
@@ -113,7 +113,7 @@ impl<'a> DisposableCluster<'a> {
             && self.is_kept(&ended)
             && workload::remove_scenario_workload(testbed).await;
         testbed.fleet.close().await;
-        Outcome {
+        RunOutcome {
             result: ended.and(cleaned_up),
             is_intact,
         }
@@ -123,11 +123,9 @@ impl<'a> DisposableCluster<'a> {
     /// interrupt does not count as a failure.
     pub(super) fn startup_failure(&self, ended: &Result<()>) -> Option<String> {
         match ended {
-            Err(failure @ (Failure::Failed(_) | Failure::Unhealthy(_) | Failure::Error(_)))
-                if !self.testbed.was_healthy() =>
-            {
-                Some(failure.reason())
-            }
+            Err(
+                failure @ (Failure::Step(_) | Failure::InitiallyUnhealthy(_) | Failure::Error(..)),
+            ) if !self.testbed.was_healthy() => Some(failure.reason()),
             _ => None,
         }
     }
@@ -138,7 +136,7 @@ impl<'a> DisposableCluster<'a> {
             ClusterCondition::TestCodeFailed => true,
             ClusterCondition::Healthy => !matches!(
                 ended,
-                Err(Failure::Unhealthy(_) | Failure::Error(_) | Failure::Interrupted)
+                Err(Failure::InitiallyUnhealthy(_) | Failure::Error(..) | Failure::Interrupted)
             ),
             ClusterCondition::Unchecked | ClusterCondition::Changed => ended.is_ok(),
         };
@@ -169,9 +167,9 @@ impl<'a> DisposableCluster<'a> {
             };
             try_join(machines, objects).await.map(drop)
         };
-        end(
+        end_span(
             &span,
-            within(fleet.timeout(timeout), &span, &testbed.cancel, work).await,
+            with_timeout(fleet.timeout(timeout), &span, &testbed.cancel, work).await,
         )
     }
 }

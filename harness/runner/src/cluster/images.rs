@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 
 use quorate_builder::registry::Registry;
-use quorate_engine::failure::{Failure, Result};
+use quorate_engine::failure::{Failure, Result, run_error};
 use quorate_model::ImageName;
 use quorate_model::record::Recorder;
 use quorate_providers::artifact::images::{Digests, Images};
@@ -32,10 +32,12 @@ pub(super) fn serve(images: &Images, testbed: &Testbed, directory: &RunDirectory
 /// described by `problem`. The cluster is not at fault in that case.
 pub(super) fn attribute_failure(ended: Result<()>, problem: Option<String>) -> Result<()> {
     match (ended, problem) {
-        (Err(failure @ (Failure::Failed(_) | Failure::Violated(_))), Some(problem)) => {
-            Err(Failure::Error(format!("{}\n{problem}", failure.reason())))
+        (Err(failure @ (Failure::Step(_) | Failure::Invariant(_))), Some(problem)) => {
+            Err(run_error(format!("{}\n{problem}", failure.reason())))
         }
-        (Err(failure), Some(problem)) => Err(failure.map(|reason| format!("{reason}\n{problem}"))),
+        (Err(failure), Some(problem)) => {
+            Err(failure.map_reason(|reason| format!("{reason}\n{problem}")))
+        }
         (ended, _) => ended,
     }
 }
@@ -103,15 +105,17 @@ mod tests {
         let problem = || Some("no image".to_owned());
         let no_pod = || quorate_model::Mismatch::new("no pod");
         for failure in [
-            Failure::Failed(no_pod()),
-            Failure::Violated(no_pod()),
-            Failure::Error("no pod".into()),
+            Failure::Step(no_pod()),
+            Failure::Invariant(no_pod()),
+            run_error("no pod"),
         ] {
             let blamed = attribute_failure(Err(failure), problem());
-            assert!(matches!(blamed, Err(Failure::Error(reason)) if reason == "no pod\nno image"));
+            assert!(
+                matches!(blamed, Err(Failure::Error(_, reason)) if reason == "no pod\nno image")
+            );
         }
-        let failed = attribute_failure(Err(Failure::Failed(no_pod())), None);
-        assert!(matches!(failed, Err(Failure::Failed(_))));
+        let failed = attribute_failure(Err(Failure::Step(no_pod())), None);
+        assert!(matches!(failed, Err(Failure::Step(_))));
         assert!(attribute_failure(Ok(()), problem()).is_ok());
     }
 }

@@ -48,17 +48,18 @@ pub use reusable::{ReusableCluster, can_share_cluster};
 pub(crate) use teardown::release;
 use tokio_util::sync::CancellationToken;
 
-use crate::execute::StepInput;
+use crate::execute::Link;
 use crate::render::Workloads;
 use crate::state::{RunDirectory, RunLock};
 use crate::testbed::{PersistentClusterState, Testbed};
 use crate::{Ending, Options};
 
-/// Acquires a cluster and runs the scenario on it. `inherited` is the cluster left by the previous run.
+/// Acquires a cluster and runs the scenario on it. `inherited` is the cluster left by the previous
+/// run.
 pub(crate) async fn run(
-    context: &mut Context,
+    context: &mut RunContext,
     inherited: Option<ReusableCluster>,
-) -> Result<Outcome> {
+) -> Result<RunOutcome> {
     context.inherited_cluster = inherited;
     // Box each stage, or the callers' futures would exceed the compiler's recursion limit.
     if let Some(attachment) = context.scenario.cluster.attachment().cloned() {
@@ -94,11 +95,12 @@ pub(crate) async fn run(
 /// A run's inputs and the clusters that it holds. Store a cluster here as soon as it is acquired,
 /// so that [`release`] finds it after an error or a panic.
 #[derive(Debug)]
-pub(crate) struct Context {
+pub(crate) struct RunContext {
     pub(crate) scenario: Scenario,
     pub(crate) options: Options,
     pub(crate) seed: u64,
-    pub(crate) input: StepInput,
+    /// The channel to a Rust test. Taken when the test begins.
+    pub(crate) link: RefCell<Option<Link>>,
     cancel: CancellationToken,
     recorder: Recorder,
     /// The container images served to the machines.
@@ -114,14 +116,14 @@ pub(crate) struct Context {
 }
 
 /// The result of a run, and the state of its cluster.
-pub(crate) struct Outcome {
+pub(crate) struct RunOutcome {
     pub(crate) result: Result<()>,
     /// Whether the run left no known changes in the cluster. The next run's health check decides
     /// whether the cluster is healthy.
     pub(crate) is_intact: bool,
 }
 
-impl From<Failure> for Outcome {
+impl From<Failure> for RunOutcome {
     /// Creates the outcome of a run that stopped before it could execute the scenario.
     fn from(failure: Failure) -> Self {
         Self {
@@ -131,7 +133,7 @@ impl From<Failure> for Outcome {
     }
 }
 
-impl Context {
+impl RunContext {
     pub(crate) fn new(
         scenario: Scenario,
         options: Options,
@@ -144,7 +146,7 @@ impl Context {
             seed: options
                 .seed
                 .unwrap_or_else(|| rand::random_range(0..1_000_000)),
-            input: StepInput::default(),
+            link: RefCell::default(),
             images: Images::new(&recorder),
             workloads: Workloads::default(),
             own_cluster: ReusableCluster {
@@ -213,6 +215,7 @@ impl Context {
             monitor: Monitor::new(&self.recorder, cluster),
             cancel: self.cancel.clone(),
             seed: self.seed,
+            pauses_on_failure: self.options.pauses_on_failure,
             drivers: self.options.drivers,
             workloads: self.workloads.clone(),
             owned: RefCell::default(),

@@ -4,7 +4,7 @@
 use std::io::IsTerminal;
 
 use quorate_builder::recipe::Recipe;
-use quorate_engine::failure::{Failure, Result, end, run_error, stopped};
+use quorate_engine::failure::{Failure, Result, end_span, run_error, stopped};
 use quorate_model::event::{self, EventKind, Phase};
 use quorate_providers::artifact::{self, Binaries, ImageFormat, NodeImage};
 use quorate_providers::machine::approval::Approval;
@@ -12,17 +12,17 @@ use quorate_providers::machine::host::Host;
 use quorate_providers::machine::provider::Provider;
 use quorate_providers::machine::providers::{self, ChosenProvider};
 
-use super::{Context, software};
+use super::{RunContext, software};
 use crate::execute::require_support;
 use crate::render::Workloads;
 
 /// Chooses the provider and checks that it supports the scenario. `running` is the persistent
 /// cluster's provider, which skips the slow host checks.
 pub(super) async fn provider(
-    context: &Context,
+    context: &RunContext,
     running: Option<&str>,
 ) -> Result<Box<dyn Provider>> {
-    let Context {
+    let RunContext {
         scenario,
         options,
         recorder,
@@ -64,12 +64,12 @@ pub(super) async fn provider(
         }
         Ok(chosen.provider)
     };
-    end(&span, choose.await)
+    end_span(&span, choose.await)
 }
 
 /// Fetches the node image and the container images, and renders the workloads.
 pub(super) async fn software(
-    context: &mut Context,
+    context: &mut RunContext,
     provider: &dyn Provider,
     recipe: &Recipe,
 ) -> Result<NodeImage> {
@@ -79,7 +79,7 @@ pub(super) async fn software(
 
     let options = &context.options;
     let request = software::request(&context.scenario, &recipe.kubernetes, &options.sources);
-    let format = provider.form(options.vm_box.is_some());
+    let format = provider.image_format(options.vm_box.is_some());
     let image = artifact::node_image(format, &request, &context.recorder, cancel).await;
     let image = image.map_err(|error| stopped(&error, cancel))?;
 
@@ -101,7 +101,7 @@ pub(super) async fn software(
 }
 
 /// Renders the workloads. `kubernetes` is the cluster's release, or `None` for an existing cluster.
-pub(super) async fn render(context: &mut Context, kubernetes: Option<&Binaries>) -> Result<()> {
+pub(super) async fn render(context: &mut RunContext, kubernetes: Option<&Binaries>) -> Result<()> {
     let is_slow = context
         .scenario
         .workload_parts()
@@ -110,7 +110,7 @@ pub(super) async fn render(context: &mut Context, kubernetes: Option<&Binaries>)
     let rendered = Workloads::render(&context.scenario, kubernetes, &context.cancel).await;
     let rendered = rendered.map_err(|error| stopped(&error, &context.cancel));
     context.workloads = match span {
-        Some(span) => end(&span, rendered)?,
+        Some(span) => end_span(&span, rendered)?,
         None => rendered?,
     };
     Ok(())

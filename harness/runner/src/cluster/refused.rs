@@ -124,7 +124,7 @@ async fn query_firewall(testbed: &Testbed, machine: &MachineName) -> Option<Fire
     let ssh = testbed.fleet.ssh(machine).ok()?;
     let script = ssh.script(include_str!("refused.sh"), &[&age]);
     let output = script
-        .deadline(testbed.fleet.timeout(QUERY_TIMEOUT))
+        .timeout(testbed.fleet.timeout(QUERY_TIMEOUT))
         .output();
     let stdout = output.await.ok()?.stdout;
     let mut lines = stdout.lines();

@@ -9,13 +9,13 @@ use quorate_model::problem::Problem;
 use quorate_providers::machine::providers;
 
 use super::existing::restoration::{Restoration, RestorationNotes};
-use crate::state::{Entry, Owner, RunDirectory, StoreError, remove_directory};
+use crate::state::{Entry, Ownership, RunDirectory, StoreError, remove_directory};
 
 /// Cleans up each selected run whose owner is `owner`, and prints `message` for it. Continues after
 /// errors, and returns the first one.
 pub async fn clean_up_runs(
     is_selected: fn(&RunDirectory) -> bool,
-    owner: Owner,
+    owner: Ownership,
     message: &str,
 ) -> Result<(), StoreError> {
     let mut result = Ok(());
@@ -23,7 +23,7 @@ pub async fn clean_up_runs(
         // Hold the lock, so that no other run takes the cluster between the check and the removal.
         if let Ok(Some(lock)) = directory.hold()
             && directory
-                .recorded_owner(&lock)
+                .recorded_ownership(&lock)
                 .is_ok_and(|found| found == owner)
         {
             report_progress(&format!("{message} (run {})", directory.run()));

@@ -132,9 +132,11 @@ pub fn can_share_cluster(one: &Scenario, other: &Scenario) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use quorate_builder::topology::LoadOptions;
+
     use super::*;
     use crate::state::trust::private_directory;
-    use crate::state::{LEDGER, Owner};
+    use crate::state::{LEDGER, Ownership};
 
     fn network(third: u8) -> Ipv4Net {
         format!("172.27.{third}.0/24").parse().unwrap()
@@ -170,6 +172,43 @@ mod tests {
     }
 
     #[test]
+    fn can_share_cluster_requires_identical_load_balancer_files() {
+        let directory = tempfile::tempdir().unwrap();
+        let write =
+            |name: &str, text: &str| std::fs::write(directory.path().join(name), text).unwrap();
+        let topology = "{ extends: stacked-3-vip, load-balancer: { keepalived: keepalived.conf } }";
+        write(
+            "x.yaml",
+            &format!("name: x\ntopology: {topology}\nsteps: [{{ hold: 1s }}]"),
+        );
+        write(
+            "keepalived.conf",
+            r#"vrrp_script check {
+    script "/etc/keepalived/check.sh"
+}
+vrrp_instance api {
+    virtual_router_id 51
+    virtual_ipaddress { {{ virtual_ip }} }
+    unicast_peer { {{ peer_ips }} }
+    track_script { check }
+}
+"#,
+        );
+        let with_script = |text| {
+            write("check.sh", text);
+            quorate_engine::scenario::load(
+                &directory.path().join("x.yaml"),
+                &LoadOptions::default(),
+            )
+            .unwrap()
+            .scenario
+        };
+        let [one, same, other] = ["pidof haproxy", "pidof haproxy", "true"].map(with_script);
+        assert!(can_share_cluster(&one, &same));
+        assert!(!can_share_cluster(&one, &other));
+    }
+
+    #[test]
     fn can_share_cluster_requires_equal_kubeadm_settings() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let with = |level: u8| {
@@ -196,12 +235,12 @@ mod tests {
         assert_eq!((taken.run(), taken.fingerprint.as_str()), ("12", "as 12"));
         assert!(find(12).await.unwrap().is_none(), "it was taken twice");
         taken.leave().unwrap();
-        assert_eq!(directories[1].owner().unwrap(), Owner::Left);
+        assert_eq!(directories[1].ownership().unwrap(), Ownership::Left);
         // Dropping a cluster without calling `leave` orphans it.
         drop(find(12).await.unwrap().unwrap());
-        assert_eq!(directories[1].owner().unwrap(), Owner::Orphaned);
+        assert_eq!(directories[1].ownership().unwrap(), Ownership::Orphaned);
         assert!(find(12).await.unwrap().is_none());
-        assert_eq!(directories[0].owner().unwrap(), Owner::Left);
+        assert_eq!(directories[0].ownership().unwrap(), Ownership::Left);
     }
 
     #[tokio::test]

@@ -13,7 +13,7 @@ use quorate_providers::machine::site::VmBox;
 
 use super::disposable::DisposableCluster;
 use super::reusable::{ReusableCluster, fingerprint};
-use super::{Context, Outcome, images, teardown};
+use super::{RunContext, RunOutcome, images, teardown};
 use crate::state::RunDirectory;
 use crate::{Ending, workload};
 
@@ -22,10 +22,10 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns `None` if the run needs a new cluster, after removing any unsuitable one.
 pub(super) async fn run(
-    context: &mut Context,
+    context: &mut RunContext,
     provider: &dyn Provider,
     image: &NodeImage,
-) -> Result<Option<Outcome>> {
+) -> Result<Option<RunOutcome>> {
     context.own_cluster.fingerprint = fingerprint(
         &context.scenario,
         provider,
@@ -69,7 +69,7 @@ pub(super) async fn run(
 }
 
 async fn is_suitable(
-    context: &Context,
+    context: &RunContext,
     inherited: &ReusableCluster,
     network: Option<Ipv4Net>,
 ) -> bool {
@@ -86,11 +86,11 @@ async fn is_suitable(
 
 /// Runs the scenario. Returns `None` if the cluster turns out to be unhealthy or changed.
 async fn attempt(
-    context: &Context,
+    context: &RunContext,
     owner: &RunDirectory,
     provider: &dyn Provider,
     image: &NodeImage,
-) -> Result<Option<Outcome>> {
+) -> Result<Option<RunOutcome>> {
     let recorder = &context.recorder;
     recorder.notice(format!("reusing the cluster of run {}", owner.run()));
     context.record_settings(Some("left by an earlier run"));

@@ -23,7 +23,9 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
         settings.insert("host.cpus".to_owned(), cpus.to_string());
     }
     let load = scenario.load.to_string();
-    settings.extend((!load.is_empty()).then(|| ("load".to_owned(), load)));
+    if !load.is_empty() {
+        settings.insert("load".to_owned(), load);
+    }
     if cluster
         .attachment()
         .is_some_and(|attachment| attachment.api.is_none())
@@ -66,7 +68,8 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
         taints,
     } in cluster.machines.values()
     {
-        // Reports and the second judge read the role from the first of these comma-separated fields.
+        // Reports and the second judge read the role from the first of these comma-separated
+        // fields.
         set(
             &format!("machines.{name}"),
             format!("{role}, {cpus} CPUs, {}", format_size(*memory)),

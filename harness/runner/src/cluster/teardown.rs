@@ -1,16 +1,16 @@
 //! Removes, keeps or restores a cluster when its run ends.
 
 use futures::FutureExt;
-use quorate_engine::failure::{Result, end, run_error};
+use quorate_engine::failure::{Result, end_span, run_error};
 use quorate_model::event::{FileRole, Phase, REMOVAL_LOG, Verdict};
 
-use super::{BorrowedCluster, Context, images};
+use super::{BorrowedCluster, RunContext, images};
 use crate::Ending;
 use crate::state::{Entry, RunDirectory};
 
-/// Releases the cluster, even after an interrupt. `is_intact` is [`super::Outcome::is_intact`].
+/// Releases the cluster, even after an interrupt. `is_intact` is [`super::RunOutcome::is_intact`].
 /// Returns the action taken, and whether it succeeded.
-pub(crate) async fn release(context: &mut Context, is_intact: bool) -> (Ending, Result<()>) {
+pub(crate) async fn release(context: &mut RunContext, is_intact: bool) -> (Ending, Result<()>) {
     if let Some(borrowed) = context.borrowed.take() {
         return (
             Ending::Persist,
@@ -33,7 +33,7 @@ pub(crate) async fn release(context: &mut Context, is_intact: bool) -> (Ending, 
 
 /// Removes this run's leftovers from the persistent cluster and releases it.
 async fn return_cluster(
-    context: &Context,
+    context: &RunContext,
     borrowed: BorrowedCluster,
     is_intact: bool,
 ) -> Result<()> {
@@ -57,7 +57,7 @@ async fn return_cluster(
 }
 
 /// Applies `ending` to the cluster that this run built, reused or attached to.
-async fn clean_up(context: &Context, ending: Ending) -> Result<()> {
+async fn clean_up(context: &RunContext, ending: Ending) -> Result<()> {
     let directory = &context
         .inherited_cluster
         .as_ref()
@@ -80,7 +80,7 @@ async fn clean_up(context: &Context, ending: Ending) -> Result<()> {
 
 /// Removes the machines of the run in `directory`, or restores the cluster that it attached to.
 pub(super) async fn remove(
-    context: &Context,
+    context: &RunContext,
     directory: &RunDirectory,
     phase: Phase,
     title: &str,
@@ -93,7 +93,7 @@ pub(super) async fn remove(
     if context.directory().path().join(REMOVAL_LOG).exists() {
         context.recorder.log_file(REMOVAL_LOG, FileRole::Log, None);
     }
-    end(
+    end_span(
         &span,
         removed
             .map(drop)

@@ -15,9 +15,9 @@ use kube::api::{DeleteParams, ListParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use minijinja::context;
 use minijinja::value::Serde;
+use quorate_model::NodeName;
 use quorate_model::problem::Error;
-use quorate_model::slowness::slowness;
-use quorate_observers::probe;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_providers::machine::disk::Disk;
 use quorate_remote::access::Access;
 use quorate_remote::process::{Command, ProcessError};
@@ -89,7 +89,7 @@ impl Volumes {
         interval: Duration,
         work: impl AsyncFn(&Client) -> Result<(), Error>,
     ) -> Infallible {
-        let interval = interval * slowness();
+        let interval = interval * timeout_multiplier();
         for master in self.masters.iter().cycle() {
             let client = self.access.directly(*master).await;
             while let Ok(client) = &client
@@ -173,7 +173,7 @@ impl Volumes {
 
     fn ssh(&self, node: &str) -> Ssh {
         let logins = self.directory.path().join("ssh");
-        Ssh::new(&probe::machine(node), &logins, &self.directory.sockets())
+        Ssh::new(NodeName(node).short(), &logins, &self.directory.sockets())
     }
 }
 
@@ -186,13 +186,13 @@ fn claim_key(claim: &PersistentVolumeClaim) -> String {
 }
 
 async fn call_api<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Error> {
-    Ok(timeout(API_TIMEOUT * slowness(), request).await??)
+    Ok(timeout(API_TIMEOUT * timeout_multiplier(), request).await??)
 }
 
 /// Runs a command. Returns `false` if the machine is unreachable, for example powered off or
 /// paused.
 async fn try_on_machine(command: Command) -> Result<bool, ProcessError> {
-    match timeout(DISK_TIMEOUT * slowness(), command.output()).await {
+    match timeout(DISK_TIMEOUT * timeout_multiplier(), command.output()).await {
         Err(_) => Ok(false),
         Ok(Err(ProcessError::Status { status, .. })) if status.code() == Some(SSH_UNREACHABLE) => {
             Ok(false)

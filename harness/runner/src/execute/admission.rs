@@ -1,12 +1,11 @@
-//! Checks that the cluster supports a step that arrives during the run, from a Rust test or the
-//! console.
+//! Checks that the cluster supports a step that a Rust test submits during the run.
 
 use quorate_engine::failure::{Failure, Result, run_error, stopped};
-use quorate_engine::scenario::{Action, Scenario, Step, StepSource};
-use quorate_model::Target;
+use quorate_engine::scenario::{Action, Scenario, Step};
 use quorate_model::event::EventKind;
 use quorate_model::problem::Problem;
 use quorate_model::record::Recorder;
+use quorate_model::{Owner, OwnerKind, Target};
 use quorate_steps::fault::Fault;
 use tokio_util::sync::CancellationToken;
 
@@ -16,9 +15,13 @@ use crate::testbed::Testbed;
 /// Returns whether Quorate built the cluster without CoreDNS.
 fn lacks_dns(testbed: &Testbed) -> bool {
     let history = testbed.monitor.history();
-    let mut pods = history.pods.values().chain(history.deleted_pods());
+    let mut pods = history
+        .pods
+        .current()
+        .values()
+        .chain(history.pods.deleted());
     testbed.scenario.cluster.disposable
-        && !pods.any(|pod| pod.owner == "deployment/kube-system/coredns")
+        && !pods.any(|pod| pod.owner == Owner::new(OwnerKind::Deployment, "kube-system", "coredns"))
 }
 
 /// Fails if the cluster was not built for a step, or its machines do not support it.
@@ -36,15 +39,10 @@ pub(super) async fn supports(testbed: &Testbed, step: &Step) -> Result<()> {
     let lacks_disk =
         single_step.fills_disk() && scenario.cluster.disposable && !scenario.fills_disk();
     if lacks_upgrade || lacks_disk {
-        let fix = match (scenario.steps_from, lacks_disk) {
-            (StepSource::Test, true) => "pass the same fault to `prepare_for`, before `run`",
-            (StepSource::Test, false) => "pass the same upgrade to `prepare_upgrade`, before `run`",
-            (_, true) => {
-                "start from a scenario that has this step, such as `quorate console full-disk`"
-            }
-            (_, false) => {
-                "start from a scenario that has this step, such as `quorate console upgrade`"
-            }
+        let fix = if lacks_disk {
+            "pass the same fault to `prepare_for`, before `run`"
+        } else {
+            "pass the same upgrade to `prepare_upgrade`, before `run`"
         };
         return Err(run_error(Problem::new(
             "the cluster was not built for this step",

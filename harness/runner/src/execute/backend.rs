@@ -6,24 +6,26 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use quorate_engine::failure::{Failure, Result, failed, run_error};
-use quorate_engine::scenario::{Step, StepSource};
+use quorate_engine::failure::{Failure, Result, cluster_failure, run_error};
+use quorate_engine::scenario::Step;
 use quorate_engine::{ClusterBackend, Inspection};
 use quorate_model::history::History;
 use quorate_model::problem::Problem;
-use quorate_model::{App, FaultAction, MachineName, Obstacle, PodSelector, Unknown};
+use quorate_model::{
+    ClientId, ErrorKind, FaultAction, MachineName, Obstacle, PodSelector, Unknown,
+};
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_observers::probe::{Observers, locate};
 use quorate_remote::capability::Capability;
-use quorate_steps::check::{Check, TestContext, TestOutcome};
+use quorate_steps::check::{Check, ProbeContext, ProbeOutcome};
 use quorate_steps::fault::{FaultError, RevertedFaults};
 use quorate_steps::procedure::{Procedure, Snapshot};
 use tokio_util::sync::CancellationToken;
 
 use super::clients::Applications;
-use super::{admission, health, pod_network};
+use super::{admission, health, pause, pod_network};
 use crate::artifacts::{diagnosis, snapshot};
-use crate::testbed::{ClusterCondition, Testbed, procedure, secrets};
+use crate::testbed::{ClusterCondition, Testbed, procedure};
 use crate::workload;
 use crate::workload::Inventory;
 
@@ -40,7 +42,7 @@ pub(super) struct RealBackend<'a> {
     pub(super) writes_at_snapshot: Cell<(usize, usize)>,
     /// The workloads' objects and pods before the first step.
     pub(super) inventory: OnceCell<Inventory>,
-    /// The steps that arrived during the run, from a Rust test or the console.
+    /// The steps that arrived during the run, from a Rust test.
     pub(super) late_steps: RefCell<Vec<Step>>,
 }
 
@@ -50,6 +52,12 @@ pub(super) async fn wind_down(testbed: &Testbed, ended: &Result<()>) -> Result<(
         return reverted.clone();
     }
     diagnosis::record(testbed, ended).await;
+    if let Err(failure) = ended
+        && testbed.pauses_on_failure
+        && !testbed.cancel.is_cancelled()
+    {
+        pause::wait_for_user(testbed, &failure.reason()).await;
+    }
     let reverted = testbed.revert_faults(ended.is_ok()).await;
     testbed.reverted.get_or_init(|| reverted).clone()
 }
@@ -59,8 +67,8 @@ fn failure_of(error: FaultError) -> Failure {
     match error {
         FaultError::Blocked {
             symptom, reason, ..
-        } => failed(symptom, reason),
-        error => run_error(error),
+        } => cluster_failure(symptom, reason),
+        error => Failure::Error(ErrorKind::Fault, error.to_string()),
     }
 }
 
@@ -70,34 +78,31 @@ impl ClusterBackend for RealBackend<'_> {
         self.observers.refresh();
     }
 
-    fn use_app(&self, app: &App) -> Result<()> {
+    fn start_client(&self, client: &ClientId) -> Result<()> {
         let Testbed {
             scenario, fleet, ..
         } = self.testbed;
         self.observers
-            .use_app(app, &scenario.cluster, fleet)
+            .start_client(client, &scenario.cluster, fleet)
             .map_err(run_error)
     }
 
-    async fn await_requests(&self, clients: &[App]) {
+    async fn await_requests(&self, clients: &[ClientId]) {
         self.observers.await_requests(clients).await;
     }
 
     async fn admit(&self, step: &Step) -> Result<()> {
-        // A typo in the console after a scenario file has failed must not change the verdict.
-        if self.testbed.scenario.steps_from != StepSource::FileThenConsole {
-            self.late_steps.borrow_mut().push(step.clone());
-        }
+        self.late_steps.borrow_mut().push(step.clone());
         admission::supports(self.testbed, step).await
     }
 
-    async fn inject(&self, step: usize, verb: &FaultAction, on: &[MachineName]) -> Result<()> {
+    async fn inject(&self, step: usize, action: &FaultAction, on: &[MachineName]) -> Result<()> {
         let faults = self.testbed.faults(Some(step), &self.testbed.cancel);
         if self.testbed.monitor.history().faults.is_empty() {
             snapshot::record_first(self.testbed).await;
         }
-        let inject = async { faults.inject(verb, on).await.map_err(failure_of) };
-        pod_network::verify(self.testbed, verb, on, inject).await
+        let inject = async { faults.inject(action, on).await.map_err(failure_of) };
+        pod_network::verify(self.testbed, action, on, inject).await
     }
 
     async fn restore(
@@ -116,12 +121,6 @@ impl ClusterBackend for RealBackend<'_> {
             .faults(None, &self.testbed.cancel)
             .end_all(|machine, fault| on.contains(machine) && !spared.contains(fault))
             .await
-    }
-
-    async fn record_snapshot(&self) {
-        secrets::learn(self.testbed).await;
-        let deadline = snapshot::deadline(self.testbed);
-        Box::pin(snapshot::record(self.testbed, deadline)).await;
     }
 
     async fn wind_down(&self, ended: &Result<()>) {
@@ -171,12 +170,12 @@ impl ClusterBackend for RealBackend<'_> {
         Ok(())
     }
 
-    async fn test(
+    async fn probe(
         &self,
         check: &Check,
         history: History,
         cancel: &CancellationToken,
-    ) -> TestOutcome {
+    ) -> ProbeOutcome {
         let Testbed {
             scenario,
             fleet,
@@ -185,7 +184,7 @@ impl ClusterBackend for RealBackend<'_> {
         } = self.testbed;
         let cluster = &scenario.cluster;
         check
-            .test(&TestContext {
+            .probe(&ProbeContext {
                 cluster,
                 fleet,
                 access,
@@ -201,7 +200,12 @@ impl ClusterBackend for RealBackend<'_> {
     }
 
     async fn pods(&self, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown> {
-        locate::pods(&any_api(self.testbed).await?, selector).await
+        locate::pods(
+            &any_api(self.testbed).await?,
+            &self.testbed.scenario.cluster,
+            selector,
+        )
+        .await
     }
 
     async fn named_by(&self, command: &str) -> Result<Vec<NodeOrPod>, Unknown> {
@@ -213,7 +217,7 @@ impl ClusterBackend for RealBackend<'_> {
         } = self.testbed;
         let output = procedure::strict(self.testbed, command, None)
             .map_err(|failure| Unknown::new(Obstacle::Quorate, failure.reason()))?
-            .deadline(fleet.timeout(TARGET_COMMAND_TIMEOUT))
+            .timeout(fleet.timeout(TARGET_COMMAND_TIMEOUT))
             .run_async(cancel)
             .await
             .map_err(|error| {
@@ -300,7 +304,7 @@ impl ClusterBackend for RealBackend<'_> {
         let history = || self.testbed.monitor.history();
         let audit = application.final_audit(|node| {
             history()
-                .cut_off(node.as_str(), &self.testbed.scenario.cluster)
+                .cut_off_periods(node.as_str(), &self.testbed.scenario.cluster)
                 .is_ongoing()
         });
         audit.await.map(drop)

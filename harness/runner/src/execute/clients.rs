@@ -11,7 +11,8 @@ use futures::future::select_all;
 use k8s_openapi::api::core::v1::{Secret, Service};
 use kube::api::ListParams;
 use kube::{Api, Client};
-use quorate_engine::failure::{Failure, Result, end, run_error, within};
+use quorate_engine::failure::{Result, end_span, run_error, with_timeout};
+use quorate_model::DNS_LABEL;
 use quorate_model::event::Phase;
 use quorate_model::problem::Problem;
 use quorate_model::record::Span;
@@ -60,7 +61,7 @@ pub(super) async fn start(testbed: &Testbed, api: &Client, started: &Application
     let work = async {
         let mut applications = Vec::new();
         for spec in specs {
-            let endpoint = endpoint(testbed, api, spec, &span).await?;
+            let endpoint = resolve_endpoint(testbed, api, spec, &span).await?;
             let writers = writers(testbed, api, spec, &endpoint).await?;
             let readers = readers(testbed, api, spec, &span).await?;
             if !testbed.scenario.cluster.disposable {
@@ -86,15 +87,16 @@ pub(super) async fn start(testbed: &Testbed, api: &Client, started: &Application
         }
         Ok(())
     };
-    let ended = within(
+    let ended = with_timeout(
         testbed.fleet.timeout(START_TIMEOUT),
         &span,
         &testbed.cancel,
         work,
     )
     .await;
-    end(&span, ended)
-        .map_err(|failure| failure.map(|reason| format!("cannot start the clients: {reason}")))
+    end_span(&span, ended).map_err(|failure| {
+        failure.map_reason(|reason| format!("cannot start the clients: {reason}"))
+    })
 }
 
 /// Awaits `work`, but fails as soon as a client crashes.
@@ -110,7 +112,7 @@ pub(super) async fn guard(
         .map(|application| Box::pin(application.crashed()));
     tokio::select! {
         biased;
-        (reason, ..) = select_all(crashes) => Err(Failure::Error(reason)),
+        (reason, ..) = select_all(crashes) => Err(run_error(reason)),
         ended = work => ended,
     }
 }
@@ -122,18 +124,20 @@ pub(super) async fn clean_up(testbed: &Testbed, applications: Applications) {
         .into_inner()
         .into_iter()
         .filter_map(Rc::into_inner);
-    for application in applications.filter(|_| !testbed.scenario.cluster.disposable) {
-        let title = format!("delete the writes to {}", application.name);
-        let span = testbed.recorder.span(Phase::CleanUp, title);
-        let entry = Entry::WritesDeleted {
-            application: application.name.clone(),
-        };
-        let deleted = application.clean_up().await.map_err(run_error);
-        // A cleanup failure appears in the report, but does not change the verdict.
-        let _ = end(
-            &span,
-            deleted.and_then(|()| testbed.directory.record(&entry).map_err(run_error)),
-        );
+    if !testbed.scenario.cluster.disposable {
+        for application in applications {
+            let title = format!("delete the writes to {}", application.name);
+            let span = testbed.recorder.span(Phase::CleanUp, title);
+            let entry = Entry::WritesDeleted {
+                application: application.name.clone(),
+            };
+            let deleted = application.clean_up().await.map_err(run_error);
+            // A cleanup failure appears in the report, but does not change the verdict.
+            let _ = end_span(
+                &span,
+                deleted.and_then(|()| testbed.directory.record(&entry).map_err(run_error)),
+            );
+        }
     }
 }
 
@@ -147,7 +151,7 @@ fn must_have_one_primary(testbed: &Testbed, spec: &ClientSpec) -> bool {
 }
 
 /// Resolves a client's address and password, waiting for the Service and Secret to exist.
-async fn endpoint(
+async fn resolve_endpoint(
     testbed: &Testbed,
     api: &Client,
     spec: &ClientSpec,
@@ -216,7 +220,7 @@ async fn nameserver(api: &Client) -> Option<String> {
     let services: Api<Service> = Api::namespaced(api.clone(), "kube-system");
     loop {
         match services
-            .list(&ListParams::default().labels("k8s-app=kube-dns"))
+            .list(&ListParams::default().labels(DNS_LABEL))
             .await
         {
             Ok(found) => return found.into_iter().find_map(cluster_ip),
@@ -246,7 +250,7 @@ async fn readers(
         testbed,
         api,
         spec,
-        &endpoint(testbed, api, spec, span).await?,
+        &resolve_endpoint(testbed, api, spec, span).await?,
     )
     .await
 }
@@ -292,12 +296,12 @@ fn service_host(service: Service, address: &Address) -> Result<String> {
             "use a Service that selects pods",
         )));
     }
-    let ports = Vec::from_iter(
-        spec.ports
-            .iter()
-            .flatten()
-            .map(|entry| entry.port.to_string()),
-    );
+    let ports: Vec<_> = spec
+        .ports
+        .iter()
+        .flatten()
+        .map(|entry| entry.port.to_string())
+        .collect();
     match cluster_ip(service) {
         Some(_) if !ports.contains(&port.to_string()) => Err(run_error(Problem::new(
             format!("{host} has no port {port}"),

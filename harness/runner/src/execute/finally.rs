@@ -1,6 +1,6 @@
 //! Runs a scenario's `finally` steps, which clean up after it.
 
-use quorate_engine::failure::{Result, end, run_error};
+use quorate_engine::failure::{Result, end_span, run_error};
 use quorate_engine::known_machines;
 use quorate_engine::scenario::Action;
 use quorate_model::event::Phase;
@@ -12,37 +12,33 @@ use crate::testbed::{Testbed, procedure};
 /// if the cluster never became healthy.
 pub(super) async fn run(testbed: &Testbed) -> Result<()> {
     let mut finished = Ok(());
-    for (index, step) in testbed
-        .scenario
-        .finally
-        .iter()
-        .enumerate()
-        .filter(|_| testbed.was_healthy())
-    {
-        let Action::Run(procedure) = &step.action else {
-            continue;
-        };
-        let span = testbed.recorder.span(Phase::CleanUp, step.to_string());
-        let on = procedure.on.as_ref().and_then(|on| {
-            known_machines(on, &testbed.scenario.cluster, &testbed.monitor.history())
-        });
-        let name = format!("finally-{}", index + 1);
-        let ended = procedure::run(
-            testbed,
-            &name,
-            procedure,
-            on.as_deref(),
-            &CancellationToken::new(),
-        )
-        .await;
-        let ended = ended.map_err(|failure| {
-            run_error(format!(
-                "a `finally` step failed (line {}): {}",
-                step.line(),
-                failure.reason()
-            ))
-        });
-        finished = finished.and(end(&span, ended));
+    if testbed.was_healthy() {
+        for (index, step) in testbed.scenario.finally.iter().enumerate() {
+            let Action::Run(procedure) = &step.action else {
+                continue;
+            };
+            let span = testbed.recorder.span(Phase::CleanUp, step.to_string());
+            let on = procedure.on.as_ref().and_then(|on| {
+                known_machines(on, &testbed.scenario.cluster, &testbed.monitor.history())
+            });
+            let name = format!("finally-{}", index + 1);
+            let ended = procedure::run(
+                testbed,
+                &name,
+                procedure,
+                on.as_deref(),
+                &CancellationToken::new(),
+            )
+            .await;
+            let ended = ended.map_err(|failure| {
+                run_error(format!(
+                    "a `finally` step failed (line {}): {}",
+                    step.line(),
+                    failure.reason()
+                ))
+            });
+            finished = finished.and(end_span(&span, ended));
+        }
     }
     finished
 }

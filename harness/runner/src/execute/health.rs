@@ -9,10 +9,12 @@ use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
-use quorate_engine::failure::{Failure, Result, failed, run_error};
+use quorate_engine::failure::{Failure, Result, cluster_failure, run_error};
 use quorate_model::event::EventKind;
 use quorate_model::problem::Error;
-use quorate_model::{Cluster, Machine, MachineName, Service, Subject, Supervisor, SymptomKind};
+use quorate_model::{
+    Cluster, DNS_LABEL, Machine, MachineName, Service, Subject, Supervisor, SymptomKind,
+};
 use quorate_remote::clock::Clock;
 use quorate_remote::fleet::Fleet;
 use quorate_remote::process::ProcessError;
@@ -116,7 +118,7 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
     let deployments: Api<Deployment> = Api::namespaced(api.clone(), "kube-system");
     let dns = deployments.get_opt("coredns").await;
     let dns = dns.map_err(|error| {
-        failed(
+        cluster_failure(
             SymptomKind::ApiUnavailable,
             format!("cannot get the Deployment coredns: {error}"),
         )
@@ -136,11 +138,11 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
         {
             tracing::debug!(%error, "failed to trigger the CoreDNS readiness probe");
         }
-        return Err(failed(
+        return Err(cluster_failure(
             SymptomKind::PodsMissing,
             format!("{ready} of {wanted} coredns pods are ready"),
         )
-        .with(Subject::workload("Deployment", "kube-system/coredns")));
+        .with_symptom(Subject::workload("Deployment", "kube-system/coredns")));
     }
     Ok(())
 }
@@ -150,7 +152,7 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
 async fn speed_up_dns(api: &Client) -> kube::Result<()> {
     let pods: Api<Pod> = Api::namespaced(api.clone(), "kube-system");
     let running = ListParams::default()
-        .labels("k8s-app=kube-dns")
+        .labels(DNS_LABEL)
         .fields("status.phase=Running");
     let annotations = json!({ "quorate/probe": Timestamp::now() });
     let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
@@ -173,15 +175,15 @@ async fn run(
     let script = session
         .script(script, &args)
         .label(name)
-        .deadline(fleet.timeout(SCRIPT_TIMEOUT));
+        .timeout(fleet.timeout(SCRIPT_TIMEOUT));
     let ran = script.run_async(&CancellationToken::new()).await;
     ran.map(drop).map_err(|error| {
         let reason = format!("{}: {error}", machine.name);
         match error {
             ProcessError::Status { status, .. } if status.code() == Some(1) => {
-                failed(Subject::machine(&machine.name), reason)
+                cluster_failure(Subject::machine(&machine.name), reason)
             }
-            _ => Failure::Error(reason),
+            _ => run_error(reason),
         }
     })
 }

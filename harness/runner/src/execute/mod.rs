@@ -8,21 +8,21 @@ mod backend;
 mod clients;
 mod finally;
 mod health;
+mod pause;
 mod pod_network;
 mod rust_test;
 mod watchdog;
 
 use std::cell::{Cell, OnceCell, RefCell};
-use std::rc::Rc;
 
 pub(crate) use admission::require_support;
 use backend::RealBackend;
 use clients::Applications;
 use futures::FutureExt;
 use futures::future::try_join_all;
-use quorate_engine::failure::{Result, end, run_error, stopped};
+use quorate_engine::Engine;
+use quorate_engine::failure::{Result, end_span, run_error, stopped};
 use quorate_engine::scenario::StepSource;
-use quorate_engine::{Console, Engine};
 use quorate_model::event::Phase;
 use quorate_observers::probe::Observers;
 pub use rust_test::{Link, Ready};
@@ -30,14 +30,6 @@ pub use rust_test::{Link, Ready};
 use crate::artifacts::logs;
 use crate::testbed::{ClusterCondition, Testbed, secrets};
 use crate::workload::{self, names, test_namespace, versions};
-
-/// The sources of steps other than the scenario file.
-#[derive(Debug, Default)]
-pub(crate) struct StepInput {
-    pub(crate) console: Option<Rc<dyn Console>>,
-    /// The channel to a Rust test. Taken when the test begins.
-    pub(crate) link: RefCell<Option<Link>>,
-}
 
 /// One execution of a scenario.
 ///
@@ -61,7 +53,7 @@ impl<'a> Execution<'a> {
     /// becomes the run's error.
     pub(crate) async fn run(
         &self,
-        input: &StepInput,
+        link: Option<Link>,
         host_failure: impl Future<Output = String>,
     ) -> Result<()> {
         let testbed = self.testbed;
@@ -88,13 +80,12 @@ impl<'a> Execution<'a> {
             &testbed.recorder,
             &testbed.cancel,
             testbed.seed,
-        )
-        .with_console(input.console.as_deref());
+        );
         // Box these futures, which are large enough to overflow the stack in debug builds.
         let work = Box::pin(async {
             engine.check_health().await?;
             Box::pin(set_up(&backend)).await?;
-            Box::pin(run_steps(&backend, &engine, input)).await
+            Box::pin(run_steps(&backend, &engine, link)).await
         });
         let ended = watchdog::guard(testbed, host_failure, work).await;
         for application in &self.applications.all() {
@@ -144,25 +135,28 @@ async fn set_up(backend: &RealBackend<'_>) -> Result<()> {
         testbed.condition.set(ClusterCondition::Healthy);
         workload::finish_setup(testbed, api).await
     });
-    let inventory = testbed.monitor.follow(install).await?;
+    let inventory = testbed.monitor.process_events_during(install).await?;
     backend.inventory.get_or_init(|| inventory);
-    testbed.monitor.follow(flush(testbed)).await?;
+    testbed
+        .monitor
+        .process_events_during(flush(testbed))
+        .await?;
     let start = clients::start(testbed, api, backend.applications);
-    testbed.monitor.follow(start).await
+    testbed.monitor.process_events_during(start).await
 }
 
 async fn run_steps(
     backend: &RealBackend<'_>,
     engine: &Engine<'_>,
-    input: &StepInput,
+    link: Option<Link>,
 ) -> Result<()> {
     let testbed = backend.testbed;
     let api = backend.observers.balancer();
     let steps = async {
-        match input.link.take() {
+        match link {
             Some(link) => rust_test::run(testbed, engine, api, link).await,
             None if testbed.scenario.steps_from == StepSource::NoSteps => Ok(()),
-            None => engine.run(engine.take_all()).await,
+            None => engine.run(engine.run_planned_steps()).await,
         }
     };
     let steps = names::guard(testbed, api, &backend.late_steps, Box::pin(steps));
@@ -186,5 +180,5 @@ async fn flush(testbed: &Testbed) -> Result<()> {
             .await
             .map_err(|error| stopped(&error, cancel))
     });
-    end(&span, try_join_all(each).await.map(drop))
+    end_span(&span, try_join_all(each).await.map(drop))
 }

@@ -4,7 +4,9 @@
 use futures::future::join_all;
 use quorate_engine::failure::{Result, run_error, unobserved};
 use quorate_model::problem::Problem;
-use quorate_model::{Direction, Effect, FaultAction, MachineName, NetworkPlugin, Obstacle};
+use quorate_model::{
+    Direction, Effect, FaultAction, MachineName, NetworkPlugin, Obstacle, Owner, OwnerKind,
+};
 use quorate_observers::Relay;
 use quorate_steps::check::reach;
 use quorate_steps::check::reach::{POD_NETWORK, PodAddress};
@@ -30,7 +32,10 @@ pub(super) async fn verify(
     } else {
         Vec::new()
     };
-    let Some(machine) = on.first().filter(|_| !paths.is_empty()) else {
+    if paths.is_empty() {
+        return inject.await;
+    }
+    let Some(machine) = on.first() else {
         return inject.await;
     };
     let before = open_paths(testbed, action, paths).await?;
@@ -61,9 +66,12 @@ pub(super) async fn verify(
 fn affected_paths(testbed: &Testbed, action: &FaultAction, on: &[MachineName]) -> Vec<PodPath> {
     let cluster = &testbed.scenario.cluster;
     let history = testbed.monitor.history();
-    let pods = history.pods.values();
-    let running =
-        pods.filter(|pod| pod.owner == POD_NETWORK && pod.phase == "Running" && !pod.terminating);
+    let pods = history.pods.current().values();
+    let running = pods.filter(|pod| {
+        pod.owner == Owner::named(OwnerKind::DaemonSet, POD_NETWORK)
+            && pod.phase == "Running"
+            && !pod.terminating
+    });
     let pods: Vec<PodAddress> = running
         .filter_map(|pod| {
             Some(PodAddress {
@@ -72,7 +80,7 @@ fn affected_paths(testbed: &Testbed, action: &FaultAction, on: &[MachineName]) -
                 address: pod.address.clone()?,
             })
         })
-        .filter(|pod| history.halted(pod.machine.as_str()).is_none())
+        .filter(|pod| history.halted_state(pod.machine.as_str()).is_none())
         .collect();
     let mut paths = Vec::new();
     for inside in pods.iter().filter(|pod| on.contains(&pod.machine)) {

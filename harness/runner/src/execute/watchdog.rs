@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use quorate_engine::failure::{Failure, Result};
+use quorate_engine::failure::{Failure, Result, run_error};
 use quorate_model::event::EventKind;
 use quorate_model::{MachineName, State};
 use quorate_remote::power::PowerReport;
@@ -35,17 +35,17 @@ pub(super) async fn guard(
     let faults = testbed.faults(None, &testbed.cancel);
     let ended = tokio::select! {
         ended = work => ended,
-        change = watched => return Err(Failure::Error(change)),
-        reason = host_failure => return Err(Failure::Error(reason)),
+        change = watched => return Err(run_error(change)),
+        reason = host_failure => return Err(run_error(reason)),
         never = faults.renew_leases() => match never {},
         never = faults.await_runtimes() => match never {},
     };
     // Check once more: neither a pass nor a failure is valid if a machine has just changed.
     match ended {
-        Ok(()) | Err(Failure::Failed(_) | Failure::Violated(_)) => {
+        Ok(()) | Err(Failure::Step(_) | Failure::Invariant(_)) => {
             unexpected_change(testbed, &mut last_checked)
                 .await
-                .map_or(ended, |change| Err(Failure::Error(change)))
+                .map_or(ended, |change| Err(run_error(change)))
         }
         Err(_) => ended,
     }

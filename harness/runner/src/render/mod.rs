@@ -258,7 +258,7 @@ impl Renderer<'_> {
     }
 
     async fn stdout_of(&self, command: Command) -> Result<String, Error> {
-        let output = command.deadline(TIMEOUT).run_async(self.cancel).await;
+        let output = command.timeout(TIMEOUT).run_async(self.cancel).await;
         Ok(output.map_err(explain)?.stdout)
     }
 }

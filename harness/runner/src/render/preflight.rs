@@ -148,7 +148,7 @@ mod tests {
         let mut set = part(
             "apiVersion: apps/v1\nkind: StatefulSet\nmetadata: { name: a }\nspec:\n  containers: [image: A B]",
         );
-        let error = |set: &RenderedPart| images(&[set], |_| false).unwrap_err().what;
+        let error = |set: &RenderedPart| images(&[set], |_| false).unwrap_err().message;
         assert!(error(&set).starts_with("the rendered manifest:5:"));
         set.part.source = WorkloadSource::Kustomization("shop".into());
         assert!(error(&set).starts_with("topology.yaml:1:"));
@@ -167,6 +167,9 @@ mod tests {
         assert_eq!(images(&[&always, &always], |_| false).unwrap().len(), 1);
         assert!(images(&[&never], |_| true).unwrap().is_empty());
         let problem = images(&[&always, &never], |_| false).unwrap_err();
-        assert!(problem.what.contains("pull policy is `Never`"), "{problem}");
+        assert!(
+            problem.message.contains("pull policy is `Never`"),
+            "{problem}"
+        );
     }
 }

@@ -10,7 +10,7 @@ use quorate_model::comparison::Comparison;
 use quorate_model::event::{EventKind, Verdict};
 use quorate_model::history::log;
 use quorate_model::problem::Problem;
-use quorate_model::record::EVENTS;
+use quorate_model::record::EVENT_LOG_FILE;
 use quorate_model::{output, record};
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::compare::evaluate;
@@ -136,7 +136,7 @@ impl Baselines {
 
 /// Appends a comparison to a run's event log, and rewrites the run's reports.
 fn add_to_run(comparison: &Comparison, run: &mut Finished) -> Result<(), Box<dyn Error>> {
-    let path = run.directory.join(EVENTS);
+    let path = run.directory.join(EVENT_LOG_FILE);
     if let Some(end) = log::read(&path)?.events.last() {
         let comparison = comparison.clone();
         record::append(&path, end, EventKind::Compared { comparison })?;

@@ -39,7 +39,10 @@ impl Conclusion {
         let worst = runs
             .into_iter()
             .min_by_key(|run| Reverse(run.summary.effective_verdict().exit_code()));
-        let mismatches = Vec::from_iter(comparisons.iter().filter_map(Comparison::mismatch));
+        let mismatches: Vec<_> = comparisons
+            .iter()
+            .filter_map(Comparison::mismatch)
+            .collect();
         match worst {
             Some(run) if run.summary.effective_verdict() != Verdict::Passed => Self::NotPassed {
                 verdict: run.summary.effective_verdict(),

@@ -11,7 +11,7 @@ pub use baselines::Baselines;
 pub use conclusion::{Conclusion, REGRESSED};
 use futures::FutureExt;
 use quorate_model::history::log;
-use quorate_model::record::EVENTS;
+use quorate_model::record::EVENT_LOG_FILE;
 use quorate_reports::report::html::HTML_FILE;
 use quorate_reports::report::terminal::Terminal;
 use quorate_reports::report::{Summary, html, json, markdown};
@@ -57,19 +57,19 @@ impl Finished {
     pub fn read(directory: &Path) -> Result<Self, Box<dyn Error>> {
         Ok(Self {
             directory: directory.to_owned(),
-            summary: Summary::of(&log::read(&directory.join(EVENTS))?.events),
+            summary: Summary::of(&log::read(&directory.join(EVENT_LOG_FILE))?.events),
         })
     }
 
     /// Returns the run's report as Markdown. Fails if the event log cannot be read.
     pub fn markdown(&self) -> Result<String, Box<dyn Error>> {
-        let log = log::read(&self.directory.join(EVENTS))?;
+        let log = log::read(&self.directory.join(EVENT_LOG_FILE))?;
         Ok(markdown::markdown(&log, Some(&self.directory)))
     }
 
     /// Writes the JSON and HTML reports into a run's directory.
     fn write_reports(directory: &Path) -> Result<Self, Box<dyn Error>> {
-        let log = log::read(&directory.join(EVENTS))?;
+        let log = log::read(&directory.join(EVENT_LOG_FILE))?;
         let summary = Summary::of(&log.events);
         json::write(
             &summary,

@@ -20,7 +20,7 @@ use quorate_model::event::EventKind;
 use quorate_model::history::log;
 use quorate_model::named::named;
 use quorate_model::problem::Problem;
-use quorate_model::record::EVENTS;
+use quorate_model::record::EVENT_LOG_FILE;
 use quorate_model::{FaultAction, MachineName, Object, paths};
 use quorate_providers::machine::{providers, site};
 use quorate_remote::error::MachineError;
@@ -114,7 +114,7 @@ pub struct RunLock {
 
 named! {
     /// The party responsible for the resources that a run created.
-    pub enum Owner {
+    pub enum Ownership {
         /// The run is in progress.
         Alive = "alive",
         /// The cluster is persistent, and stays until `quorate down`.
@@ -257,7 +257,7 @@ impl RunDirectory {
 
     /// Returns the scenario name from the first event in the run's log.
     pub fn scenario(&self) -> Option<String> {
-        match log::first(&self.path.join(EVENTS)).ok()?.what {
+        match log::first(&self.path.join(EVENT_LOG_FILE)).ok()?.kind {
             EventKind::RunStarted { scenario, .. } => Some(scenario),
             _ => None,
         }
@@ -353,19 +353,19 @@ impl RunDirectory {
     }
 
     /// Returns who is responsible for the run's resources. Briefly takes the run's lock.
-    pub fn owner(&self) -> Result<Owner, StoreError> {
+    pub fn ownership(&self) -> Result<Ownership, StoreError> {
         self.hold()?
-            .map_or(Ok(Owner::Alive), |lock| self.recorded_owner(&lock))
+            .map_or(Ok(Ownership::Alive), |lock| self.recorded_ownership(&lock))
     }
 
     /// Returns the owner according to the ledger. The caller must hold the run's lock.
-    pub(crate) fn recorded_owner(&self, _lock: &RunLock) -> Result<Owner, StoreError> {
+    pub(crate) fn recorded_ownership(&self, _lock: &RunLock) -> Result<Ownership, StoreError> {
         let ledger = self.ledger()?;
         Ok(match ledger.last() {
-            None => Owner::Nothing,
-            _ if ledger.contains(&Entry::Up) => Owner::Up,
-            Some(Entry::Left { .. }) => Owner::Left,
-            Some(_) => Owner::Orphaned,
+            None => Ownership::Nothing,
+            _ if ledger.contains(&Entry::Up) => Ownership::Up,
+            Some(Entry::Left { .. }) => Ownership::Left,
+            Some(_) => Ownership::Orphaned,
         })
     }
 
@@ -403,7 +403,7 @@ impl RunDirectory {
         }
         let faults = active_faults(&ledger).into_iter();
         remains.extend(
-            faults.map(|(machine, verb)| format!("active fault: {}", verb.describe(&machine))),
+            faults.map(|(machine, action)| format!("active fault: {}", action.describe(&machine))),
         );
         Ok(remains)
     }
@@ -430,8 +430,8 @@ impl RunDirectory {
         }
     }
 
-    /// Deletes the run's directory if the run has ended and left nothing behind. Returns whether the
-    /// directory was deleted.
+    /// Deletes the run's directory if the run has ended and left nothing behind. Returns whether
+    /// the directory was deleted.
     pub(crate) fn delete(&self) -> Result<bool, StoreError> {
         // Skip runs with lock errors or damaged ledgers. `quorate runs --machines` reports them.
         let Ok(Some(_lock)) = self.hold() else {
@@ -621,7 +621,7 @@ mod tests {
         append(&directory, "{\"kind\":\"spaceship\"}\n");
         for error in [
             directory.ledger().unwrap_err(),
-            directory.owner().unwrap_err(),
+            directory.ownership().unwrap_err(),
         ] {
             let text = error.to_string();
             assert!(
@@ -636,34 +636,34 @@ mod tests {
         let (_temp, directory) = directory();
         directory.record(&machines()).unwrap();
         let alive = directory.hold().unwrap().unwrap();
-        assert_eq!(directory.owner().unwrap(), Owner::Alive);
+        assert_eq!(directory.ownership().unwrap(), Ownership::Alive);
         drop(alive);
-        assert_eq!(directory.owner().unwrap(), Owner::Orphaned);
+        assert_eq!(directory.ownership().unwrap(), Ownership::Orphaned);
     }
 
     #[test]
     fn owner_of_a_finished_run_follows_the_ledger() {
         let (_temp, directory) = directory();
         let states = [
-            (None, Owner::Nothing),
-            (Some(machines()), Owner::Orphaned),
+            (None, Ownership::Nothing),
+            (Some(machines()), Ownership::Orphaned),
             (
                 Some(Entry::Left {
                     fingerprint: "docker".into(),
                     network: "172.27.11.0/24".parse().unwrap(),
                 }),
-                Owner::Left,
+                Ownership::Left,
             ),
-            (Some(Entry::Taken), Owner::Orphaned),
-            (Some(Entry::Up), Owner::Up),
-            (Some(Entry::Taken), Owner::Up),
-            (Some(Entry::Removed), Owner::Nothing),
+            (Some(Entry::Taken), Ownership::Orphaned),
+            (Some(Entry::Up), Ownership::Up),
+            (Some(Entry::Taken), Ownership::Up),
+            (Some(Entry::Removed), Ownership::Nothing),
         ];
         for (entry, expected) in states {
             entry
                 .iter()
                 .for_each(|entry| directory.record(entry).unwrap());
-            assert_eq!(directory.owner().unwrap(), expected, "after {entry:?}");
+            assert_eq!(directory.ownership().unwrap(), expected, "after {entry:?}");
         }
     }
 
@@ -677,7 +677,7 @@ mod tests {
         ] {
             let active = verbs
                 .into_iter()
-                .map(|verb| (MachineName("master1".into()), verb))
+                .map(|action| (MachineName("master1".into()), action))
                 .collect();
             directory.record(&Entry::Faults { active }).unwrap();
         }
@@ -722,7 +722,7 @@ mod tests {
         );
         assert_eq!(directory.ledger().unwrap(), [Entry::Sockets]);
         directory.remove_orphan().await.unwrap();
-        assert_eq!(directory.owner().unwrap(), Owner::Nothing);
+        assert_eq!(directory.ownership().unwrap(), Ownership::Nothing);
         assert!(precious.exists());
     }
 
@@ -738,11 +738,11 @@ mod tests {
             mode(temp.path(), 0o755);
             mode(directory.path(), 0o755);
             mode(&ledger, 0o644);
-            assert_eq!(directory.owner().unwrap(), Owner::Orphaned);
+            assert_eq!(directory.ownership().unwrap(), Ownership::Orphaned);
             mode(open, 0o777);
             std::fs::remove_file(directory.path().join(LOCK)).unwrap();
             for error in [
-                directory.owner().unwrap_err(),
+                directory.ownership().unwrap_err(),
                 directory.ledger().unwrap_err(),
                 directory.remove_orphan().await.unwrap_err(),
             ] {

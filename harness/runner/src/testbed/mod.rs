@@ -10,22 +10,24 @@ use std::time::Duration;
 
 use kube::api::Resource;
 use quorate_engine::Monitor;
-use quorate_engine::failure::{Failure, Result, end};
+use quorate_engine::failure::{Failure, Result, end_span};
 use quorate_engine::scenario::Scenario;
 use quorate_inspect::ApiServers;
 use quorate_model::event::Phase;
+use quorate_model::problem::Error;
 use quorate_model::record::Recorder;
-use quorate_model::{MachineName, Object};
+use quorate_model::{ErrorKind, MachineName, Object};
 use quorate_observers::client::Driver;
-use quorate_remote::access::Access;
+use quorate_remote::access::{Access, Recipient};
 use quorate_remote::fleet::Fleet;
+use quorate_remote::proxy;
 use quorate_steps::fault::FaultContext;
 use quorate_steps::fault::active::FaultTracker;
 use quorate_syntax::command::{quote, variable};
 use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
 
-use crate::render::Workloads;
+use crate::render::{HELM_OVERRIDES, Workloads};
 use crate::state::{OwnedObjects, RunDirectory};
 
 /// The timeout for each API request of [`Testbed::list`].
@@ -48,6 +50,7 @@ pub(crate) struct Testbed {
     pub(crate) cancel: CancellationToken,
     pub(crate) active: FaultTracker,
     pub(crate) seed: u64,
+    pub(crate) pauses_on_failure: bool,
     pub(crate) drivers: &'static [Driver],
     pub(crate) workloads: Workloads,
     /// The objects that the scenario's workload has created or is about to create.
@@ -152,12 +155,12 @@ impl Testbed {
         } else {
             [ended.failed, ended.gone].concat()
         };
-        end(
+        end_span(
             &span,
             if problems.is_empty() {
                 Ok(())
             } else {
-                Err(Failure::Error(problems.join("; ")))
+                Err(Failure::Error(ErrorKind::Fault, problems.join("; ")))
             },
         )
     }
@@ -188,6 +191,32 @@ impl Testbed {
             variables.push((variable("CHOSEN", name), machines.join(" ")));
         }
         variables
+    }
+
+    /// Writes a kubeconfig for the user. Returns shell commands that select it, and that bypass any
+    /// HTTP proxy for the cluster.
+    pub(crate) fn shell_setup(&self) -> Result<Vec<String>, Error> {
+        let kubeconfig = self.access.export_kubeconfig(Recipient::Person)?;
+        let mut lines = vec![format!(
+            "export KUBECONFIG={}",
+            quote(&kubeconfig.display().to_string())
+        )];
+        let overrides = HELM_OVERRIDES
+            .iter()
+            .filter(|name| std::env::var_os(name).is_some());
+        lines.extend(overrides.map(|name| format!("unset {name}")));
+        let binaries = self.workloads.binaries.iter();
+        lines.extend(binaries.map(|directory| {
+            format!(
+                "export PATH=\"$PATH\":{}",
+                quote(&directory.display().to_string())
+            )
+        }));
+        if !proxy::variables().is_empty() {
+            let bypass = proxy::bypass(&self.scenario.cluster);
+            lines.extend(bypass.map(|(name, hosts)| format!("export {name}={}", quote(&hosts))));
+        }
+        Ok(lines)
     }
 
     /// Returns Bash `export` statements for user commands on `machine`.

@@ -1,15 +1,14 @@
 //! Runs shell commands for `run` and `upgrade` steps, checks and clients, and maps their exit
 //! status to a step result.
 
-use std::io::Write;
 use std::path::Path;
 
 use futures::future::join_all;
 use jiff::Timestamp;
-use quorate_engine::failure::{Failure, Result, failed, run_error};
+use quorate_engine::failure::{Failure, Result, cluster_failure, run_error};
 use quorate_model::event::{EventKind, FileRole};
 use quorate_model::problem::Problem;
-use quorate_model::{MachineName, Subject, Symptom, SymptomKind, output};
+use quorate_model::{MachineName, Subject, Symptom, SymptomKind};
 use quorate_remote::access::Recipient;
 use quorate_remote::process::{Command, ProcessError};
 use quorate_steps::procedure::Procedure;
@@ -61,7 +60,7 @@ pub(crate) async fn run(
         since,
     });
     // The failure reason quotes the output, which may contain a newly created Secret.
-    if let Err(Failure::Failed(_) | Failure::Error(_)) = ended {
+    if let Err(Failure::Step(_) | Failure::Error(..)) = ended {
         secrets::learn(testbed).await;
     }
     ended
@@ -87,12 +86,9 @@ async fn run_on(
     testbed
         .recorder
         .log_file(&log, FileRole::Log, machine.map(MachineName::as_str));
-    let mut command = command
+    let command = command
         .log(testbed.directory.path().join(log))
-        .deadline(testbed.fleet.timeout(procedure.within));
-    if testbed.scenario.steps_from.has_console() {
-        command = command.on_line(|line| _ = writeln!(output::stderr(), "{line}"));
-    }
+        .timeout(testbed.fleet.timeout(procedure.within));
     evaluate(procedure, command.run_async(cancel).await.map(drop))
 }
 
@@ -108,9 +104,10 @@ enum Strictness {
 impl Strictness {
     fn of(procedure: &Procedure) -> Self {
         // Cleanup continues after errors, and Quorate's upgrade script sets its own options.
-        match procedure.cleans_up || procedure.upgrade.is_some() {
-            true => Self::Off,
-            false => Self::On,
+        if procedure.cleans_up || procedure.upgrade.is_some() {
+            Self::Off
+        } else {
+            Self::On
         }
     }
 
@@ -189,7 +186,7 @@ fn evaluate(procedure: &Procedure, ended: Result<(), ProcessError>) -> Result<()
     }
     let error = match ended {
         Ok(()) if procedure.fails_with.is_some() => {
-            return Err(failed(
+            return Err(cluster_failure(
                 symptom,
                 format!("{} succeeded, but was expected to fail", procedure.title()),
             ));
@@ -197,7 +194,7 @@ fn evaluate(procedure: &Procedure, ended: Result<(), ProcessError>) -> Result<()
         Ok(()) => return Ok(()),
         Err(ProcessError::Cancelled { .. }) => return Err(Failure::Interrupted),
         Err(error @ ProcessError::Deadline { .. }) => {
-            return Err(failed(symptom, error));
+            return Err(cluster_failure(symptom, error));
         }
         Err(error) => error,
     };
@@ -209,7 +206,7 @@ fn evaluate(procedure: &Procedure, ended: Result<(), ProcessError>) -> Result<()
     }
     match &procedure.fails_with {
         Some(text) if error.mentions(text) => Ok(()),
-        _ => Err(failed(symptom, error)),
+        _ => Err(cluster_failure(symptom, error)),
     }
 }
 
@@ -331,7 +328,7 @@ mod tests {
     #[test]
     fn bash_does_not_wait_for_background_processes() {
         let shell = bash("sleep 600 &", Path::new(""), &[]);
-        let shell = shell.deadline(std::time::Duration::from_secs(120));
+        let shell = shell.timeout(std::time::Duration::from_secs(120));
         shell.run(&CancellationToken::new()).unwrap();
     }
 

@@ -136,7 +136,7 @@ async fn contents(
     {
         let is_stored = [verbs::LIST, verbs::DELETE]
             .iter()
-            .all(|verb| capabilities.supports_operation(verb));
+            .all(|action| capabilities.supports_operation(action));
         let api =
             if parent.kind == "Namespace" && capabilities.scope == Scope::Namespaced && is_stored {
                 Api::namespaced_with(client.clone(), &parent.name, &kind)

@@ -7,7 +7,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client};
-use quorate_engine::failure::{Failure, Result, end, run_error, stopped, within};
+use quorate_engine::failure::{Failure, Result, end_span, run_error, stopped, with_timeout};
 use quorate_model::event::{FileRole, Phase};
 use quorate_model::record::Span;
 use quorate_model::{
@@ -90,9 +90,9 @@ impl<'a> Installer<'a> {
     ) -> Result<()> {
         let Testbed { fleet, cancel, .. } = self.testbed;
         let span = self.testbed.recorder.span(Phase::BringUp, title);
-        let done = within(fleet.timeout(limit), &span, cancel, work).await;
-        end(&span, done)
-            .map_err(|failure| failure.map(|reason| format!("cannot {title}: {reason}")))
+        let done = with_timeout(fleet.timeout(limit), &span, cancel, work).await;
+        end_span(&span, done)
+            .map_err(|failure| failure.map_reason(|reason| format!("cannot {title}: {reason}")))
     }
 
     /// Installs a part and waits until it is ready. Command output is saved to `logs/NAME.log`.
@@ -108,13 +108,13 @@ impl<'a> Installer<'a> {
             self.create(name, rendered, &span).await?;
             self.await_ready(rendered, &span).await
         };
-        let mut installed = within(fleet.timeout(part.within), &span, cancel, work).await;
+        let mut installed = with_timeout(fleet.timeout(part.within), &span, cancel, work).await;
         // Rewrite the kubeconfig, in case a command switched it to another cluster.
         self.testbed
             .access
             .write_direct(self.master.ip)
             .map_err(run_error)?;
-        if let Err(Failure::Error(reason)) = &installed {
+        if let Err(Failure::Error(_, reason)) = &installed {
             secrets::learn(self.testbed).await;
             let pods = Pods::of(self.testbed, rendered);
             let details = timeout(
@@ -125,13 +125,15 @@ impl<'a> Installer<'a> {
             let (details, symptom) = details.unwrap_or_default();
             let reason = format!("{reason}{details}");
             installed = Err(if symptom.subjects.is_empty() {
-                Failure::Error(reason)
+                run_error(reason)
             } else {
-                Failure::Unhealthy(Mismatch { reason, symptom }.with(SymptomKind::PodsNotReady))
+                Failure::InitiallyUnhealthy(
+                    Mismatch { reason, symptom }.with(SymptomKind::PodsNotReady),
+                )
             });
         }
-        end(&span, installed)
-            .map_err(|failure| failure.map(|reason| format!("cannot {title}: {reason}")))
+        end_span(&span, installed)
+            .map_err(|failure| failure.map_reason(|reason| format!("cannot {title}: {reason}")))
     }
 
     async fn create(&self, name: &str, rendered: &RenderedPart, span: &Span) -> Result<()> {
@@ -157,7 +159,7 @@ impl<'a> Installer<'a> {
         self.testbed.recorder.log_file(&log, FileRole::Log, None);
         let command = command
             .log(self.testbed.directory.path().join(log))
-            .deadline(Duration::MAX);
+            .timeout(Duration::MAX);
         self.run(command).await.map(drop)
     }
 
@@ -176,7 +178,7 @@ impl<'a> Installer<'a> {
             .args(["install", "--dry-run=server", "--output=json"])
             .args(chart_arguments(chart))
             .label("helm install --dry-run=server")
-            .deadline(Duration::MAX);
+            .timeout(Duration::MAX);
         let stdout = self.run(dry_run).await?;
         let release: serde_json::Value =
             serde_json::from_str(stdout.lines().last().unwrap_or_default()).map_err(run_error)?;
@@ -243,7 +245,7 @@ impl<'a> Installer<'a> {
                 // Without the dashes, kubectl reads YAML that begins with a brace as JSON.
                 .stdin(format!("---\n{manifest}"))
                 .label("kubectl apply")
-                .deadline(Duration::MAX);
+                .timeout(Duration::MAX);
             let Err(error) = apply.run_async(cancel).await else {
                 return Ok(());
             };

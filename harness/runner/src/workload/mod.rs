@@ -25,9 +25,9 @@ pub(crate) use inventory::Inventory;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{DeleteParams, ListParams};
 use kube::{Api, Client};
-use quorate_engine::failure::{Failure, Result, failed, run_error, within};
+use quorate_engine::failure::{Failure, Result, cluster_failure, run_error, with_timeout};
 use quorate_model::event::{Phase, Verdict};
-use quorate_model::{Mismatch, NetworkPlugin, SymptomKind};
+use quorate_model::{DNS_LABEL, Mismatch, NetworkPlugin, SymptomKind};
 use ready::Pods;
 
 use crate::testbed::Testbed;
@@ -115,7 +115,9 @@ pub(crate) async fn remove_scenario_workload(testbed: &Testbed) -> bool {
         ))
     };
     let limit = testbed.fleet.timeout(owned::REMOVAL_TIMEOUT);
-    let failure = within(limit, &span, &testbed.cancel, work).await.err();
+    let failure = with_timeout(limit, &span, &testbed.cancel, work)
+        .await
+        .err();
     // This does not change the verdict: the next run builds a new cluster.
     span.end(Verdict::Passed, failure.as_ref().map(Failure::reason));
     failure.is_none()
@@ -129,8 +131,8 @@ pub(crate) async fn inspect(
 ) -> Result<()> {
     match find_problem(testbed, client, inventory).await {
         Ok(None) => Ok(()),
-        Ok(Some(problem)) => Err(Failure::Failed(problem)),
-        Err(error) => Err(failed(
+        Ok(Some(problem)) => Err(Failure::Step(problem)),
+        Err(error) => Err(cluster_failure(
             SymptomKind::ApiUnavailable,
             format!("cannot get the workload: {error}"),
         )),
@@ -149,7 +151,11 @@ async fn find_problem(
         return Ok(Some(problem));
     }
     let has_begun = inventory.is_some();
-    let own = testbed.workloads.own.iter().filter(|_| has_begun);
+    let own = if has_begun {
+        testbed.workloads.own.as_slice()
+    } else {
+        &[]
+    };
     for rendered in testbed.workloads.shared.iter().chain(own) {
         let pods = Pods::of(testbed, rendered);
         if let Some(problem) = ready::not_ready_reason(client, rendered, pods, has_begun).await? {
@@ -191,7 +197,7 @@ async fn spread_dns(installer: &Installer<'_>) -> Result<()> {
     await_nodes(installer).await;
     let work = async {
         let pods: Api<Pod> = Api::namespaced(installer.client.clone(), "kube-system");
-        let dns = ListParams::default().labels("k8s-app=kube-dns");
+        let dns = ListParams::default().labels(DNS_LABEL);
         let deleted = pods.delete_collection(&DeleteParams::default(), &dns).await;
         deleted.map(drop).map_err(run_error)
     };

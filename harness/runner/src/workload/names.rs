@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use kube::Client;
 use quorate_engine::failure::{Failure, Result, run_error};
-use quorate_engine::scenario::{Step, StepSource};
-use quorate_model::event::{EventKind, NO_LINE};
+use quorate_engine::scenario::Step;
+use quorate_model::event::EventKind;
 use quorate_model::problem::Problem;
-use quorate_model::{DEFAULT_NAMESPACE, Object, Replicated};
+use quorate_model::{DEFAULT_NAMESPACE, Object, Owner, OwnerKind};
 use quorate_steps::check::Check;
 
 use super::objects;
@@ -26,8 +26,8 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 struct WorkloadNames {
     /// The referenced workloads, each with the line number of its check.
     referenced: Vec<(u32, Object)>,
-    /// The observed workloads, in the format that events use for a pod's owner.
-    seen: BTreeSet<String>,
+    /// The observed workloads.
+    seen: BTreeSet<Owner>,
 }
 
 impl WorkloadNames {
@@ -51,7 +51,9 @@ impl WorkloadNames {
     fn observe(&mut self, what: EventKind, steps: &[Step]) {
         match what {
             EventKind::Pod(pod) => _ = self.seen.insert(pod.owner),
-            EventKind::DaemonSet { name, .. } => _ = self.seen.insert(name),
+            EventKind::DaemonSet { name, .. } => {
+                self.seen.insert(Owner::named(OwnerKind::DaemonSet, &name));
+            }
             EventKind::SpanStarted {
                 step: Some(index), ..
             } if index < steps.len() => self.add_step(&steps[index]),
@@ -66,15 +68,8 @@ impl WorkloadNames {
     }
 }
 
-fn owner(object: &Object) -> String {
-    let name = object.qualified_name();
-    match Replicated::KEYWORDS
-        .iter()
-        .find(|(word, _)| *word == object.kind)
-    {
-        Some((_, kind)) => kind.owner(&name),
-        None => name,
-    }
+fn owner(object: &Object) -> Owner {
+    Owner::named(OwnerKind::from_kind(&object.kind), &object.qualified_name())
 }
 
 /// Awaits `steps`, then replaces their result with an error if a referenced workload never existed.
@@ -86,27 +81,19 @@ pub(crate) async fn guard(
 ) -> Result<()> {
     let mut names = WorkloadNames::default();
     let ended = observe_during(testbed, &mut names, steps).await;
-    if matches!(ended, Err(Failure::Error(_) | Failure::Interrupted)) {
+    if matches!(ended, Err(Failure::Error(..) | Failure::Interrupted)) {
         return ended;
     }
     for step in late_steps.take() {
-        let is_interactive = testbed.scenario.steps_from == StepSource::Console;
-        names.add(
-            if is_interactive { NO_LINE } else { step.line() },
-            step.check(),
-        );
+        names.add(step.line(), step.check());
     }
     for always in &testbed.scenario.always {
         names.add(always.line, always.invariant.check());
     }
     for (line, object) in names.unseen() {
         if !exists_without_pods(testbed, client, object).await {
-            let step = match *line {
-                NO_LINE => "a step".to_owned(),
-                line => format!("line {line}"),
-            };
             return Err(run_error(Problem::new(
-                format!("{step} refers to {object}, which was never seen in the cluster"),
+                format!("line {line} refers to {object}, which was never seen in the cluster"),
                 "correct the name. Use `NAMESPACE/NAME` for a workload outside the `default` \
                  namespace",
             )));
@@ -130,6 +117,7 @@ async fn observe_during<T>(
     let owners = monitor
         .history()
         .pods
+        .current()
         .values()
         .map(|pod| pod.owner.clone())
         .collect();
@@ -139,12 +127,12 @@ async fn observe_during<T>(
     let done = loop {
         tokio::select! {
             biased;
-            Some(event) = events.recv() => names.observe(event.what, steps),
+            Some(event) = events.recv() => names.observe(event.kind, steps),
             done = &mut work => break done,
         }
     };
     while let Ok(event) = events.try_recv() {
-        names.observe(event.what, steps);
+        names.observe(event.kind, steps);
     }
     done
 }

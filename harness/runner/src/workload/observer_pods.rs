@@ -9,12 +9,11 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use minijinja::context;
-use quorate_engine::failure::{Failure, Result, end, run_error, within};
+use quorate_engine::failure::{Failure, Result, end_span, run_error, with_timeout};
 use quorate_engine::scenario::Scenario;
-use quorate_model::App;
-use quorate_model::MachineName;
 use quorate_model::event::Phase;
 use quorate_model::problem::{Error, Problem};
+use quorate_model::{ClientId, NodeName};
 use quorate_observers::probe;
 use quorate_remote::template::render;
 use quorate_steps::check::Requirement;
@@ -53,7 +52,7 @@ pub(crate) async fn provide(testbed: &Testbed, client: &Client) -> Result<()> {
         retry(testbed, "start the observer pods", attempt).await
     };
     match start.await {
-        Err(Failure::Error(reason)) if !disposable && !are_needed(&testbed.scenario) => {
+        Err(Failure::Error(_, reason)) if !disposable && !are_needed(&testbed.scenario) => {
             testbed.recorder.notice(reason);
             delete(client, namespace(testbed)).await.map_err(run_error)
         }
@@ -91,9 +90,9 @@ async fn require_perl(testbed: &Testbed) -> Result<()> {
 /// Returns whether the scenario may need the pods. Steps that are not known in advance count,
 /// because faults may prevent pods from starting later.
 fn are_needed(scenario: &Scenario) -> bool {
-    let mut apps = scenario.apps().into_iter();
+    let mut clients = scenario.required_clients().into_iter();
     scenario.has_unknown_steps()
-        || apps.any(App::is_in_pod)
+        || clients.any(ClientId::is_in_pod)
         || scenario
             .checks()
             .any(|(_, check)| check.spec().requires == Some(Requirement::Dns))
@@ -113,14 +112,15 @@ async fn retry(
         }
         Ok(())
     };
-    let done = within(
+    let done = with_timeout(
         testbed.fleet.timeout(CHANGE_TIMEOUT),
         &span,
         &testbed.cancel,
         work,
     )
     .await;
-    end(&span, done).map_err(|failure| failure.map(|reason| format!("cannot {title}: {reason}")))
+    end_span(&span, done)
+        .map_err(|failure| failure.map_reason(|reason| format!("cannot {title}: {reason}")))
 }
 
 fn namespace(testbed: &Testbed) -> &'static str {
@@ -138,7 +138,8 @@ async fn apply(testbed: &Testbed, client: &Client) -> Result<(), Error> {
         let nodes: Api<Node> = Api::all(client.clone());
         let mut nodes = nodes.list(&ListParams::default()).await?.items;
         let machines = &testbed.scenario.cluster.machines;
-        nodes.retain(|node| machines.contains_key(&MachineName(probe::machine(&node.name_any()))));
+        let mapping = testbed.scenario.cluster.node_mapping();
+        nodes.retain(|node| machines.contains_key(&mapping.machine_of(NodeName(&node.name_any()))));
         manifest(sandbox_image(&nodes), &nodes)?
     };
     Api::<DaemonSet>::namespaced(client.clone(), namespace(testbed))

@@ -5,7 +5,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::{Namespace, Pod, ServiceAccount};
 use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
-use quorate_engine::failure::{Result, end, run_error, within};
+use quorate_engine::failure::{Result, end_span, run_error, with_timeout};
 use quorate_engine::scenario::StepSource;
 use quorate_model::event::Phase;
 use tokio_util::sync::CancellationToken;
@@ -36,7 +36,10 @@ pub(crate) async fn create(testbed: &Testbed, api: &Client) -> Result<String> {
         }
     };
     let limit = testbed.fleet.timeout(TIMEOUT);
-    end(&span, within(limit, &span, &testbed.cancel, prepare).await)?;
+    end_span(
+        &span,
+        with_timeout(limit, &span, &testbed.cancel, prepare).await,
+    )?;
     Ok(namespace)
 }
 
@@ -145,8 +148,8 @@ pub(crate) async fn clean_up(testbed: &Testbed) -> Result<()> {
         }
     };
     let limit = testbed.fleet.timeout(TIMEOUT);
-    end(
+    end_span(
         &span,
-        within(limit, &span, &CancellationToken::new(), work).await,
+        with_timeout(limit, &span, &CancellationToken::new(), work).await,
     )
 }

@@ -3,12 +3,12 @@
 
 use quorate_model::history::{History, Request};
 use quorate_model::{
-    App, Cluster, Evaluation, Except, Moment, Obstacle, Probe, SymptomKind, Target, Unknown,
+    ClientId, Cluster, Evaluation, Except, Moment, Obstacle, Probe, SymptomKind, Target, Unknown,
 };
 use quorate_syntax::Problems;
 use quorate_syntax::table::Field;
 
-use super::clients::{IS_REACHABLE, Shape};
+use super::clients::{ClientSyntax, IS_REACHABLE};
 use super::definition::{CheckSpec, Definition, target_machines};
 use super::key::{CheckYaml, Key, NODES};
 use super::statement::Check;
@@ -49,7 +49,7 @@ pub(super) static LOOKUP: Key = Key {
 };
 
 fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
-    let shape = Shape::of(yaml.key)?;
+    let shape = ClientSyntax::of(yaml.key)?;
     shape.read(yaml, problems, |yaml, problems| {
         let probe = app::decode(&shape.check, &yaml.fields, yaml.scope, problems)?;
         Some(check_of(probe, yaml, problems))
@@ -60,13 +60,15 @@ fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
 pub(super) fn check_of(probe: Probe, yaml: &CheckYaml<'_>, problems: &mut Problems) -> Check {
     let from = yaml.read_machine_target("from", NODES, problems);
     let (name, clients) = match &from {
-        None => (probe.to_string(), vec![App::Probe(probe)]),
+        None => (probe.to_string(), vec![ClientId::Probe(probe)]),
         Some(from) => {
             let nodes = match from {
                 Target::Machines(machines) | Target::Except(Except { machines, .. }) => {
                     machines.clone()
                 }
-                Target::Chosen(_) | Target::Selector { .. } => yaml.scope.of(NODES),
+                Target::Chosen(_) | Target::Selector { .. } => {
+                    yaml.scope.machines_with_roles(NODES)
+                }
             };
             (
                 app::describe(&probe, from),
@@ -90,7 +92,7 @@ pub(super) fn check_of(probe: Probe, yaml: &CheckYaml<'_>, problems: &mut Proble
 struct Answers {
     name: String,
     /// One client per node that `from` can select, or a single client on the host.
-    clients: Vec<App>,
+    clients: Vec<ClientId>,
     from: Option<Target>,
     is_reachable: bool,
 }
@@ -98,12 +100,14 @@ struct Answers {
 impl Definition for Answers {
     fn spec(&self) -> CheckSpec<'_> {
         let (article, symptom) = match self.is_reachable {
-            true if self.clients.iter().any(App::is_api) => ("an", SymptomKind::ApiUnavailable),
+            true if self.clients.iter().any(ClientId::is_api) => {
+                ("an", SymptomKind::ApiUnavailable)
+            }
             true => ("an", SymptomKind::RequestsFailed),
             false => ("no", SymptomKind::NotDisrupted),
         };
         CheckSpec {
-            apps: &self.clients,
+            required_clients: &self.clients,
             on: self.from.as_ref(),
             roles: NODES,
             ..CheckSpec::new(symptom, format!("{article} answer from {}", self.name))
@@ -117,7 +121,7 @@ impl Definition for Answers {
         since: Moment,
     ) -> Result<Evaluation, Unknown> {
         let nodes = target_machines(self.from.as_ref(), cluster, history);
-        let is_selected = |client: &&App| {
+        let is_selected = |client: &&ClientId| {
             client
                 .machine()
                 .is_none_or(|node| nodes.contains(&node.as_str()))
@@ -149,18 +153,20 @@ impl Definition for Answers {
 impl Answers {
     fn evaluate_one(
         &self,
-        app: &App,
+        client: &ClientId,
         history: &History,
         since: Moment,
     ) -> Result<Evaluation, Unknown> {
-        let what = format!("request to {app}");
-        let (last, sent) = observations::requests(&what, history.requests_of(app), history, since)
-            .map_err(|unknown| explain(app, unknown, history, since))?;
-        Ok(match self.is_reachable {
-            true => {
-                Evaluation::unless((!last.ok).then(|| format!("{app} is failing: {}", last.why())))
-            }
-            false => unreachable(&app.to_string(), "", sent),
+        let what = format!("request to {client}");
+        let (last, sent) =
+            observations::requests(&what, history.clients.requests_of(client), history, since)
+                .map_err(|unknown| explain(client, unknown, history, since))?;
+        Ok(if self.is_reachable {
+            Evaluation::from_problem(
+                (!last.ok).then(|| format!("{client} is failing: {}", last.error_message())),
+            )
+        } else {
+            unreachable(&client.to_string(), "", sent)
         })
     }
 }
@@ -189,8 +195,8 @@ pub(super) fn unreachable<'a>(
 }
 
 /// Replaces `unknown` with the client's own reason for not sending requests, if it recorded one.
-fn explain(app: &App, unknown: Unknown, history: &History, since: Moment) -> Unknown {
-    let unsent = history.unsent.get(app);
+fn explain(client: &ClientId, unknown: Unknown, history: &History, since: Moment) -> Unknown {
+    let unsent = history.clients.unsent().get(client);
     let latest = unsent.and_then(|all| all.last());
     match latest.filter(|cause| cause.at >= unknown.since.unwrap_or(since)) {
         Some(latest) => Unknown {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use quorate_model::history::{History, Request, between};
 use quorate_model::{
-    App, Cluster, Destination, Evaluation, Moment, Obstacle, Probe, Role, Subject, SymptomKind,
-    Target, Unknown,
+    ClientId, Cluster, Destination, Evaluation, Moment, Obstacle, Probe, Role, Subject,
+    SymptomKind, Target, Unknown,
 };
 use quorate_syntax::table::{Field, Keywords};
 use quorate_syntax::{Problems, Scope};
@@ -34,7 +34,7 @@ const REQUEST: &str = "request to the API";
 
 /// Maps each keyword to a state, given the masters in `on`.
 static STATES: Keywords<fn(Option<Target>, &Scope) -> ApiIs> = Keywords {
-    what: "an API state",
+    display_name: "an API state",
     keywords: &[
         ("reachable", |on, _| {
             on.map_or(ApiIs::Reachable, |on| ApiIs::Ready { on, ready: true })
@@ -43,7 +43,7 @@ static STATES: Keywords<fn(Option<Target>, &Scope) -> ApiIs> = Keywords {
             on.map_or(ApiIs::Unreachable, |on| ApiIs::Ready { on, ready: false })
         }),
         ("balanced", |on, scope| ApiIs::Balanced {
-            on: on.unwrap_or_else(|| Target::Machines(scope.of(&[Role::Master]))),
+            on: on.unwrap_or_else(|| Target::Machines(scope.machines_with_roles(&[Role::Master]))),
         }),
     ],
 };
@@ -152,7 +152,7 @@ impl Definition for ApiIs {
                 let workers = from_workers(cluster, history, since, evaluate_reachable);
                 Ok(Evaluation::all(workers.chain([evaluate_reachable(
                     BALANCER,
-                    &history.requests,
+                    history.clients.api_reads(),
                     history,
                     since,
                 )?])))
@@ -161,12 +161,21 @@ impl Definition for ApiIs {
                 let workers: Vec<_> =
                     from_workers(cluster, history, since, evaluate_unreachable).collect();
                 if workers.is_empty() {
-                    return evaluate_unreachable(BALANCER, &history.requests, history, since);
+                    return evaluate_unreachable(
+                        BALANCER,
+                        history.clients.api_reads(),
+                        history,
+                        since,
+                    );
                 }
                 Ok(Evaluation::all(workers))
             }
-            Self::Reachable => evaluate_reachable(BALANCER, &history.requests, history, since),
-            Self::Unreachable => evaluate_unreachable(BALANCER, &history.requests, history, since),
+            Self::Reachable => {
+                evaluate_reachable(BALANCER, history.clients.api_reads(), history, since)
+            }
+            Self::Unreachable => {
+                evaluate_unreachable(BALANCER, history.clients.api_reads(), history, since)
+            }
             Self::Balanced { on } => evaluate_balanced(
                 &target_machines(Some(on), cluster, history),
                 cluster,
@@ -197,11 +206,11 @@ fn from_workers(
 ) -> impl Iterator<Item = Evaluation> {
     let workers = cluster.balancers().map(|worker| &worker.name);
     workers.filter_map(move |name| {
-        let client = App::ApiFromWorker(name.clone());
+        let client = ClientId::ApiFromWorker(name.clone());
         let since = observations::running_since(&client, history, since)?;
         let evaluated = evaluate(
             &format!("{BALANCER} on {name}"),
-            history.requests_of(&client),
+            history.clients.requests_of(&client),
             history,
             since,
         );
@@ -217,8 +226,11 @@ fn evaluate_reachable(
     since: Moment,
 ) -> Result<Evaluation, Unknown> {
     let (last, _) = observations::requests(REQUEST, requests, history, since)?;
-    Ok(Evaluation::unless((!last.ok).then(|| {
-        format!("the API is unreachable through {balancer}: {}", last.why())
+    Ok(Evaluation::from_problem((!last.ok).then(|| {
+        format!(
+            "the API is unreachable through {balancer}: {}",
+            last.error_message()
+        )
     })))
 }
 
@@ -267,7 +279,8 @@ fn evaluate_balanced(
     history: &History,
     since: Moment,
 ) -> Result<Evaluation, Unknown> {
-    let (_, mut sent) = observations::requests(REQUEST, &history.requests, history, since)?;
+    let (_, mut sent) =
+        observations::requests(REQUEST, history.clients.api_reads(), history, since)?;
     let answers = by_server(sent_since(history, since), true);
     let unused = names
         .iter()
@@ -304,7 +317,8 @@ fn evaluate_balanced(
 /// Returns true if any request has ever been attributed to this master's API server.
 fn is_recognizable(name: &str, history: &History) -> bool {
     history
-        .requests
+        .clients
+        .api_reads()
         .iter()
         .any(|request| request.server.as_deref() == Some(name))
 }
@@ -319,7 +333,7 @@ fn evaluate_server(
     let what = format!("the API server on {name}");
     let server = observations::latest(
         &what,
-        history.servers.get(name),
+        history.api_server_readiness.get(name),
         observations::MAX_RESPONSE_AGE,
         history,
         since,
@@ -330,12 +344,14 @@ fn evaluate_server(
         .faults
         .last()
         .filter(|fault| history.now < fault.confirmed + STALE_READINESS);
-    if let Some(fault) = recent.filter(|_| server.ready) {
+    if let Some(fault) = recent
+        && server.ready
+    {
         let reason =
             format!("{what} may still be reporting its readiness from before the last fault");
         return Err(Unknown::new(Obstacle::TooEarly, reason).since(fault.confirmed));
     }
-    Ok(Evaluation::unless(if ready {
+    Ok(Evaluation::from_problem(if ready {
         unready(name, history)
     } else {
         server.ready.then(|| format!("{what} is ready"))
@@ -345,11 +361,14 @@ fn evaluate_server(
 
 /// Describes since when and why a master's API server has been unready, or returns `None`.
 pub(super) fn unready(name: &str, history: &History) -> Option<String> {
-    let server = history.servers.get(name).filter(|server| !server.ready)?;
+    let server = history
+        .api_server_readiness
+        .get(name)
+        .filter(|server| !server.ready)?;
     let error = server.error.as_deref().unwrap_or("no reason given");
     Some(format!(
         "the API server on {name} has not been ready since {}: {error}",
-        history.clock.show(server.first)
+        history.clock.show(server.unchanged_since)
     ))
 }
 
@@ -358,7 +377,7 @@ fn sent_since(
     history: &History,
     since: Moment,
 ) -> impl DoubleEndedIterator<Item = &Request> + Clone {
-    between(&history.requests, since, Moment::NEVER)
+    between(history.clients.api_reads(), since, Moment::NEVER)
 }
 
 impl constructors::Check {

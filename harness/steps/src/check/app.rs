@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 
 use http::{HeaderName, HeaderValue, Uri};
 use quorate_model::text::quoted;
-use quorate_model::{App, Destination, MachineName, Probe, Subject, Symptom, Target};
+use quorate_model::{ClientId, Destination, MachineName, Probe, Subject, Symptom, Target};
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::table::{Field, Fields, Table, at_most, number, text};
 use quorate_syntax::{Node, Problems, Scope};
@@ -171,9 +171,9 @@ fn decode_address(
 }
 
 /// Returns the subjects of a client's failure: the client, and the machines at both ends.
-pub(super) fn symptom_of(client: &App) -> Symptom {
+pub(super) fn symptom_of(client: &ClientId) -> Symptom {
     let server = match client {
-        App::ReusedApi(_, master) => Some(master),
+        ClientId::ReusedApi(_, master) => Some(master),
         _ => None,
     };
     let machines = client.machine().into_iter().chain(server);

@@ -1,5 +1,5 @@
 //! Shared logic of the active checks that send requests from pods (`dns` and `pods`). A failed
-//! request is ignored if one of its machines or pods was stopped during the test.
+//! request is ignored if one of its machines or pods was stopped during the probe.
 
 use std::ops::Range;
 
@@ -8,7 +8,7 @@ use quorate_model::{Effect, Evaluation, Moment, Obstacle, Unknown};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::definition::{CheckSpec, TestOutcome, latest_test};
+use super::definition::{CheckSpec, ProbeOutcome, latest_probe};
 
 /// The result of the requests from one pod to one destination.
 #[derive(Debug, Serialize, Deserialize)]
@@ -23,10 +23,11 @@ pub(super) struct Attempt {
 impl Attempt {
     fn was_stopped(&self, time: &Range<Moment>, history: &History) -> bool {
         let is_off = |machine: &String| {
-            history.is_halting(machine) || history.off(machine).overlaps(time.start, time.end)
+            history.is_halting(machine)
+                || history.off_periods(machine).overlaps(time.start, time.end)
         };
-        let is_paused = history.injected().any(|fault| {
-            fault.verb.has(&Effect::PodsFrozen)
+        let is_paused = history.injected_faults().any(|fault| {
+            fault.action.has(&Effect::PodsFrozen)
                 && fault.pods.keys().any(|pod| self.pods.contains(pod))
                 && fault.begun <= time.end
                 && time.start <= fault.confirmed
@@ -35,29 +36,29 @@ impl Attempt {
     }
 }
 
-/// Builds the outcome of a test on `machines`. Only unsuccessful attempts are recorded.
-pub(super) fn record(machines: &[&str], mut attempts: Vec<Attempt>) -> TestOutcome {
+/// Builds the outcome of a probe on `machines`. Only unsuccessful attempts are recorded.
+pub(super) fn record(machines: &[&str], mut attempts: Vec<Attempt>) -> ProbeOutcome {
     attempts.retain(|attempt| attempt.evaluation != Evaluation::True);
     let evaluation = Evaluation::all(attempts.iter().map(|attempt| attempt.evaluation.clone()));
-    (
+    ProbeOutcome::with_details(
         evaluation,
         json!({ "machines": machines, "failed": attempts }),
     )
 }
 
-/// Evaluates the latest test, ignoring attempts whose machines or pods were stopped while it ran.
+/// Evaluates the latest probe, ignoring attempts whose machines or pods were stopped while it ran.
 pub(super) fn evaluate(
     check: &CheckSpec<'_>,
     history: &History,
     since: Moment,
 ) -> Result<Evaluation, Unknown> {
-    let tested = latest_test(check, history, since)?;
-    let Some(test) = check.last_test(history) else {
+    let tested = latest_probe(check, history, since)?;
+    let Some(probe) = check.last_probe(history) else {
         return Ok(tested);
     };
-    let mut failed = Vec::<Attempt>::deserialize(&test.found["failed"]).unwrap_or_default();
+    let mut failed = Vec::<Attempt>::deserialize(&probe.found["failed"]).unwrap_or_default();
     let all = failed.len();
-    failed.retain(|attempt| !attempt.was_stopped(&(test.began..test.at), history));
+    failed.retain(|attempt| !attempt.was_stopped(&(probe.began..probe.at), history));
     Ok(match failed.len() {
         counted if counted == all => tested,
         _ => match Evaluation::all(failed.into_iter().map(|attempt| attempt.evaluation)) {
@@ -73,13 +74,13 @@ pub(super) fn evaluate(
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::event::{EventKind, Test};
+    use quorate_model::event::{EventKind, ProbeResult};
 
     use super::*;
     use crate::check::tests::history_builder::HistoryBuilder;
     use crate::fault::testing::action;
 
-    /// Returns true if the check fails after a test from 20 s to 24 s in which master1 could not
+    /// Returns true if the check fails after a probe from 20 s to 24 s in which master1 could not
     /// reach master2.
     fn has_failed(builder: HistoryBuilder) -> bool {
         let attempt = Attempt {
@@ -87,17 +88,17 @@ mod tests {
             pods: Vec::new(),
             evaluation: Evaluation::fails("no answer"),
         };
-        let (evaluation, found) = record(&[], vec![attempt]);
-        let test = Test {
+        let outcome = record(&[], vec![attempt]);
+        let probe = ProbeResult {
             id: "pods".to_owned(),
             check: "connected".to_owned(),
             began: Moment::from_secs(20.0),
-            evaluation,
-            found,
+            evaluation: outcome.evaluation,
+            found: outcome.details,
         };
-        let history = builder.add(24.0, EventKind::Test(test)).0;
+        let history = builder.add(24.0, EventKind::ProbeResult(probe)).0;
         let spec = CheckSpec {
-            test: Some("pods".to_owned()),
+            probe_id: Some("pods".to_owned()),
             ..CheckSpec::default()
         };
         matches!(
@@ -108,7 +109,7 @@ mod tests {
 
     #[test]
     fn evaluate_ignores_attempts_on_stopped_machines() {
-        for (verb, machine, counts) in [
+        for (action, machine, counts) in [
             (action("pause"), "master2", false),
             (action("pause"), "master3", true),
             (action("isolate"), "master2", true),
@@ -116,14 +117,14 @@ mod tests {
             let began = EventKind::InjectionBegan {
                 machines: vec![machine.to_owned()],
                 pods_on: Vec::new(),
-                halts: verb.halts(),
+                halts: action.halts(),
             };
             assert_eq!(
                 has_failed(HistoryBuilder::healthy().add(21.0, began)),
                 counts
             );
             assert_eq!(
-                has_failed(HistoryBuilder::healthy().fault(21.0, 22.0, verb, machine)),
+                has_failed(HistoryBuilder::healthy().fault(21.0, 22.0, action, machine)),
                 counts
             );
         }

@@ -14,13 +14,13 @@ use quorate_syntax::duration;
 use quorate_syntax::table::{Field, Keywords};
 use serde_json::json;
 
-use super::definition::{CheckSpec, Definition, TestContext, TestOutcome};
+use super::definition::{CheckSpec, Definition, ProbeContext, ProbeOutcome};
 use super::key::Key;
 use super::statement::Check;
 use crate::constructors;
 
 static VALID: Keywords<()> = Keywords {
-    what: "`valid`",
+    display_name: "`valid`",
     keywords: &[("valid", ())],
 };
 
@@ -67,7 +67,7 @@ impl Definition for CertificatesValid {
             format!(" for {}d", self.days)
         };
         CheckSpec {
-            test: Some(format!("certificates {}", self.days)),
+            probe_id: Some(format!("certificates {}", self.days)),
             ..CheckSpec::new(
                 SymptomKind::CertificateExpiring,
                 format!("all certificates valid{time}"),
@@ -75,7 +75,7 @@ impl Definition for CertificatesValid {
         }
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
+    async fn probe(&self, context: &ProbeContext<'_>) -> ProbeOutcome {
         let api_servers = context
             .cluster
             .masters()
@@ -97,7 +97,7 @@ impl Definition for CertificatesValid {
         let found = servers
             .iter()
             .map(|(server, expiry)| (server.clone(), json!(expiry.as_ref().ok())));
-        (evaluate_validity(self.days, now, &servers), found.collect())
+        ProbeOutcome::with_details(evaluate_validity(self.days, now, &servers), found.collect())
     }
 }
 
@@ -130,9 +130,9 @@ fn evaluate_validity(
 async fn expiry(
     service: Service,
     machine: &Machine,
-    context: &TestContext<'_>,
+    context: &ProbeContext<'_>,
 ) -> Result<Timestamp, Unknown> {
-    if let Some(state) = context.history.halted(machine.name.as_str()) {
+    if let Some(state) = context.history.halted_state(machine.name.as_str()) {
         return Err(Unknown::new(
             Obstacle::Cluster,
             format!("its machine is {state}"),

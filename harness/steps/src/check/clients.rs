@@ -4,7 +4,7 @@
 //! thresholds such as `outage-below`, it is an entry of `always`. Otherwise, it is a check.
 
 use quorate_model::text::quoted;
-use quorate_model::{App, MachineName, Role, Target};
+use quorate_model::{ClientId, MachineName, Role, Target};
 use quorate_syntax::table::{Field, Keywords, Table, number_schema, text_schema};
 use quorate_syntax::{
     Node, Problems, Scope, did_you_mean, duration, flow, name, percentage, target, text,
@@ -90,11 +90,11 @@ const IS: Field = Field::optional(
 
 /// The keywords of `connection`. `true` means that requests reuse a connection.
 pub(super) static IS_REUSED: Keywords<bool> = Keywords {
-    what: "a connection mode",
+    display_name: "a connection mode",
     keywords: &[("new", false), ("reused", true)],
 };
 pub(super) static IS_REACHABLE: Keywords<bool> = Keywords {
-    what: "`reachable` or `unreachable`",
+    display_name: "`reachable` or `unreachable`",
     keywords: &[("reachable", true), ("unreachable", false)],
 };
 
@@ -103,7 +103,7 @@ pub(super) fn true_schema() -> Json {
 }
 
 /// The fields accepted by one kind of client.
-pub(super) struct Shape {
+pub(super) struct ClientSyntax {
     /// The fields of a check. The first one is also the short form: `api: reachable` means `api: {
     /// is: reachable }`.
     pub(super) check: Table,
@@ -111,9 +111,9 @@ pub(super) struct Shape {
     pub(super) thresholds: Table,
 }
 
-pub(super) static API: Shape = Shape {
+pub(super) static API: ClientSyntax = ClientSyntax {
     check: Table {
-        what: "`api`",
+        display_name: "`api`",
         fields: &[
             Field::optional(
                 "is: unreachable",
@@ -134,7 +134,7 @@ pub(super) static API: Shape = Shape {
         ],
     },
     thresholds: Table {
-        what: "`api`",
+        display_name: "`api`",
         fields: &[OUTAGE, ERROR_RATE, LATENCY, FROM, RATE, CONNECTION],
     },
 };
@@ -144,13 +144,13 @@ const URL: Field = Field::required(
     "URL to request. A status below 400 is a success. Machine names resolve to their IP addresses",
     text_schema,
 );
-pub(super) static HTTP: Shape = Shape {
+pub(super) static HTTP: ClientSyntax = ClientSyntax {
     check: Table {
-        what: "`http`",
+        display_name: "`http`",
         fields: &[URL, IS, FROM, RATE, CONNECTION, HEADERS],
     },
     thresholds: Table {
-        what: "`http`",
+        display_name: "`http`",
         fields: &[
             URL, OUTAGE, ERROR_RATE, LATENCY, FROM, RATE, CONNECTION, HEADERS,
         ],
@@ -162,25 +162,25 @@ const ADDRESS: Field = Field::required(
     "Host and port to connect to",
     text_schema,
 );
-pub(super) static TCP: Shape = Shape {
+pub(super) static TCP: ClientSyntax = ClientSyntax {
     check: Table {
-        what: "`tcp`",
+        display_name: "`tcp`",
         fields: &[ADDRESS, IS, FROM, RATE],
     },
     thresholds: Table {
-        what: "`tcp`",
+        display_name: "`tcp`",
         fields: &[ADDRESS, OUTAGE, ERROR_RATE, LATENCY, FROM, RATE],
     },
 };
 
 const NAME: Field = Field::required("name: shop.example.com", "DNS name to look up", text_schema);
-pub(super) static LOOKUP: Shape = Shape {
+pub(super) static LOOKUP: ClientSyntax = ClientSyntax {
     check: Table {
-        what: "`lookup`",
+        display_name: "`lookup`",
         fields: &[NAME, IS, FROM, RATE],
     },
     thresholds: Table {
-        what: "`lookup`",
+        display_name: "`lookup`",
         fields: &[NAME, OUTAGE, ERROR_RATE, LATENCY, FROM, RATE],
     },
 };
@@ -196,9 +196,9 @@ const WRITERS: Field = Field::optional(
      clients",
     target::schema,
 );
-pub(super) static WRITES: Shape = Shape {
+pub(super) static WRITES: ClientSyntax = ClientSyntax {
     check: Table {
-        what: "`writes`",
+        display_name: "`writes`",
         fields: &[
             Field::optional(
                 "is: stopped",
@@ -212,7 +212,7 @@ pub(super) static WRITES: Shape = Shape {
         ],
     },
     thresholds: Table {
-        what: "`writes`",
+        display_name: "`writes`",
         fields: &[
             NONE_LOST,
             REFUSED_ABSENT,
@@ -227,7 +227,7 @@ pub(super) static WRITES: Shape = Shape {
     },
 };
 
-static SHAPES: [(&str, &Shape); 5] = [
+static SHAPES: [(&str, &ClientSyntax); 5] = [
     ("api", &API),
     ("http", &HTTP),
     ("tcp", &TCP),
@@ -235,7 +235,7 @@ static SHAPES: [(&str, &Shape); 5] = [
     ("writes", &WRITES),
 ];
 
-impl Shape {
+impl ClientSyntax {
     /// Returns the shape for a key such as `http`, or `None` if the key does not describe clients.
     pub(super) fn of(key: &str) -> Option<&'static Self> {
         SHAPES
@@ -295,7 +295,7 @@ pub(super) fn check_nesting(node: &Node, problems: &mut Problems) -> Option<()> 
     let entries = node.entries().unwrap_or_default();
     let Some((client, shape)) = entries
         .iter()
-        .find_map(|entry| Some((entry, Shape::of(&entry.key)?)))
+        .find_map(|entry| Some((entry, ClientSyntax::of(&entry.key)?)))
     else {
         return Some(());
     };
@@ -352,7 +352,7 @@ pub(super) fn decode_of<'a>(
     node: &Node,
     scope: &'a Scope,
     problems: &mut Problems,
-) -> Option<(String, &'a [App])> {
+) -> Option<(String, &'a [ClientId])> {
     let name = text(node, problems)?;
     let Some(clients) = scope.clients.get(name) else {
         let fix = did_you_mean(name, scope.clients.keys().map(String::as_str))

@@ -25,7 +25,7 @@ use serde_json::json;
 
 use self::smoke_test::SmokeTest;
 use super::api;
-use super::definition::{CheckSpec, Definition, TestContext, TestOutcome, latest_test};
+use super::definition::{CheckSpec, Definition, ProbeContext, ProbeOutcome, latest_probe};
 use super::key::Key;
 use super::nodes::{NodeState, has_state};
 use super::statement::Check;
@@ -35,7 +35,7 @@ use crate::constructors;
 const LATE_REPORT: Duration = Duration::from_secs(20);
 
 static WORKING: Keywords<ClusterWorking> = Keywords {
-    what: "`working`",
+    display_name: "`working`",
     keywords: &[("working", ClusterWorking)],
 };
 
@@ -69,7 +69,7 @@ impl Definition for ClusterWorking {
     fn spec(&self) -> CheckSpec<'_> {
         CheckSpec {
             uses_api: true,
-            test: Some("cluster".to_owned()),
+            probe_id: Some("cluster".to_owned()),
             is_outdated_by_faults: true,
             watches: &[
                 NODES,
@@ -91,10 +91,10 @@ impl Definition for ClusterWorking {
         since: Moment,
     ) -> Result<Evaluation, Unknown> {
         let spec = self.spec();
-        let tested = latest_test(&spec, history, since).unwrap_or_else(Evaluation::Unknown);
+        let tested = latest_probe(&spec, history, since).unwrap_or_else(Evaluation::Unknown);
         // A smoke test says nothing about a fault that was injected after the test began.
         let began = spec
-            .last_test(history)
+            .last_probe(history)
             .map_or(since, |test| test.began.max(since));
         let tested = match tested {
             Evaluation::True | Evaluation::False(_) if began < history.last_change() => {
@@ -105,11 +105,13 @@ impl Definition for ClusterWorking {
             }
             tested => tested,
         };
-        let failed = between(&history.requests, began, Moment::NEVER).rfind(|request| !request.ok);
-        let api = Evaluation::unless(
-            failed.map(|request| format!("a request to the API failed: {}", request.why())),
-        )
-        .with(SymptomKind::ApiUnavailable);
+        let failed =
+            between(history.clients.api_reads(), began, Moment::NEVER).rfind(|request| !request.ok);
+        let api =
+            Evaluation::from_problem(failed.map(|request| {
+                format!("a request to the API failed: {}", request.error_message())
+            }))
+            .with(SymptomKind::ApiUnavailable);
         let requests = first_false([api, tested]);
         let pods = applications::evaluate(cluster, history);
         // Report both, so that a transient smoke test failure cannot hide a pod that keeps failing.
@@ -117,15 +119,15 @@ impl Definition for ClusterWorking {
         Ok(first_false([machines_work(cluster, history), applications]))
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
-        let TestContext {
+    async fn probe(&self, context: &ProbeContext<'_>) -> ProbeOutcome {
+        let ProbeContext {
             cluster, history, ..
         } = context;
         let survivors = survivors(cluster, history);
         // A smoke test would only add load to machines that are still starting.
         let machines = machines_work(cluster, history);
         if survivors.is_empty() || matches!(machines, Evaluation::False(_)) {
-            return (machines, json!({}));
+            return machines.into();
         }
         let lost = cluster
             .nodes()
@@ -164,22 +166,22 @@ fn survivors<'a>(cluster: &'a Cluster, history: &History) -> Vec<&'a Machine> {
 pub(super) fn has_fault(node: &Machine, at: Moment, cluster: &Cluster, history: &History) -> bool {
     let is_cut_off = |machine: &Machine| {
         history
-            .cut_off(machine.name.as_str(), cluster)
+            .cut_off_periods(machine.name.as_str(), cluster)
             .overlaps(at, at)
             || history.is_separated(machine, cluster.of_role(Role::Balancer), at)
     };
     let name = node.name.as_str();
     let has_own_partition = history
-        .faults_of(name)
+        .machine_level_faults(name)
         .filter(|fault| fault.period().contains(&at))
-        .filter_map(|fault| fault.verb.partitioned_from())
+        .filter_map(|fault| fault.action.partitioned_from())
         .any(|peers| {
             cluster
                 .machines
                 .values()
                 .any(|peer| peers.include(&peer.name, peer.role) && !is_cut_off(peer))
         });
-    history.faulty(name, cluster).overlaps(at, at) || is_cut_off(node) || has_own_partition
+    history.faulty_periods(name, cluster).overlaps(at, at) || is_cut_off(node) || has_own_partition
 }
 
 /// Returns true if `node` is off or completely cut off from the rest of the cluster.
@@ -193,7 +195,7 @@ fn is_lost(node: &Machine, cluster: &Cluster, history: &History) -> bool {
     let name = node.name.as_str();
     let settled = history.last_change() + LATE_REPORT;
     let still_reports = kubelet::last_renewal(name, history) >= settled;
-    history.lost(name).is_ongoing()
+    history.lost_periods(name).is_ongoing()
         || history.is_separated(node, rest, history.now) && !still_reports
 }
 
@@ -230,7 +232,7 @@ fn nodes_work(cluster: &Cluster, history: &History) -> Evaluation {
                 .nodes
                 .get(name.as_str())
                 .is_some_and(|status| status.ready == Ready::True);
-            Evaluation::unless(
+            Evaluation::from_problem(
                 is_ready.then(|| format!("the cluster has not detected the loss of {name}")),
             )
             .with(SymptomKind::LossUnnoticed)
@@ -246,20 +248,21 @@ fn api_servers_work(cluster: &Cluster, history: &History) -> Evaluation {
         .into_iter()
         .map(|node| node.name.as_str());
     let each = names
-        .filter(|name| history.known_servers.contains(*name))
+        .filter(|name| history.reachable_api_servers.contains(*name))
         .filter_map(|name| {
             let reason = api::unready(name, history)?;
             let restored = history
-                .faults_of(name)
+                .machine_level_faults(name)
                 .map(|fault| fault.period().end)
                 .reduce(Moment::max);
             // The failed probe may have been sent before the fault ended.
-            let probed = history.servers[name].at - ANSWER_TIMEOUT;
-            Some(match restored.is_some_and(|end| probed < end) {
-                true => Evaluation::unknown(Obstacle::TooEarly, reason),
-                false => Evaluation::fails(reason)
+            let probed = history.api_server_readiness[name].at - ANSWER_TIMEOUT;
+            Some(if restored.is_some_and(|end| probed < end) {
+                Evaluation::unknown(Obstacle::TooEarly, reason)
+            } else {
+                Evaluation::fails(reason)
                     .with(SymptomKind::ApiUnavailable)
-                    .with(Subject::machine(name)),
+                    .with(Subject::machine(name))
             })
         });
     Evaluation::all(each)
@@ -278,7 +281,7 @@ impl constructors::Check {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::event::{EventKind, Readyz, Test};
+    use quorate_model::event::{EventKind, ProbeResult, Readyz};
     use quorate_model::{FaultAction, Peers};
 
     use super::*;
@@ -297,14 +300,14 @@ mod tests {
     }
 
     fn tested(builder: HistoryBuilder, began: f64, evaluation: Evaluation) -> HistoryBuilder {
-        let test = Test {
+        let test = ProbeResult {
             id: "cluster".to_owned(),
             check: String::new(),
             began: Moment::from_secs(began),
             evaluation,
             found: json!({}),
         };
-        builder.add(began + 2.0, EventKind::Test(test))
+        builder.add(began + 2.0, EventKind::ProbeResult(test))
     }
 
     #[test]
@@ -434,11 +437,10 @@ mod tests {
                     on,
                 )
                 .0;
-            let names = Vec::from_iter(
-                survivors(&cluster, &history)
-                    .iter()
-                    .map(|node| node.name.as_str()),
-            );
+            let names: Vec<_> = survivors(&cluster, &history)
+                .iter()
+                .map(|node| node.name.as_str())
+                .collect();
             assert_eq!(names, ["master2", "master3"]);
             assert_eq!(
                 is_lost(&cluster.machines[&name("master1")], &cluster, &history),

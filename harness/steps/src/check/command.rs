@@ -11,9 +11,9 @@ use quorate_remote::process::ProcessError;
 use quorate_syntax::command::{CommandLocation, HOST};
 use quorate_syntax::table::{Field, text_schema};
 use quorate_syntax::{Problems, command, target};
-use serde_json::{Value as Json, json};
+use serde_json::json;
 
-use super::definition::{CheckSpec, Definition, TestContext, TestOutcome, target_machines};
+use super::definition::{CheckSpec, Definition, ProbeContext, ProbeOutcome, target_machines};
 use super::key::{CheckYaml, Key};
 use super::statement::Check;
 use crate::constructors;
@@ -78,14 +78,14 @@ impl Definition for Succeeds {
         CheckSpec {
             on: self.on.as_ref(),
             roles: &Role::ALL,
-            test: Some(format!("command {:?} {}", self.on, self.command)),
+            probe_id: Some(format!("command {:?} {}", self.on, self.command)),
             ..CheckSpec::new(symptom, format!("`{title}` succeeding{place}"))
         }
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
+    async fn probe(&self, context: &ProbeContext<'_>) -> ProbeOutcome {
         let Some(on) = &self.on else {
-            return (self.attempt(None, context).await, Json::Null);
+            return self.attempt(None, context).await.into();
         };
         let names = target_machines(Some(on), context.cluster, &context.history);
         if names.is_empty() {
@@ -93,25 +93,25 @@ impl Definition for Succeeds {
                 Obstacle::TooEarly,
                 "no machine had been selected when the test began",
             );
-            return (early, Json::Null);
+            return early.into();
         }
         let machines = context.cluster.machines.keys();
         let selected = machines.filter(|machine| names.contains(&machine.as_str()));
         let each = join_all(selected.map(|machine| self.attempt(Some(machine), context))).await;
-        (Evaluation::all(each), json!({ "machines": names }))
+        ProbeOutcome::with_details(Evaluation::all(each), json!({ "machines": names }))
     }
 }
 
 impl Succeeds {
-    async fn attempt(&self, on: Option<&MachineName>, context: &TestContext<'_>) -> Evaluation {
+    async fn attempt(&self, on: Option<&MachineName>, context: &ProbeContext<'_>) -> Evaluation {
         let is_down =
-            |name| context.history.halted(name).is_some() || context.history.is_halting(name);
+            |name| context.history.halted_state(name).is_some() || context.history.is_halting(name);
         if let Some(machine) = on.filter(|machine| is_down(machine.as_str())) {
             let reason = format!("{machine} is down, so the command cannot run there");
             return Evaluation::unknown(Obstacle::Cluster, reason);
         }
         let command = match (context.shell)(&self.command, on) {
-            Ok(command) => command.deadline(context.fleet.timeout(TIMEOUT)),
+            Ok(command) => command.timeout(context.fleet.timeout(TIMEOUT)),
             Err(reason) => return Evaluation::unknown(Obstacle::Quorate, reason),
         };
         let ended = command.on_line(|_| {}).run_async(context.cancel).await;
@@ -208,7 +208,7 @@ mod tests {
             command: command.to_owned(),
             on: None,
         });
-        assert_ne!(first.spec().test, second.spec().test);
+        assert_ne!(first.spec().probe_id, second.spec().probe_id);
     }
 
     #[test]

@@ -33,7 +33,7 @@ pub(super) fn are_reported(
             })?;
         }
     }
-    if !history.is_older(ended, REPORT_DELAY) {
+    if !history.exceeds_scaled_age(ended, REPORT_DELAY) {
         return Err(Unknown::new(
             Obstacle::TooEarly,
             "kubelets may not have reported the latest crashes yet",
@@ -53,7 +53,11 @@ fn is_in(namespace: Option<&str>, pod: &str) -> bool {
 
 /// Fails if no pod was observed in `namespace`, so that a misspelled namespace cannot pass.
 pub(super) fn has_pods(namespace: Option<&str>, history: &History) -> Result<(), Unknown> {
-    let mut pods = history.pods.values().chain(history.deleted_pods());
+    let mut pods = history
+        .pods
+        .current()
+        .values()
+        .chain(history.pods.deleted());
     match namespace {
         Some(name) if !pods.any(|pod| is_in(namespace, &pod.pod)) => Err(Unknown::new(
             Obstacle::Quorate,
@@ -79,12 +83,15 @@ pub(super) fn require_visible_crashes(
         let reason = format!("{cause}, which can hide a crash; exclude that time with `except`");
         Err(Unknown::new(Obstacle::Quorate, reason))
     };
-    for deletion in &history.forced_deletions {
+    for deletion in history.pods.forced_deletions() {
         if is_in(namespace, &deletion.pod) && counts(&deletion.node, deletion.at) {
             return inconclusive(format!("{} was deleted by force", deletion.pod));
         }
     }
-    for power_cut in history.injected().filter(|fault| fault.verb.powers_off()) {
+    for power_cut in history
+        .injected_faults()
+        .filter(|fault| fault.action.powers_off())
+    {
         let node = power_cut.machine.as_str();
         let before = power_cut.begun.just_before();
         if counts(node, before) && was_impaired(node, before, cluster, history) {
@@ -110,7 +117,7 @@ fn excluded_periods(
     cluster: &Cluster,
     history: &History,
 ) -> Periods {
-    let mut periods = Vec::from_iter(history.off(node).iter());
+    let mut periods: Vec<_> = history.off_periods(node).iter().collect();
     for exception in except
         .iter()
         .filter(|exception| exception.containers.is_empty())
@@ -129,7 +136,8 @@ pub(super) fn crashes(
     window: Window,
 ) -> Vec<Violation> {
     history
-        .exits
+        .pods
+        .exits()
         .iter()
         .filter(|container| {
             container.ended + ROUNDING > window.from && container.ended <= window.to
@@ -156,9 +164,9 @@ pub(super) fn crashes(
 /// does not end its containers.
 fn has_ended_with_machine(container: &ContainerExit, history: &History) -> bool {
     let started = container.started.unwrap_or(container.ended);
-    history.injected().any(|fault| {
+    history.injected_faults().any(|fault| {
         fault.machine == container.exit.node
-            && fault.verb.powers_off()
+            && fault.action.powers_off()
             && started <= fault.confirmed
             && fault.begun < latest_end(container)
     })
@@ -207,10 +215,10 @@ mod tests {
 
     /// Returns true if the exit of a scheduler on master1 counts as a crash. The steps begin at
     /// 10.5 s, and the fault is injected on master1 between 20 s and 21 s.
-    fn counts(verb: FaultAction, ran: std::ops::Range<i64>, except: &[Exception]) -> bool {
+    fn counts(action: FaultAction, ran: std::ops::Range<i64>, except: &[Exception]) -> bool {
         let fault = EventKind::Fault {
             step: Some(0),
-            verb: Box::new(verb),
+            action: Box::new(action),
             machine: "master1".to_owned(),
             begun: wall(20),
             reverted: Vec::new(),
@@ -229,14 +237,14 @@ mod tests {
         let events = [(21, fault), (60, exit)].map(|(at, what)| Event {
             at: Moment::from_secs(at as f64),
             wall: wall(at),
-            what,
+            kind: what,
         });
         let window = Window {
             from: Moment::from_secs(10.5),
             steps_ended: Moment::from_secs(60.0),
             to: Moment::from_secs(60.0),
         };
-        let history = History::of(&events);
+        let history = History::from_events(&events);
         let count = |namespace| crashes(namespace, except, &cluster(), &history, window).len();
         assert_eq!(count(Some("kube-system")), count(None));
         assert_eq!(count(Some("default")), 0);
@@ -271,9 +279,9 @@ mod tests {
                 during: Some(During::LocalFault),
                 plus: Duration::from_secs(5),
             };
-            let verb = action("kill-process: { name: a }");
+            let action = action("kill-process: { name: a }");
             assert_eq!(
-                counts(verb, 0..ended, &[except]),
+                counts(action, 0..ended, &[except]),
                 expected,
                 "{container} {ended}"
             );

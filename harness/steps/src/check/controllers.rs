@@ -8,13 +8,13 @@ use k8s_openapi::api::core::v1::{Endpoints, Service as KubeService};
 use kube::api::{DeleteParams, PostParams};
 use kube::{Api, ResourceExt};
 use quorate_model::history::History;
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Evaluation, Service, SymptomKind};
 use quorate_observers::probe::{NAMESPACE, NoAnswer, within};
 use quorate_syntax::table::{Field, Keywords};
-use serde_json::{Value as Json, json};
+use serde_json::json;
 
-use super::definition::{CheckSpec, Definition, TestContext, TestOutcome};
+use super::definition::{CheckSpec, Definition, ProbeContext, ProbeOutcome};
 use super::key::Key;
 use super::statement::Check;
 use crate::constructors;
@@ -29,7 +29,7 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 const INTERVAL: Duration = Duration::from_millis(100);
 
 static WORKING: Keywords<ControllersWorking> = Keywords {
-    what: "`working`",
+    display_name: "`working`",
     keywords: &[("working", ControllersWorking)],
 };
 
@@ -57,31 +57,26 @@ impl Definition for ControllersWorking {
     fn spec(&self) -> CheckSpec<'_> {
         CheckSpec {
             uses_api: true,
-            test: Some("controllers".to_owned()),
+            probe_id: Some("controllers".to_owned()),
             ..CheckSpec::new(SymptomKind::ControllersStalled, "controllers working")
         }
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
-        match creates_endpoints(context).await {
-            Ok(true) => (Evaluation::True, Json::Null),
-            Ok(false) => (
-                Evaluation::fails(failure_reason(&context.history)),
-                Json::Null,
-            ),
+    async fn probe(&self, context: &ProbeContext<'_>) -> ProbeOutcome {
+        let evaluation = match creates_endpoints(context).await {
+            Ok(true) => Evaluation::True,
+            Ok(false) => Evaluation::fails(failure_reason(&context.history)),
             Err(error) => {
                 let what = "cannot test the controllers because an API request failed";
-                (
-                    Evaluation::unknown(error.obstacle(), format!("{what}: {error}")),
-                    Json::Null,
-                )
+                Evaluation::unknown(error.obstacle(), format!("{what}: {error}"))
             }
-        }
+        };
+        evaluation.into()
     }
 }
 
 /// Creates a Service, and returns whether it gets Endpoints in time.
-async fn creates_endpoints(context: &TestContext<'_>) -> Result<bool, NoAnswer> {
+async fn creates_endpoints(context: &ProbeContext<'_>) -> Result<bool, NoAnswer> {
     let balancer = context.observers.balancer();
     let services: Api<KubeService> = Api::namespaced(balancer.clone(), NAMESPACE);
     let endpoints: Api<Endpoints> = Api::namespaced(balancer.clone(), NAMESPACE);
@@ -108,7 +103,7 @@ async fn creates_endpoints(context: &TestContext<'_>) -> Result<bool, NoAnswer> 
     let has_reacted = loop {
         match within(TIMEOUT, "answer", endpoints.get_opt(&name)).await {
             Ok(Some(_)) => break Ok(true),
-            last if created.elapsed() >= REACTION_TIMEOUT * slowness() => {
+            last if created.elapsed() >= REACTION_TIMEOUT * timeout_multiplier() => {
                 break last.map(|_| false);
             }
             _ => tokio::time::sleep(INTERVAL).await,
@@ -126,8 +121,12 @@ async fn creates_endpoints(context: &TestContext<'_>) -> Result<bool, NoAnswer> 
 
 /// Explains why the Service got no Endpoints, based on the holder of the leader Lease.
 fn failure_reason(history: &History) -> String {
-    match history.leaders.get(Service::KubeControllerManager.as_str()) {
-        Some(machine) if history.lost(machine).is_ongoing() => {
+    match history
+        .leases
+        .leaders()
+        .get(Service::KubeControllerManager.as_str())
+    {
+        Some(machine) if history.lost_periods(machine).is_ongoing() => {
             format!("no controller manager has taken over from {machine}")
         }
         Some(machine) => format!(
@@ -151,17 +150,23 @@ impl constructors::Check {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::check::tests::history_builder::HistoryBuilder;
 
     #[test]
     fn failure_reason_names_the_lease_holder() {
-        let mut history = History::default();
+        let history = History::default();
         assert_eq!(
             failure_reason(&history),
             "a new Service has no Endpoints because no controller manager holds the lease"
         );
-        history
-            .leaders
-            .insert("kube-controller-manager".to_owned(), "master2".to_owned());
+        let lease = quorate_model::event::EventKind::ComponentLease {
+            component: "kube-controller-manager".to_owned(),
+            machine: Some("master2".to_owned()),
+            holder: "master2_1".to_owned(),
+            transitions: 0,
+            acquired: None,
+        };
+        let history = HistoryBuilder::default().add(1.0, lease).0;
         let expected = "the controller manager on master2 holds the lease, but has not processed a new \
              Service";
         assert_eq!(failure_reason(&history), expected);

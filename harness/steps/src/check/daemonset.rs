@@ -5,7 +5,8 @@ use quorate_model::event::Pod;
 use quorate_model::event::names::{DAEMON_SETS, LEASES, NODES, PODS};
 use quorate_model::history::History;
 use quorate_model::{
-    Cluster, DEFAULT_WORKLOAD, Evaluation, Moment, Placement, Role, SymptomKind, Unknown, Workload,
+    Cluster, DEFAULT_WORKLOAD, Evaluation, Moment, Owner, OwnerKind, Placement, Role, SymptomKind,
+    Unknown, Workload,
 };
 use quorate_syntax::name;
 use quorate_syntax::table::{Field, Keywords};
@@ -18,7 +19,7 @@ use super::statement::Check;
 use crate::constructors;
 
 static PLACEMENTS: Keywords<Placement> = Keywords {
-    what: "a pod placement",
+    display_name: "a pod placement",
     keywords: Placement::KEYWORDS,
 };
 
@@ -46,7 +47,7 @@ pub(super) static KEY: Key = Key {
                 .workload
                 .as_ref()
                 .is_some_and(Workload::is_default)
-            && !yaml.scope.of(&[Role::Worker]).is_empty();
+            && !yaml.scope.machines_with_roles(&[Role::Worker]).is_empty();
         if is_on_workers && pods == Some(Placement::OnePerMaster) {
             problems
                 .error(
@@ -93,7 +94,7 @@ impl Definition for DaemonSet {
         _: Moment,
     ) -> Result<Evaluation, Unknown> {
         let Self { name, pods } = self;
-        if !history.daemon_sets.contains(name) {
+        if !history.pods.daemon_sets().contains(name) {
             return Ok(Evaluation::fails(format!("there is no DaemonSet `{name}`")));
         }
         let machines: Vec<&str> = cluster
@@ -102,8 +103,11 @@ impl Definition for DaemonSet {
             .collect();
         let mut owned: Vec<(&String, &Pod)> = history
             .pods
+            .current()
             .iter()
-            .filter(|(_, pod)| pod.owner == *name && !pod.has_ended())
+            .filter(|(_, pod)| {
+                pod.owner == Owner::named(OwnerKind::DaemonSet, name) && !pod.has_ended()
+            })
             .collect();
         let has_ready_pod = |machine: &&str| {
             owned

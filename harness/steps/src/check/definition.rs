@@ -1,6 +1,6 @@
 //! The [`Definition`] trait, which every check implements.
 //!
-//! A passive check evaluates what the observers have recorded. An active check also has a *test*,
+//! A passive check evaluates what the observers have recorded. An active check also has a *probe*,
 //! such as a DNS lookup from every node, which the engine runs repeatedly and records in the
 //! history.
 
@@ -10,10 +10,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use quorate_model::event::Test;
-use quorate_model::history::{History, LastSeen};
+use quorate_model::event::ProbeResult;
+use quorate_model::history::{History, Observation};
 use quorate_model::{
-    App, Cluster, Evaluation, MachineName, Moment, Obstacle, Role, Symptom, Target, Unknown,
+    ClientId, Cluster, Evaluation, MachineName, Moment, Obstacle, Role, Symptom, Target, Unknown,
 };
 use quorate_observers::client::Application;
 use quorate_observers::probe::Observers;
@@ -32,7 +32,7 @@ pub trait Definition: Any + Debug + Send + Sync {
     fn spec(&self) -> CheckSpec<'_>;
 
     /// Evaluates the check against `history`, ignoring observations made before `since`. The
-    /// default implementation returns the result of the latest test.
+    /// default implementation returns the result of the latest probe.
     ///
     /// The caller guarantees that the spec's `watches` are current and that `on` selects at least
     /// one machine.
@@ -45,30 +45,51 @@ pub trait Definition: Any + Debug + Send + Sync {
         history: &History,
         since: Moment,
     ) -> Result<Evaluation, Unknown> {
-        latest_test(&self.spec(), history, since)
+        latest_probe(&self.spec(), history, since)
     }
 
-    /// Runs one test against the cluster. If the spec has a `test`, the engine calls this
+    /// Runs one probe against the cluster. If the spec has a `probe_id`, the engine calls this
     /// repeatedly while a step or an invariant needs the result.
     ///
-    /// An error in the test itself must be reported as unknown, never as [`Evaluation::False`].
-    async fn test(&self, _: &TestContext<'_>) -> TestOutcome {
-        (
-            Evaluation::unknown(Obstacle::Quorate, "this check has no test"),
-            Json::Null,
-        )
+    /// An error in the probe itself must be reported as unknown, never as [`Evaluation::False`].
+    async fn probe(&self, _: &ProbeContext<'_>) -> ProbeOutcome {
+        Evaluation::unknown(Obstacle::Quorate, "this check has no probe").into()
     }
 }
 
-/// The result of a test, with supporting details for the event log.
-pub type TestOutcome = (Evaluation, Json);
+/// The result of an on-demand probe.
+pub struct ProbeOutcome {
+    /// Whether the check is true.
+    pub evaluation: Evaluation,
+    /// Supporting details for the event log, or null.
+    pub details: Json,
+    /// The features that the probe had to skip. The run reports each as a caveat.
+    pub skipped: Vec<&'static str>,
+}
+
+impl ProbeOutcome {
+    pub(super) fn with_details(evaluation: Evaluation, details: Json) -> Self {
+        Self {
+            evaluation,
+            details,
+            skipped: Vec::new(),
+        }
+    }
+}
+
+impl From<Evaluation> for ProbeOutcome {
+    fn from(evaluation: Evaluation) -> Self {
+        Self::with_details(evaluation, Json::Null)
+    }
+}
 
 /// The static properties of a check, which are available before a cluster exists.
 #[derive(Default)]
 pub struct CheckSpec<'a> {
     /// The expected state as shown to the user, such as `all nodes Ready`.
     pub description: String,
-    /// The symptom to report if the check is false. `workload` and `apps` are added automatically.
+    /// The symptom to report if the check is false. `workload` and `required_clients` are added
+    /// automatically.
     pub(crate) symptom: Symptom,
     /// The description of the negated check, if a `not` prefix would read as a double negative.
     pub(crate) negated: Option<&'static str>,
@@ -88,15 +109,15 @@ pub struct CheckSpec<'a> {
     pub watches: &'static [&'static str],
     /// If set, the check is not allowed in `always`, and this text is the suggested fix.
     pub(crate) instead_of_always: Option<&'static str>,
-    /// The test ID of an active check: its YAML key, followed by a space and all parameters. Checks
-    /// with the same ID share test results.
-    pub test: Option<String>,
-    /// Whether a fault aborts and restarts a test that is in progress.
+    /// The probe ID of an active check: its YAML key, followed by a space and all parameters. Checks
+    /// with the same ID share probe results.
+    pub probe_id: Option<String>,
+    /// Whether a fault aborts and restarts a probe that is in progress.
     pub is_outdated_by_faults: bool,
     /// Whether the check depends on application writes, which may hang until they time out.
     pub awaits_writes: bool,
     /// The clients that must be running for this check.
-    pub apps: &'a [App],
+    pub required_clients: &'a [ClientId],
 }
 
 /// A precondition of a check on the topology or on earlier steps.
@@ -124,9 +145,12 @@ impl CheckSpec<'_> {
         }
     }
 
-    /// Returns the most recent test of this check, regardless of its age.
-    pub(super) fn last_test<'h>(&self, history: &'h History) -> Option<&'h LastSeen<Test>> {
-        history.tests.get(self.test.as_ref()?)
+    /// Returns the most recent probe of this check, regardless of its age.
+    pub(super) fn last_probe<'h>(
+        &self,
+        history: &'h History,
+    ) -> Option<&'h Observation<ProbeResult>> {
+        history.probe_results.get(self.probe_id.as_ref()?)
     }
 }
 
@@ -134,8 +158,8 @@ impl CheckSpec<'_> {
 /// is `None`, in the same way as a `run` step.
 pub(crate) type Shell<'a> = dyn Fn(&str, Option<&MachineName>) -> Result<Command, String> + 'a;
 
-/// The resources available to the test of an active check.
-pub struct TestContext<'a> {
+/// The resources available to the probe of an active check.
+pub struct ProbeContext<'a> {
     /// The cluster under test.
     pub cluster: &'a Cluster,
     /// Provides ssh access to the machines.
@@ -148,30 +172,32 @@ pub struct TestContext<'a> {
     pub applications: &'a [Rc<Application>],
     /// Prepares user commands.
     pub shell: &'a Shell<'a>,
-    /// A snapshot of the history from the start of the test.
+    /// A snapshot of the history from the start of the probe.
     pub history: History,
-    /// Cancels the test.
+    /// Cancels the probe.
     pub cancel: &'a CancellationToken,
 }
 
-/// Returns the result of a check's latest test, or [`Unknown`] if that test is stale or began
+/// Returns the result of a check's latest probe, or [`Unknown`] if that probe is stale or began
 /// before `since`.
-pub(super) fn latest_test(
+pub(super) fn latest_probe(
     check: &CheckSpec<'_>,
     history: &History,
     since: Moment,
 ) -> Result<Evaluation, Unknown> {
-    let test = check.last_test(history).filter(|test| test.began >= since);
+    let probe = check
+        .last_probe(history)
+        .filter(|probe| probe.began >= since);
     observations::latest(
         &format!("`{}`", check.description),
-        test,
+        probe,
         observations::SLOW_OBSERVATION_AGE,
         history,
         since,
     )
-    .map(|test| match test.evaluation.clone() {
+    .map(|probe| match probe.evaluation.clone() {
         Evaluation::Unknown(unknown) if unknown.since.is_none() => {
-            unknown.since(test.last_evidence).into()
+            unknown.since(probe.last_evidence).into()
         }
         answer => answer,
     })

@@ -4,8 +4,8 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use quorate_model::history::History;
 use quorate_model::{
-    App, Cluster, Destination, Evaluation, MachineName, Moment, Obstacle, Probe, Subject, Symptom,
-    SymptomKind, Unknown,
+    ClientId, Cluster, Destination, Evaluation, MachineName, Moment, Obstacle, Probe, Subject,
+    Symptom, SymptomKind, Unknown,
 };
 use quorate_observers::Relay;
 use quorate_observers::probe::{ANSWER_TIMEOUT, failures};
@@ -13,7 +13,7 @@ use quorate_syntax::table::{Field, Keywords};
 use serde_json::json;
 
 use super::attempts::{self, Attempt};
-use super::definition::{CheckSpec, Definition, Requirement, TestContext, TestOutcome};
+use super::definition::{CheckSpec, Definition, ProbeContext, ProbeOutcome, Requirement};
 use super::key::Key;
 use super::statement::Check;
 use crate::constructors;
@@ -26,7 +26,7 @@ const SERVICE: &str = "kubernetes.default.svc";
 const LOOKUPS: usize = 8;
 
 static RESOLVES: Keywords<DnsResolves> = Keywords {
-    what: "`resolves`",
+    display_name: "`resolves`",
     keywords: &[("resolves", DnsResolves)],
 };
 
@@ -53,10 +53,10 @@ pub struct DnsResolves;
 #[async_trait(?Send)]
 impl Definition for DnsResolves {
     fn spec(&self) -> CheckSpec<'_> {
-        let client = App::Probe(Probe::to(Destination::Lookup(SERVICE.to_owned())));
+        let client = ClientId::Probe(Probe::to(Destination::Lookup(SERVICE.to_owned())));
         let symptom = Symptom::from(SymptomKind::RequestsFailed).with(Subject::Client(client));
         CheckSpec {
-            test: Some("dns".to_owned()),
+            probe_id: Some("dns".to_owned()),
             requires: Some(Requirement::Dns),
             ..CheckSpec::new(symptom, DESCRIPTION)
         }
@@ -71,14 +71,14 @@ impl Definition for DnsResolves {
         attempts::evaluate(&self.spec(), history, since)
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
+    async fn probe(&self, context: &ProbeContext<'_>) -> ProbeOutcome {
         let nodes = context.cluster.nodes().map(|machine| &machine.name);
         let running: Vec<_> = nodes
-            .filter(|machine| context.history.halted(machine.as_str()).is_none())
+            .filter(|machine| context.history.halted_state(machine.as_str()).is_none())
             .filter(|machine| !context.history.is_halting(machine.as_str()))
             .collect();
         if running.is_empty() {
-            return (
+            return ProbeOutcome::with_details(
                 Evaluation::unknown(Obstacle::Cluster, "no node is running"),
                 json!({ "machines": [] }),
             );
@@ -90,7 +90,7 @@ impl Definition for DnsResolves {
 }
 
 /// Resolves the Service name from the observer pod on `machine`.
-async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Attempt {
+async fn look_up(machine: &MachineName, context: &ProbeContext<'_>) -> Attempt {
     let pod = Relay::in_observer_pod(context.fleet, machine);
     let evaluation = match failures(
         &pod,
@@ -100,7 +100,7 @@ async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Attempt {
     )
     .await
     {
-        Ok(errors) => Evaluation::unless(
+        Ok(errors) => Evaluation::from_problem(
             errors
                 .first()
                 .map(|error| format!("a pod on {machine} cannot look up {SERVICE}: {error}")),

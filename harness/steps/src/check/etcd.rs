@@ -20,7 +20,7 @@ use crate::constructors;
 
 /// Maps each keyword to a state, given the expected number of members.
 static STATES: Keywords<fn(usize) -> EtcdIs> = Keywords {
-    what: "an etcd state",
+    display_name: "an etcd state",
     keywords: &[
         ("healthy", |members| EtcdIs::Healthy { members }),
         ("leaderless", |_| EtcdIs::Leaderless),
@@ -148,7 +148,7 @@ fn member_state<'a>(name: &str, history: &'a History, since: Moment) -> MemberSt
     let what = format!("the etcd member on {name}");
     let status = match observations::latest(
         &what,
-        history.etcd.get(name),
+        history.etcd.statuses().get(name),
         observations::MAX_RESPONSE_AGE,
         history,
         since,
@@ -157,7 +157,7 @@ fn member_state<'a>(name: &str, history: &'a History, since: Moment) -> MemberSt
         Err(unknown) => return MemberState::Unknown(unknown),
     };
     let error = status.error.as_deref().unwrap_or("no reason given");
-    match (status.silence, history.halted(name)) {
+    match (status.silence, history.halted_state(name)) {
         (None, _) => MemberState::Answers(status),
         (Some(_), Some(state)) => MemberState::Down(format!("its machine is {state}")),
         (Some(Silence::Down), None) => MemberState::Down(error.to_owned()),
@@ -195,7 +195,7 @@ fn evaluate_healthy(
             MemberState::Answers(status) if !status.healthy => {
                 let error = status.error.as_deref().unwrap_or("it has no leader");
                 not_serving.push(unhealthy(&named(error, |id| {
-                    history.members.get(id).cloned()
+                    history.etcd.machines_by_id().get(id).cloned()
                 })));
             }
             MemberState::Answers(status) if status.members != Some(members) => {
@@ -248,18 +248,17 @@ fn inconclusive(missing: usize, not_serving: &[Evaluation]) -> Option<Unknown> {
         }
     });
     let unknowns: Vec<Unknown> = unknowns.cloned().collect();
-    let is_possible = unknowns.len() >= missing;
-    unknowns
-        .into_iter()
-        .reduce(Unknown::and)
-        .filter(|_| is_possible)
+    if unknowns.len() < missing {
+        return None;
+    }
+    unknowns.into_iter().reduce(Unknown::and)
 }
 
 /// True if these members hold the same data at the latest compared revision.
 fn has_same_data(names: &[&str], history: &History, since: Moment) -> Result<Evaluation, Unknown> {
     let hash = observations::latest(
         "the data of the etcd members",
-        history.hash.as_ref(),
+        history.etcd.hash(),
         observations::SLOW_OBSERVATION_AGE,
         history,
         since,
@@ -294,7 +293,7 @@ fn has_same_data(names: &[&str], history: &History, since: Moment) -> Result<Eva
 }
 
 fn member_name(history: &History, id: &str) -> String {
-    history.members.get(id).map_or_else(
+    history.etcd.machines_by_id().get(id).map_or_else(
         || format!("the unknown member {id}"),
         |name| format!("the member on {name}"),
     )

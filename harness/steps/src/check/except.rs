@@ -42,12 +42,12 @@ named! {
 }
 
 static DURING: Keywords<During> = Keywords {
-    what: "a period to exclude",
+    display_name: "a period to exclude",
     keywords: During::KEYWORDS,
 };
 
 static TABLE: Table = Table {
-    what: "`except`",
+    display_name: "`except`",
     fields: &[
         Field::optional(
             "during: cut-off",
@@ -189,9 +189,12 @@ impl Exception {
         let machine = machine.unwrap_or_default();
         let periods = match self.during {
             None => Periods::always(),
-            Some(During::CutOff) => history.cut_off(machine, cluster),
-            Some(During::LocalFault) => history.faulty(machine, cluster),
-            Some(During::AnyFault) => history.injected().map(|fault| fault.period()).collect(),
+            Some(During::CutOff) => history.cut_off_periods(machine, cluster),
+            Some(During::LocalFault) => history.faulty_periods(machine, cluster),
+            Some(During::AnyFault) => history
+                .injected_faults()
+                .map(|fault| fault.period())
+                .collect(),
             Some(During::StartUp) => {
                 (Moment::DISTANT_PAST..first_success.unwrap_or(Moment::NEVER)).into()
             }

@@ -6,10 +6,10 @@
 use std::fmt;
 use std::time::Duration;
 
-use quorate_model::history::{History, MIN_OUTAGE, Request};
+use quorate_model::history::MIN_OUTAGE;
 use quorate_model::text::format_duration;
 use quorate_model::{
-    App, Destination, MachineName, Moment, Probe, Role, Subject, Symptom, SymptomKind, Target,
+    ClientId, Destination, MachineName, Moment, Probe, Role, Subject, Symptom, SymptomKind, Target,
 };
 use quorate_observers::probe::ANSWER_TIMEOUT;
 use quorate_syntax::Scope;
@@ -20,14 +20,14 @@ use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, common_keys, duration, known_failure, name, percentage};
 use serde_json::{Value as Json, json};
 
-use super::clients::{Shape, true_schema};
+use super::clients::{ClientSyntax, true_schema};
 use super::except::Exception;
 use super::statement::Check;
 use super::{app, clients, except, syntax};
 
 /// An invariant as declared in `always`, with its source line and modifiers.
 #[derive(Debug, Clone)]
-pub struct Always {
+pub struct DeclaredInvariant {
     /// The condition that must hold.
     pub invariant: Invariant,
     /// The line number in the scenario, starting at 1.
@@ -38,15 +38,24 @@ pub struct Always {
     pub except: Vec<Exception>,
 }
 
-impl Always {
+impl DeclaredInvariant {
+    fn new(invariant: Invariant, node: &Node) -> Self {
+        Self {
+            invariant,
+            line: node.place.line_number(),
+            known_failure: None,
+            except: Vec::new(),
+        }
+    }
+
     /// Returns true if the invariant applies only after its first success.
-    pub fn starts_up(&self) -> bool {
+    pub fn excludes_start_up(&self) -> bool {
         self.except.iter().any(Exception::is_start_up)
     }
 }
 
 /// Formats the invariant's title, which also identifies it in events.
-impl fmt::Display for Always {
+impl fmt::Display for DeclaredInvariant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.invariant.fmt(f)?;
         if self.except.is_empty() || self.invariant.is_about_each_write() {
@@ -65,11 +74,11 @@ pub enum Invariant {
     /// The percentage of failed requests is below the threshold.
     ErrorRateBelow(Traffic, Percentage),
     /// The p99 latency is below the duration.
-    LatencyBelow(Traffic, Duration),
+    P99LatencyBelow(Traffic, Duration),
     /// No acknowledged write is missing at the end. Writes to the API must also be in order.
     WritesNoneLost(Traffic),
     /// The application has not stored any write that it refused.
-    RefusedAbsent(Traffic),
+    WritesRefusedAbsent(Traffic),
     /// The application has not stored any write more than once.
     WritesNoneRepeated(Traffic),
     /// Two primaries of the application never acknowledge writes at the same time.
@@ -84,7 +93,7 @@ pub enum Invariant {
     /// No container crashes in the given namespace, or in any namespace if `None`.
     NoneCrashed(Option<String>),
     /// A check is always true, and is evaluated at least once.
-    Stays(Check),
+    Check(Check),
 }
 
 /// A violation of an invariant.
@@ -110,27 +119,70 @@ impl From<String> for Violation {
 /// The continuous traffic that a threshold measures.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Traffic {
-    /// API requests through the load balancer, each over a new connection.
-    Api,
-    /// Writes to the API through the load balancer.
-    Writes,
     /// A long-lived watch of the writes to the API.
     Watch,
     /// The requests of a single client.
-    App(App),
-    /// The writers or readers of the named application.
-    Clients(String, Vec<App>),
-    /// Identical requests from several clients, with a display name for the group.
-    Several(String, Vec<Traffic>),
+    Client(ClientId),
+    /// The writers or readers of an application.
+    Application {
+        /// The name of the application.
+        name: String,
+        /// The name in messages, which includes the nodes if the threshold selects some.
+        label: String,
+        /// The selected clients.
+        clients: Vec<ClientId>,
+    },
+    /// Identical requests from several clients.
+    Group {
+        /// The name of the group in messages.
+        label: String,
+        /// The clients in the group.
+        clients: Vec<ClientId>,
+    },
 }
 
-/// The thresholds that require `of` and apply to all of an application's clients.
-const APPLICATION_THRESHOLDS: [&str; 4] = [
-    "refused-absent",
-    "none-repeated",
-    "one-primary",
-    "staleness-below",
-];
+/// A key that declares one invariant, such as `outage-below`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ThresholdKind {
+    OutageBelow,
+    ErrorRateBelow,
+    LatencyBelow,
+    StalenessBelow,
+    NoneLost,
+    NoneMissed,
+    NoneRepeated,
+    NoneCrashed,
+    RefusedAbsent,
+    OnePrimary,
+}
+
+impl ThresholdKind {
+    /// Returns `None` for a key that configures the client or filters its results.
+    fn of(field: &Field) -> Option<Self> {
+        Some(match field.name {
+            "outage-below" => Self::OutageBelow,
+            "error-rate-below" => Self::ErrorRateBelow,
+            "latency-p99-below" => Self::LatencyBelow,
+            "staleness-below" => Self::StalenessBelow,
+            "none-lost" => Self::NoneLost,
+            "none-missed" => Self::NoneMissed,
+            "none-repeated" => Self::NoneRepeated,
+            "none-crashed" => Self::NoneCrashed,
+            "refused-absent" => Self::RefusedAbsent,
+            "one-primary" => Self::OnePrimary,
+            _ => return None,
+        })
+    }
+
+    /// Whether, under `writes`, the threshold requires `of` and covers all of the application's
+    /// clients.
+    fn needs_application(self) -> bool {
+        matches!(
+            self,
+            Self::RefusedAbsent | Self::NoneRepeated | Self::OnePrimary | Self::StalenessBelow
+        )
+    }
+}
 
 /// Decodes the value of a threshold such as `none-lost`, which can only be `true`.
 fn decode_true(node: &Node, problems: &mut Problems) -> Option<()> {
@@ -141,7 +193,7 @@ fn decode_true(node: &Node, problems: &mut Problems) -> Option<()> {
 }
 
 static WATCH: Table = Table {
-    what: "`watch`",
+    display_name: "`watch`",
     fields: &[
         Field::optional(
             "none-missed: true",
@@ -163,7 +215,7 @@ static WATCH: Table = Table {
 };
 
 static CONTAINERS: Table = Table {
-    what: "`containers`",
+    display_name: "`containers`",
     fields: &[
         Field::optional(
             "none-crashed: true",
@@ -180,7 +232,7 @@ static CONTAINERS: Table = Table {
 
 /// The keys of `always` entries that take thresholds. All but `watch` and `containers` can also be
 /// checks.
-static THRESHOLDS: [Field; 7] = [
+static SUBJECT_KEYS: [Field; 7] = [
     Field::required(
         "api: { outage-below: 1m }",
         "Thresholds for API requests, over both new and reused connections",
@@ -218,9 +270,9 @@ static THRESHOLDS: [Field; 7] = [
     ),
 ];
 
-/// Returns the fields allowed under one of the [`THRESHOLDS`] keys.
-fn table(key: &Field) -> &'static Table {
-    match Shape::of(key.name) {
+/// Returns the fields allowed under one of the [`SUBJECT_KEYS`] keys.
+fn subject_table(key: &Field) -> &'static Table {
+    match ClientSyntax::of(key.name) {
         Some(shape) => &shape.thresholds,
         None if key.name == "watch" => &WATCH,
         None => &CONTAINERS,
@@ -231,8 +283,8 @@ fn table(key: &Field) -> &'static Table {
 /// variants that run from a pod and over a reused connection.
 pub fn examples() -> Vec<String> {
     let mut examples = Vec::new();
-    for key in &THRESHOLDS {
-        let table = table(key);
+    for key in &SUBJECT_KEYS {
+        let table = subject_table(key);
         let required = table.fields.iter().filter(|field| field.required);
         let required: String = required
             .map(|field| format!("{}, ", field.example))
@@ -245,12 +297,13 @@ pub fn examples() -> Vec<String> {
             .map(|field| format!("{}, ", field.example))
             .chain([String::new()])
         {
-            for threshold in thresholds(table).filter(|field| {
-                key.name != "writes" || !APPLICATION_THRESHOLDS.contains(&field.name)
-            }) {
+            for (threshold, field) in thresholds(table) {
+                if key.name == "writes" && threshold.needs_application() {
+                    continue;
+                }
                 examples.push(format!(
                     "{}: {{ {required}{client}{} }}",
-                    key.name, threshold.example
+                    key.name, field.example
                 ));
             }
         }
@@ -259,56 +312,64 @@ pub fn examples() -> Vec<String> {
 }
 
 /// Returns the table of an `always` entry that has only this key.
-fn mapping(key: &'static Field) -> Table {
+fn single_key_table(key: &'static Field) -> Table {
     Table {
-        what: "an invariant",
+        display_name: "an invariant",
         fields: std::slice::from_ref(key),
     }
 }
 
 /// Returns the fields that are thresholds, as opposed to client settings and filters.
-fn thresholds(table: &Table) -> impl Iterator<Item = &'static Field> + Clone {
-    table.fields.iter().filter(|field| {
-        !field.required
-            && !["connection", "from", "headers", "namespace", "of", "rate"].contains(&field.name)
-    })
+fn thresholds(table: &Table) -> impl Iterator<Item = (ThresholdKind, &'static Field)> + Clone {
+    let fields = table.fields.iter();
+    fields.filter_map(|field| Some((ThresholdKind::of(field)?, field)))
 }
 
 /// Returns the schema of `table`, extended to require at least one threshold.
 fn thresholds_schema(table: &Table) -> Json {
     let mut schema = table.schema();
     schema["anyOf"] = thresholds(table)
-        .map(|threshold| json!({ "required": [threshold.name] }))
+        .map(|(_, field)| json!({ "required": [field.name] }))
         .collect();
     schema
 }
 
 /// Decodes the `always` list. An entry with several thresholds yields one invariant for each.
-pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Always>> {
-    let mut all = Vec::new();
+pub fn decode(
+    node: &Node,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Vec<DeclaredInvariant>> {
+    let mut invariants = Vec::new();
     for item in list(node, problems)? {
-        all.extend(decode_entry(item, scope, problems).unwrap_or_default());
+        invariants.extend(decode_entry(item, scope, problems).unwrap_or_default());
     }
-    Some(all)
+    Some(invariants)
 }
 
 /// Decodes one entry of `always`, including its `known-failure` and `except` keys.
-fn decode_entry(entry: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Always>> {
+fn decode_entry(
+    entry: &Node,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Vec<DeclaredInvariant>> {
     let (node, link) = known_failure::split(entry, problems);
-    let mut all = decode_one(&common_keys::without(&node, except::KEY), scope, problems)?;
+    let mut invariants =
+        decode_invariants(&common_keys::without(&node, except::KEY), scope, problems)?;
     if let Some(node) = entry.get(except::KEY) {
         let except = except::decode(node, scope, problems)?;
-        let invariant = &all.first()?.invariant;
+        let invariant = &invariants.first()?.invariant;
         if let Some((problem, fix)) = except
             .iter()
-            .find_map(|exception| invariant.validate_exception(exception))
+            .find_map(|exception| invariant.exception_problem(exception))
         {
             problems.error(&node.place, problem).fix(fix);
         }
-        all.iter_mut()
-            .for_each(|always| always.except.clone_from(&except));
+        for always in &mut invariants {
+            always.except.clone_from(&except);
+        }
     }
-    if link.is_some() && all.len() > 1 {
+    if link.is_some() && invariants.len() > 1 {
         problems
             .error(
                 &node.place,
@@ -316,25 +377,30 @@ fn decode_entry(entry: &Node, scope: &Scope, problems: &mut Problems) -> Option<
             )
             .fix("move the failing threshold to a separate entry");
     }
-    for always in &mut all {
+    for always in &mut invariants {
         always.known_failure.clone_from(&link);
     }
-    Some(all)
+    Some(invariants)
 }
 
-fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Always>> {
-    let always = |invariant, node: &Node| Always {
-        invariant,
-        line: node.place.line_number(),
-        known_failure: None,
-        except: Vec::new(),
-    };
+/// Returns the key of an entry that has thresholds, such as `api`. Returns `None` for a check.
+fn find_subject(node: &Node) -> Option<&'static Field> {
+    SUBJECT_KEYS.iter().find(
+        |key| match (node.get(key.name), ClientSyntax::of(key.name)) {
+            (None, _) => false,
+            (Some(value), Some(shape)) => !shape.is_check(value),
+            (Some(_), None) => true,
+        },
+    )
+}
+
+fn decode_invariants(
+    node: &Node,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Vec<DeclaredInvariant>> {
     clients::check_nesting(node, problems)?;
-    let key = THRESHOLDS.iter().find(|key| {
-        node.get(key.name)
-            .is_some_and(|value| !Shape::of(key.name).is_some_and(|shape| shape.is_check(value)))
-    });
-    let Some(key) = key else {
+    let Some(key) = find_subject(node) else {
         let check = syntax::decode(&syntax::INVARIANT, node, scope, problems)?;
         if let Some(instead) = check.spec().instead_of_always {
             problems
@@ -342,33 +408,46 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
                 .fix(instead);
             return None;
         }
-        return Some(vec![always(Invariant::Stays(check), node)]);
+        return Some(vec![DeclaredInvariant::new(Invariant::Check(check), node)]);
     };
-    let value = mapping(key).open(node, problems)?.get(key.name)?;
-    let table = table(key);
+    decode_thresholds(key, node, scope, problems)
+}
+
+/// Decodes each threshold under the subject `key`.
+fn decode_thresholds(
+    key: &'static Field,
+    node: &Node,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Vec<DeclaredInvariant>> {
+    let value = single_key_table(key).open(node, problems)?.get(key.name)?;
+    let table = subject_table(key);
     let fields = table.open(value, problems)?;
-    let on = match key.name {
+    let traffic = match key.name {
         "writes" => decode_writers(&fields, scope, problems)?,
         "watch" => Traffic::Watch,
         // A placeholder: `none-crashed` has no client.
-        "containers" => Traffic::Writes,
+        "containers" => Traffic::API_WRITES,
         // An invalid client has already been reported. Continue with a placeholder to report errors
         // in the thresholds too.
-        _ => decode_probes(table, &fields, scope, problems).unwrap_or(Traffic::Api),
+        _ => decode_probes(table, &fields, scope, problems).unwrap_or(Traffic::API),
     };
     let present = thresholds(table)
-        .filter_map(|threshold| Some((threshold.name, fields.get(threshold.name)?)));
+        .filter_map(|(threshold, field)| Some((threshold, fields.get(field.name)?)));
     if present.clone().next().is_none()
         && value.entries()?.iter().all(|entry| table.has(&entry.key))
     {
-        let examples = listed(thresholds(table).map(|threshold| threshold.example));
+        let examples = listed(thresholds(table).map(|(_, field)| field.example));
         problems
-            .error(&value.place, format!("{} has no threshold", table.what))
+            .error(
+                &value.place,
+                format!("{} has no threshold", table.display_name),
+            )
             .fix(format!("add one of {examples}"));
     }
-    let each = present.filter_map(|(name, node)| {
-        Some(always(
-            decode_threshold(on.clone(), &fields, name, node, problems)?,
+    let each = present.filter_map(|(threshold, node)| {
+        Some(DeclaredInvariant::new(
+            decode_threshold(traffic.clone(), &fields, threshold, node, problems)?,
             node,
         ))
     });
@@ -395,22 +474,24 @@ fn api_clients(
         ),
         // There is no single API address, so the threshold applies to each worker.
         None if scope.balancers_on_workers => {
-            let workers = scope.of(&[Role::Worker]).into_iter();
-            (new.to_string(), workers.map(App::ApiFromWorker).collect())
+            let workers = scope.machines_with_roles(&[Role::Worker]).into_iter();
+            (
+                new.to_string(),
+                workers.map(ClientId::ApiFromWorker).collect(),
+            )
         }
-        None => (new.to_string(), vec![App::Probe(new)]),
+        None => (new.to_string(), vec![ClientId::Probe(new)]),
     };
-    let reused = App::reused_to_each(&routes, &scope.of(&[Role::Master]));
+    let reused = ClientId::reused_to_each(&routes, &scope.machines_with_roles(&[Role::Master]));
     let (name, clients) = match (selects_connection, probe.is_reused) {
         (false, _) => (name, [routes, reused].concat()),
         (true, false) => (format!("{name} over new connections"), routes),
         (true, true) => (format!("{name} over reused connections"), reused),
     };
-    let traffic = |client| match client {
-        _ if client == App::API => Traffic::Api,
-        _ => Traffic::App(client),
-    };
-    Traffic::Several(name, clients.into_iter().map(traffic).collect())
+    Traffic::Group {
+        label: name,
+        clients,
+    }
 }
 
 fn decode_probes(
@@ -433,99 +514,108 @@ fn decode_probes(
         ));
     }
     Some(match from.as_deref() {
-        None => Traffic::App(App::Probe(probe)),
-        Some([node]) => Traffic::App(probe.on(node.clone())),
-        Some(nodes) => Traffic::Several(
-            app::describe(&probe, &Target::Machines(nodes.to_vec())),
-            nodes
-                .iter()
-                .map(|node| Traffic::App(probe.on(node.clone())))
-                .collect(),
-        ),
+        None => Traffic::Client(ClientId::Probe(probe)),
+        Some([node]) => Traffic::Client(probe.on(node.clone())),
+        Some(nodes) => Traffic::Group {
+            label: app::describe(&probe, &Target::Machines(nodes.to_vec())),
+            clients: nodes.iter().map(|node| probe.on(node.clone())).collect(),
+        },
     })
 }
 
 fn decode_writers(fields: &Fields<'_>, scope: &Scope, problems: &mut Problems) -> Option<Traffic> {
-    let Some(of) = fields.get("of") else {
-        reject_keys(
-            fields,
-            &[&["from"][..], &APPLICATION_THRESHOLDS].concat(),
-            "this key applies only to writes to an application",
-            "add `of`, or remove this key",
-            problems,
-        );
-        return Some(Traffic::Writes);
+    let Some(application) = fields.get("of") else {
+        let misplaced = write_thresholds(fields, ThresholdKind::needs_application);
+        for node in fields.get("from").into_iter().chain(misplaced) {
+            problems
+                .error(
+                    &node.place,
+                    "this key applies only to writes to an application",
+                )
+                .fix("add `of`, or remove this key");
+        }
+        return Some(Traffic::API_WRITES);
     };
-    reject_keys(
-        fields,
-        &["latency-p99-below"],
-        "`latency-p99-below` is not supported for writes to an application",
-        "use `outage-below`, which also bounds the slowest write",
-        problems,
-    );
-    let (of, all) = clients::decode_of(of, scope, problems)?;
+    for node in write_thresholds(fields, |threshold| threshold == ThresholdKind::LatencyBelow) {
+        problems
+            .error(
+                &node.place,
+                "`latency-p99-below` is not supported for writes to an application",
+            )
+            .fix("use `outage-below`, which also bounds the slowest write");
+    }
+    let (application, all) = clients::decode_of(application, scope, problems)?;
     let Some(from) = fields.get("from") else {
-        return Some(Traffic::Clients(of, all.to_vec()));
+        return Some(Traffic::Application {
+            label: application.clone(),
+            name: application,
+            clients: all.to_vec(),
+        });
     };
-    reject_keys(
-        fields,
-        &[&["none-lost"][..], &APPLICATION_THRESHOLDS].concat(),
-        "this threshold applies to the writes of all clients",
-        "move it to a separate entry without `from`",
-        problems,
-    );
+    let covers_all_clients = |threshold: ThresholdKind| {
+        threshold == ThresholdKind::NoneLost || threshold.needs_application()
+    };
+    for node in write_thresholds(fields, covers_all_clients) {
+        problems
+            .error(
+                &node.place,
+                "this threshold applies to the writes of all clients",
+            )
+            .fix("move it to a separate entry without `from`");
+    }
     let nodes = clients::decode_from(from, scope, problems)?;
-    let selected: Vec<App> = nodes
+    let selected: Vec<ClientId> = nodes
         .iter()
-        .map(|node| App::Client(of.clone(), Some(node.clone())))
+        .map(|node| ClientId::Writer(application.clone(), Some(node.clone())))
         .collect();
     if let Some(missing) = selected.iter().find(|client| !all.contains(client)) {
         problems
             .error(&from.place, format!("{missing} does not exist"))
             .fix("add its node to `from` under `clients`");
     }
-    Some(Traffic::Clients(
-        format!("{of} from {}", Target::Machines(nodes)),
-        selected,
-    ))
+    Some(Traffic::Application {
+        label: format!("{application} from {}", Target::Machines(nodes)),
+        name: application,
+        clients: selected,
+    })
 }
 
-/// Reports `problem` for each of `keys` that is present.
-fn reject_keys(
-    fields: &Fields<'_>,
-    keys: &[&'static str],
-    problem: &str,
-    fix: &str,
-    problems: &mut Problems,
-) {
-    for node in keys.iter().filter_map(|key| fields.get(key)) {
-        problems.error(&node.place, problem).fix(fix);
-    }
+/// Returns the values of the selected thresholds that a `writes` entry has.
+fn write_thresholds<'a>(
+    fields: &Fields<'a>,
+    is_selected: fn(ThresholdKind) -> bool,
+) -> Vec<&'a Node> {
+    thresholds(&clients::WRITES.thresholds)
+        .filter(|(threshold, _)| is_selected(*threshold))
+        .filter_map(|(_, field)| fields.get(field.name))
+        .collect()
 }
 
 fn decode_threshold(
-    on: Traffic,
+    traffic: Traffic,
     fields: &Fields<'_>,
-    name: &str,
+    threshold: ThresholdKind,
     node: &Node,
     problems: &mut Problems,
 ) -> Option<Invariant> {
-    Some(match name {
-        "outage-below" => {
+    Some(match threshold {
+        ThresholdKind::OutageBelow => {
             let bound = duration::decode(node, problems)?;
-            let least = on.shortest_outage();
+            let least = traffic.shortest_outage();
             if bound < least {
                 let least = format_duration(least);
                 let problem =
-                    format!("cannot measure outages of {on} that are shorter than {least}");
+                    format!("cannot measure outages of {traffic} that are shorter than {least}");
                 problems
                     .error(&node.place, problem)
-                    .fix(format!("write `{name}: {least}` or more"));
+                    .fix(format!("write `outage-below: {least}` or more"));
             }
-            Invariant::OutageBelow(on, bound)
+            Invariant::OutageBelow(traffic, bound)
         }
-        "error-rate-below" => Invariant::ErrorRateBelow(on, percentage::decode(node, problems)?),
-        "latency-p99-below" => {
+        ThresholdKind::ErrorRateBelow => {
+            Invariant::ErrorRateBelow(traffic, percentage::decode(node, problems)?)
+        }
+        ThresholdKind::LatencyBelow => {
             let bound = duration::decode(node, problems)?;
             if bound >= ANSWER_TIMEOUT {
                 let timeout = format_duration(ANSWER_TIMEOUT);
@@ -537,20 +627,26 @@ fn decode_threshold(
                     .warning(&node.place, problem)
                     .fix("use a lower threshold, such as `latency-p99-below: 2s`");
             }
-            Invariant::LatencyBelow(on, bound)
+            Invariant::P99LatencyBelow(traffic, bound)
         }
-        "none-lost" => decode_true(node, problems).map(|()| Invariant::WritesNoneLost(on))?,
-        "refused-absent" => {
+        ThresholdKind::NoneLost => {
             decode_true(node, problems)?;
-            Invariant::RefusedAbsent(on)
+            Invariant::WritesNoneLost(traffic)
         }
-        "none-repeated" if on != Traffic::Watch => {
+        ThresholdKind::RefusedAbsent => {
             decode_true(node, problems)?;
-            Invariant::WritesNoneRepeated(on)
+            Invariant::WritesRefusedAbsent(traffic)
         }
-        "one-primary" => {
+        ThresholdKind::NoneRepeated => {
             decode_true(node, problems)?;
-            if matches!(&on, Traffic::Clients(_, all) if all.len() == 1) {
+            match traffic {
+                Traffic::Watch => Invariant::WatchNoneRepeated,
+                _ => Invariant::WritesNoneRepeated(traffic),
+            }
+        }
+        ThresholdKind::OnePrimary => {
+            decode_true(node, problems)?;
+            if matches!(&traffic, Traffic::Application { clients, .. } if clients.len() == 1) {
                 problems
                     .error(
                         &node.place,
@@ -558,25 +654,29 @@ fn decode_threshold(
                     )
                     .fix("run several clients, for example with `from: nodes` under `clients`");
             }
-            Invariant::OnePrimary(on)
+            Invariant::OnePrimary(traffic)
         }
-        "staleness-below" => {
-            Invariant::StalenessBelow(on.readers(), duration::decode(node, problems)?)
+        ThresholdKind::StalenessBelow => {
+            Invariant::StalenessBelow(traffic.readers(), duration::decode(node, problems)?)
         }
-        "none-crashed" => {
+        ThresholdKind::NoneCrashed => {
             decode_true(node, problems)?;
             Invariant::NoneCrashed(fields.read("namespace", problems, |node, problems| {
                 name::decode_label(node, "a namespace", problems)
             }))
         }
-        "none-missed" => decode_true(node, problems).map(|()| Invariant::WatchNoneMissed)?,
-        _ => decode_true(node, problems).map(|()| Invariant::WatchNoneRepeated)?,
+        ThresholdKind::NoneMissed => {
+            decode_true(node, problems)?;
+            Invariant::WatchNoneMissed
+        }
     })
 }
 
 /// Returns the JSON Schema of `always`.
 pub fn schema() -> Json {
-    let thresholds = THRESHOLDS.iter().map(|key| mapping(key).schema());
+    let thresholds = SUBJECT_KEYS
+        .iter()
+        .map(|key| single_key_table(key).schema());
     let all: Vec<_> = thresholds.chain([syntax::INVARIANT.schema()]).collect();
     let entry =
         common_keys::add_key_to_schema(json!({ "anyOf": all }), except::KEY, &except::schema());
@@ -586,7 +686,7 @@ pub fn schema() -> Json {
 impl Invariant {
     /// Returns the check, or `None` if this invariant is a threshold.
     pub fn check(&self) -> Option<&Check> {
-        if let Self::Stays(check) = self {
+        if let Self::Check(check) = self {
             Some(check)
         } else {
             None
@@ -596,20 +696,18 @@ impl Invariant {
     /// Returns the symptom to report if the invariant is violated.
     pub fn symptom(&self) -> Symptom {
         let kind = match self {
-            Self::Stays(check) => return check.symptom(),
-            Self::OutageBelow(on, _) | Self::ErrorRateBelow(on, _) | Self::LatencyBelow(on, _) => {
-                match on
-                    .clients()
-                    .iter()
-                    .filter_map(Traffic::client)
-                    .all(|client| client.is_api())
-                {
-                    true => SymptomKind::ApiUnavailable,
-                    false => SymptomKind::RequestsFailed,
+            Self::Check(check) => return check.symptom(),
+            Self::OutageBelow(traffic, _)
+            | Self::ErrorRateBelow(traffic, _)
+            | Self::P99LatencyBelow(traffic, _) => {
+                if traffic.clients().iter().all(ClientId::is_api) {
+                    SymptomKind::ApiUnavailable
+                } else {
+                    SymptomKind::RequestsFailed
                 }
             }
             Self::WritesNoneLost(_) | Self::WatchNoneMissed => SymptomKind::DataLost,
-            Self::RefusedAbsent(_)
+            Self::WritesRefusedAbsent(_)
             | Self::WritesNoneRepeated(_)
             | Self::OnePrimary(_)
             | Self::StalenessBelow(..)
@@ -617,7 +715,7 @@ impl Invariant {
             Self::NoneCrashed(_) => SymptomKind::ContainerCrashed,
         };
         let writers = match self.traffic() {
-            Some(Traffic::Clients(_, writers)) => writers.as_slice(),
+            Some(Traffic::Application { clients, .. }) => clients.as_slice(),
             _ => &[],
         };
         Symptom::from_iter(writers.iter().cloned().map(Subject::Client)).with(kind)
@@ -626,26 +724,26 @@ impl Invariant {
     /// Returns the traffic that the invariant measures, if any.
     pub fn traffic(&self) -> Option<&Traffic> {
         match self {
-            Self::OutageBelow(on, _)
-            | Self::ErrorRateBelow(on, _)
-            | Self::LatencyBelow(on, _)
-            | Self::WritesNoneLost(on)
-            | Self::RefusedAbsent(on)
-            | Self::WritesNoneRepeated(on)
-            | Self::OnePrimary(on)
-            | Self::StalenessBelow(on, _) => Some(on),
+            Self::OutageBelow(traffic, _)
+            | Self::ErrorRateBelow(traffic, _)
+            | Self::P99LatencyBelow(traffic, _)
+            | Self::WritesNoneLost(traffic)
+            | Self::WritesRefusedAbsent(traffic)
+            | Self::WritesNoneRepeated(traffic)
+            | Self::OnePrimary(traffic)
+            | Self::StalenessBelow(traffic, _) => Some(traffic),
             Self::WatchNoneMissed | Self::WatchNoneRepeated => Some(&Traffic::Watch),
-            Self::NoneCrashed(_) | Self::Stays(_) => None,
+            Self::NoneCrashed(_) | Self::Check(_) => None,
         }
     }
 
     /// Returns the individual clients that the invariant measures.
-    pub(super) fn clients(&self) -> Vec<Traffic> {
+    pub(super) fn clients(&self) -> Vec<ClientId> {
         self.traffic().map(Traffic::clients).unwrap_or_default()
     }
 
     /// Returns the threshold of an `outage-below` invariant.
-    pub fn longest_outage(&self) -> Option<Duration> {
+    pub fn outage_limit(&self) -> Option<Duration> {
         match self {
             Self::OutageBelow(_, threshold) => Some(*threshold),
             _ => None,
@@ -658,7 +756,7 @@ impl Invariant {
         matches!(
             self,
             Self::WritesNoneLost(_)
-                | Self::RefusedAbsent(_)
+                | Self::WritesRefusedAbsent(_)
                 | Self::WritesNoneRepeated(_)
                 | Self::OnePrimary(_)
                 | Self::WatchNoneMissed
@@ -666,15 +764,20 @@ impl Invariant {
         )
     }
 
-    /// Returns true if the writes to the application `of` (or to the API, if `None`) must be read
+    /// Returns true if the writes to `application` (or to the API, if `None`) must be read
     /// back.
-    pub fn needs_audit(&self, of: Option<&str>) -> bool {
-        matches!(self, Self::WritesNoneLost(on) | Self::RefusedAbsent(on) | Self::WritesNoneRepeated(on) if on.application() == of)
+    pub fn needs_audit(&self, application: Option<&str>) -> bool {
+        match self {
+            Self::WritesNoneLost(traffic)
+            | Self::WritesRefusedAbsent(traffic)
+            | Self::WritesNoneRepeated(traffic) => traffic.application() == application,
+            _ => false,
+        }
     }
 
-    /// Returns true if the application `of` needs clients that read continuously.
-    pub fn needs_readers(&self, of: &str) -> bool {
-        matches!(self, Self::StalenessBelow(on, _) if on.application() == Some(of))
+    /// Returns true if `application` needs clients that read continuously.
+    pub fn needs_readers(&self, application: &str) -> bool {
+        matches!(self, Self::StalenessBelow(traffic, _) if traffic.application() == Some(application))
     }
 
     /// Returns the duration of an outage or staleness threshold, or zero for other invariants.
@@ -686,28 +789,28 @@ impl Invariant {
     }
 
     /// Returns an error message and a fix if `exception` cannot apply to this invariant.
-    fn validate_exception(&self, exception: &Exception) -> Option<(&'static str, &'static str)> {
+    fn exception_problem(&self, exception: &Exception) -> Option<(&'static str, &'static str)> {
+        let is_plain_start_up =
+            exception.is_start_up() && exception.on.is_empty() && exception.plus.is_zero();
+        let is_excluded =
+            |client: &ClientId| exception.applies_on(client.machine().map(MachineName::as_str));
         match self {
-            Self::NoneCrashed(_) => exception.is_start_up().then_some((
+            Self::NoneCrashed(_) if exception.is_start_up() => Some((
                 "`start-up` does not apply to containers",
                 "list the containers to exclude under `containers` instead",
             )),
+            Self::NoneCrashed(_) => None,
             _ if !exception.containers.is_empty() => Some((
                 "only `none-crashed` can exclude containers",
                 "remove `containers`",
             )),
-            Self::Stays(_) => (!exception.is_start_up()
-                || !exception.on.is_empty()
-                || !exception.plus.is_zero())
-            .then_some((
+            Self::Check(_) if is_plain_start_up => None,
+            Self::Check(_) => Some((
                 "a check can only exclude its start-up",
                 "write `except: { during: start-up }`, or move the check into a `hold` step",
             )),
-            _ => (!self
-                .clients()
-                .iter()
-                .any(|client| exception.applies_on(client.machine())))
-            .then_some((
+            _ if self.clients().iter().any(is_excluded) => None,
+            _ => Some((
                 "this exception excludes nothing, because none of the threshold's clients runs on \
                  a matching machine",
                 "write `except: { during: any-fault }`, or run a client on such a machine with \
@@ -716,67 +819,60 @@ impl Invariant {
         }
     }
 
-    /// Returns the clients that must be started for this invariant.
-    pub fn apps(&self) -> impl Iterator<Item = &App> {
+    /// Returns the clients that must be started for this invariant. The API's default reader and
+    /// writer always run.
+    pub fn required_clients(&self) -> impl Iterator<Item = &ClientId> {
         let clients = match self.traffic() {
-            Some(Traffic::Several(_, all)) => all.as_slice(),
-            Some(one) => std::slice::from_ref(one),
-            None => &[],
+            Some(Traffic::Group { clients, .. }) => clients.as_slice(),
+            Some(Traffic::Client(one)) => std::slice::from_ref(one),
+            Some(Traffic::Watch | Traffic::Application { .. }) | None => &[],
         };
-        clients.iter().filter_map(|client| match client {
-            Traffic::App(app) => Some(app),
-            _ => None,
-        })
+        clients.iter().filter(|client| !client.always_runs())
     }
 }
 
 impl Traffic {
+    /// API requests through the load balancer, each over a new connection.
+    pub const API: Self = Self::Client(ClientId::API);
+    /// Writes to the API through the load balancer.
+    pub const API_WRITES: Self = Self::Client(ClientId::ApiWriter);
+
     /// Converts an application's writers into the readers on the same machines.
     fn readers(self) -> Self {
-        let Self::Clients(of, all) = self else {
+        let Self::Application {
+            name,
+            label,
+            clients,
+        } = self
+        else {
             return self;
         };
-        let readers = all
+        let clients = clients
             .iter()
-            .map(|writer| App::Reader(of.clone(), writer.machine().cloned()))
+            .map(|writer| ClientId::Reader(name.clone(), writer.machine().cloned()))
             .collect();
-        Self::Clients(of, readers)
+        Self::Application {
+            name,
+            label,
+            clients,
+        }
     }
 
     /// Returns the application's name, if this is the traffic of its clients.
     pub fn application(&self) -> Option<&str> {
         match self {
-            Self::Clients(application, _) => Some(application),
+            Self::Application { name, .. } => Some(name),
             _ => None,
         }
     }
 
     /// Splits the traffic into individual clients. The watch maps to the API writer, because it has
     /// nothing to deliver without writes.
-    pub fn clients(&self) -> Vec<Self> {
+    pub fn clients(&self) -> Vec<ClientId> {
         match self {
-            Self::Clients(_, all) => all.iter().cloned().map(Self::App).collect(),
-            Self::Several(_, all) => all.clone(),
-            Self::Watch => vec![Self::Writes],
-            one => vec![one.clone()],
-        }
-    }
-
-    /// Returns the machine of a single client, or `None` for the host or a group of clients.
-    pub(super) fn machine(&self) -> Option<&str> {
-        match self {
-            Self::App(app) => Some(app.machine()?.as_str()),
-            _ => None,
-        }
-    }
-
-    /// Returns the client's identity, if there is exactly one client.
-    pub(super) fn client(&self) -> Option<App> {
-        match self {
-            Self::Api => Some(App::API),
-            Self::Writes => Some(App::ApiWriter),
-            Self::App(app) => Some(app.clone()),
-            Self::Watch | Self::Clients(..) | Self::Several(..) => None,
+            Self::Application { clients, .. } | Self::Group { clients, .. } => clients.clone(),
+            Self::Watch => vec![ClientId::ApiWriter],
+            Self::Client(one) => vec![one.clone()],
         }
     }
 
@@ -785,48 +881,33 @@ impl Traffic {
         let clients = self.clients();
         let has_new = clients
             .iter()
-            .any(|client| matches!(client, Self::Api | Self::App(App::ApiFromWorker(_))));
+            .any(|client| *client == ClientId::API || matches!(client, ClientId::ApiFromWorker(_)));
         let has_reused = clients
             .iter()
-            .any(|client| matches!(client, Self::App(App::ReusedApi(..))));
-        *self == Self::Api || has_new && has_reused
-    }
-
-    /// Returns all requests of a single client, in order of completion.
-    pub(super) fn requests<'a>(&self, history: &'a History) -> &'a [Request] {
-        match self {
-            Self::Api => &history.requests,
-            Self::Writes => &history.writes,
-            Self::App(app) => history.requests_of(app),
-            Self::Watch | Self::Clients(..) | Self::Several(..) => &[],
-        }
+            .any(|client| matches!(client, ClientId::ReusedApi(..)));
+        *self == Self::API || has_new && has_reused
     }
 
     /// Returns the shortest outage that can be detected reliably. An outage must span two requests,
     /// and the watch is considered late only after a second.
     fn shortest_outage(&self) -> Duration {
-        match self {
-            Self::App(app) => app
-                .probe()
-                .map_or(MIN_OUTAGE, |probe| MIN_OUTAGE.max(2 * probe.interval())),
-            Self::Several(_, all) => all
-                .iter()
-                .map(Self::shortest_outage)
-                .fold(MIN_OUTAGE, Duration::max),
-            Self::Watch => Duration::from_secs(1),
-            _ => MIN_OUTAGE,
+        if *self == Self::Watch {
+            return Duration::from_secs(1);
         }
+        self.clients()
+            .iter()
+            .filter_map(ClientId::probe)
+            .map(|probe| 2 * probe.interval())
+            .fold(MIN_OUTAGE, Duration::max)
     }
 }
 
 impl fmt::Display for Traffic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Api => App::API.fmt(f),
-            Self::Clients(name, _) | Self::Several(name, _) => f.write_str(name),
-            Self::Writes => App::ApiWriter.fmt(f),
+            Self::Application { label, .. } | Self::Group { label, .. } => f.write_str(label),
             Self::Watch => f.write_str("the watch"),
-            Self::App(app) => app.fmt(f),
+            Self::Client(client) => client.fmt(f),
         }
     }
 }
@@ -834,43 +915,47 @@ impl fmt::Display for Traffic {
 impl fmt::Display for Invariant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::OutageBelow(on, bound) => {
-                let outages = match on {
-                    _ if on.is_whole_api() => "API outages".to_owned(),
-                    Traffic::Writes => "pauses between writes to the API".to_owned(),
+            Self::OutageBelow(traffic, bound) => {
+                let outages = match traffic {
+                    _ if traffic.is_whole_api() => "API outages".to_owned(),
+                    Traffic::Client(ClientId::ApiWriter) => {
+                        "pauses between writes to the API".to_owned()
+                    }
                     Traffic::Watch => "gaps in a watch".to_owned(),
-                    Traffic::Clients(of, _) => format!("pauses between writes to {of}"),
-                    _ => format!("outages of {on}"),
+                    Traffic::Application { .. } => format!("pauses between writes to {traffic}"),
+                    _ => format!("outages of {traffic}"),
                 };
                 write!(f, "{outages} stay below {}", format_duration(*bound))
             }
-            Self::ErrorRateBelow(on, bound) if bound.0 == 0.0 => {
-                write!(f, "no request to {on} fails")
+            Self::ErrorRateBelow(traffic, bound) if bound.0 == 0.0 => {
+                write!(f, "no request to {traffic} fails")
             }
-            Self::ErrorRateBelow(on, bound) if !on.is_whole_api() => {
-                write!(f, "less than {bound} of all requests to {on} fail")
+            Self::ErrorRateBelow(traffic, bound) if !traffic.is_whole_api() => {
+                write!(f, "less than {bound} of all requests to {traffic} fail")
             }
             Self::ErrorRateBelow(_, bound) => {
                 write!(f, "less than {bound} of all API requests fail")
             }
-            Self::LatencyBelow(on, bound) => {
+            Self::P99LatencyBelow(traffic, bound) => {
                 write!(
                     f,
-                    "the p99 latency of {on} stays below {}",
+                    "the p99 latency of {traffic} stays below {}",
                     format_duration(*bound)
                 )
             }
-            Self::WritesNoneLost(Traffic::Clients(of, _)) => {
-                write!(f, "no acknowledged write to {of} is lost")
+            Self::WritesNoneLost(traffic @ Traffic::Application { .. }) => {
+                write!(f, "no acknowledged write to {traffic} is lost")
             }
-            Self::WritesNoneRepeated(of) => write!(f, "no write to {of} is stored twice"),
-            Self::OnePrimary(of) => write!(f, "{of} has one primary at a time"),
-            Self::StalenessBelow(of, bound) => write!(
+            Self::WritesNoneRepeated(traffic) => write!(f, "no write to {traffic} is stored twice"),
+            Self::OnePrimary(traffic) => write!(f, "{traffic} has one primary at a time"),
+            Self::StalenessBelow(traffic, bound) => write!(
                 f,
-                "reads of {of} are less than {} behind",
+                "reads of {traffic} are less than {} behind",
                 format_duration(*bound)
             ),
-            Self::RefusedAbsent(of) => write!(f, "no refused write to {of} is stored"),
+            Self::WritesRefusedAbsent(traffic) => {
+                write!(f, "no refused write to {traffic} is stored")
+            }
             Self::WritesNoneLost(_) => write!(
                 f,
                 "no acknowledged write to the API is lost or out of order"
@@ -881,7 +966,7 @@ impl fmt::Display for Invariant {
             Self::NoneCrashed(Some(namespace)) => {
                 write!(f, "no container in the namespace {namespace} crashes")
             }
-            Self::Stays(check) => write!(f, "{check}"),
+            Self::Check(check) => write!(f, "{check}"),
         }
     }
 }

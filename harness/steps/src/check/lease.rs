@@ -19,14 +19,14 @@ use super::statement::Check;
 use crate::constructors;
 
 static COMPONENTS: Keywords<Service> = Keywords {
-    what: "a component with a lease",
+    display_name: "a component with a lease",
     keywords: &[
         ("kube-scheduler", Service::KubeScheduler),
         ("kube-controller-manager", Service::KubeControllerManager),
     ],
 };
 static MOVED: Keywords<()> = Keywords {
-    what: "`moved`",
+    display_name: "`moved`",
     keywords: &[("moved", ())],
 };
 
@@ -80,11 +80,13 @@ fn decode_lease(node: &Node, problems: &mut Problems) -> Option<Check> {
         return Some(Check::new(LeaseMoved { component }));
     }
     let components = COMPONENTS.keywords.iter().map(|(word, _)| *word);
-    if let Some(suggestion) = nearest(text, components).filter(|_| !text.contains('/')) {
+    if let Some(suggestion) = nearest(text, components)
+        && !text.contains('/')
+    {
         problems
             .error(
                 &node.place,
-                format!("{} is not {}", quoted(text), COMPONENTS.what),
+                format!("{} is not {}", quoted(text), COMPONENTS.display_name),
             )
             .fix(format!(
                 "write `{suggestion}`, or `default/{text}` for a Lease with that name"
@@ -125,16 +127,16 @@ impl Definition for HolderChanged {
     fn evaluate(&self, _: &Cluster, history: &History, _: Moment) -> Result<Evaluation, Unknown> {
         let Self { lease } = self;
         let fault = last_fault(lease, history)?;
-        let verb = &fault.verb.name;
-        let Some(before) = history.holder(lease, fault.begun) else {
+        let action = &fault.action.name;
+        let Some(before) = history.leases.holder(lease, fault.begun) else {
             let reason =
-                format!("the Lease {lease} did not exist or had no holder before `{verb}`");
+                format!("the Lease {lease} did not exist or had no holder before `{action}`");
             return Err(Unknown::new(Obstacle::Quorate, reason));
         };
-        Ok(match history.holder(lease, Timestamp::MAX) {
+        Ok(match history.leases.holder(lease, Timestamp::MAX) {
             None => Evaluation::fails(format!("the Lease {lease} has no holder")),
             Some(now) if is_same_holder(lease, before, now, history) => Evaluation::fails(format!(
-                "{} still holds the Lease {lease}, as before `{verb}`",
+                "{} still holds the Lease {lease}, as before `{action}`",
                 without_uuid(&now.identity)
             )),
             Some(_) => Evaluation::True,
@@ -148,7 +150,8 @@ fn is_same_holder(lease: &str, before: &LeaseHolder, now: &LeaseHolder, history:
     let [one, other] = [before, now].map(|holder| pod_or_host_of(&holder.identity, lease, history));
     // A StatefulSet gives a new pod the name of the old one.
     let mut deletions = history
-        .deletions
+        .pods
+        .deletions()
         .iter()
         .filter(|deletion| deletion.pod.pod == one);
     let was_replaced = deletions.any(|deletion| (before.since..now.since).contains(&deletion.at));
@@ -160,7 +163,11 @@ fn is_same_holder(lease: &str, before: &LeaseHolder, now: &LeaseHolder, history:
 fn pod_or_host_of<'a>(identity: &'a str, lease: &str, history: &'a History) -> &'a str {
     let split = |name: &'a str| name.split_once('/').unwrap_or(("", name));
     let namespace = lease.split_once('/').map_or("", |(namespace, _)| namespace);
-    let pods = history.pods.values().chain(history.deleted_pods());
+    let pods = history
+        .pods
+        .current()
+        .values()
+        .chain(history.pods.deleted());
     pods.map(|pod| pod.pod.as_str())
         .filter(|pod| {
             identity
@@ -208,15 +215,15 @@ impl Definition for LeaseMoved {
     fn evaluate(&self, _: &Cluster, history: &History, _: Moment) -> Result<Evaluation, Unknown> {
         let name = self.component.as_str();
         let fault = last_fault(name, history)?;
-        let verb = &fault.verb.name;
+        let action = &fault.action.name;
         let Some(before) = fault.leaders.get(name) else {
-            let reason = format!("the holder of the lease of {name} before `{verb}` is unknown");
+            let reason = format!("the holder of the lease of {name} before `{action}` is unknown");
             return Err(Unknown::new(Obstacle::Quorate, reason));
         };
-        Ok(match history.leaders.get(name) {
+        Ok(match history.leases.leaders().get(name) {
             None => Evaluation::fails(format!("the lease of {name} has no holder")),
             Some(now) if now == before => Evaluation::fails(format!(
-                "{now} still holds the lease of {name}, as before `{verb}`"
+                "{now} still holds the lease of {name}, as before `{action}`"
             ))
             .with(Subject::machine(now)),
             Some(_) => Evaluation::True,

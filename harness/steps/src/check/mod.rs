@@ -40,17 +40,17 @@ pub use api::ApiIs;
 pub use cluster::ClusterWorking;
 pub use controllers::ControllersWorking;
 pub use daemonset::DaemonSet;
-pub use definition::{CheckSpec, Requirement, TestContext, TestOutcome};
+pub use definition::{CheckSpec, ProbeContext, ProbeOutcome, Requirement};
 pub use dns::DnsResolves;
 pub use etcd::EtcdIs;
-pub use invariant::{Always, Invariant, Traffic, Violation};
+pub use invariant::{DeclaredInvariant, Invariant, Traffic, Violation};
 pub use key::Key;
 pub use lease::{HolderChanged, LeaseMoved};
 pub use nodes::NodesAre;
-pub use observations::TOLERANCE;
+pub use observations::MAX_UNKNOWN_DURATION;
 pub use reach::{PodsConnected, network_checks};
 pub use statement::{Check, evaluate};
-pub use threshold::Threshold;
+pub use threshold::ThresholdEvaluator;
 pub use virtual_ip::VirtualIpHeld;
 
 /// All checks, in the order in which the reference lists them. `not` must come last.

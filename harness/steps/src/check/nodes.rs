@@ -17,11 +17,11 @@ use super::statement::Check;
 use crate::constructors;
 
 static READY: Keywords<NodesAre> = Keywords {
-    what: "`ready`",
+    display_name: "`ready`",
     keywords: &[("ready", NodesAre::ALL_READY)],
 };
 static STATES: Keywords<NodeState> = Keywords {
-    what: "a node state",
+    display_name: "a node state",
     keywords: NodeState::KEYWORDS,
 };
 
@@ -126,7 +126,7 @@ pub(super) fn has_state(
     cluster: &Cluster,
     history: &History,
 ) -> Evaluation {
-    let fails_if = |problem| Evaluation::unless(problem).with(Subject::machine(name));
+    let fails_if = |problem| Evaluation::from_problem(problem).with(Subject::machine(name));
     let Some(node) = history
         .nodes
         .get(name)

@@ -12,16 +12,17 @@ use kube::core::DynamicObject;
 use kube::{Client, ResourceExt};
 use quorate_model::history::{History, Liveness, kubelet};
 use quorate_model::{
-    Cluster, DEFAULT_NAMESPACE, Evaluation, Obstacle, Subject, Symptom, SymptomKind, Unknown,
+    Cluster, DEFAULT_NAMESPACE, Evaluation, NodeName, Obstacle, Subject, Symptom, SymptomKind,
+    Unknown,
 };
 use quorate_observers::probe;
 use quorate_observers::probe::object::{Kind, ObjectSelector};
 use quorate_syntax::table::{Field, text_schema};
 use quorate_syntax::{Problems, name, selector};
 use serde::Deserialize;
-use serde_json::{Value as Json, json};
+use serde_json::json;
 
-use super::definition::{CheckSpec, Definition, TestContext, TestOutcome};
+use super::definition::{CheckSpec, Definition, ProbeContext, ProbeOutcome};
 use super::key::{CheckYaml, Key};
 use super::statement::Check;
 use super::wait_condition::WaitCondition;
@@ -137,14 +138,14 @@ impl Definition for ObjectHas {
         let symptom =
             Symptom::from(SymptomKind::ConditionUnmet).with(Subject::Mention(names.clone()));
         CheckSpec {
-            test: Some(format!(
+            probe_id: Some(format!(
                 "object {kind} {namespace} {selector:?} {condition:?}"
             )),
             ..CheckSpec::new(symptom, format!("{} {condition}", self.subject()))
         }
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
+    async fn probe(&self, context: &ProbeContext<'_>) -> ProbeOutcome {
         match self.fetch(context.observers.balancer()).await {
             Ok((kind, objects)) => self.evaluate(
                 &kind.resource.kind,
@@ -152,7 +153,7 @@ impl Definition for ObjectHas {
                 context.cluster,
                 &context.history,
             ),
-            Err(unknown) => (unknown.into(), Json::Null),
+            Err(unknown) => Evaluation::Unknown(unknown).into(),
         }
     }
 }
@@ -213,7 +214,7 @@ impl ObjectHas {
         objects: &[DynamicObject],
         cluster: &Cluster,
         history: &History,
-    ) -> TestOutcome {
+    ) -> ProbeOutcome {
         let mut results = Vec::new();
         let mut found = Vec::new();
         if objects.is_empty() && self.condition != WaitCondition::Delete {
@@ -224,8 +225,12 @@ impl ObjectHas {
             let name = format!("{}/{}", self.kind, object.name_any());
             let json = json!(object);
             let reported = self.condition.evaluate(&name, &json, kind == "Secret");
-            let pod = Pod::deserialize(&json).ok().filter(|_| kind == "Pod");
-            let machine = pod.as_ref().and_then(machine_of);
+            let pod = if kind == "Pod" {
+                Pod::deserialize(&json).ok()
+            } else {
+                None
+            };
+            let machine = pod.as_ref().and_then(|pod| machine_of(pod, cluster));
             found.push(json!({ "name": name, "machine": machine, "has": reported }));
             results.push(match pod {
                 Some(pod) => self
@@ -235,7 +240,7 @@ impl ObjectHas {
                 None => reported,
             });
         }
-        (Evaluation::all(results), json!({ "objects": found }))
+        ProbeOutcome::with_details(Evaluation::all(results), json!({ "objects": found }))
     }
 
     /// Verifies the result `reported` by the API for a pod. A pod that is known to be dead or
@@ -248,7 +253,7 @@ impl ObjectHas {
         cluster: &Cluster,
         history: &History,
     ) -> Evaluation {
-        let Some(machine) = machine_of(pod) else {
+        let Some(machine) = machine_of(pod, cluster) else {
             return reported;
         };
         let started = probe::watch::starts(pod).max();
@@ -275,9 +280,9 @@ impl ObjectHas {
     }
 }
 
-fn machine_of(pod: &Pod) -> Option<String> {
+fn machine_of(pod: &Pod, cluster: &Cluster) -> Option<String> {
     let node = pod.spec.as_ref()?.node_name.as_deref()?;
-    Some(probe::machine(node))
+    Some(cluster.node_mapping().machine_of(NodeName(node)).0)
 }
 
 /// Returns the time at which the kubelet last updated the pod's status.
@@ -334,7 +339,9 @@ pub(super) mod tests {
             condition: WaitCondition::parse(condition).unwrap(),
             discovered: Mutex::default(),
         };
-        check.evaluate("Pod", pods, &cluster(), &builder.0).0
+        check
+            .evaluate("Pod", pods, &cluster(), &builder.0)
+            .evaluation
     }
 
     /// Evaluates `condition` for the ready pod on master1 in [`HistoryBuilder::healthy`], given

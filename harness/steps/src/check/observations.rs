@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use quorate_model::history::{History, LastSeen, Request, between};
-use quorate_model::{App, Moment, Obstacle, Unknown};
+use quorate_model::history::{History, Observation, Request, between};
+use quorate_model::{ClientId, Moment, Obstacle, Unknown};
 
 /// How long `hold` and `always` tolerate a lack of observations. After a fault, a kubelet can take
 /// 21 s to confirm the status of its pods.
-pub const TOLERANCE: Duration = Duration::from_secs(30);
+pub const MAX_UNKNOWN_DURATION: Duration = Duration::from_secs(30);
 
 /// The maximum age of a server's response. Clients send at least one request per second with a 4 s
 /// timeout, and polling observers record an unchanged response every 5 s.
@@ -20,17 +20,17 @@ pub(super) const SLOW_OBSERVATION_AGE: Duration = Duration::from_secs(25);
 /// observed subject in the error.
 pub(super) fn latest<'a, T>(
     what: &str,
-    seen: Option<&'a LastSeen<T>>,
+    seen: Option<&'a Observation<T>>,
     max_age: Duration,
     history: &History,
     since: Moment,
-) -> Result<&'a LastSeen<T>, Unknown> {
+) -> Result<&'a Observation<T>, Unknown> {
     match seen.filter(|seen| seen.at >= since) {
         None => Err(Unknown::new(
             Obstacle::TooEarly,
             format!("{what} has not been checked since the step began"),
         )),
-        Some(seen) if history.is_older(seen.at, max_age) => {
+        Some(seen) if history.exceeds_scaled_age(seen.at, max_age) => {
             let reason = format!(
                 "{what} has not been checked since {}",
                 history.clock.show(seen.at)
@@ -43,18 +43,18 @@ pub(super) fn latest<'a, T>(
 
 /// Returns the time from which a client's requests are valid: `since`, or the time at which its
 /// machine came back if that is later. Returns `None` while the machine is off.
-pub(super) fn running_since(client: &App, history: &History, since: Moment) -> Option<Moment> {
+pub(super) fn running_since(client: &ClientId, history: &History, since: Moment) -> Option<Moment> {
     let Some(machine) = client.machine() else {
         return Some(since);
     };
-    let off = history.off(machine.as_str());
+    let off = history.off_periods(machine.as_str());
     let back = off
         .iter()
         .last()
         .map_or(since, |outage| outage.end.max(since));
     let is_off = off.is_ongoing()
         || history.is_halting(machine.as_str())
-        || history.halted(machine.as_str()).is_some();
+        || history.halted_state(machine.as_str()).is_some();
     (!is_off).then_some(back)
 }
 
@@ -89,7 +89,7 @@ pub(super) fn last_request<'a>(
             Obstacle::TooEarly,
             format!("no {what} has finished since the step began"),
         )),
-        Some(last) if history.is_older(last.done, max_age) => {
+        Some(last) if history.exceeds_scaled_age(last.done, max_age) => {
             let reason = format!(
                 "no {what} has finished since {}",
                 history.clock.show(last.done)
@@ -115,8 +115,8 @@ pub(super) fn require_current_watch(
     let has_failed = listing
         .error
         .as_ref()
-        .is_some_and(|error| !history.is_older(error.at, MAX_RESPONSE_AGE));
-    let Some(at) = listing.at.filter(|at| *at >= since) else {
+        .is_some_and(|error| !history.exceeds_scaled_age(error.at, MAX_RESPONSE_AGE));
+    let Some(at) = listing.synced_at.filter(|at| *at >= since) else {
         let obstacle = if has_failed || api_has_failed(history, since) {
             Obstacle::Cluster
         } else {
@@ -129,9 +129,9 @@ pub(super) fn require_current_watch(
     };
     // Load balancers routinely close idle watches, which reconnect at once.
     let is_cut = listing
-        .cut
-        .is_some_and(|cut| history.is_older(cut, MAX_RESPONSE_AGE));
-    if !is_cut && !history.is_older(at, SLOW_OBSERVATION_AGE) {
+        .disconnected_at
+        .is_some_and(|cut| history.exceeds_scaled_age(cut, MAX_RESPONSE_AGE));
+    if !is_cut && !history.exceeds_scaled_age(at, SLOW_OBSERVATION_AGE) {
         return Ok(());
     }
     let obstacle = if has_failed || api_has_failed(history, at) {
@@ -152,14 +152,9 @@ pub(super) fn require_current_watch(
 /// Returns true if any API request has failed since `since`. This is the only way to attribute a
 /// hung watch, which reports no error.
 fn api_has_failed(history: &History, since: Moment) -> bool {
-    let reused = history
-        .apps
-        .iter()
-        .filter(|(client, _)| matches!(client, App::ReusedApi(..)))
-        .map(|(_, requests)| requests);
-    let mut recent = [&history.requests, &history.writes]
-        .into_iter()
-        .chain(reused)
-        .flat_map(|all| all.iter().rev().take_while(|request| request.done >= since));
+    let logs = history.clients.logs().iter();
+    let mut recent = logs
+        .filter(|(client, _)| client.always_runs() || matches!(client, ClientId::ReusedApi(..)))
+        .flat_map(|(_, all)| all.iter().rev().take_while(|request| request.done >= since));
     recent.any(|request| !request.ok)
 }

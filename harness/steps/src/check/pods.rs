@@ -18,7 +18,7 @@ pub(super) fn run_on(
     history: &History,
 ) -> Evaluation {
     let mut unconfirmed_pods: BTreeMap<&str, (KubeletSilence, Vec<&str>)> = BTreeMap::new();
-    let mut failures = Vec::from_iter(missing.into_iter().map(Evaluation::fails));
+    let mut failures: Vec<_> = missing.into_iter().map(Evaluation::fails).collect();
     for (name, pod) in pods {
         let mut add =
             |reason: String| failures.push(Evaluation::fails(reason).with(symptom_of(pod)));
@@ -78,7 +78,7 @@ fn not_running_reason(name: &str, pod: &Pod, machine: &str, history: &History) -
     }
     // The caller reports halted machines, including when they were last confirmed.
     match history.pod_liveness(name, machine, pod.started) {
-        _ if history.halted(machine).is_some() => None,
+        _ if history.halted_state(machine).is_some() => None,
         Liveness::Running | Liveness::Unconfirmed => None,
         Liveness::Frozen => Some(format!("{name} on {machine} is paused")),
         Liveness::Dead if history.liveness(machine, pod.started) != Liveness::Dead => {

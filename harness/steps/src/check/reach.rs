@@ -6,8 +6,8 @@ use futures::future::join_all;
 use quorate_model::event::names::PODS;
 use quorate_model::history::{History, Liveness};
 use quorate_model::{
-    Cluster, Destination, Evaluation, MachineName, Moment, NetworkPlugin, Obstacle, Placement,
-    Subject, SymptomKind, Unknown,
+    Cluster, Destination, Evaluation, MachineName, Moment, NetworkPlugin, Obstacle, Owner,
+    OwnerKind, Placement, Subject, SymptomKind, Unknown,
 };
 use quorate_observers::Relay;
 use quorate_observers::probe::{ANSWER_TIMEOUT, NoAnswer, failures};
@@ -17,7 +17,7 @@ use serde_json::json;
 
 use super::attempts::{self, Attempt};
 use super::daemonset::DaemonSet;
-use super::definition::{CheckSpec, Definition, Requirement, TestContext, TestOutcome};
+use super::definition::{CheckSpec, Definition, ProbeContext, ProbeOutcome, Requirement};
 use super::key::Key;
 use super::statement::Check;
 use crate::constructors;
@@ -28,7 +28,7 @@ pub const PORT: u16 = 8080;
 pub const POD_NETWORK: &str = "kube-system/quorate-observer";
 
 static CONNECTED: Keywords<()> = Keywords {
-    what: "`connected`",
+    display_name: "`connected`",
     keywords: &[("connected", ())],
 };
 
@@ -111,7 +111,7 @@ impl Definition for PodsConnected {
         let description = format!("the pods of {} connected{port}", self.of);
         CheckSpec {
             workload: Some(("DaemonSet", self.of.as_str())),
-            test: Some(format!("pods {} {}", self.of, self.port)),
+            probe_id: Some(format!("pods {} {}", self.of, self.port)),
             requires: Some(Requirement::TwoNodes),
             ..CheckSpec::new(SymptomKind::RequestsFailed, description)
         }
@@ -126,10 +126,12 @@ impl Definition for PodsConnected {
         attempts::evaluate(&self.spec(), history, since)
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
+    async fn probe(&self, context: &ProbeContext<'_>) -> ProbeOutcome {
         let pods = match self.pods(context.cluster, &context.history) {
             Ok(pods) => pods,
-            Err(evaluation) => return (evaluation, json!({ "machines": [] })),
+            Err(evaluation) => {
+                return ProbeOutcome::with_details(evaluation, json!({ "machines": [] }));
+            }
         };
         let each = join_all(
             pods.iter()
@@ -152,17 +154,16 @@ impl PodsConnected {
         if history
             .watches
             .get(PODS)
-            .is_none_or(|listing| listing.at.is_none())
+            .is_none_or(|listing| listing.synced_at.is_none())
         {
             return Err(Evaluation::unknown(
                 Obstacle::TooEarly,
                 "the API has not listed the pods yet",
             ));
         }
-        let running = history
-            .pods
-            .values()
-            .filter(|pod| pod.owner == self.of && pod.phase == "Running");
+        let running = history.pods.current().values().filter(|pod| {
+            pod.owner == Owner::named(OwnerKind::DaemonSet, &self.of) && pod.phase == "Running"
+        });
         let mut pods = Vec::new();
         for pod in running.filter(|pod| !pod.terminating) {
             let machine = MachineName(pod.node.clone().unwrap_or_default());
@@ -200,7 +201,7 @@ async fn reach_from(
     from: &PodAddress,
     pods: &[PodAddress],
     port: u16,
-    context: &TestContext<'_>,
+    context: &ProbeContext<'_>,
 ) -> Vec<Attempt> {
     let relay = Relay::in_pod(context.fleet, &from.machine, &from.address);
     let others = pods.iter().filter(|pod| pod.machine != from.machine);
@@ -264,13 +265,8 @@ mod tests {
             Err(Evaluation::False(mismatch)) => mismatch.reason,
             other => panic!("{other:?}"),
         };
-        let addressed = |mut builder: HistoryBuilder| {
-            builder
-                .0
-                .pods
-                .values_mut()
-                .for_each(|pod| pod.address = Some("10.244.0.5".into()));
-            builder
+        let addressed = |builder: HistoryBuilder| {
+            builder.with_each_pod(|pod| pod.address = Some("10.244.0.5".into()))
         };
         assert!(matches!(
             pods(HistoryBuilder::default()),

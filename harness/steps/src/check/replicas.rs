@@ -136,6 +136,7 @@ impl Definition for Replicas {
         let owner = kind.owner(name);
         let owned: Vec<(&String, &Pod)> = history
             .pods
+            .current()
             .iter()
             .filter(|(_, pod)| pod.owner == owner && pod.is_live())
             .collect();

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use quorate_model::history::History;
 use quorate_model::{Cluster, Evaluation, Moment, Obstacle, Subject, Symptom, SymptomKind};
 
-use super::definition::{CheckSpec, Definition, TestContext, TestOutcome, target_machines};
+use super::definition::{CheckSpec, Definition, ProbeContext, ProbeOutcome, target_machines};
 use super::observations;
 
 /// A statement about the cluster that evaluates to true, false or unknown. See [`Evaluation`].
@@ -47,8 +47,8 @@ impl Check {
     }
 
     /// Runs the test of an active check, ignoring negation. The spec must have a `test`.
-    pub async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
-        self.definition.test(context).await
+    pub async fn probe(&self, context: &ProbeContext<'_>) -> ProbeOutcome {
+        self.definition.probe(context).await
     }
 
     /// Returns the symptom to report if the check is false. The evaluation may add details.
@@ -56,16 +56,17 @@ impl Check {
         let spec = self.spec();
         let mut symptom = spec.symptom;
         if self.is_negated {
-            let kind = match symptom.kinds.contains(&SymptomKind::NotDisrupted) {
-                true => SymptomKind::ConditionUnmet,
-                false => SymptomKind::NotDisrupted,
+            let kind = if symptom.kinds.contains(&SymptomKind::NotDisrupted) {
+                SymptomKind::ConditionUnmet
+            } else {
+                SymptomKind::NotDisrupted
             };
             symptom.kinds = [kind].into();
         }
         let workload = spec
             .workload
             .map(|(kind, name)| Subject::workload(kind, name));
-        let clients = spec.apps.iter().cloned().map(Subject::Client);
+        let clients = spec.required_clients.iter().cloned().map(Subject::Client);
         symptom.with(Symptom::from_iter(clients.chain(workload)))
     }
 

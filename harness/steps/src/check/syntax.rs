@@ -56,11 +56,11 @@ pub(super) static NOT: Key = Key {
 
 fn build_syntax(example: &'static str, keys: &[&Key], duration_field: Option<Field>) -> TableUnion {
     let tables = keys.iter().map(|key| Table {
-        what: "a check",
+        display_name: "a check",
         fields: [key.fields, duration_field.as_slice()].concat().leak(),
     });
     TableUnion {
-        what: "a check",
+        display_name: "a check",
         example,
         tables: tables.collect(),
     }

@@ -132,7 +132,7 @@ fn node_ready_needs_lease_renewal_after_kill() {
 
 #[test]
 fn node_invariant_tolerates_pending_lease_renewal() {
-    let invariant = Invariant::Stays(all_ready());
+    let invariant = Invariant::Check(all_ready());
     let violation = |builder: &HistoryBuilder| violation(&invariant, &cluster(), &builder.0, 10.0);
     let blocked = HistoryBuilder::healthy()
         .fault(20.0, 20.5, action(BLOCK), "master1")
@@ -414,7 +414,7 @@ fn api_unreachable_requires_eight_consecutive_failures() {
 fn outage_violates_as_soon_as_it_reaches_threshold() {
     let violated = |seconds, builder: &HistoryBuilder| {
         violation(
-            &Invariant::OutageBelow(Traffic::Api, Duration::from_secs_f64(seconds)),
+            &Invariant::OutageBelow(Traffic::API, Duration::from_secs_f64(seconds)),
             &cluster(),
             &builder.0,
             0.0,
@@ -689,7 +689,7 @@ fn pod_status_is_unknown_until_kubelet_confirms_it() {
         for check in [web.clone(), one_pod_per_master()] {
             builder.assert_unknown(&!check.clone(), 11.0, "no confirmed status from");
             assert_eq!(
-                violation(&Invariant::Stays(check), &cluster(), &builder.0, 10.0),
+                violation(&Invariant::Check(check), &cluster(), &builder.0, 10.0),
                 None
             );
         }

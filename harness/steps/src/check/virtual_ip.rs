@@ -12,7 +12,7 @@ use super::statement::Check;
 use crate::constructors;
 
 static HELD: Keywords<VirtualIpHeld> = Keywords {
-    what: "`held`",
+    display_name: "`held`",
     keywords: &[("held", VirtualIpHeld)],
 };
 
@@ -58,7 +58,7 @@ impl Definition for VirtualIpHeld {
         let names = cluster
             .address_candidates()
             .map(|machine| machine.name.as_str());
-        for name in names.filter(|name| history.halted(name).is_none()) {
+        for name in names.filter(|name| history.halted_state(name).is_none()) {
             let what = format!("the virtual IP on {name}");
             match observations::latest(
                 &what,
@@ -80,7 +80,7 @@ impl Definition for VirtualIpHeld {
         }
         match unknowns.into_iter().reduce(Unknown::and) {
             Some(unknown) => Err(unknown),
-            None => Ok(Evaluation::unless(
+            None => Ok(Evaluation::from_problem(
                 holders
                     .is_empty()
                     .then(|| "no machine holds the virtual IP".to_owned()),

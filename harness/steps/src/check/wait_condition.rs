@@ -148,7 +148,7 @@ impl WaitCondition {
                      {observed}, not {latest}"
                 ),
             ),
-            _ => Evaluation::unless(problem.map(|problem| format!("{name} {problem}"))),
+            _ => Evaluation::from_problem(problem.map(|problem| format!("{name} {problem}"))),
         }
     }
 }
@@ -311,7 +311,7 @@ mod tests {
                 Some("db has .status.conditions[*].status=False"),
             ),
         ] {
-            let expected = Evaluation::unless(problem.map(str::to_owned));
+            let expected = Evaluation::from_problem(problem.map(str::to_owned));
             assert_eq!(evaluated(condition, 1), expected, "{condition}");
         }
     }

@@ -8,14 +8,13 @@ use quorate_model::event::WritesAudit;
 use quorate_model::history::{History, Request, between};
 use quorate_model::text::{time, whole_seconds};
 use quorate_model::{
-    App, Cluster, Evaluation, Moment, Obstacle, Subject, SymptomKind, Target, Unknown,
+    ClientId, Cluster, Evaluation, Moment, Obstacle, Subject, SymptomKind, Target, Unknown,
 };
 use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Keywords};
-use serde_json::Value as Json;
 
 use super::definition::{
-    CheckSpec, Definition, IN_A_STEP, TestContext, TestOutcome, latest_test, target_machines,
+    CheckSpec, Definition, IN_A_STEP, ProbeContext, ProbeOutcome, latest_probe, target_machines,
 };
 use super::key::{CheckYaml, Key, NODES};
 use super::observations::SLOW_OBSERVATION_AGE;
@@ -28,7 +27,7 @@ const STOPPED_AFTER: Duration = Duration::from_secs(2);
 const WRITE: &str = "write to the API";
 
 static STATES: Keywords<WritesAre> = Keywords {
-    what: "a write state",
+    display_name: "a write state",
     keywords: &[
         ("acknowledged", WritesAre::Acknowledged),
         ("stopped", WritesAre::Stopped),
@@ -113,7 +112,7 @@ impl Definition for WritesAre {
                 let instead_of_always = Some("write `writes: { none-lost: true }`");
                 CheckSpec {
                     instead_of_always,
-                    test: Some("writes".to_owned()),
+                    probe_id: Some("writes".to_owned()),
                     ..CheckSpec::new(
                         SymptomKind::DataLost,
                         "all acknowledged writes to the API present",
@@ -132,21 +131,18 @@ impl Definition for WritesAre {
         let evaluate: Evaluator = match self {
             Self::Acknowledged => evaluate_acknowledged,
             Self::Stopped => evaluate_stopped,
-            Self::Present => return latest_test(&self.spec(), history, since),
+            Self::Present => return latest_probe(&self.spec(), history, since),
         };
-        let (last, _) = observations::requests(WRITE, &history.writes, history, since)?;
-        Ok(evaluate(WRITE, &history.writes, last, since))
+        let (last, _) =
+            observations::requests(WRITE, history.clients.api_writes(), history, since)?;
+        Ok(evaluate(WRITE, history.clients.api_writes(), last, since))
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
-        (
-            context
-                .observers
-                .audit()
-                .await
-                .map_or_else(Evaluation::Unknown, |audit| evaluate_present(&audit)),
-            Json::Null,
-        )
+    async fn probe(&self, context: &ProbeContext<'_>) -> ProbeOutcome {
+        match context.observers.audit().await {
+            Ok(audit) => evaluate_present(&audit).into(),
+            Err(unknown) => Evaluation::Unknown(unknown).into(),
+        }
     }
 }
 
@@ -157,7 +153,7 @@ struct WritesTo {
     of: String,
     /// The nodes whose clients are checked. `None` means all clients.
     on: Option<Target>,
-    clients: Vec<App>,
+    clients: Vec<ClientId>,
 }
 
 #[async_trait(?Send)]
@@ -178,14 +174,14 @@ impl Definition for WritesTo {
             },
             WritesAre::Present => CheckSpec {
                 instead_of_always: Some("write `writes: { of: NAME, none-lost: true }`"),
-                test: Some(format!("writes {}", self.of)),
+                probe_id: Some(format!("writes {}", self.of)),
                 ..CheckSpec::new(
                     SymptomKind::DataLost,
                     format!("all acknowledged writes to {of} present"),
                 )
             },
         };
-        let client = App::Client(self.of.clone(), None);
+        let client = ClientId::Writer(self.of.clone(), None);
         CheckSpec {
             on: self.on.as_ref(),
             roles: NODES,
@@ -204,7 +200,7 @@ impl Definition for WritesTo {
         let evaluate: Evaluator = match self.state {
             WritesAre::Acknowledged => evaluate_acknowledged,
             WritesAre::Stopped => evaluate_stopped,
-            WritesAre::Present => return latest_test(&self.spec(), history, since),
+            WritesAre::Present => return latest_probe(&self.spec(), history, since),
         };
         let nodes = target_machines(self.on.as_ref(), cluster, history);
         let clients = self.clients.iter().filter(|client| match client.machine() {
@@ -213,7 +209,7 @@ impl Definition for WritesTo {
         });
         let each = clients.filter_map(|client| {
             let what = format!("write of {client}");
-            let all = history.requests_of(client);
+            let all = history.clients.requests_of(client);
             let from = observations::running_since(client, history, since)?;
             let last = self.state.last_write(&what, all, history, from);
             Some(last.map_or_else(Evaluation::Unknown, |last| {
@@ -228,7 +224,7 @@ impl Definition for WritesTo {
         Ok(Evaluation::all(each))
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
+    async fn probe(&self, context: &ProbeContext<'_>) -> ProbeOutcome {
         let history = &context.history;
         let evaluation = match context
             .applications
@@ -236,8 +232,11 @@ impl Definition for WritesTo {
             .find(|application| application.name == self.of)
         {
             Some(application) => {
-                let audit = application
-                    .audit(|node| history.cut_off(node.as_str(), context.cluster).is_ongoing());
+                let audit = application.audit(|node| {
+                    history
+                        .cut_off_periods(node.as_str(), context.cluster)
+                        .is_ongoing()
+                });
                 let audit = audit.await;
                 audit.map_or_else(Evaluation::Unknown, |audit| evaluate_present(&audit))
             }
@@ -246,7 +245,7 @@ impl Definition for WritesTo {
                 "the application's clients have not started",
             ),
         };
-        (evaluation, Json::Null)
+        evaluation.into()
     }
 }
 
@@ -287,7 +286,7 @@ fn evaluate_present(audit: &WritesAudit) -> Evaluation {
             format!("no write to {} has been acknowledged yet", audit.subject()),
         );
     }
-    Evaluation::unless(describe_anomalies(audit))
+    Evaluation::from_problem(describe_anomalies(audit))
 }
 
 /// Evaluates the writes of one client. The arguments are the description of a single write, all of
@@ -296,8 +295,13 @@ type Evaluator = fn(&str, &[Request], &Request, Moment) -> Evaluation;
 
 /// True if the latest write was acknowledged.
 fn evaluate_acknowledged(what: &str, _: &[Request], last: &Request, _: Moment) -> Evaluation {
-    let failure = || format!("the last {what} was not acknowledged: {}", last.why());
-    Evaluation::unless((!last.ok).then(failure))
+    let failure = || {
+        format!(
+            "the last {what} was not acknowledged: {}",
+            last.error_message()
+        )
+    };
+    Evaluation::from_problem((!last.ok).then(failure))
 }
 
 /// True if the most recent writes of the step have all failed for at least [`STOPPED_AFTER`].
@@ -371,7 +375,7 @@ mod tests {
         let since = Moment::from_secs(10.0);
         for ok in [true, false] {
             let HistoryBuilder(history) = HistoryBuilder::default().sample(9.0, 15.0, ok);
-            let all = &history.requests;
+            let all = history.clients.api_reads();
             let last = WritesAre::Stopped
                 .last_write(WRITE, all, &history, since)
                 .unwrap();
@@ -390,7 +394,7 @@ mod tests {
                 .listed(now);
             let last = WritesAre::Acknowledged.last_write(
                 WRITE,
-                &history.requests,
+                history.clients.api_reads(),
                 &history,
                 Moment::START,
             );

@@ -275,7 +275,7 @@ impl FaultTracker {
 
     /// Whether an active fault makes the machine's etcd member unavailable to the others.
     pub(super) fn is_etcd_unavailable(&self, machine: &MachineName) -> bool {
-        self.any(machine, FaultAction::takes_etcd)
+        self.any(machine, FaultAction::endangers_etcd_member)
     }
 
     /// Whether a machine is off or paused.

@@ -9,10 +9,11 @@ use std::time::Duration;
 use quorate_model::{CustomCommands, FaultAction};
 use quorate_syntax::command::CommandLocation;
 use quorate_syntax::{Field, Problems, command, name, target, text_schema};
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::definition::{FaultSpec, Script, args};
-use super::key::{FaultYaml, Key, Shape};
+use super::definition::{FaultSpec, Mechanism, Script, args};
+use super::key::{FaultYaml, Key, ValueSyntax};
 use crate::constructors;
 
 /// The timeout of the `inject` and `revert` commands.
@@ -21,6 +22,12 @@ const LIMIT: Duration = Duration::from_secs(120);
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 const SCRIPT: &str = include_str!("custom.sh");
+
+/// The recorded parameters. The commands are in [`FaultAction::commands`].
+#[derive(Serialize, Deserialize)]
+struct Custom {
+    name: String,
+}
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
@@ -45,7 +52,7 @@ pub(super) static KEY: Key = Key {
         the time of injection. All three commands share a working directory. If a command \
         mentions a text file as `./NAME`, Quorate copies it there from the scenario's directory \
         (up to 64 KiB per command).",
-    what: "`fault`",
+    display_name: "`fault`",
     fields: &[
         Field::required(
             "name: black-hole",
@@ -73,7 +80,7 @@ pub(super) static KEY: Key = Key {
             text_schema,
         ),
     ],
-    value: Shape::Mapping(decode),
+    value: ValueSyntax::Mapping(decode),
     spec,
 };
 
@@ -115,35 +122,38 @@ fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> 
     };
     Some(FaultAction {
         commands: Some(Box::new(commands)),
-        ..yaml.fault(json!({ "name": name? }))
+        ..yaml.fault(Custom { name: name? })
     })
 }
 
 fn spec(fault: &FaultAction) -> Option<FaultSpec> {
-    let name: String = fault.parameter("name")?;
+    let Custom { name } = fault.parameters()?;
     // A fault read from a ledger has no commands. The revert uses the copies on the machine.
     let commands = fault.commands.clone();
     Some(FaultSpec {
         subject: Some(name.clone()),
-        programs: &["timeout"],
+        required_programs: &["timeout"],
         // `verify` detects whether the fault survived a reboot.
         outlasts_boot: true,
-        script: Some(Box::new(move |tools, _| {
-            let [limit, retry_timeout] =
-                [LIMIT, RETRY_TIMEOUT].map(|duration| tools.fleet.timeout(duration).as_secs());
-            Script {
-                text: SCRIPT,
-                inject: args(&[&"inject", &name, &limit, &retry_timeout]),
-                undo: args(&[&"revert", &name, &limit, &retry_timeout]),
-            }
-        })),
-        input: Some(Box::new(move |exports| {
-            commands
-                .as_ref()
-                .map(|commands| script_input(commands, exports))
-                .unwrap_or_default()
-        })),
-        ..FaultSpec::on_machine(
+        mechanism: Mechanism::Script {
+            prepare: Box::new(move |tools, _| {
+                let [limit, retry_timeout] =
+                    [LIMIT, RETRY_TIMEOUT].map(|duration| tools.fleet.timeout(duration).as_secs());
+                Script {
+                    text: SCRIPT,
+                    inject_args: args(&[&"inject", &name, &limit, &retry_timeout]),
+                    revert_args: args(&[&"revert", &name, &limit, &retry_timeout]),
+                }
+            }),
+            extra_args: None,
+            preamble: Some(Box::new(move |exports| {
+                commands
+                    .as_ref()
+                    .map(|commands| script_input(commands, exports))
+                    .unwrap_or_default()
+            })),
+        },
+        ..FaultSpec::self_reverting(
             "runs your commands, and stores them in `/var/lib/quorate-fault-NAME`",
         )
     })

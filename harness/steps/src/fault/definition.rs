@@ -13,8 +13,8 @@ use super::tools::FaultTools;
 
 /// The effects of a fault, its requirements, and how it is injected and reverted.
 ///
-/// Start from [`Self::on_machine`] or [`Self::reverted_by_quorate`] for a lasting fault, and from
-/// [`Self::default`] for a transient one. Set either `script`, or `inject` and `restore`.
+/// Start from [`Self::self_reverting`] or [`Self::reverted_by_quorate`] for a lasting fault, and
+/// from [`Self::default`] for a transient one.
 #[derive(Default)]
 pub struct FaultSpec {
     /// Becomes [`FaultAction::mode`].
@@ -30,57 +30,93 @@ pub struct FaultSpec {
 
     /// Whether a pod fault affects only one matching pod. Without `on`, the node is random.
     pub(super) hits_one_pod: bool,
-    /// The step's own timeout, if any. Must be shorter than [`super::LIMIT`].
+    /// The step's own timeout, if any. Must be shorter than [`super::INJECTION_TIMEOUT`].
     pub time_limit: Option<Duration>,
 
     /// The service that the machine must have. Use kubelet for a fault that works only on nodes.
-    pub acts_on: Option<Service>,
+    pub target_service: Option<Service>,
     /// The services that must run on the machine to inject the fault.
-    pub(super) needs: &'static [Service],
+    pub(super) services_to_inject: &'static [Service],
     /// The services that must run on the machine to revert the fault.
-    pub needs_to_restore: &'static [Service],
+    pub services_to_revert: &'static [Service],
     /// Whether the machine must be connected to the private network.
     pub(super) needs_network: bool,
     /// The capability that the provider and host must have. Requiring `SeparateDisk` also makes the
     /// builder create that disk.
-    pub requires: Option<Capability>,
+    pub required_capability: Option<Capability>,
     /// The programs that the machine must have, besides a shell and kubelet's dependencies. May
     /// also name other requirements that `lacks.sh` checks.
-    pub programs: &'static [&'static str],
+    pub required_programs: &'static [&'static str],
     /// If the fault works only on kubeadm clusters, the alternative to suggest elsewhere.
-    pub(super) without_kubeadm: Option<&'static str>,
+    pub(super) non_kubeadm_alternative: Option<&'static str>,
     /// Whether the fault can stay active across a power cycle.
     pub(super) outlasts_boot: bool,
     /// Prevents other steps on the same machine while this fault is active. Only for conflicts that
     /// `rules::conflict` cannot derive from the other fields.
-    pub(super) excludes: Option<Excludes>,
+    pub(super) excludes: Option<ConflictFn>,
 
     /// A capability without which the fault is less severe than a real one, and a phrase that
     /// describes the difference.
-    pub milder_without: Option<(Capability, &'static str)>,
+    pub less_severe_without: Option<(Capability, &'static str)>,
     /// A phrase that describes how the fault is less severe in containers that Quorate did not
     /// build.
-    pub milder_in_containers: Option<&'static str>,
+    pub less_severe_in_containers: Option<&'static str>,
     /// Overrides the default fix that is suggested when the fault dropped no packets.
     pub(super) fix_if_missed: Option<&'static str>,
 
-    /// The script that injects and reverts the fault on a machine.
-    pub(super) script: Option<ScriptFn>,
-    /// Computes additional script arguments just before the injection.
-    pub(super) look_up: Option<LookUp>,
-    /// Generates Bash that is prepended to the script for the injection.
-    pub(super) input: Option<Input>,
-    /// Injects a fault that has no script.
-    pub(super) inject: Option<ActionFn>,
-    /// Reverts a fault that has no script.
-    pub(super) restore: Option<ActionFn>,
+    /// How the fault is injected and reverted.
+    pub(super) mechanism: Mechanism,
     /// A read-only check before the injection. Fails if the cluster is in a state in which the
     /// fault could not be reverted.
     pub(super) check_preconditions: Option<PreconditionFn>,
 }
 
+/// How a fault is injected and reverted.
+#[derive(Default)]
+pub(super) enum Mechanism {
+    /// There is no implementation: the step is `restore`, or another version of Quorate recorded
+    /// the fault.
+    #[default]
+    None,
+    /// A Bash script runs on the machine.
+    Script {
+        prepare: ScriptFn,
+        /// Computes additional script arguments just before the injection.
+        extra_args: Option<ExtraArgsFn>,
+        /// Generates Bash that is prepended to the script for the injection.
+        preamble: Option<PreambleFn>,
+    },
+    /// Quorate acts through the provider, the Kubernetes API or etcd.
+    Code {
+        inject: ActionFn,
+        /// `None` for a transient fault, and for one that `start` reverts.
+        revert: Option<ActionFn>,
+    },
+}
+
+impl Mechanism {
+    /// A script whose arguments are known in advance.
+    pub(super) fn script(
+        prepare: impl Fn(&FaultTools<'_>, &MachineName) -> Script + Send + Sync + 'static,
+    ) -> Self {
+        Self::Script {
+            prepare: Box::new(prepare),
+            extra_args: None,
+            preamble: None,
+        }
+    }
+
+    /// A function that injects a fault which `restore` does not revert.
+    pub(super) fn code(inject: ActionFn) -> Self {
+        Self::Code {
+            inject,
+            revert: None,
+        }
+    }
+}
+
 /// Given the next step and its spec, returns whether that step must be refused.
-type Excludes = Box<dyn Fn(&FaultAction, &FaultSpec) -> bool + Send + Sync>;
+type ConflictFn = Box<dyn Fn(&FaultAction, &FaultSpec) -> bool + Send + Sync>;
 
 /// Injects or reverts a fault on a machine, and verifies the result.
 type ActionFn = for<'a> fn(
@@ -94,7 +130,7 @@ type PreconditionFn =
     for<'a> fn(&'a FaultTools<'a>, &'a [MachineName]) -> LocalBoxFuture<'a, Result<()>>;
 
 /// Computes script arguments for a machine.
-type LookUp = for<'a> fn(
+type ExtraArgsFn = for<'a> fn(
     &'a FaultTools<'a>,
     &'a MachineName,
     &'a FaultAction,
@@ -104,33 +140,33 @@ type LookUp = for<'a> fn(
 type ScriptFn = Box<dyn Fn(&FaultTools<'_>, &MachineName) -> Script + Send + Sync>;
 
 /// Builds a script's preamble from the Bash that exports the variables for user commands.
-type Input = Box<dyn Fn(&str) -> String + Send + Sync>;
+type PreambleFn = Box<dyn Fn(&str) -> String + Send + Sync>;
 
 /// The changes that a lasting fault makes to a cluster until it is reverted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Changes {
     /// A verb phrase that describes the changes, such as `drops packets …`.
-    pub how: &'static str,
+    pub description: &'static str,
     /// Whether the machine reverts the fault after losing contact with Quorate for
     /// [`super::LEASE`].
-    pub ends_itself: bool,
+    pub is_self_reverting: bool,
 }
 
 impl FaultSpec {
     /// A lasting fault with a script. In an existing cluster, a timer on the machine reverts the
-    /// fault if Quorate disappears. `how` becomes [`Changes::how`].
-    pub(super) fn on_machine(how: &'static str) -> Self {
+    /// fault if Quorate disappears. `how` becomes [`Changes::description`].
+    pub(super) fn self_reverting(how: &'static str) -> Self {
         Self::lasting(Changes {
-            how,
-            ends_itself: true,
+            description: how,
+            is_self_reverting: true,
         })
     }
 
-    /// A lasting fault that only Quorate can revert. `how` becomes [`Changes::how`].
+    /// A lasting fault that only Quorate can revert. `how` becomes [`Changes::description`].
     pub(super) fn reverted_by_quorate(how: &'static str) -> Self {
         Self::lasting(Changes {
-            how,
-            ends_itself: false,
+            description: how,
+            is_self_reverting: false,
         })
     }
 
@@ -148,7 +184,7 @@ impl FaultSpec {
             .effects
             .iter()
             .any(|effect| effect.service() == Some(service));
-        is_target || self.needs.contains(&service)
+        is_target || self.services_to_inject.contains(&service)
     }
 }
 
@@ -156,10 +192,10 @@ impl FaultSpec {
 /// success, and reports errors with the helpers in `common.sh`.
 pub(super) struct Script {
     pub(super) text: &'static str,
-    /// The arguments that inject the fault. The results of [`FaultSpec::look_up`] are appended.
-    pub(super) inject: Vec<String>,
+    /// The arguments that inject the fault. The results of `extra_args` are appended.
+    pub(super) inject_args: Vec<String>,
     /// The arguments that revert the fault.
-    pub(super) undo: Vec<String>,
+    pub(super) revert_args: Vec<String>,
 }
 
 /// Formats values as script arguments.

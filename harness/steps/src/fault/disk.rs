@@ -12,10 +12,11 @@ use quorate_syntax::table::Field;
 use quorate_syntax::{Problems, size, text_schema};
 use serde_json::json;
 
-use super::definition::{FaultSpec, Script, args};
+use super::definition::{FaultSpec, Mechanism, Script, args};
 use super::error::Result;
 use super::in_pods::ON;
-use super::key::{FaultYaml, Key, Shape};
+use super::key::{FaultYaml, Key, ValueSyntax};
+use super::parameters::parameters;
 use super::tools::FaultTools;
 use super::{etcd, key, pod};
 use crate::constructors;
@@ -25,11 +26,30 @@ const MAX_FREE: u64 = ETCD_DISK / 4 * 3;
 /// The maximum `rate`, in bytes per second. A busy member writes only a few MiB per second.
 const MAX_RATE: u64 = 128 << 20;
 
+/// The description of the changes that `fill-disk` makes.
+const FILLS: &str = "creates the file `quorate-fill` next to etcd's data, and a systemd unit that \
+                     keeps the disk full";
+
 const PODS: Field = Field::optional(
     "pods: app=db",
     "Label selector. Fills the volumes of the matching pods instead of etcd's disk",
     text_schema,
 );
+
+parameters! {
+    struct FillDisk {
+        shared: [ON, PODS],
+        leave: u64 {
+            key: Field::optional(
+                "leave: 1MiB",
+                "Space to leave free. Must be less than 384MiB for etcd's disk. Default: none",
+                size::schema,
+            ),
+            decode: size::decode,
+            default: 0,
+        },
+    }
+}
 
 pub(super) static FILL: Key = Key {
     field: Field::required(
@@ -49,19 +69,26 @@ pub(super) static FILL: Key = Key {
         expires. Since Kubernetes 1.33, a master's kubelet uses the local API server and takes \
         minutes to restart without etcd, so `restore` leaves it alone. If kubelet uses another \
         API server, `restore` restarts kubelet to skip the back-off.",
-    what: "`fill-disk`",
-    fields: &[
-        ON,
-        PODS,
-        Field::optional(
-            "leave: 1MiB",
-            "Space to leave free. Must be less than 384MiB for etcd's disk. Default: none",
-            size::schema,
-        ),
-    ],
-    value: Shape::Mapping(decode_fill),
-    spec: |fault| Some(on_disk_of(fault, fill(fault.parameter("leave")?))),
+    display_name: "`fill-disk`",
+    fields: FillDisk::FIELDS,
+    value: ValueSyntax::Mapping(decode_fill),
+    spec: fill,
 };
+
+parameters! {
+    struct SlowDisk {
+        shared: [key::ON],
+        rate: u64 {
+            key: Field::required(
+                "rate: 1MiB",
+                "Write limit in bytes per second, at most 128MiB",
+                size::schema,
+            ),
+            decode: size::decode,
+        },
+    }
+}
+
 pub(super) static SLOW: Key = Key {
     field: Field::required(
         "slow-disk: { on: master2, rate: 1MiB }",
@@ -71,16 +98,9 @@ pub(super) static SLOW: Key = Key {
     doc: "\
         Quorate throttles writes through the cgroups of the etcd pod. If the pod is replaced \
         while the fault is active, the limit is lost and the verdict is `error`.",
-    what: "`slow-disk`",
-    fields: &[
-        key::ON,
-        Field::required(
-            "rate: 1MiB",
-            "Write limit in bytes per second, at most 128MiB",
-            size::schema,
-        ),
-    ],
-    value: Shape::Mapping(decode_slow),
+    display_name: "`slow-disk`",
+    fields: SlowDisk::FIELDS,
+    value: ValueSyntax::Mapping(decode_slow),
     spec: slow,
 };
 
@@ -114,26 +134,15 @@ fn decode_pods(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<PodSelec
     None
 }
 
-/// Adapts the spec for etcd's disk to pod volumes if the step has `pods`.
-fn on_disk_of(fault: &FaultAction, of_etcd: FaultSpec) -> FaultSpec {
-    if !fault.hits_only_pods() {
-        return of_etcd;
-    }
-    FaultSpec {
-        effects: Vec::new(),
-        acts_on: Some(Service::Kubelet),
-        requires: Some(Capability::Volumes),
-        look_up: Some(|tools, machine, action| pod_ids(tools, machine, action).boxed_local()),
-        needs_to_restore: &[],
-        ..of_etcd
-    }
-}
-
+/// Returns the UIDs of the pods whose volumes are filled, or none for etcd's disk.
 async fn pod_ids(
     tools: &FaultTools<'_>,
     machine: &MachineName,
     action: &FaultAction,
 ) -> Result<Vec<String>> {
+    if !action.hits_only_pods() {
+        return Ok(Vec::new());
+    }
     let pods = pod::find(tools, machine, action).await?;
     let ids = pods.iter().filter_map(ResourceExt::uid).collect();
     tools.active.remember_hit(machine, action, pods);
@@ -142,10 +151,8 @@ async fn pod_ids(
 
 fn decode_fill(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let pods = decode_pods(yaml, problems);
-    let leave = yaml
-        .fields
-        .read("leave", problems, size::decode)
-        .unwrap_or(0);
+    let parameters = FillDisk::read(yaml, problems)?;
+    let leave = parameters.leave;
     let problem = format!(
         "etcd's disk never has {} free, so this step would have no effect",
         format_size(leave)
@@ -159,12 +166,13 @@ fn decode_fill(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAct
     )?;
     Some(FaultAction {
         pods,
-        ..yaml.fault(json!({ "leave": leave }))
+        ..yaml.fault(parameters)
     })
 }
 
 fn decode_slow(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let rate = yaml.fields.read("rate", problems, size::decode)?;
+    let parameters = SlowDisk::read(yaml, problems)?;
+    let rate = parameters.rate;
     let problem = format!("{}/s is too high to slow down etcd", format_size(rate));
     yaml.check(
         "rate",
@@ -173,59 +181,74 @@ fn decode_slow(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAct
         "write at most `rate: 128MiB`",
         problems,
     )?;
-    Some(yaml.fault(json!({ "rate": rate })))
+    Some(yaml.fault(parameters))
 }
 
-fn fill(leave: u64) -> FaultSpec {
-    FaultSpec {
+fn fill(fault: &FaultAction) -> Option<FaultSpec> {
+    let FillDisk { leave } = fault.parameters()?;
+    let target = if fault.hits_only_pods() {
+        FaultSpec {
+            target_service: Some(Service::Kubelet),
+            required_capability: Some(Capability::Volumes),
+            ..FaultSpec::self_reverting(FILLS)
+        }
+    } else {
+        FaultSpec {
+            effects: vec![Effect::EtcdImpaired],
+            target_service: Some(Service::Etcd),
+            // The revert may restart kubelet if etcd has crashed.
+            services_to_revert: &[Service::Kubelet, Service::Containerd],
+            required_capability: Some(Capability::SeparateDisk),
+            ..FaultSpec::self_reverting(FILLS)
+        }
+    };
+    Some(FaultSpec {
         details: if leave > 0 {
             format!("leaving {}", format_size(leave))
         } else {
             String::new()
         },
-        effects: vec![Effect::EtcdImpaired],
-        acts_on: Some(Service::Etcd),
-        // The revert may restart kubelet if etcd has crashed.
-        needs_to_restore: &[Service::Kubelet, Service::Containerd],
-        requires: Some(Capability::SeparateDisk),
-        programs: &["ps", "fallocate"],
-        without_kubeadm: Some(etcd::CUT_OFF),
-        script: Some(Box::new(move |tools, _| Script {
-            text: include_str!("fill-disk.sh"),
-            inject: args(&[&tools.layout.manifests, &"fill", &leave]),
-            undo: args(&[&tools.layout.manifests, &"free"]),
-        })),
+        required_programs: &["ps", "fallocate"],
+        non_kubeadm_alternative: Some(etcd::CUT_OFF),
+        mechanism: Mechanism::Script {
+            prepare: Box::new(move |tools, _| Script {
+                text: include_str!("fill-disk.sh"),
+                inject_args: args(&[&tools.layout.manifests, &"fill", &leave]),
+                revert_args: args(&[&tools.layout.manifests, &"free"]),
+            }),
+            extra_args: Some(|tools, machine, action| {
+                pod_ids(tools, machine, action).boxed_local()
+            }),
+            preamble: None,
+        },
         // The script keeps state for only one `fill-disk`, and `slow-disk` needs free space for its
         // test write.
         excludes: Some(Box::new(|next, _| {
             next.name == FILL.name() || next.name == SLOW.name()
         })),
-        ..FaultSpec::on_machine(
-            "creates the file `quorate-fill` next to etcd's data, and a systemd unit that keeps \
-             the disk full",
-        )
-    }
+        ..target
+    })
 }
 
 fn slow(fault: &FaultAction) -> Option<FaultSpec> {
-    let rate: u64 = fault.parameter("rate")?;
+    let SlowDisk { rate } = fault.parameters()?;
     Some(FaultSpec {
         details: format!("to {}/s", format_size(rate)),
-        acts_on: Some(Service::Etcd),
-        needs: &[Service::Etcd],
-        requires: Some(Capability::DiskRate),
-        programs: &["findmnt"],
-        without_kubeadm: Some(etcd::CUT_OFF),
-        script: Some(Box::new(move |tools, _| Script {
+        target_service: Some(Service::Etcd),
+        services_to_inject: &[Service::Etcd],
+        required_capability: Some(Capability::DiskRate),
+        required_programs: &["findmnt"],
+        non_kubeadm_alternative: Some(etcd::CUT_OFF),
+        mechanism: Mechanism::script(move |tools, _| Script {
             text: include_str!("slow-disk.sh"),
-            inject: args(&[&tools.layout.manifests, &"add", &rate]),
-            undo: args(&[&tools.layout.manifests, &"remove"]),
-        })),
+            inject_args: args(&[&tools.layout.manifests, &"add", &rate]),
+            revert_args: args(&[&tools.layout.manifests, &"remove"]),
+        }),
         // The script keeps state for only one `slow-disk`, and a new etcd pod would have no limit.
         excludes: Some(Box::new(|next, spec| {
             next.name == SLOW.name() || spec.uses(Service::Etcd)
         })),
-        ..FaultSpec::on_machine("sets a write limit on the cgroups of the etcd pod")
+        ..FaultSpec::self_reverting("sets a write limit on the cgroups of the etcd pod")
     })
 }
 

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use quorate_model::text::format_duration;
-use quorate_model::{FaultAction, MachineName, Service, SymptomKind};
+use quorate_model::{FaultAction, MachineName, NodeName, Service, SymptomKind};
 use quorate_observers::probe;
 use quorate_syntax::{Field, Problems, boolean, boolean_schema, duration, target};
 use serde_json::{Value as Json, json};
@@ -18,9 +18,10 @@ use super::api::{
     EVICTION_TIMEOUT, POLL_INTERVAL, has_ended, is_static, names, pods_in_namespace_of,
     uid_precondition,
 };
-use super::definition::{Confirmation, FaultSpec};
+use super::definition::{Confirmation, FaultSpec, Mechanism};
 use super::error::{FaultError, Result};
-use super::key::{FaultYaml, Key, Shape};
+use super::key::{FaultYaml, Key, ValueSyntax};
+use super::parameters::parameters;
 use super::tools::FaultTools;
 use crate::constructors;
 
@@ -28,6 +29,42 @@ use crate::constructors;
 const CORDONED: &str = "quorate/cordoned";
 /// The default `within` for `expect-refusal`. Budgets also briefly delay drains that succeed.
 const REFUSAL_TIME: Duration = Duration::from_secs(30);
+
+parameters! {
+    struct Drain {
+        shared: [Field::required("on: worker1", "Nodes to drain", target::schema)],
+        within: Option<Duration> {
+            key: Field::optional(
+                "within: 2m",
+                "Timeout for evicting all pods, at most 5m. Default: 5m, or 30s with \
+                 `expect-refusal`",
+                duration::schema,
+            ),
+            decode: duration::decode,
+            default: None,
+        },
+        expect_refusal: bool {
+            key: Field::optional(
+                "expect-refusal: true",
+                "Fail unless a PodDisruptionBudget prevents the drain. Default: false",
+                boolean_schema,
+            ),
+            decode: boolean,
+            default: false,
+        },
+    }
+}
+
+impl Drain {
+    /// The timeout for evicting all pods.
+    fn timeout(&self) -> Duration {
+        match self.within {
+            Some(within) => within,
+            None if self.expect_refusal => REFUSAL_TIME,
+            None => EVICTION_TIMEOUT,
+        }
+    }
+}
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
@@ -47,55 +84,37 @@ pub(super) static KEY: Key = Key {
         PodDisruptionBudget is still refusing an eviction on every node in `on`. Other pods are \
         evicted as usual.\n\n\
         The node stays cordoned until `restore`, even across a `reboot`.",
-    what: "`drain`",
-    fields: &[
-        Field::required("on: worker1", "Nodes to drain", target::schema),
-        Field::optional(
-            "within: 2m",
-            "Timeout for evicting all pods, at most 5m. Default: 5m, or 30s with `expect-refusal`",
-            duration::schema,
-        ),
-        Field::optional(
-            "expect-refusal: true",
-            "Fail unless a PodDisruptionBudget prevents the drain. Default: false",
-            boolean_schema,
-        ),
-    ],
-    value: Shape::Short("on", decode),
+    display_name: "`drain`",
+    fields: Drain::FIELDS,
+    value: ValueSyntax::Short("on", decode),
     spec,
 };
 
 fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let within = yaml.fields.read("within", problems, duration::decode);
-    let expects_refusal = yaml
-        .fields
-        .read("expect-refusal", problems, boolean)
-        .unwrap_or_default();
-    let default = if expects_refusal {
-        REFUSAL_TIME
-    } else {
-        EVICTION_TIMEOUT
-    };
-    let within = within.unwrap_or(default);
+    let parameters = Drain::read(yaml, problems)?;
+    let within = parameters.timeout();
     let problem = "the timeout of a drain must be at most 5m";
     let fix = "write `within: 5m` or less";
     yaml.check("within", within <= EVICTION_TIMEOUT, problem, fix, problems)?;
-    Some(yaml.fault(json!({ "within": within, "expect-refusal": expects_refusal })))
+    Some(yaml.fault(parameters))
 }
 
 fn spec(fault: &FaultAction) -> Option<FaultSpec> {
-    let details = if fault.parameter("expect-refusal")? {
+    let parameters: Drain = fault.parameters()?;
+    let details = if parameters.expect_refusal {
         "(must be refused)"
     } else {
         ""
     };
     Some(FaultSpec {
         details: details.to_owned(),
-        time_limit: Some(fault.parameter("within")?),
-        acts_on: Some(Service::Kubelet),
+        time_limit: Some(parameters.timeout()),
+        target_service: Some(Service::Kubelet),
         outlasts_boot: true,
-        inject: Some(|tools, machine, action| drain(tools, machine, action).boxed_local()),
-        restore: Some(|tools, machine, _| uncordon(tools, machine).boxed_local()),
+        mechanism: Mechanism::Code {
+            inject: |tools, machine, action| drain(tools, machine, action).boxed_local(),
+            revert: Some(|tools, machine, _| uncordon(tools, machine).boxed_local()),
+        },
         ..FaultSpec::reverted_by_quorate("cordons the node and evicts its pods")
     })
 }
@@ -105,8 +124,8 @@ async fn drain(
     machine: &MachineName,
     action: &FaultAction,
 ) -> Result<Confirmation> {
-    let within = action.parameter("within").unwrap_or(EVICTION_TIMEOUT);
-    let within = tools.fleet.timeout(within);
+    let parameters: Drain = action.parameters().expect("`spec` has read them");
+    let within = tools.fleet.timeout(parameters.timeout());
     let node = require_drainable_node(tools, machine).await;
     let node = node.map_err(FaultError::refused)?;
     let begun = Timestamp::now();
@@ -132,14 +151,17 @@ async fn drain(
     } else if obstacles.is_empty() {
         format!("{machine} was cordoned; evicted {}", names(&pods))
     } else {
-        let reasons = Vec::from_iter(obstacles.iter().map(|obstacle| obstacle.reason.as_str()));
+        let reasons: Vec<_> = obstacles
+            .iter()
+            .map(|obstacle| obstacle.reason.as_str())
+            .collect();
         let within = format_duration(within);
         format!(
             "{machine} was not drained within {within}: {}",
             reasons.join("; ")
         )
     };
-    let expects_refusal = action.parameter("expect-refusal").unwrap_or_default();
+    let expects_refusal = parameters.expect_refusal;
     match symptom(&obstacles, expects_refusal) {
         None => Ok(Confirmation {
             begun,
@@ -195,7 +217,8 @@ async fn require_drainable_node(tools: &FaultTools<'_>, machine: &MachineName) -
 async fn find_node(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Option<Node>> {
     let list = async |client| Api::<Node>::all(client).list(&ListParams::default()).await;
     let mut nodes = tools.call_api("list the nodes", list).await?.into_iter();
-    Ok(nodes.find(|node| probe::machine(&node.name_any()) == machine.as_str()))
+    let mapping = tools.fleet.cluster().node_mapping();
+    Ok(nodes.find(|node| mapping.machine_of(NodeName(&node.name_any())) == *machine))
 }
 
 fn is_cordoned(node: &Node) -> bool {

@@ -84,9 +84,10 @@ pub(super) async fn post(
             .post(&format!("/v3/{path}"), body.to_string().into())
             .await?;
         let answer: Json = serde_json::from_slice(&answer).unwrap_or_default();
-        match status.is_success() {
-            true => Ok(answer),
-            false => Err(answer["message"].as_str().unwrap_or(status.as_str()).into()),
+        if status.is_success() {
+            Ok(answer)
+        } else {
+            Err(answer["message"].as_str().unwrap_or(status.as_str()).into())
         }
     };
     let timeout = tools.fleet.timeout(REQUEST_TIMEOUT);

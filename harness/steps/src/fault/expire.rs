@@ -5,17 +5,34 @@ use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Keywords};
 use serde_json::json;
 
-use super::definition::{FaultSpec, Script, args};
+use super::definition::{FaultSpec, Mechanism, Script, args};
 use super::error::Result;
 use super::etcd;
-use super::key::{FaultYaml, Key, ON, Shape};
+use super::key::{FaultYaml, Key, ON, ValueSyntax};
+use super::parameters::parameters;
 use super::tools::FaultTools;
 use crate::constructors::{self, Certificate};
 
 static CERTIFICATE: Keywords<Certificate> = Keywords {
-    what: "a certificate",
+    display_name: "a certificate",
     keywords: Certificate::KEYWORDS,
 };
+
+parameters! {
+    struct Expire {
+        shared: [ON],
+        certificate: Certificate {
+            key: Field::required(
+                "certificate: apiserver",
+                "Certificate to expire. `apiserver` and `etcd-server` are serving certificates, \
+                 and `etcd-peer` is used between etcd members. `apiserver-etcd-client` and \
+                 `apiserver-kubelet-client` are the API server's client certificates",
+                || CERTIFICATE.schema(),
+            ),
+            decode: |node, problems| CERTIFICATE.decode(node, problems),
+        },
+    }
+}
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
@@ -29,27 +46,15 @@ pub(super) static KEY: Key = Key {
         The fault needs a kubeadm master with OpenSSL 3 and the CA keys. Quorate refuses to \
         expire an API server certificate while etcd is unhealthy, because the API server could \
         not restart.",
-    what: "`expire`",
-    fields: &[
-        ON,
-        Field::required(
-            "certificate: apiserver",
-            "Certificate to expire. `apiserver` and `etcd-server` are serving certificates, and \
-             `etcd-peer` is used between etcd members. `apiserver-etcd-client` and \
-             `apiserver-kubelet-client` are the API server's client certificates",
-            || CERTIFICATE.schema(),
-        ),
-    ],
-    value: Shape::Mapping(decode),
-    spec: |fault| fault.parameter("certificate").map(spec),
+    display_name: "`expire`",
+    fields: Expire::FIELDS,
+    value: ValueSyntax::Mapping(decode),
+    spec: |fault| fault.parameters().map(spec),
 };
 
 fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let certificate = yaml
-        .fields
-        .read("certificate", problems, |node, problems| {
-            CERTIFICATE.decode(node, problems)
-        })?;
+    let parameters = Expire::read(yaml, problems)?;
+    let certificate = parameters.certificate;
     let has_ca_key =
         yaml.scope.roles().etcd == Role::Master || service_using(certificate) != Service::Etcd;
     let problem = "external etcd machines do not have the key of the etcd CA";
@@ -60,7 +65,7 @@ fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> 
         "expire an API server certificate instead, such as `apiserver-etcd-client`",
         problems,
     )?;
-    Some(yaml.fault(json!({ "certificate": certificate })))
+    Some(yaml.fault(parameters))
 }
 
 /// The service that uses a certificate.
@@ -85,14 +90,17 @@ async fn check_preconditions(tools: &FaultTools<'_>, on: &[MachineName]) -> Resu
     etcd::expect_serving(tools, &needed, KEY.name()).await
 }
 
-fn spec(certificate: Certificate) -> FaultSpec {
+fn spec(Expire { certificate }: Expire) -> FaultSpec {
     let service = service_using(certificate);
     FaultSpec {
         subject: Some(certificate.to_string()),
-        effects: Vec::from_iter((service == Service::Etcd).then_some(Effect::EtcdImpaired)),
-        acts_on: Some(service),
+        effects: match service {
+            Service::Etcd => vec![Effect::EtcdImpaired],
+            _ => Vec::new(),
+        },
+        target_service: Some(service),
         // kubelet restarts the component that uses the certificate.
-        needs: match service {
+        services_to_inject: match service {
             Service::Etcd => &[Service::Kubelet, Service::Containerd, Service::Etcd],
             _ => &[
                 Service::Kubelet,
@@ -100,26 +108,28 @@ fn spec(certificate: Certificate) -> FaultSpec {
                 Service::KubeApiserver,
             ],
         },
-        needs_to_restore: &[Service::Kubelet, Service::Containerd],
-        programs: &["openssl"],
+        services_to_revert: &[Service::Kubelet, Service::Containerd],
+        required_programs: &["openssl"],
         // The API server cannot restart unless etcd is healthy. etcd itself needs no such check.
         check_preconditions: match service {
             Service::Etcd => None,
             _ => Some(|tools, on| Box::pin(check_preconditions(tools, on))),
         },
-        without_kubeadm: Some("replace the certificate in a `run` step"),
-        script: Some(Box::new(move |tools, machine| {
+        non_kubeadm_alternative: Some("replace the certificate in a `run` step"),
+        mechanism: Mechanism::script(move |tools, machine| {
             let address = tools.address(machine);
             Script {
                 text: include_str!("expire.sh"),
-                inject: args(&[&"expire", &certificate, &address]),
-                undo: args(&[&"renew", &certificate, &address]),
+                inject_args: args(&[&"expire", &certificate, &address]),
+                revert_args: args(&[&"renew", &certificate, &address]),
             }
-        })),
+        }),
         // Reject a second `expire` on this machine: a component cannot start with two expired
         // certificates.
         excludes: Some(Box::new(|next, _| next.name == KEY.name())),
-        ..FaultSpec::on_machine("replaces the certificate and restarts the component that uses it")
+        ..FaultSpec::self_reverting(
+            "replaces the certificate and restarts the component that uses it",
+        )
     }
 }
 

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use quorate_model::{Effect, MachineName, Service};
 use serde_json::{Value as Json, json};
 
-use super::definition::{Confirmation, FaultSpec};
+use super::definition::{Confirmation, FaultSpec, Mechanism};
 use super::error::{FaultError, Result};
 use super::etcd;
 use super::key::Key;
@@ -37,18 +37,20 @@ const HEADROOM: u64 = 4 << 20;
 fn spec() -> FaultSpec {
     let needs = &[Service::Kubelet, Service::Containerd, Service::Etcd];
     FaultSpec {
-        acts_on: Some(Service::Etcd),
-        needs,
-        needs_to_restore: needs,
+        target_service: Some(Service::Etcd),
+        services_to_inject: needs,
+        services_to_revert: needs,
         needs_network: true,
         // Only one fault can replace the member's manifest. `kill-service` does not touch it.
         excludes: Some(Box::new(|next, spec| {
             spec.uses(Service::Etcd) && !next.has(&Effect::ServiceKilled(Service::Etcd))
         })),
-        without_kubeadm: Some(etcd::CUT_OFF),
+        non_kubeadm_alternative: Some(etcd::CUT_OFF),
         check_preconditions: Some(|tools, on| Box::pin(check_preconditions(tools, on))),
-        inject: Some(|tools, machine, _| Box::pin(inject(tools, machine))),
-        restore: Some(|tools, machine, _| Box::pin(restore(tools, machine))),
+        mechanism: Mechanism::Code {
+            inject: |tools, machine, _| Box::pin(inject(tools, machine)),
+            revert: Some(|tools, machine, _| Box::pin(restore(tools, machine))),
+        },
         ..FaultSpec::reverted_by_quorate(
             "lowers the etcd member's quota and writes keys under `/quorate/fill/`",
         )

@@ -10,7 +10,7 @@ use quorate_syntax::{Field, Problems, target, text_schema};
 use sha2::{Digest, Sha256};
 
 use super::api::is_static;
-use super::definition::{FaultSpec, Script, args};
+use super::definition::{FaultSpec, Mechanism, Script, args};
 use super::error::{FaultError, Result};
 use super::key::FaultYaml;
 use super::pod;
@@ -71,14 +71,19 @@ pub(super) fn spec(
         Sha256::digest(format!("{fault} {:?}", fault.injected_by))
     );
     FaultSpec {
-        acts_on: Some(Service::Kubelet),
-        script: Some(Box::new(move |tools, machine| Script {
-            text: SCRIPT,
-            inject: [args(&[&id, &name]), arguments(tools, machine)].concat(),
-            undo: args(&[&id, &"restore"]),
-        })),
-        look_up: Some(|tools, machine, action| look_up(tools, machine, action).boxed_local()),
-        ..FaultSpec::on_machine(how)
+        target_service: Some(Service::Kubelet),
+        mechanism: Mechanism::Script {
+            prepare: Box::new(move |tools, machine| Script {
+                text: SCRIPT,
+                inject_args: [args(&[&id, &name]), arguments(tools, machine)].concat(),
+                revert_args: args(&[&id, &"restore"]),
+            }),
+            extra_args: Some(|tools, machine, action| {
+                look_up(tools, machine, action).boxed_local()
+            }),
+            preamble: None,
+        },
+        ..FaultSpec::self_reverting(how)
     }
 }
 
@@ -86,8 +91,8 @@ pub(super) fn spec(
 pub(super) fn firewall(fault: &FaultAction, arguments: Vec<String>) -> FaultSpec {
     let how = "drops packets with nftables tables named `quorate-…` in the pods";
     FaultSpec {
-        requires: Some(Capability::EgressFilter),
-        programs: &["nft"],
+        required_capability: Some(Capability::EgressFilter),
+        required_programs: &["nft"],
         ..spec(fault, how, move |_, _| arguments.clone())
     }
 }

@@ -21,10 +21,10 @@ use quorate_remote::process::ProcessError;
 use tokio_util::sync::CancellationToken;
 
 use super::active::FaultTracker;
-use super::definition::Confirmation;
+use super::definition::{Confirmation, Mechanism};
 use super::error::{FaultError, Result};
 use super::rules::conflict;
-use super::tools::{FaultTools, LIMIT};
+use super::tools::{FaultTools, INJECTION_TIMEOUT};
 use super::{inverse, restore, spec};
 
 const RUNTIME_INTERVAL: Duration = Duration::from_secs(1);
@@ -165,7 +165,7 @@ impl FaultContext<'_> {
             barrier: Cell::new(barrier),
             ..self.tools()
         };
-        let result = self.act(tools, machine, action, false).boxed_local().await;
+        let result = self.apply(tools, machine, action).boxed_local().await;
         if let Err(FaultError::Refused(_)) = result {
             // The machine is unchanged, so there is nothing to revert.
             self.active.give_up(machine, action);
@@ -178,10 +178,10 @@ impl FaultContext<'_> {
         }
         self.record(machine, action, reverted, done);
         let hit = self.active.hit_by(machine, action);
-        let pods = BTreeMap::from_iter(
-            hit.iter()
-                .map(|pod| (watch::key(pod), pod.uid().unwrap_or_default())),
-        );
+        let pods: BTreeMap<_, _> = hit
+            .iter()
+            .map(|pod| (watch::key(pod), pod.uid().unwrap_or_default()))
+            .collect();
         if !pods.is_empty() {
             self.recorder.record(EventKind::PodsHit {
                 machine: machine.to_string(),
@@ -226,7 +226,7 @@ impl FaultContext<'_> {
         let ssh = self.fleet.ssh(machine).ok()?;
         let script = ssh
             .script(super::CHECK_RUNTIME, &[])
-            .deadline(self.fleet.timeout(RUNTIME_TIMEOUT));
+            .timeout(self.fleet.timeout(RUNTIME_TIMEOUT));
         match script.run_async(self.cancel).await {
             Ok(_) => Some(true),
             Err(ProcessError::Status { status, .. }) if status.code() == Some(1) => Some(false),
@@ -285,7 +285,7 @@ impl FaultContext<'_> {
     /// the cleanup at the end of the run retries it.
     async fn restore_one(&self, machine: &MachineName, fault: &FaultAction) -> Result<Restored> {
         self.active.touch([machine].into_iter(), true);
-        let (done, problem) = split_problem(self.act(self.tools(), machine, fault, true).await)?;
+        let (done, problem) = split_problem(undo(self.tools(), machine, fault).await)?;
         self.active.forget(machine, fault);
         self.end_lease(machine, fault).await;
         let (results, proof) = RevertResults::parse(&done.proof);
@@ -311,45 +311,45 @@ impl FaultContext<'_> {
         Ok(Restored { had_healed, missed })
     }
 
-    /// Injects a fault into a machine, or reverts it if `restores` is true.
-    async fn act(
+    /// Injects a fault into a machine.
+    async fn apply(
         &self,
         tools: FaultTools<'_>,
         machine: &MachineName,
         action: &FaultAction,
-        restores: bool,
     ) -> Result<Confirmation> {
         let spec = spec(action);
-        let name = &action.name;
-        let Some(prepare) = spec.script else {
-            let function = if restores { spec.restore } else { spec.inject };
-            let function = function.ok_or_else(|| {
-                FaultError::Refused(format!(
-                    "this version of Quorate has no implementation of `{name}`"
-                ))
-            })?;
-            return function(&tools, machine, action).await;
+        let (mut script, extra_args, preamble) = match spec.mechanism {
+            Mechanism::None => return Err(not_implemented(action)),
+            Mechanism::Code { inject, .. } => return inject(&tools, machine, action).await,
+            Mechanism::Script {
+                prepare,
+                extra_args,
+                preamble,
+            } => (prepare(&tools, machine), extra_args, preamble),
         };
-        let mut script = prepare(&tools, machine);
-        if let Some(look_up) = spec.look_up.filter(|_| !restores) {
-            let found = look_up(&tools, machine, action).await;
-            script.inject.extend(found.map_err(FaultError::refused)?);
+        if let Some(extra_args) = extra_args {
+            let found = extra_args(&tools, machine, action).await;
+            script
+                .inject_args
+                .extend(found.map_err(FaultError::refused)?);
         }
-        if !restores && spec.changes.is_some_and(|changes| changes.ends_itself) {
+        if spec
+            .changes
+            .is_some_and(|changes| changes.is_self_reverting)
+        {
             self.take_lease(machine, action, &script)
                 .await
                 .map_err(FaultError::refused)?;
         }
-        let begun = Timestamp::now();
-        let (input, args) = if restores {
-            (String::new(), &script.undo)
-        } else {
-            let input = spec.input.zip(self.exports.get(machine));
-            let input = input.map(|(input, exports)| input(exports));
-            (input.unwrap_or_default(), &script.inject)
+        let text = match (preamble, self.exports.get(machine)) {
+            (Some(preamble), Some(exports)) => preamble(exports) + script.text,
+            _ => script.text.to_owned(),
         };
-        let text = input + script.text;
-        let proof = tools.script(machine, name, &text, args).await?;
+        let begun = Timestamp::now();
+        let proof = tools
+            .script(machine, &action.name, &text, &script.inject_args)
+            .await?;
         Ok(Confirmation { begun, proof })
     }
 
@@ -388,12 +388,14 @@ impl FaultContext<'_> {
                     None => self.restore_one(&machine, &fault).await,
                 }
             };
-            let limit = self.fleet.timeout(LIMIT);
+            let limit = self.fleet.timeout(INJECTION_TIMEOUT);
             let reverted = tokio::time::timeout(limit, revert).await;
             let fault = format!("`{}`", fault.describe(&machine));
             match reverted {
                 Ok(Ok(Restored { had_healed, missed })) => {
-                    ended.reverted.extend((!had_healed).then_some(fault));
+                    if !had_healed {
+                        ended.reverted.push(fault);
+                    }
                     ended.missed.extend(missed);
                 }
                 Ok(Err(FaultError::Missed(why) | FaultError::PartlyGone(why))) => {
@@ -421,16 +423,46 @@ impl FaultContext<'_> {
     ) {
         let Confirmation { begun, proof } = done;
         let machine = machine.to_string();
-        let verb = Box::new(action.clone());
+        let action = Box::new(action.clone());
         self.recorder.record(EventKind::Fault {
             step: self.step,
             machine,
-            verb,
+            action,
             reverted,
             begun,
             proof,
         });
     }
+}
+
+/// Reverts a fault on a machine.
+async fn undo(
+    tools: FaultTools<'_>,
+    machine: &MachineName,
+    action: &FaultAction,
+) -> Result<Confirmation> {
+    match spec(action).mechanism {
+        Mechanism::Script { prepare, .. } => {
+            let script = prepare(&tools, machine);
+            let begun = Timestamp::now();
+            let proof = tools
+                .script(machine, &action.name, script.text, &script.revert_args)
+                .await?;
+            Ok(Confirmation { begun, proof })
+        }
+        Mechanism::Code {
+            revert: Some(revert),
+            ..
+        } => revert(&tools, machine, action).await,
+        Mechanism::Code { revert: None, .. } | Mechanism::None => Err(not_implemented(action)),
+    }
+}
+
+fn not_implemented(action: &FaultAction) -> FaultError {
+    let name = &action.name;
+    FaultError::Refused(format!(
+        "this version of Quorate has no implementation of `{name}`"
+    ))
 }
 
 #[cfg(test)]

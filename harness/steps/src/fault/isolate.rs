@@ -7,10 +7,10 @@ use quorate_remote::capability::Capability;
 use quorate_syntax::Field;
 use serde_json::{Value as Json, json};
 
-use super::definition::{Confirmation, FaultSpec, args};
+use super::definition::{Confirmation, FaultSpec, Mechanism, args};
 use super::error::{FaultError, Result};
 use super::in_pods;
-use super::key::{Key, Shape};
+use super::key::{Key, ValueSyntax};
 use super::tools::FaultTools;
 use crate::constructors;
 
@@ -25,9 +25,9 @@ pub(super) static KEY: Key = Key {
         unplugged cable. The machine keeps running.\n\n\
         With `pods`, the matching pods can neither send nor receive packets, so kubelet's HTTP \
         and TCP probes fail too. The rest of the node is unaffected.",
-    what: "`isolate`",
+    display_name: "`isolate`",
     fields: &[in_pods::ON, in_pods::PODS],
-    value: Shape::Short("on", |yaml, problems| {
+    value: ValueSyntax::Short("on", |yaml, problems| {
         in_pods::decode(yaml.fault(Json::Null), yaml, problems)
     }),
     spec: |fault| Some(spec(fault)),
@@ -39,9 +39,11 @@ fn spec(fault: &FaultAction) -> FaultSpec {
     }
     FaultSpec {
         effects: vec![Effect::Unplugged],
-        requires: Some(Capability::Cable),
-        inject: Some(|tools, machine, _| Box::pin(set_link(tools, machine, false))),
-        restore: Some(|tools, machine, _| Box::pin(set_link(tools, machine, true))),
+        required_capability: Some(Capability::Cable),
+        mechanism: Mechanism::Code {
+            inject: |tools, machine, _| Box::pin(set_link(tools, machine, false)),
+            revert: Some(|tools, machine, _| Box::pin(set_link(tools, machine, true))),
+        },
         ..FaultSpec::reverted_by_quorate(
             "disconnects the machine from the private network through its provider",
         )
@@ -58,12 +60,13 @@ async fn set_link(tools: &FaultTools<'_>, machine: &MachineName, up: bool) -> Re
         .await
         .map_err(|error| FaultError::from(error).refused())?;
     if before.up == up {
-        return Err(match up {
-            true => FaultError::Gone(format!("the fault ended early: {}", before.proof)),
-            false => FaultError::Refused(format!(
+        return Err(if up {
+            FaultError::Gone(format!("the fault ended early: {}", before.proof))
+        } else {
+            FaultError::Refused(format!(
                 "`isolate` would have no effect on {machine}: {}",
                 before.proof
-            )),
+            ))
         });
     }
     tools.fleet.set_link(machine, up).await?;

@@ -10,6 +10,7 @@ use quorate_syntax::diagnostic::listed;
 use quorate_syntax::table::{Field, Fields, Table};
 use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, Scope, selector, target, text};
+use serde::Serialize;
 use serde_json::{Value as Json, json};
 
 use super::definition::FaultSpec;
@@ -23,17 +24,17 @@ pub struct Key {
     /// The Markdown body of the fault's section in `docs/reference/faults.md`. May be empty.
     pub doc: &'static str,
     /// How error messages refer to the parameter mapping.
-    pub(super) what: &'static str,
+    pub(super) display_name: &'static str,
     /// The keys of the parameter mapping.
     pub(super) fields: &'static [Field],
     /// The form of the value, with the function that decodes it.
-    pub(super) value: Shape,
+    pub(super) value: ValueSyntax,
     /// The behavior of the fault.
     pub(super) spec: SpecFn,
 }
 
 /// The form of a step's value.
-pub(super) enum Shape {
+pub(super) enum ValueSyntax {
     /// Machines: `kill: master2`.
     Machines,
     /// A mapping with `on` and parameters: `slow-disk: { on: master2, rate: 1MiB }`.
@@ -68,9 +69,9 @@ impl Key {
         Self {
             field: Field::required(example, summary, target::schema),
             doc,
-            what: "",
+            display_name: "",
             fields: &[],
-            value: Shape::Machines,
+            value: ValueSyntax::Machines,
             spec,
         }
     }
@@ -83,7 +84,7 @@ impl Key {
     /// A table that contains only this step's key.
     pub fn table(&'static self) -> Table {
         Table {
-            what: "a step",
+            display_name: "a step",
             fields: std::slice::from_ref(&self.field),
         }
     }
@@ -100,7 +101,7 @@ impl Key {
 
     fn parameters(&self) -> Table {
         Table {
-            what: self.what,
+            display_name: self.display_name,
             fields: self.fields,
         }
     }
@@ -136,16 +137,16 @@ impl Key {
         problems: &mut Problems,
     ) -> Option<(FaultAction, Target)> {
         let node = match self.value {
-            Shape::Short(key, _) => &node.or_value_of(key),
+            ValueSyntax::Short(key, _) => &node.or_value_of(key),
             _ => node,
         };
         let (action, on, place) = match &self.value {
-            Shape::Machines => (
+            ValueSyntax::Machines => (
                 Some(self.action()),
                 target::decode(node, scope, problems),
                 &node.place,
             ),
-            Shape::Mapping(decode) | Shape::Short(_, decode) => {
+            ValueSyntax::Mapping(decode) | ValueSyntax::Short(_, decode) => {
                 let fields = self.parameters().open(node, problems)?;
                 let on = fields.read("on", problems, |node, problems| {
                     target::decode(node, scope, problems)
@@ -163,12 +164,12 @@ impl Key {
         let (action, spec) = self.declare(action?);
         let on = on.or_else(|| Some(nodes_of(action.pods.clone()?, &spec)))?;
         if matches!(
-            spec.requires,
+            spec.required_capability,
             Some(Capability::Power | Capability::Restart | Capability::Pause)
         ) {
             reject_stacked_etcd(self.name(), node, scope, problems)?;
         }
-        let service = spec.acts_on;
+        let service = spec.target_service;
         service
             .is_none_or(|service| check_service_runs(service, &on, scope, place, problems))
             .then_some((action, on))
@@ -176,12 +177,12 @@ impl Key {
 }
 
 impl<'a> FaultYaml<'a> {
-    /// Builds the step's action. `parameters` is a JSON object or null, which the [`SpecFn`] reads
-    /// with [`FaultAction::parameter`].
-    pub(super) fn fault(&self, parameters: Json) -> FaultAction {
+    /// Builds the step's action. The [`SpecFn`] reads `parameters` back with
+    /// [`FaultAction::parameters()`].
+    pub(super) fn fault(&self, parameters: impl Serialize) -> FaultAction {
         FaultAction {
             name: self.name.to_owned(),
-            parameters,
+            parameters: json!(parameters),
             ..FaultAction::default()
         }
     }

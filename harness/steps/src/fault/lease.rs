@@ -37,7 +37,7 @@ impl FaultContext<'_> {
         let text = format!("{COMMON}{}", script.text);
         let args = ["take", &seconds, &name, &text]
             .into_iter()
-            .chain(script.undo.iter().map(String::as_str));
+            .chain(script.revert_args.iter().map(String::as_str));
         self.lease(machine, &args.collect::<Vec<_>>()).await
     }
 
@@ -76,7 +76,7 @@ impl FaultContext<'_> {
             .ssh(machine)?
             .script(SCRIPT, args)
             .label("lease.sh")
-            .deadline(DEADLINE);
+            .timeout(DEADLINE);
         let ended = command.run_async(self.cancel).await;
         ended
             .map(drop)

@@ -1,8 +1,8 @@
 //! Faults, and how they are injected, verified and reverted.
 //!
 //! Each fault is declared in one module, as a [`Key`] with its syntax, its documentation and its
-//! [`FaultSpec`]. Similar faults share a module. To add a fault, write such a module and register it
-//! in this file. `CONTRIBUTING.md` has the details.
+//! [`FaultSpec`]. Similar faults share a module. To add a fault, write such a module and register
+//! it in this file. `CONTRIBUTING.md` has the details.
 //!
 //! `inject` injects and reverts faults, `active` tracks the active ones, and `rules` detects
 //! conflicts between them.
@@ -35,6 +35,7 @@ mod in_pods;
 mod inject;
 mod key;
 mod lease;
+mod parameters;
 mod rules;
 mod step;
 #[doc(hidden)]
@@ -48,7 +49,7 @@ pub use self::key::Key;
 pub use self::lease::LEASE;
 pub use self::rules::{conflict, impossible};
 pub use self::step::{Fault, SparedFaults, decode};
-pub use self::tools::LIMIT;
+pub use self::tools::INJECTION_TIMEOUT;
 use quorate_model::{Effect, FaultAction};
 
 /// The registry of all steps that inject or revert faults, in the order of the reference page.

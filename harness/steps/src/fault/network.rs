@@ -7,13 +7,15 @@ use futures::FutureExt;
 use quorate_model::{Direction, Effect, FaultAction, MachineName, Peers, Role, Target};
 use quorate_remote::capability::Capability;
 use quorate_syntax::table::{Field, Keywords, list, number_schema, port_number};
+use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, target};
-use serde_json::json;
+use serde_json::{Value as Json, json};
 
-use super::definition::{FaultSpec, Script, args};
+use super::definition::{FaultSpec, Mechanism, Script, args};
 use super::error::{FaultError, Result};
 use super::in_pods;
-use super::key::{FaultYaml, Key, ON, Shape};
+use super::key::{FaultYaml, Key, ON, ValueSyntax};
+use super::parameters::parameters;
 use super::tools::FaultTools;
 use crate::constructors;
 
@@ -28,9 +30,31 @@ const MAX_PORTS: usize = 15;
 const ETCD_PEER_PORT: u16 = 2380;
 
 static DIRECTION: Keywords<Direction> = Keywords {
-    what: "a direction",
+    display_name: "a direction",
     keywords: Direction::KEYWORDS,
 };
+
+const FROM: Field = Field::optional(
+    "from: others",
+    "Machines on the other side of the partition. Default: `others`",
+    target::peers_schema,
+);
+
+parameters! {
+    struct Partition {
+        shared: [ON, FROM],
+        direction: Direction {
+            key: Field::optional(
+                "direction: both",
+                "`in` drops packets from the other side, and `out` drops packets to it. Default: \
+                 `both`",
+                || DIRECTION.schema(),
+            ),
+            decode: |node, problems| DIRECTION.decode(node, problems),
+            default: Direction::Both,
+        },
+    }
+}
 
 pub(super) static PARTITION: Key = Key {
     field: Field::required(
@@ -51,24 +75,35 @@ pub(super) static PARTITION: Key = Key {
         such as a virtual IP. IPv4 multicast, such as VRRP, is blocked too.\n\n\
         On a network with global IPv6 addresses, all machines in `from` must be running, so \
         that Quorate can look up their addresses.",
-    what: "`partition`",
-    fields: &[
-        ON,
-        Field::optional(
-            "from: others",
-            "Machines on the other side of the partition. Default: `others`",
-            target::peers_schema,
-        ),
-        Field::optional(
-            "direction: both",
-            "`in` drops packets from the other side, and `out` drops packets to it. Default: \
-             `both`",
-            || DIRECTION.schema(),
-        ),
-    ],
-    value: Shape::Mapping(decode_partition),
+    display_name: "`partition`",
+    fields: Partition::FIELDS,
+    value: ValueSyntax::Mapping(decode_partition),
     spec: partition,
 };
+
+parameters! {
+    struct Block {
+        shared: [in_pods::ON, in_pods::PODS],
+        ports: Vec<u16> {
+            key: Field::required(
+                "ports: [2379, 2380]",
+                "TCP and UDP ports, at most 15",
+                ports_schema,
+            ),
+            decode: decode_ports,
+        },
+        direction: Direction {
+            key: Field::optional(
+                "direction: both",
+                "`in` drops incoming packets to these ports, and `out` drops outgoing packets to \
+                 these ports on other hosts. Default: `both`",
+                || DIRECTION.schema(),
+            ),
+            decode: |node, problems| DIRECTION.decode(node, problems),
+            default: Direction::Both,
+        },
+    }
+}
 
 pub(super) static BLOCK: Key = Key {
     field: Field::required(
@@ -82,23 +117,9 @@ pub(super) static BLOCK: Key = Key {
         With `pods`, the rules apply inside the matching pods. To block requests that these pods \
         receive through a Service, list the Service's `targetPort`. To block requests that they \
         send to a Service, list its `port`.",
-    what: "`block`",
-    fields: &[
-        in_pods::ON,
-        in_pods::PODS,
-        Field::required(
-            "ports: [2379, 2380]",
-            "TCP and UDP ports, at most 15",
-            || json!({ "type": "array", "items": number_schema(1, u16::MAX.into()), "minItems": 1, "maxItems": MAX_PORTS }),
-        ),
-        Field::optional(
-            "direction: both",
-            "`in` drops incoming packets to these ports, and `out` drops outgoing packets to \
-             these ports on other hosts. Default: `both`",
-            || DIRECTION.schema(),
-        ),
-    ],
-    value: Shape::Mapping(decode_block),
+    display_name: "`block`",
+    fields: Block::FIELDS,
+    value: ValueSyntax::Mapping(decode_block),
     spec: block,
 };
 
@@ -109,11 +130,7 @@ fn decode_partition(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<Fau
             target::decode_peers(node, scope, problems)
         })
         .unwrap_or(Peers::Others);
-    let direction = fields
-        .read("direction", problems, |node, problems| {
-            DIRECTION.decode(node, problems)
-        })
-        .unwrap_or(Direction::Both);
+    let parameters = Partition::read(yaml, problems)?;
     yaml.check(
         "from",
         has_peers(yaml, &from),
@@ -123,34 +140,34 @@ fn decode_partition(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<Fau
     )?;
     Some(FaultAction {
         from: Some(from),
-        ..yaml.fault(json!({ "direction": direction }))
+        ..yaml.fault(parameters)
     })
 }
 
 fn decode_block(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let direction = yaml
-        .fields
-        .read("direction", problems, |node, problems| {
-            DIRECTION.decode(node, problems)
-        })
-        .unwrap_or(Direction::Both);
-    let items = yaml.fields.read("ports", problems, list)?;
-    let problem = format!("`ports` takes 1 to {MAX_PORTS} ports, not {}", items.len());
-    let is_valid = (1..=MAX_PORTS).contains(&items.len());
-    yaml.check(
-        "ports",
-        is_valid,
-        problem,
-        "for example, write `ports: [2379, 2380]`",
-        problems,
-    )?;
+    let fault = yaml.fault(Block::read(yaml, problems)?);
+    in_pods::decode(fault, yaml, problems)
+}
+
+fn decode_ports(node: &Node, problems: &mut Problems) -> Option<Vec<u16>> {
+    let items = list(node, problems)?;
+    if !(1..=MAX_PORTS).contains(&items.len()) {
+        let problem = format!("`ports` takes 1 to {MAX_PORTS} ports, not {}", items.len());
+        problems
+            .error(&node.place, problem)
+            .fix("for example, write `ports: [2379, 2380]`");
+        return None;
+    }
     let ports: Vec<Option<u16>> = items
         .iter()
         .map(|item| port_number(item, problems))
         .collect();
-    let ports: Vec<u16> = ports.into_iter().collect::<Option<_>>()?;
-    let fault = yaml.fault(json!({ "ports": ports, "direction": direction }));
-    in_pods::decode(fault, yaml, problems)
+    ports.into_iter().collect()
+}
+
+fn ports_schema() -> Json {
+    let port = number_schema(1, u16::MAX.into());
+    json!({ "type": "array", "items": port, "minItems": 1, "maxItems": MAX_PORTS })
 }
 
 /// Whether the other side of the partition has a machine. Returns true if that is not known yet.
@@ -176,7 +193,7 @@ fn describe(direction: Direction) -> &'static str {
 }
 
 fn partition(fault: &FaultAction) -> Option<FaultSpec> {
-    let direction: Direction = fault.parameter("direction")?;
+    let Partition { direction } = fault.parameters()?;
     let details = describe(direction).to_owned();
     // `FaultContext::inject` resolves the peers to machine names before the script runs.
     let named = match &fault.from {
@@ -187,32 +204,37 @@ fn partition(fault: &FaultAction) -> Option<FaultSpec> {
         effects: vec![Effect::Partitioned(direction), Effect::EtcdImpaired],
         details,
         needs_network: true,
-        requires: Some(Capability::EgressFilter),
-        programs: &["nft", "ping"],
-        script: Some(Box::new(move |tools, machine| {
-            let addresses = named.iter().map(|peer| tools.address(peer));
-            let peers = addresses.chain(tools.fleet.virtual_ip_of(&named));
-            let peers: Vec<String> = peers.map(|address| address.to_string()).collect();
-            let address = tools.address(machine);
-            let mut bystanders = Vec::from_iter(tools.others(machine));
-            bystanders.retain(|other| !peers.contains(other));
-            let bystanders = if bystanders.is_empty() {
-                "-".to_owned()
-            } else {
-                bystanders.join(",")
-            };
-            Script {
-                text: SCRIPT,
-                inject: [
-                    args(&[&"partition", &address, &direction, &bystanders]),
-                    peers.clone(),
-                ]
-                .concat(),
-                undo: [args(&[&"restore", &address, &"partition"]), peers].concat(),
-            }
-        })),
-        look_up: Some(|tools, machine, action| ipv6_of_peers(tools, machine, action).boxed_local()),
-        ..FaultSpec::on_machine(DROPS)
+        required_capability: Some(Capability::EgressFilter),
+        required_programs: &["nft", "ping"],
+        mechanism: Mechanism::Script {
+            prepare: Box::new(move |tools, machine| {
+                let addresses = named.iter().map(|peer| tools.address(peer));
+                let peers = addresses.chain(tools.fleet.virtual_ip_of(&named));
+                let peers: Vec<String> = peers.map(|address| address.to_string()).collect();
+                let address = tools.address(machine);
+                let mut bystanders = Vec::from_iter(tools.others(machine));
+                bystanders.retain(|other| !peers.contains(other));
+                let bystanders = if bystanders.is_empty() {
+                    "-".to_owned()
+                } else {
+                    bystanders.join(",")
+                };
+                Script {
+                    text: SCRIPT,
+                    inject_args: [
+                        args(&[&"partition", &address, &direction, &bystanders]),
+                        peers.clone(),
+                    ]
+                    .concat(),
+                    revert_args: [args(&[&"restore", &address, &"partition"]), peers].concat(),
+                }
+            }),
+            extra_args: Some(|tools, machine, action| {
+                ipv6_of_peers(tools, machine, action).boxed_local()
+            }),
+            preamble: None,
+        },
+        ..FaultSpec::self_reverting(DROPS)
     })
 }
 
@@ -252,8 +274,7 @@ async fn ipv6_of(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Vec<St
 }
 
 fn block(fault: &FaultAction) -> Option<FaultSpec> {
-    let ports: Vec<u16> = fault.parameter("ports")?;
-    let direction: Direction = fault.parameter("direction")?;
+    let Block { ports, direction } = fault.parameters()?;
     let port_list: Vec<String> = ports.iter().map(ToString::to_string).collect();
     let noun = if ports.len() == 1 { "port" } else { "ports" };
     let details = format!("on {noun} {} {}", port_list.join(", "), describe(direction));
@@ -271,23 +292,25 @@ fn block(fault: &FaultAction) -> Option<FaultSpec> {
     }
     let impairs_etcd = ports.contains(&ETCD_PEER_PORT);
     let mut effects = vec![Effect::PortsBlocked { ports, direction }];
-    effects.extend(impairs_etcd.then_some(Effect::EtcdImpaired));
+    if impairs_etcd {
+        effects.push(Effect::EtcdImpaired);
+    }
     Some(FaultSpec {
         effects,
         details,
         fix_if_missed,
         needs_network: true,
-        requires: Some(Capability::EgressFilter),
-        programs: &["nft"],
-        script: Some(Box::new(move |tools, machine| {
+        required_capability: Some(Capability::EgressFilter),
+        required_programs: &["nft"],
+        mechanism: Mechanism::script(move |tools, machine| {
             let address = tools.address(machine);
             Script {
                 text: SCRIPT,
-                inject: [args(&[&"block", &address, &direction]), port_list.clone()].concat(),
-                undo: args(&[&"restore", &address, &"block"]),
+                inject_args: [args(&[&"block", &address, &direction]), port_list.clone()].concat(),
+                revert_args: args(&[&"restore", &address, &"block"]),
             }
-        })),
-        ..FaultSpec::on_machine(DROPS)
+        }),
+        ..FaultSpec::self_reverting(DROPS)
     })
 }
 

@@ -16,36 +16,45 @@ use super::api::{
     EVICTION_TIMEOUT, MIRROR_OF, POLL_INTERVAL, is_static, names, pods_in_namespace_of,
     uid_precondition,
 };
-use super::definition::{Confirmation, FaultSpec};
+use super::definition::{Confirmation, FaultSpec, Mechanism};
 use super::error::{FaultError, Result};
-use super::key::{FaultYaml, Key, Shape};
+use super::key::{FaultYaml, Key, ValueSyntax};
+use super::parameters::parameters;
 use super::tools::FaultTools;
 use crate::constructors;
 
 /// The values of `mode`, mapped to whether the step affects only one pod.
 static MODE: Keywords<bool> = Keywords {
-    what: "`all` or `one`",
+    display_name: "`all` or `one`",
     keywords: &[("all", false), ("one", true)],
 };
 
-const FIELDS: &[Field] = &[
-    Field::required(
-        "pods: app=db",
-        "Label selector with an optional namespace, such as `app=db` or `app=db in shop`",
-        text_schema,
-    ),
-    Field::optional(
-        "on: worker1",
-        "Nodes to act on. Each must run a matching pod. Default: all nodes that run one",
-        target::schema,
-    ),
-    Field::optional(
-        "mode: one",
-        "`one` affects a single pod on a random node, or one pod on each node in `on`. Default: \
-         `all`",
-        || MODE.schema(),
-    ),
-];
+const PODS: Field = Field::required(
+    "pods: app=db",
+    "Label selector with an optional namespace, such as `app=db` or `app=db in shop`",
+    text_schema,
+);
+const ON: Field = Field::optional(
+    "on: worker1",
+    "Nodes to act on. Each must run a matching pod. Default: all nodes that run one",
+    target::schema,
+);
+
+parameters! {
+    struct Terminate {
+        shared: [PODS, ON],
+        one: bool {
+            key: Field::optional(
+                "mode: one",
+                "`one` affects a single pod on a random node, or one pod on each node in `on`. \
+                 Default: `all`",
+                || MODE.schema(),
+            ),
+            decode: |node, problems| MODE.decode(node, problems),
+            default: false,
+        },
+    }
+}
 
 pub(super) static DELETE: Key = Key {
     field: Field::required(
@@ -61,12 +70,14 @@ pub(super) static DELETE: Key = Key {
         outlived its grace period, and `error` otherwise.\n\n\
         Without `on`, the step selects the nodes that run the pods. Later steps can refer to \
         these nodes as `chosen`.",
-    what: "`delete-pod`",
-    fields: FIELDS,
-    value: Shape::Short("pods", decode),
+    display_name: "`delete-pod`",
+    fields: Terminate::FIELDS,
+    value: ValueSyntax::Short("pods", decode),
     spec: |fault| {
         Some(FaultSpec {
-            inject: Some(|tools, machine, action| delete(tools, machine, action).boxed_local()),
+            mechanism: Mechanism::code(|tools, machine, action| {
+                delete(tools, machine, action).boxed_local()
+            }),
             ..spec(fault)
         })
     },
@@ -82,14 +93,16 @@ pub(super) static KILL: Key = Key {
         Quorate sends SIGKILL to every process in the pods' containers, and waits until the \
         processes have exited. The Pod objects remain, and kubelet restarts their containers. \
         As with `delete-pod`, later steps can refer to the selected nodes as `chosen`.",
-    what: "`kill-pod`",
-    fields: FIELDS,
-    value: Shape::Short("pods", decode),
+    display_name: "`kill-pod`",
+    fields: Terminate::FIELDS,
+    value: ValueSyntax::Short("pods", decode),
     spec: |fault| {
         Some(FaultSpec {
             effects: vec![Effect::PodsKilled],
-            programs: &["ps"],
-            inject: Some(|tools, machine, action| kill(tools, machine, action).boxed_local()),
+            required_programs: &["ps"],
+            mechanism: Mechanism::code(|tools, machine, action| {
+                kill(tools, machine, action).boxed_local()
+            }),
             ..spec(fault)
         })
     },
@@ -100,12 +113,10 @@ fn schema(key: &Key) -> Json {
 }
 
 fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let is_one = yaml.fields.read("mode", problems, |node, problems| {
-        MODE.decode(node, problems)
-    });
+    let parameters = Terminate::read(yaml, problems)?;
     Some(FaultAction {
         pods: Some(yaml.pods(problems)?),
-        ..yaml.fault(json!({ "one": is_one.unwrap_or_default() }))
+        ..yaml.fault(parameters)
     })
 }
 
@@ -114,13 +125,13 @@ fn spec(fault: &FaultAction) -> FaultSpec {
     FaultSpec {
         details: if hits_one_pod { "(one pod)" } else { "" }.to_owned(),
         hits_one_pod,
-        acts_on: Some(Service::Kubelet),
+        target_service: Some(Service::Kubelet),
         ..FaultSpec::default()
     }
 }
 
 fn hits_one_pod(fault: &FaultAction) -> bool {
-    fault.parameter("one").unwrap_or_default()
+    matches!(fault.parameters(), Some(Terminate { one: true }))
 }
 
 /// Finds the running pods that the fault targets on one machine. Fails if there are none.
@@ -160,7 +171,7 @@ pub(super) async fn find(
 /// Lists the running pods that match a selector, on all machines.
 async fn locate(tools: &FaultTools<'_>, selector: &PodSelector) -> Result<Vec<locate::RunningPod>> {
     tools
-        .list_pods(async |client| locate::pods(client, selector).await)
+        .list_pods(async |client| locate::pods(client, tools.fleet.cluster(), selector).await)
         .await
 }
 
@@ -208,13 +219,14 @@ async fn delete(
                 due.is_some_and(|due| due.0 <= Timestamp::now())
             };
             // The cluster is not to blame for a long grace period.
-            return Err(match remaining.iter().any(is_overdue) {
-                true => FaultError::Blocked {
+            return Err(if remaining.iter().any(is_overdue) {
+                FaultError::Blocked {
                     begun,
                     symptom: SymptomKind::DrainBlocked,
                     reason,
-                },
-                false => FaultError::Other(reason),
+                }
+            } else {
+                FaultError::Other(reason)
             });
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -227,7 +239,7 @@ async fn kill(
     action: &FaultAction,
 ) -> Result<Confirmation> {
     let pods = find(tools, machine, action).await?;
-    let uids = Vec::from_iter(pods.iter().map(uid_on_node));
+    let uids: Vec<_> = pods.iter().map(uid_on_node).collect();
     let begun = Timestamp::now();
     let script = include_str!("kill-pod.sh");
     let killed = tools.script(machine, KILL.name(), script, &uids);

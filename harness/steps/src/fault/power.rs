@@ -16,10 +16,10 @@ use quorate_syntax::Field;
 use serde_json::{Value as Json, json};
 use tokio_util::sync::CancellationToken;
 
-use super::definition::{Confirmation, FaultSpec};
+use super::definition::{Confirmation, FaultSpec, Mechanism};
 use super::error::{FaultError, Result};
 use super::in_pods;
-use super::key::{Key, Shape};
+use super::key::{Key, ValueSyntax};
 use super::tools::FaultTools;
 use crate::constructors;
 
@@ -64,9 +64,9 @@ pub(super) static PAUSE: Key = Key {
         corrects its clock.\n\n\
         With `pods`, the processes of the matching pods get SIGSTOP. The kernel still accepts \
         connections for them, but Quorate's checks do not count these pods as ready.",
-    what: "`pause`",
+    display_name: "`pause`",
     fields: &[in_pods::ON, in_pods::PODS],
-    value: Shape::Short("on", |yaml, problems| {
+    value: ValueSyntax::Short("on", |yaml, problems| {
         in_pods::decode(yaml.fault(Json::Null), yaml, problems)
     }),
     spec: |fault| match fault.pods {
@@ -103,7 +103,9 @@ named! {
 
 fn kill() -> FaultSpec {
     power_cut(FaultSpec {
-        inject: Some(|tools, machine, _| Box::pin(set_power(tools, machine, Operation::Kill))),
+        mechanism: Mechanism::code(|tools, machine, _| {
+            Box::pin(set_power(tools, machine, Operation::Kill))
+        }),
         ..stop()
     })
 }
@@ -111,8 +113,10 @@ fn kill() -> FaultSpec {
 fn stop() -> FaultSpec {
     FaultSpec {
         effects: vec![Effect::PoweredOff],
-        requires: Some(Capability::Power),
-        inject: Some(|tools, machine, _| Box::pin(set_power(tools, machine, Operation::Stop))),
+        required_capability: Some(Capability::Power),
+        mechanism: Mechanism::code(|tools, machine, _| {
+            Box::pin(set_power(tools, machine, Operation::Stop))
+        }),
         ..FaultSpec::reverted_by_quorate(
             "powers the machine off through its provider or your `power` commands",
         )
@@ -123,8 +127,10 @@ fn start() -> FaultSpec {
     FaultSpec {
         mode: FaultMode::Revert,
         effects: vec![Effect::PoweredOn],
-        requires: Some(Capability::Power),
-        inject: Some(|tools, machine, _| Box::pin(set_power(tools, machine, Operation::Start))),
+        required_capability: Some(Capability::Power),
+        mechanism: Mechanism::code(|tools, machine, _| {
+            Box::pin(set_power(tools, machine, Operation::Start))
+        }),
         ..FaultSpec::default()
     }
 }
@@ -132,8 +138,10 @@ fn start() -> FaultSpec {
 fn reboot() -> FaultSpec {
     FaultSpec {
         effects: vec![Effect::Rebooted],
-        requires: Some(Capability::Restart),
-        inject: Some(|tools, machine, _| Box::pin(set_power(tools, machine, Operation::Reboot))),
+        required_capability: Some(Capability::Restart),
+        mechanism: Mechanism::code(|tools, machine, _| {
+            Box::pin(set_power(tools, machine, Operation::Reboot))
+        }),
         ..FaultSpec::default()
     }
 }
@@ -141,7 +149,9 @@ fn reboot() -> FaultSpec {
 fn crash() -> FaultSpec {
     power_cut(FaultSpec {
         effects: vec![Effect::Reset],
-        inject: Some(|tools, machine, _| Box::pin(set_power(tools, machine, Operation::Crash))),
+        mechanism: Mechanism::code(|tools, machine, _| {
+            Box::pin(set_power(tools, machine, Operation::Crash))
+        }),
         ..reboot()
     })
 }
@@ -149,10 +159,14 @@ fn crash() -> FaultSpec {
 fn pause() -> FaultSpec {
     FaultSpec {
         effects: vec![Effect::Paused],
-        requires: Some(Capability::Pause),
-        milder_in_containers: Some("does not stop them from accepting connections"),
-        inject: Some(|tools, machine, _| Box::pin(set_power(tools, machine, Operation::Pause))),
-        restore: Some(|tools, machine, _| Box::pin(set_power(tools, machine, Operation::Resume))),
+        required_capability: Some(Capability::Pause),
+        less_severe_in_containers: Some("does not stop them from accepting connections"),
+        mechanism: Mechanism::Code {
+            inject: |tools, machine, _| Box::pin(set_power(tools, machine, Operation::Pause)),
+            revert: Some(|tools, machine, _| {
+                Box::pin(set_power(tools, machine, Operation::Resume))
+            }),
+        },
         ..FaultSpec::reverted_by_quorate(
             "freezes the machine through its provider; `restore` corrects its clock",
         )
@@ -162,8 +176,8 @@ fn pause() -> FaultSpec {
 /// Adds the ways in which a simulated power cut can be less severe than a real one.
 fn power_cut(spec: FaultSpec) -> FaultSpec {
     FaultSpec {
-        milder_without: Some((Capability::PowerLoss, "keeps data that was never synced")),
-        milder_in_containers: Some(
+        less_severe_without: Some((Capability::PowerLoss, "keeps data that was never synced")),
+        less_severe_in_containers: Some(
             "closes their connections, and keeps data that was never synced",
         ),
         ..spec
@@ -345,7 +359,7 @@ async fn restart_from_inside(
         .fleet
         .ssh(machine)?
         .command(restart)
-        .deadline(REBOOT_COMMAND_TIMEOUT);
+        .timeout(REBOOT_COMMAND_TIMEOUT);
     match restart.run_async(tools.cancel).await {
         // ssh exits with 255 if the connection drops, which is expected during a reboot.
         Err(error @ ProcessError::Status { status, .. })

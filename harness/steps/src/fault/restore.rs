@@ -5,7 +5,7 @@ use quorate_syntax::{Field, text_schema};
 use serde_json::{Value as Json, json};
 
 use super::definition::FaultSpec;
-use super::key::{Key, ON, Shape};
+use super::key::{Key, ON, ValueSyntax};
 use crate::constructors;
 
 pub(super) static KEY: Key = Key {
@@ -23,7 +23,7 @@ pub(super) static KEY: Key = Key {
         selection](scenario.md#referring-to-a-selection) with `as`. For example, suppose that you \
         isolate two pods on the same node, and name the selections `first` and `second`. \
         `restore: first` then reconnects only the first pod.",
-    what: "`restore`",
+    display_name: "`restore`",
     fields: &[
         ON,
         Field::optional(
@@ -33,7 +33,7 @@ pub(super) static KEY: Key = Key {
             text_schema,
         ),
     ],
-    value: Shape::Short("on", |yaml, _| Some(yaml.fault(Json::Null))),
+    value: ValueSyntax::Short("on", |yaml, _| Some(yaml.fault(Json::Null))),
     spec: |_| {
         Some(FaultSpec {
             mode: FaultMode::Revert,

@@ -29,7 +29,8 @@ pub fn conflict(active: &FaultAction, next: &FaultAction) -> bool {
         may_cause_oom_kill(active, &next_spec) || may_cause_oom_kill(next, &active_spec);
     // The replacement of a wiped member must be able to run and to reach its peers.
     let prevents_rejoin = next.has(&Effect::EtcdDataLost)
-        && (active.disables(Service::Etcd) || (active.takes_etcd() && active_spec.needs_network));
+        && (active.disables(Service::Etcd)
+            || (active.endangers_etcd_member() && active_spec.needs_network));
     let is_excluded = active_spec
         .excludes
         .as_ref()
@@ -40,7 +41,8 @@ pub fn conflict(active: &FaultAction, next: &FaultAction) -> bool {
 /// Whether `fault` may make the kernel kill an etcd member or API server that another fault needs.
 fn may_cause_oom_kill(fault: &FaultAction, other: &FaultSpec) -> bool {
     fault.has(&Effect::MemoryPressure)
-        && (other.needs.contains(&Service::Etcd) || other.needs.contains(&Service::KubeApiserver))
+        && (other.services_to_inject.contains(&Service::Etcd)
+            || other.services_to_inject.contains(&Service::KubeApiserver))
 }
 
 /// Returns a problem with a suggested alternative if the fault cannot work with this cluster
@@ -68,9 +70,10 @@ pub fn impossible(action: &FaultAction, layout: &Layout) -> Option<Problem> {
             fix,
         ));
     }
-    let instead = spec(action)
-        .without_kubeadm
-        .filter(|_| *layout != *Layout::KUBEADM)?;
+    if *layout == *Layout::KUBEADM {
+        return None;
+    }
+    let instead = spec(action).non_kubeadm_alternative?;
     Some(Problem::new(
         format!("`{}` works only with kubeadm, not with {name}", action.name),
         instead,

@@ -6,10 +6,12 @@ use quorate_model::{Effect, FaultAction, Service, Supervisor};
 use quorate_syntax::Problems;
 use quorate_syntax::diagnostic::nearest;
 use quorate_syntax::table::{Field, text};
-use serde_json::json;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value as Json, json};
 
-use super::definition::{FaultSpec, Script, args};
-use super::key::{Decode, FaultYaml, Key, ON, Shape, SpecFn};
+use super::definition::{FaultSpec, Mechanism, Script, args};
+use super::key::{Decode, FaultYaml, Key, ON, SpecFn, ValueSyntax};
+use super::parameters::parameters;
 use crate::constructors;
 
 /// Controls systemd units.
@@ -48,6 +50,20 @@ pub(super) static RESTART: Key = on_service(
     restart,
 );
 
+parameters! {
+    struct KillProcess {
+        shared: [ON],
+        name: String {
+            key: Field::required(
+                "name: calico-node",
+                "File name of the program, without its directory",
+                program_schema,
+            ),
+            decode: text,
+        },
+    }
+}
+
 pub(super) static KILL_PROCESS: Key = Key {
     field: Field::required(
         "kill-process: { on: master2, name: calico-node }",
@@ -58,16 +74,9 @@ pub(super) static KILL_PROCESS: Key = Key {
         Use this step for a program that is neither a systemd unit nor a control plane \
         component, such as a node agent. Every process with that name is killed, including \
         those in containers. If no such process is running, the verdict is `error`.",
-    what: "`kill-process`",
-    fields: &[
-        ON,
-        Field::required(
-            "name: calico-node",
-            "File name of the program, without its directory",
-            || json!({ "type": "string", "pattern": "^[A-Za-z0-9._-]+$", "examples": ["calico-node"] }),
-        ),
-    ],
-    value: Shape::Mapping(decode_process),
+    display_name: "`kill-process`",
+    fields: KillProcess::FIELDS,
+    value: ValueSyntax::Mapping(decode_process),
     spec: kill_process,
 };
 
@@ -92,32 +101,49 @@ const fn on_service(
     Key {
         field,
         doc,
-        what: "a service fault",
+        display_name: "a service fault",
         fields: FIELDS,
-        value: Shape::Mapping(decode),
+        value: ValueSyntax::Mapping(decode),
         spec,
     }
 }
 
-/// Stores the parameter `service` for a service whose role Quorate knows, and `unit` for any other
-/// systemd unit.
+fn program_schema() -> Json {
+    json!({ "type": "string", "pattern": "^[A-Za-z0-9._-]+$", "examples": ["calico-node"] })
+}
+
+/// The parameter of the service faults.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Subject {
+    /// A service whose role Quorate knows.
+    Service(Service),
+    /// Any other systemd unit, without the suffix `.service`.
+    Unit(String),
+}
+
 fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let name = yaml.fields.read("service", problems, text)?;
     let Some(&(_, service)) = Service::KEYWORDS.iter().find(|(word, _)| *word == name) else {
         let unit = decode_unit(name, yaml, problems)?;
-        return Some(yaml.fault(json!({ "unit": unit })));
+        return Some(yaml.fault(Subject::Unit(unit)));
     };
     // Map `haproxy` to the actual load balancer, so that scenarios for HAProxy work with nginx too.
-    let balancer = yaml.scope.balancer.filter(|_| service.is_balancer());
+    let service_or_balancer = match yaml.scope.balancer {
+        Some(balancer) if service.is_balancer() => balancer,
+        _ => service,
+    };
     let problem = "this cluster has HAProxy, not nginx".to_owned();
-    let is_known = service != Service::Nginx || balancer != Some(Service::Haproxy);
+    let is_known = service != Service::Nginx || service_or_balancer == Service::Nginx;
     yaml.check("service", is_known, problem, "write `haproxy`", problems)?;
-    Some(yaml.fault(json!({ "service": balancer.unwrap_or(service) })))
+    Some(yaml.fault(Subject::Service(service_or_balancer)))
 }
 
 fn decode_stop(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let fault = decode(yaml, problems)?;
-    let unit: String = fault.parameter("unit").unwrap_or_default();
+    let Subject::Unit(unit) = fault.parameters()? else {
+        return Some(fault);
+    };
     let is_ssh = matches!(unit.trim_end_matches(".socket"), "ssh" | "sshd");
     let problem = "cannot stop ssh, because Quorate needs it to revert the fault";
     let fix = "write `isolate` to disconnect the machine";
@@ -128,7 +154,9 @@ fn decode_stop(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAct
 fn decode_unit(name: &str, yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<String> {
     let known = Service::KEYWORDS.iter().map(|(word, _)| *word);
     let similar = nearest(name, known.clone()).or_else(|| nearest(&format!("kube-{name}"), known));
-    if let Some(similar) = similar.filter(|_| !name.contains('.')) {
+    if let Some(similar) = similar
+        && !name.contains('.')
+    {
         let problem = format!("{} looks like a typo", quoted(name));
         let fix = format!("write `{similar}`, or `{name}.service` if you mean a systemd unit");
         yaml.check("service", false, problem, &fix, problems)?;
@@ -144,28 +172,29 @@ fn decode_unit(name: &str, yaml: &FaultYaml<'_>, problems: &mut Problems) -> Opt
 }
 
 fn decode_process(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let name = yaml.fields.read("name", problems, text)?.to_owned();
+    let parameters = KillProcess::read(yaml, problems)?;
+    let name = &parameters.name;
     let is_valid = name
         .chars()
         .all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
-    let problem = format!("{} is not the file name of a program", quoted(&name));
+    let problem = format!("{} is not the file name of a program", quoted(name));
     let fix = "write it without its directory and arguments: `name: calico-node`";
     yaml.check("name", is_valid, problem, fix, problems)?;
-    Some(yaml.fault(json!({ "name": name })))
+    Some(yaml.fault(parameters))
 }
 
 fn stop(fault: &FaultAction) -> Option<FaultSpec> {
     let lasting =
-        FaultSpec::on_machine("stops the unit, or moves the manifest of the static pod away");
+        FaultSpec::self_reverting("stops the unit, or moves the manifest of the static pod away");
     let mut spec = control(fault, "stop", Effect::ServiceStopped, lasting)?;
     if spec
-        .acts_on
+        .target_service
         .is_none_or(|service| service.supervisor() == Supervisor::Unit)
     {
         spec.effects.push(Effect::UnitStopped);
     }
     Some(FaultSpec {
-        needs_to_restore: spec.needs,
+        services_to_revert: spec.services_to_inject,
         outlasts_boot: true,
         ..spec
     })
@@ -174,7 +203,7 @@ fn stop(fault: &FaultAction) -> Option<FaultSpec> {
 fn kill(fault: &FaultAction) -> Option<FaultSpec> {
     Some(FaultSpec {
         // Unlike stopping or restarting a static pod, killing it works without kubelet.
-        needs: &[],
+        services_to_inject: &[],
         ..control(fault, "kill", Effect::ServiceKilled, FaultSpec::default())?
     })
 }
@@ -195,10 +224,10 @@ fn control(
     effect: fn(Service) -> Effect,
     base: FaultSpec,
 ) -> Option<FaultSpec> {
-    let service: Option<Service> = fault.parameter("service");
-    let name: String = service
-        .map(String::from)
-        .or_else(|| fault.parameter("unit"))?;
+    let (service, name) = match fault.parameters()? {
+        Subject::Service(service) => (Some(service), service.to_string()),
+        Subject::Unit(name) => (None, name),
+    };
     // A unit such as `kubelet.service` is a known service too.
     let is_this_unit =
         |known: &Service| known.supervisor() == Supervisor::Unit && known.as_str() == name;
@@ -206,34 +235,34 @@ fn control(
     Some(FaultSpec {
         effects: affected.map(effect).into_iter().collect(),
         subject: Some(name.clone()),
-        acts_on: service,
-        needs: match service.map(Service::supervisor) {
+        target_service: service,
+        services_to_inject: match service.map(Service::supervisor) {
             Some(Supervisor::StaticPod) => &[Service::Kubelet, Service::Containerd],
             _ => &[],
         },
-        script: Some(Box::new(move |tools, _| {
+        mechanism: Mechanism::script(move |tools, _| {
             let is_static_pod = service
                 .is_some_and(|service| tools.layout.supervisor(service) == Supervisor::StaticPod);
             Script {
                 text: if is_static_pod { STATIC_POD } else { UNIT },
-                inject: args(&[&command, &name, &tools.layout.manifests]),
-                undo: args(&[&"start", &name, &tools.layout.manifests]),
+                inject_args: args(&[&command, &name, &tools.layout.manifests]),
+                revert_args: args(&[&"start", &name, &tools.layout.manifests]),
             }
-        })),
+        }),
         ..base
     })
 }
 
 fn kill_process(fault: &FaultAction) -> Option<FaultSpec> {
-    let name: String = fault.parameter("name")?;
+    let KillProcess { name } = fault.parameters()?;
     Some(FaultSpec {
         subject: Some(name.clone()),
-        programs: &["pgrep", "ps"],
-        script: Some(Box::new(move |_, _| Script {
+        required_programs: &["pgrep", "ps"],
+        mechanism: Mechanism::script(move |_, _| Script {
             text: include_str!("kill-process.sh"),
-            inject: args(&[&name]),
-            undo: Vec::new(),
-        })),
+            inject_args: args(&[&name]),
+            revert_args: Vec::new(),
+        }),
         ..FaultSpec::default()
     })
 }

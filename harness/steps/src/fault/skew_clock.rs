@@ -10,9 +10,24 @@ use quorate_syntax::duration;
 use quorate_syntax::table::Field;
 use serde_json::json;
 
-use super::definition::{FaultSpec, Script, args};
-use super::key::{Key, ON, Shape};
+use super::definition::{FaultSpec, Mechanism, Script, args};
+use super::key::{Key, ON, ValueSyntax};
+use super::parameters::parameters;
 use crate::constructors;
+
+parameters! {
+    struct SkewClock {
+        shared: [ON],
+        by: SignedDuration {
+            key: Field::required(
+                "by: 5m",
+                "Offset to add to the clock. A negative duration sets the clock back",
+                || json!({ "type": "string", "examples": ["5m", "-5m"] }),
+            ),
+            decode: duration::decode_signed,
+        },
+    }
+}
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
@@ -23,36 +38,28 @@ pub(super) static KEY: Key = Key {
     doc: "\
         The fault needs virtual machines, because containers share the host's clock. Time \
         synchronization is stopped while the fault is active.",
-    what: "`skew-clock`",
-    fields: &[
-        ON,
-        Field::required(
-            "by: 5m",
-            "Offset to add to the clock. A negative duration sets the clock back",
-            || json!({ "type": "string", "examples": ["5m", "-5m"] }),
-        ),
-    ],
-    value: Shape::Mapping(|yaml, problems| {
-        let by = yaml.fields.read("by", problems, duration::decode_signed)?;
-        Some(yaml.fault(json!({ "by": by })))
+    display_name: "`skew-clock`",
+    fields: SkewClock::FIELDS,
+    value: ValueSyntax::Mapping(|yaml, problems| {
+        Some(yaml.fault(SkewClock::read(yaml, problems)?))
     }),
-    spec: |fault| fault.parameter("by").map(spec),
+    spec: |fault| fault.parameters().map(spec),
 };
 
-fn spec(by: SignedDuration) -> FaultSpec {
+fn spec(SkewClock { by }: SkewClock) -> FaultSpec {
     let sign = if by.is_negative() { "-" } else { "" };
     FaultSpec {
         effects: vec![Effect::ClockOffset(by)],
         details: format!("by {sign}{}", format_duration(by.unsigned_abs())),
-        requires: Some(Capability::OwnClock),
-        script: Some(Box::new(move |_, _| Script {
+        required_capability: Some(Capability::OwnClock),
+        mechanism: Mechanism::script(move |_, _| Script {
             text: include_str!("clock.sh"),
-            inject: args(&[&"skew", &by.as_millis()]),
-            undo: args(&[&"restore"]),
-        })),
+            inject_args: args(&[&"skew", &by.as_millis()]),
+            revert_args: args(&[&"restore"]),
+        }),
         // Resuming a paused machine would correct its clock.
         excludes: Some(Box::new(|next, _| next.has(&Effect::Paused))),
-        ..FaultSpec::on_machine("sets the clock and stops time synchronization")
+        ..FaultSpec::self_reverting("sets the clock and stops time synchronization")
     }
 }
 

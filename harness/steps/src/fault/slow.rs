@@ -10,13 +10,39 @@ use quorate_syntax::table::Field;
 use quorate_syntax::{Problems, duration, percentage, rate};
 use serde_json::{Value as Json, json};
 
-use super::definition::{FaultSpec, Script, args};
+use super::definition::{FaultSpec, Mechanism, Script, args};
 use super::in_pods;
-use super::key::{FaultYaml, Key, Shape};
+use super::key::{FaultYaml, Key, ValueSyntax};
+use super::parameters::parameters;
 use crate::constructors;
 
 /// The exclusive upper bound of `delay`. Slower responses count as timeouts.
 const MAX_DELAY: Duration = Duration::from_secs(2);
+
+parameters! {
+    struct Slow {
+        shared: [in_pods::ON, in_pods::PODS],
+        rate: Option<u64> {
+            key: Field::optional("rate: 1mbit", "Bandwidth limit", rate::schema),
+            decode: rate::decode,
+            default: None,
+        },
+        delay: Option<Duration> {
+            key: Field::optional("delay: 100ms", "Added latency, less than 2s", duration::schema),
+            decode: duration::decode,
+            default: None,
+        },
+        loss: Option<u32> {
+            key: Field::optional(
+                "loss: 5%",
+                "Percentage of packets to drop at random",
+                percentage::whole_schema,
+            ),
+            decode: percentage::decode_whole,
+            default: None,
+        },
+    }
+}
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
@@ -28,23 +54,9 @@ pub(super) static KEY: Key = Key {
         Set at least one of `rate`, `delay` and `loss`. `delay` and `loss` need the kernel's \
         network emulator, netem. On a machine, the fault affects traffic to the private \
         network. With `pods`, it affects all traffic that the matching pods send.",
-    what: "`slow`",
-    fields: &[
-        in_pods::ON,
-        in_pods::PODS,
-        Field::optional("rate: 1mbit", "Bandwidth limit", rate::schema),
-        Field::optional(
-            "delay: 100ms",
-            "Added latency, less than 2s",
-            duration::schema,
-        ),
-        Field::optional(
-            "loss: 5%",
-            "Percentage of packets to drop at random",
-            percentage::whole_schema,
-        ),
-    ],
-    value: Shape::Mapping(decode),
+    display_name: "`slow`",
+    fields: Slow::FIELDS,
+    value: ValueSyntax::Mapping(decode),
     spec,
 };
 
@@ -56,13 +68,10 @@ fn schema() -> Json {
 }
 
 fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let FaultYaml { node, fields, .. } = yaml;
-    let rate = fields.read("rate", problems, rate::decode);
-    let delay = fields.read("delay", problems, duration::decode);
-    let loss = fields.read("loss", problems, percentage::decode_whole);
+    let parameters = Slow::read(yaml, problems)?;
     let fix =
         "write a shorter `delay`, or use `isolate`: a response that takes 2s counts as a timeout";
-    let is_short = delay.is_none_or(|delay| delay < MAX_DELAY);
+    let is_short = parameters.delay.is_none_or(|delay| delay < MAX_DELAY);
     yaml.check(
         "delay",
         is_short,
@@ -71,7 +80,7 @@ fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> 
         problems,
     )?;
     // Any other key is probably a misspelled parameter, and has already been reported.
-    let has_limit = node.entries().is_none_or(|entries| {
+    let has_limit = yaml.node.entries().is_none_or(|entries| {
         entries
             .iter()
             .any(|entry| !["on", "pods"].contains(&entry.key.as_str()))
@@ -84,14 +93,11 @@ fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> 
         fix,
         problems,
     )?;
-    let fault = yaml.fault(json!({ "rate": rate, "delay": delay, "loss": loss }));
-    in_pods::decode(fault, yaml, problems)
+    in_pods::decode(yaml.fault(parameters), yaml, problems)
 }
 
 fn spec(fault: &FaultAction) -> Option<FaultSpec> {
-    let rate: Option<u64> = fault.parameter("rate")?;
-    let delay: Option<Duration> = fault.parameter("delay")?;
-    let loss: Option<u32> = fault.parameter("loss")?;
+    let Slow { rate, delay, loss } = fault.parameters()?;
     let parts = [
         rate.map(|rate| format!("to {}/s", format_rate(rate))),
         delay.map(|delay| format!("by {}", format_duration(delay))),
@@ -112,32 +118,32 @@ fn spec(fault: &FaultAction) -> Option<FaultSpec> {
     } else {
         FaultSpec {
             needs_network: true,
-            script: Some(Box::new(move |tools, machine| {
+            mechanism: Mechanism::script(move |tools, machine| {
                 let address = tools.address(machine);
                 Script {
                     text: include_str!("slow.sh"),
-                    inject: [
+                    inject_args: [
                         args(&[&"add", &address]),
                         limits.to_vec(),
                         tools.others(machine),
                     ]
                     .concat(),
-                    undo: args(&[&"remove", &address]),
+                    revert_args: args(&[&"remove", &address]),
                 }
-            })),
-            ..FaultSpec::on_machine(
+            }),
+            ..FaultSpec::self_reverting(
                 "adds a queueing discipline to the network interface, which also slows down ssh",
             )
         }
     };
     Some(FaultSpec {
         details: Vec::from_iter(parts.into_iter().flatten()).join(" "),
-        requires: Some(if is_rate_only {
+        required_capability: Some(if is_rate_only {
             Capability::NetworkRate
         } else {
             Capability::NetworkDelay
         }),
-        programs: &["tc", "ping"],
+        required_programs: &["tc", "ping"],
         ..base
     })
 }

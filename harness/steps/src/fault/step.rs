@@ -14,11 +14,11 @@ use super::{KEYS, inverse, spec};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
     /// The action to perform.
-    pub verb: FaultAction,
+    pub action: FaultAction,
     /// The target machines.
     pub on: Target,
     /// The [`Target::Chosen`] that the step refers to, if any. Stored separately because the
-    /// console and the Rust API resolve `on` to machine names.
+    /// Rust API resolves `on` to machine names.
     pub earlier_selection: Option<Target>,
     /// For `restore`: the name of the fault to revert, or `None` to revert all faults.
     pub only: Option<String>,
@@ -39,14 +39,16 @@ impl Fault {
     /// Builds a step that reverts, on the machines `on`, only the fault that step number `step`
     /// injected. Returns `None` unless the fault is lasting.
     pub fn revert_on(&self, step: usize, on: Target) -> Option<Self> {
-        let verb = inverse(&self.verb)?;
-        let only = verb.is_restore().then(|| self.verb.short_name().to_owned());
+        let action = inverse(&self.action)?;
+        let only = action
+            .is_restore()
+            .then(|| self.action.short_name().to_owned());
         Some(Self {
-            verb,
+            action,
             on,
             earlier_selection: None,
             only,
-            spared: SparedFaults::AllBut(Box::new(self.verb.in_step(step))),
+            spared: SparedFaults::AllBut(Box::new(self.action.in_step(step))),
         })
     }
 
@@ -66,12 +68,12 @@ impl fmt::Display for Fault {
         if let Some(only) = &self.only {
             return write!(f, "restore {} (only {only})", self.on);
         }
-        match &self.verb.pods {
+        match &self.action.pods {
             // Omit the target if it is the default: the nodes of the pods.
-            Some(pods) if self.on == nodes_of(pods.clone(), &spec(&self.verb)) => {
-                write!(f, "{}{}", self.verb, self.verb.suffix())
+            Some(pods) if self.on == nodes_of(pods.clone(), &spec(&self.action)) => {
+                write!(f, "{}{}", self.action, self.action.suffix())
             }
-            _ => f.write_str(&self.verb.describe(&self.on)),
+            _ => f.write_str(&self.action.describe(&self.on)),
         }
     }
 }
@@ -80,11 +82,11 @@ impl fmt::Display for Fault {
 /// value is invalid.
 pub fn decode(key: &str, value: &Node, scope: &Scope, problems: &mut Problems) -> Option<Fault> {
     let key = KEYS.iter().find(|known| known.name() == key)?;
-    let (verb, on) = key.decode(value, scope, problems)?;
+    let (action, on) = key.decode(value, scope, problems)?;
     let only = value.get("only").and_then(|node| text(node, problems));
     let target = value.get("on").unwrap_or(value).scalar();
     Some(Fault {
-        verb,
+        action,
         on,
         earlier_selection: target.and_then(|word| earlier_selection(word, scope)),
         only: only.map(str::to_owned),

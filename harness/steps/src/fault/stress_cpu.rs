@@ -5,12 +5,28 @@ use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, number, number_schema};
 use serde_json::json;
 
-use super::definition::{FaultSpec, Script, args};
-use super::key::{FaultYaml, Key, ON, Shape};
+use super::definition::{FaultSpec, Mechanism, Script, args};
+use super::key::{FaultYaml, Key, ON, ValueSyntax};
+use super::parameters::parameters;
 use crate::constructors;
 
 /// Keeps a typo from starting thousands of processes.
 const MAX_WORKERS: u32 = 256;
+
+parameters! {
+    struct StressCpu {
+        shared: [ON],
+        workers: Option<u32> {
+            key: Field::optional(
+                "workers: 1",
+                "Number of busy processes on each machine. Default: the machine's number of CPUs",
+                || number_schema(1, MAX_WORKERS),
+            ),
+            decode: |node, problems| number::<u32>(node, 1, MAX_WORKERS, problems),
+            default: None,
+        },
+    }
+}
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
@@ -25,42 +41,32 @@ pub(super) static KEY: Key = Key {
         If the machines are containers, they share the host's CPUs, so the load also affects \
         the other machines and Quorate itself. To limit the load, set `workers`, because a \
         container usually sees all of the host's CPUs.",
-    what: "`stress-cpu`",
-    fields: &[
-        ON,
-        Field::optional(
-            "workers: 1",
-            "Number of busy processes on each machine. Default: the machine's number of CPUs",
-            || number_schema(1, MAX_WORKERS),
-        ),
-    ],
-    value: Shape::Short("on", decode),
-    spec: |fault| fault.parameter("workers").map(spec),
+    display_name: "`stress-cpu`",
+    fields: StressCpu::FIELDS,
+    value: ValueSyntax::Short("on", decode),
+    spec: |fault| fault.parameters().map(spec),
 };
 
 fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let workers: Option<u32> = yaml.fields.read("workers", problems, |node, problems| {
-        number(node, 1, MAX_WORKERS, problems)
-    });
-    Some(yaml.fault(json!({ "workers": workers })))
+    Some(yaml.fault(StressCpu::read(yaml, problems)?))
 }
 
-fn spec(workers: Option<u32>) -> FaultSpec {
+fn spec(StressCpu { workers }: StressCpu) -> FaultSpec {
     FaultSpec {
         details: match workers {
             None => String::new(),
             Some(1) => "with 1 worker".to_owned(),
             Some(count) => format!("with {count} workers"),
         },
-        script: Some(Box::new(move |_, _| Script {
+        mechanism: Mechanism::script(move |_, _| Script {
             text: include_str!("stress-cpu.sh"),
-            inject: match workers {
+            inject_args: match workers {
                 Some(count) => args(&[&"start", &count]),
                 None => args(&[&"start"]),
             },
-            undo: args(&[&"stop"]),
-        })),
-        ..FaultSpec::on_machine("runs busy loops in the systemd unit `quorate-stress-cpu`")
+            revert_args: args(&[&"stop"]),
+        }),
+        ..FaultSpec::self_reverting("runs busy loops in the systemd unit `quorate-stress-cpu`")
     }
 }
 

@@ -6,12 +6,27 @@ use quorate_syntax::table::Field;
 use quorate_syntax::{Problems, size};
 use serde_json::json;
 
-use super::definition::{FaultSpec, Script, args};
-use super::key::{FaultYaml, Key, ON, Shape};
+use super::definition::{FaultSpec, Mechanism, Script, args};
+use super::key::{FaultYaml, Key, ON, ValueSyntax};
+use super::parameters::parameters;
 use crate::constructors;
 
 /// With less, Quorate may be unable to log in and revert the fault.
 const MIN_AVAILABLE_MEMORY: u64 = 64 << 20;
+
+parameters! {
+    struct StressMemory {
+        shared: [ON],
+        leave: u64 {
+            key: Field::required(
+                "leave: 100MiB",
+                "Memory to leave available, at least 64MiB",
+                size::schema,
+            ),
+            decode: size::decode,
+        },
+    }
+}
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
@@ -27,21 +42,15 @@ pub(super) static KEY: Key = Key {
         If the machine is a container, the fault fills the container's memory limit. Quorate \
         refuses the fault if the container has no limit, or if the host would have less than 1 \
         GiB left.",
-    what: "`stress-memory`",
-    fields: &[
-        ON,
-        Field::required(
-            "leave: 100MiB",
-            "Memory to leave available, at least 64MiB",
-            size::schema,
-        ),
-    ],
-    value: Shape::Mapping(decode),
-    spec: |fault| fault.parameter("leave").map(spec),
+    display_name: "`stress-memory`",
+    fields: StressMemory::FIELDS,
+    value: ValueSyntax::Mapping(decode),
+    spec: |fault| fault.parameters().map(spec),
 };
 
 fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let leave = yaml.fields.read("leave", problems, size::decode)?;
+    let parameters = StressMemory::read(yaml, problems)?;
+    let leave = parameters.leave;
     let problem = format!(
         "Quorate may be unable to revert this fault with only {} of memory",
         format_size(leave)
@@ -53,20 +62,20 @@ fn decode(yaml: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> 
         "write at least `leave: 64MiB`",
         problems,
     )?;
-    Some(yaml.fault(json!({ "leave": leave })))
+    Some(yaml.fault(parameters))
 }
 
-fn spec(leave: u64) -> FaultSpec {
+fn spec(StressMemory { leave }: StressMemory) -> FaultSpec {
     FaultSpec {
         effects: vec![Effect::MemoryPressure, Effect::EtcdImpaired],
         details: format!("leaving {}", format_size(leave)),
-        programs: &["memory-limit"],
-        script: Some(Box::new(move |_, _| Script {
+        required_programs: &["memory-limit"],
+        mechanism: Mechanism::script(move |_, _| Script {
             text: include_str!("stress-memory.sh"),
-            inject: args(&[&"fill", &leave]),
-            undo: args(&[&"free"]),
-        })),
-        ..FaultSpec::on_machine("fills the memory with a file in `/run/quorate/memory`")
+            inject_args: args(&[&"fill", &leave]),
+            revert_args: args(&[&"free"]),
+        }),
+        ..FaultSpec::self_reverting("fills the memory with a file in `/run/quorate/memory`")
     }
 }
 

@@ -38,7 +38,7 @@ pub fn action(step: &str) -> FaultAction {
         super::decode(key, &node, &scope, problems)
     });
     match decoded {
-        Ok((fault, _)) => fault.verb,
+        Ok((fault, _)) => fault.action,
         Err(problems) => panic!("`{step}`: {}", problems.render(Rendering::Plain)),
     }
 }

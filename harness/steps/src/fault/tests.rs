@@ -7,6 +7,7 @@ use quorate_engine::scenario::load;
 use quorate_model::{Direction, FaultMode, Service};
 use serde_json::json;
 
+use super::definition::Mechanism;
 use super::testing::action;
 use super::*;
 
@@ -27,7 +28,7 @@ pub(super) fn example_actions() -> Vec<FaultAction> {
     scenario
         .steps
         .iter()
-        .map(|step| step.fault().unwrap().verb.clone())
+        .map(|step| step.fault().unwrap().action.clone())
         .collect()
 }
 
@@ -44,11 +45,11 @@ fn registered_faults_implement_inject_and_revert() {
         .filter(|fault| !fault.reverts())
     {
         let spec = spec(&fault);
-        assert!(spec.script.is_some() || spec.inject.is_some(), "{fault}");
+        assert!(!matches!(spec.mechanism, Mechanism::None), "{fault}");
         assert_eq!(inverse(&fault).is_some(), fault.lasts(), "{fault}");
         if let Some(inverse) = inverse(&fault) {
             assert!(inverse.reverts() && inverse.ends(&fault), "{fault}");
-            let has_revert = spec.script.is_some() || spec.restore.is_some();
+            let has_revert = !matches!(spec.mechanism, Mechanism::Code { revert: None, .. });
             assert!(has_revert || inverse.boots(), "{fault}");
         }
     }
@@ -93,7 +94,7 @@ fn spec_of_unknown_fault_is_empty() {
             mode: FaultMode::Lasting,
             ..FaultAction::default()
         });
-        assert!(spec.script.is_none() && spec.restore.is_none());
+        assert!(matches!(spec.mechanism, Mechanism::None));
     }
 }
 

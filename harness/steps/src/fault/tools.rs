@@ -16,11 +16,11 @@ use super::error::{FaultError, Result};
 
 /// How long a step may take to inject or revert a fault. A kubelet that waits for its own API
 /// server may take more than two minutes to start the etcd member that this API server needs.
-pub const LIMIT: Duration = Duration::from_secs(360);
+pub const INJECTION_TIMEOUT: Duration = Duration::from_secs(360);
 
-/// The timeout of a fault script. Shorter than [`LIMIT`], so that the script's error is reported
-/// instead of a step timeout.
-const SCRIPT_TIMEOUT: Duration = Duration::from_secs(LIMIT.as_secs() - 30);
+/// The timeout of a fault script. Shorter than [`INJECTION_TIMEOUT`], so that the script's error is
+/// reported instead of a step timeout.
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(INJECTION_TIMEOUT.as_secs() - 30);
 
 /// The timeout for listing a machine's addresses. The machine may be paused.
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -84,7 +84,7 @@ impl FaultTools<'_> {
         let command = ssh
             .script(&script, &args)
             .label(label)
-            .deadline(self.fleet.timeout(SCRIPT_TIMEOUT));
+            .timeout(self.fleet.timeout(SCRIPT_TIMEOUT));
         let output = command.run_async(self.cancel).await.map_err(|error| {
             let (code, reason) = match &error {
                 ProcessError::Status { status, tail, .. } => {
@@ -118,7 +118,7 @@ impl FaultTools<'_> {
         let address = self.address(machine).to_string();
         let ssh = self.fleet.ssh(machine)?;
         let script = ssh.script(include_str!("addresses.sh"), &[&address]);
-        let script = script.deadline(self.fleet.timeout(LIST_TIMEOUT));
+        let script = script.timeout(self.fleet.timeout(LIST_TIMEOUT));
         let output = script.run_async(self.cancel).await;
         let output = output.map_err(|error| FaultError::Other(error.to_string()))?;
         Ok(output.stdout.lines().flat_map(str::parse).collect())

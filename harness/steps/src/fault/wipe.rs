@@ -6,7 +6,7 @@ use quorate_model::{Effect, MachineName, Service};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::definition::{Confirmation, FaultSpec};
+use super::definition::{Confirmation, FaultSpec, Mechanism};
 use super::error::{FaultError, Result};
 use super::etcd;
 use super::key::Key;
@@ -114,15 +114,17 @@ struct ListedMember {
 fn spec() -> FaultSpec {
     FaultSpec {
         effects: vec![Effect::EtcdDataLost],
-        acts_on: Some(Service::Etcd),
-        needs: &[Service::Kubelet, Service::Containerd, Service::Etcd],
-        needs_to_restore: &[Service::Kubelet, Service::Containerd],
+        target_service: Some(Service::Etcd),
+        services_to_inject: &[Service::Kubelet, Service::Containerd, Service::Etcd],
+        services_to_revert: &[Service::Kubelet, Service::Containerd],
         needs_network: true,
         excludes: Some(Box::new(|_, next| next.uses(Service::Etcd))),
-        without_kubeadm: Some(etcd::CUT_OFF),
+        non_kubeadm_alternative: Some(etcd::CUT_OFF),
         check_preconditions: Some(|tools, on| Box::pin(check_preconditions(tools, on))),
-        inject: Some(|tools, machine, _| Box::pin(inject(tools, machine))),
-        restore: Some(|tools, machine, _| Box::pin(restore(tools, machine))),
+        mechanism: Mechanism::Code {
+            inject: |tools, machine, _| Box::pin(inject(tools, machine)),
+            revert: Some(|tools, machine, _| Box::pin(restore(tools, machine))),
+        },
         ..FaultSpec::reverted_by_quorate("deletes the data of the member")
     }
 }

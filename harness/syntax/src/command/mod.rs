@@ -134,7 +134,7 @@ fn syntax_error(command: &str) -> Option<(usize, String)> {
         .env("LC_ALL", "C")
         .env("BASH_ENV", "")
         .stdin(command)
-        .deadline(TIMEOUT);
+        .timeout(TIMEOUT);
     let Err(ProcessError::Status { tail, .. }) = bash.run(&CancellationToken::new()) else {
         return None;
     };

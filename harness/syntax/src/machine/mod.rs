@@ -18,7 +18,7 @@ use crate::{
 const MAX_MACHINES: usize = 250;
 
 static ROLE: Keywords<Role> = Keywords {
-    what: "a role",
+    display_name: "a role",
     keywords: &[
         ("master", Role::Master),
         ("control-plane", Role::Master),
@@ -35,7 +35,7 @@ const ROLE_KEY: Field = Field::required(
 );
 
 static MACHINE: Table = Table {
-    what: "a machine",
+    display_name: "a machine",
     fields: &[
         ROLE_KEY,
         Field::optional(
@@ -68,7 +68,7 @@ static MACHINE: Table = Table {
 
 /// The keys of a machine in a cluster file.
 pub(crate) static EXISTING_MACHINE: Table = Table {
-    what: "a machine",
+    display_name: "a machine",
     fields: &[
         ROLE_KEY,
         Field::required(
@@ -100,7 +100,7 @@ pub(crate) static EXISTING_MACHINE: Table = Table {
 };
 
 pub(crate) static POWER: Table = Table {
-    what: "`power`",
+    display_name: "`power`",
     fields: &[
         Field::required(
             "off: virsh destroy m1",

@@ -59,7 +59,9 @@ fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
         }
         if !path.is_dir() {
             let extension = path.extension().and_then(OsStr::to_str);
-            files.extend(matches!(extension, Some("yaml" | "yml" | "json")).then_some(path));
+            if matches!(extension, Some("yaml" | "yml" | "json")) {
+                files.push(path);
+            }
         } else if !entry.file_name().as_encoded_bytes().starts_with(b".") {
             return Err(io::Error::other("it contains subdirectories"));
         }

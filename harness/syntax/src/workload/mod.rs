@@ -52,7 +52,7 @@ const WITHIN: Field = Field::optional(
 
 /// The keys of a part that `kubectl` applies.
 pub static APPLY: Table = Table {
-    what: "`apply`",
+    display_name: "`apply`",
     fields: &[
         Field::required(
             "apply: deploy/shop.yaml",
@@ -66,7 +66,7 @@ pub static APPLY: Table = Table {
 
 /// The keys of a Helm chart.
 pub static CHART: Table = Table {
-    what: "`chart`",
+    display_name: "`chart`",
     fields: &[
         Field::required(
             "chart: ./charts/shop",
@@ -105,7 +105,7 @@ pub static CHART: Table = Table {
 
 /// The keys of a part that a command installs.
 pub static COMMAND: Table = Table {
-    what: "`command`",
+    display_name: "`command`",
     fields: &[
         Field::required(
             "command: ./install.sh",
@@ -117,7 +117,7 @@ pub static COMMAND: Table = Table {
 };
 
 static PART: LazyLock<TableUnion> = LazyLock::new(|| TableUnion {
-    what: "a workload entry",
+    display_name: "a workload entry",
     example: "apply: shop.yaml",
     tables: vec![APPLY, CHART, COMMAND],
 });
@@ -200,7 +200,11 @@ impl Reader {
         }
         let (key, fields) = PART.open(node, problems)?;
         let within = fields.read("within", problems, duration::decode);
-        let namespace = node.get("namespace").filter(|_| key != "command");
+        let namespace = if key != "command" {
+            node.get("namespace")
+        } else {
+            None
+        };
         let namespace =
             namespace.and_then(|value| name::decode_label(value, "a namespace", problems));
         let value = fields.get(key)?;

@@ -5,7 +5,7 @@
 libfuzzer_sys::fuzz_target!(|content: &[u8]| {
     let cluster = quorate_fuzz::write("cluster.yaml", content);
     quorate_fuzz::read(
-        include_bytes!("../../../../scenarios/kill-one-master.yaml"),
+        include_bytes!("../../../../scenarios/kill-master2.yaml"),
         Some(cluster),
     );
 });

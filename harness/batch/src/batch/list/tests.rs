@@ -31,9 +31,9 @@ fn queue(scenarios: &[(&str, u32)]) -> Queue {
 
 fn next(queue: &mut Queue, previous: Option<&RunSpec>) -> Option<RunSpec> {
     let left = previous.filter(|spec| spec.options.ending == Ending::Leave);
-    let context = Context {
+    let context = BatchState {
         reusable: left.map(|spec| &spec.scenario),
-        ..Context::default()
+        ..BatchState::default()
     };
     queue.next(&context).unwrap().map(|(_, spec)| spec)
 }

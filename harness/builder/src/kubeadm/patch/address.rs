@@ -52,7 +52,10 @@ fn external_host(text: &str) -> Option<&str> {
 fn host(word: &str) -> Option<&str> {
     if let Some((scheme, rest)) = word.split_once("://") {
         let authority = rest.split('/').next()?.rsplit('@').next();
-        return authority.filter(|_| !matches!(scheme, "unix" | "file"));
+        return match scheme {
+            "unix" | "file" => None,
+            _ => authority,
+        };
     }
     let is_name_and_port = word.rsplit_once(':').is_some_and(|(name, port)| {
         name.contains('.') && !name.contains('/') && port.parse::<u16>().is_ok()

@@ -224,7 +224,7 @@ impl Reader<'_> {
         let version = version.split('+').next()?;
         match version.parse::<KubernetesVersion>() {
             Ok(version) => self.patches.version = Some(version),
-            Err(Problem { what, fix }) => {
+            Err(Problem { message: what, fix }) => {
                 self.problems
                     .error(&node.place, what)
                     .fix(format!("remove `kubernetesVersion`, or {fix}"));

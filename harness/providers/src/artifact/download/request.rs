@@ -73,7 +73,11 @@ pub(super) fn get(url: &str) -> RequestBuilder<WithoutBody> {
         .timeout_per_read(Some(READ_TIMEOUT))
         .timeout_recv_response(Some(READ_TIMEOUT))
         .tls_config(TlsConfig::builder().root_certs(ROOTS.clone()).build())
-        .proxy(Proxy::try_from_env().filter(|_| !is_local_http(url)))
+        .proxy(if is_local_http(url) {
+            None
+        } else {
+            Proxy::try_from_env()
+        })
         // Require HTTPS, even after redirects, because the downloaded binaries run on this host.
         .https_only(!is_local_http(url));
     Agent::from(config.build()).get(url)

@@ -74,7 +74,7 @@ impl Site {
                 .map(|from: usize| format!(" from {from}"))
                 .unwrap_or_default()
         ));
-        let range = range.filter(|_| !self.ignores_ranges);
+        let range = if !self.ignores_ranges { range } else { None };
         let (status, extra, body): (_, _, &[u8]) = match (self.files.get(path), range) {
             _ if self.requests.lock().unwrap().len() <= self.failures => {
                 ("503 Service Unavailable", String::new(), b"")

@@ -22,7 +22,7 @@ use store::Store;
 use tokio_util::sync::CancellationToken;
 
 use super::cache::Cache;
-use super::context::Context;
+use super::context::BuildContext;
 use super::error::{ArtifactError, Result};
 
 /// Timeout for checking whether a cached tag has been updated in its registry.
@@ -182,7 +182,7 @@ impl Images {
     async fn resolve(
         &self,
         name: &ImageName,
-        context: &Context,
+        context: &BuildContext,
         announce: impl Fn(String),
     ) -> Result<String> {
         let store = Store::new(&context.cache);
@@ -219,7 +219,7 @@ impl Images {
         name: &ImageName,
         origin: &Origin,
         entry: &store::Entry,
-        context: &Context,
+        context: &BuildContext,
     ) -> Result<Option<String>> {
         let host = origin.host();
         if !self.known().unresponsive.contains(host) {
@@ -243,7 +243,7 @@ impl Images {
         Ok(None)
     }
 
-    async fn import_from_docker(&self, name: &ImageName, step: &Context) -> Result<()> {
+    async fn import_from_docker(&self, name: &ImageName, step: &BuildContext) -> Result<()> {
         let cancel = &step.cancel;
         let full = name.to_string();
         let Some(id) = super::node::image_id(&full, cancel).await? else {
@@ -267,7 +267,7 @@ impl Images {
                     .args(["save", "--output"])
                     .arg(entry.work().join(skopeo::ARCHIVE))
                     .arg(&id);
-                let saved = save.deadline(SAVE_TIMEOUT).run_async(cancel).await;
+                let saved = save.timeout(SAVE_TIMEOUT).run_async(cancel).await;
                 saved.map_err(ArtifactError::command(&format!("save {name}")))?;
                 let origin = Origin::archive(name, 0);
                 origin.import(&entry, cancel).await?
@@ -278,7 +278,7 @@ impl Images {
         Ok(())
     }
 
-    async fn import_from_archive(&self, path: &Path, step: &Context) -> Result<()> {
+    async fn import_from_archive(&self, path: &Path, step: &BuildContext) -> Result<()> {
         let unreadable = || ArtifactError::file("read", path);
         let absolute = path.canonicalize().map_err(unreadable())?;
         let file = path.metadata().map_err(unreadable())?;
@@ -323,9 +323,9 @@ impl Images {
         known.digests.insert(name.to_string(), digest);
     }
 
-    fn context(&self, cancel: &CancellationToken) -> Result<Context> {
+    fn context(&self, cancel: &CancellationToken) -> Result<BuildContext> {
         let cache = Cache::in_directory(&self.cache)?.create()?;
-        Ok(Context::new(cache, &self.recorder, cancel))
+        Ok(BuildContext::new(cache, &self.recorder, cancel))
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {

@@ -121,7 +121,7 @@ impl Origin {
             .args(self.is_plain_http().then_some("--tls-verify=false"))
             .arg(self.to_string())
             .stdout_to(&manifest);
-        let inspected = inspect.deadline(deadline).run_async(cancel).await;
+        let inspected = inspect.timeout(deadline).run_async(cancel).await;
         inspected.map_err(|error| self.explain(error))?;
         digest_of(&manifest)
     }
@@ -138,7 +138,7 @@ impl Origin {
             .args(["copy", "--quiet", "--preserve-digests", "--retry-times=2"])
             .args(self.is_plain_http().then_some("--src-tls-verify=false"))
             .args([&self.to_string(), "dir:image"]);
-        let copied = copy.deadline(COPY_TIMEOUT).run_async(cancel).await;
+        let copied = copy.timeout(COPY_TIMEOUT).run_async(cancel).await;
         copied.map_err(|error| self.explain(error))?;
         let image = entry.work().join("image");
         for manifest in [image.join(MANIFEST), entry.work().join(MANIFEST)] {

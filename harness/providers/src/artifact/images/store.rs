@@ -68,7 +68,10 @@ impl Store {
         let is_named = entries.any(|entry| {
             std::fs::read_to_string(entry.path()).is_ok_and(|text| text.starts_with(digest))
         });
-        let Some(digits) = digits_of(digest).filter(|_| !is_named) else {
+        if is_named {
+            return;
+        }
+        let Some(digits) = digits_of(digest) else {
             return;
         };
         let image = directory.join(format!("sha256-{digits}"));

@@ -10,7 +10,7 @@ use semver::Version;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
-use super::context::Context;
+use super::context::BuildContext;
 use super::download::checksums;
 use super::error::{ArtifactError, Result};
 use super::release::Binaries;
@@ -68,7 +68,7 @@ impl Component for Wanted {
         )
     }
 
-    async fn get(&self, source: &SoftwareSource, context: &Context) -> Result<Kubernetes> {
+    async fn get(&self, source: &SoftwareSource, context: &BuildContext) -> Result<Kubernetes> {
         let directory = match source {
             SoftwareSource::Directory(path) => return in_directory(path, self, context).await,
             SoftwareSource::Cache => in_cache(self, context)?,
@@ -87,7 +87,7 @@ impl Component for Wanted {
 }
 
 /// Uses the user's directory of binaries in place.
-async fn in_directory(path: &Path, wanted: &Wanted, context: &Context) -> Result<Kubernetes> {
+async fn in_directory(path: &Path, wanted: &Wanted, context: &BuildContext) -> Result<Kubernetes> {
     require_files(path, &BINARIES)?;
     let (path, source) = user_directory(path)?;
     let kubernetes = Kubernetes::inspect(&path, source, &context.cancel).await?;
@@ -98,7 +98,7 @@ async fn in_directory(path: &Path, wanted: &Wanted, context: &Context) -> Result
 }
 
 /// Returns the newest cached release that satisfies the request.
-fn in_cache(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
+fn in_cache(wanted: &Wanted, context: &BuildContext) -> Result<PathBuf> {
     context
         .cache
         .newest("kubernetes", "", |version| is_wanted(wanted, version))
@@ -118,7 +118,7 @@ fn in_cache(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
 }
 
 /// Installs a release from conda-forge, and returns its cache directory.
-async fn from_conda(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
+async fn from_conda(wanted: &Wanted, context: &BuildContext) -> Result<PathBuf> {
     let newest = Release::newest_on_conda_forge();
     let version = wanted.clone().unwrap_or(KubernetesVersion {
         release: newest,

@@ -10,7 +10,7 @@ use semver::Version;
 use tokio_util::sync::CancellationToken;
 
 use super::{BINARIES, Wanted, require_files};
-use crate::artifact::context::Context;
+use crate::artifact::context::BuildContext;
 use crate::artifact::download::architecture;
 use crate::artifact::error::{ArtifactError, Result};
 use crate::artifact::release::RemoteRelease;
@@ -20,7 +20,11 @@ use crate::artifact::{download, parse_version};
 const REQUIRED_SPACE: u64 = 1 << 30;
 
 /// Downloads the requested release, and returns its cache directory.
-pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> Result<PathBuf> {
+pub(super) async fn download(
+    url: &str,
+    wanted: &Wanted,
+    context: &BuildContext,
+) -> Result<PathBuf> {
     let release = wanted
         .as_ref()
         .map_or_else(Release::newest, |wanted| wanted.release);

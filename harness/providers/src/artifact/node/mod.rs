@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::apt::Apt;
 use super::cache::{Cache, NODE, require_space};
-use super::context::Context;
+use super::context::BuildContext;
 use super::error::ArtifactError;
 use super::script::as_root;
 use super::{Software, apt, script, tools};
@@ -206,16 +206,17 @@ impl ImageFormat {
     pub(super) async fn checksum(
         self,
         reference: &str,
-        context: &Context,
+        context: &BuildContext,
     ) -> Result<Option<String>, ArtifactError> {
         if self == Self::Image {
             let id = image_id(reference, &context.cancel).await?;
             return Ok(id.map(|id| id.trim_start_matches("sha256:").to_owned()));
         }
         let file = self.file(reference, &context.cache);
-        let sum = std::fs::read_to_string(format!("{}.sha256", file.display()))
-            .ok()
-            .filter(|_| file.is_file());
+        if !file.is_file() {
+            return Ok(None);
+        }
+        let sum = std::fs::read_to_string(format!("{}.sha256", file.display())).ok();
         Ok(sum.and_then(|sum| sum.split_whitespace().next().map(str::to_owned)))
     }
 
@@ -226,7 +227,7 @@ impl ImageFormat {
         tree: &Path,
         software: &Software,
         apt: &Apt,
-        context: &Context,
+        context: &BuildContext,
     ) -> Result<(), ArtifactError> {
         let archives: Vec<&Path> = software
             .calico
@@ -299,7 +300,7 @@ pub(crate) async fn image_id(
     let inspect =
         Command::new("docker").args(["image", "inspect", "--format", "{{.Id}}", reference]);
     match inspect
-        .deadline(Duration::from_secs(20))
+        .timeout(Duration::from_secs(20))
         .run_async(cancel)
         .await
     {
@@ -316,7 +317,7 @@ pub(crate) async fn image_id(
 }
 
 /// Builds the Debian base system unless it is cached, and returns the path of its tar archive.
-pub(super) async fn tree(apt: &Apt, context: &Context) -> Result<PathBuf, ArtifactError> {
+pub(super) async fn tree(apt: &Apt, context: &BuildContext) -> Result<PathBuf, ArtifactError> {
     let directory = context.cache.directory(NODE);
     let name = tree_name();
     let out = directory.join(format!("{name}.tar"));
@@ -365,7 +366,7 @@ fn binary_directories(software: &Software) -> [&Path; 5] {
 async fn docker_root(cancel: &CancellationToken) -> Result<Option<PathBuf>, ArtifactError> {
     let info = Command::new("docker")
         .args(["info", "--format", "{{.DockerRootDir}}"])
-        .deadline(Duration::from_secs(20));
+        .timeout(Duration::from_secs(20));
     let info = info
         .run_async(cancel)
         .await

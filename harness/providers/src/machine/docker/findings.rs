@@ -7,7 +7,7 @@ use semver::Version;
 
 use super::kernel;
 use crate::artifact::tools::{DOCKER, NFT};
-use crate::machine::finding::{Finding, Status};
+use crate::machine::finding::{HostCheck, Status};
 use crate::machine::host::{Host, parse_version};
 use crate::machine::{memory, tools};
 use crate::root::ROOT_IMAGE;
@@ -56,10 +56,10 @@ const UNSUITABLE: [(&str, &str, &str); 5] = [
     ),
 ];
 
-pub(super) async fn all(host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> {
+pub(super) async fn all(host: &Host, cluster: Option<&Cluster>) -> Vec<HostCheck> {
     if !host.has("docker") {
         let fix = tools::install(&DOCKER);
-        return vec![Finding::new(
+        return vec![HostCheck::new(
             "docker",
             Status::Missing,
             "docker is not on the PATH",
@@ -70,7 +70,7 @@ pub(super) async fn all(host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> 
     let mut findings = vec![unsuitable.unwrap_or(daemon)];
     if !host.has_tool(&NFT) {
         let found = format!("nft is not installed; Quorate needs it to {}", NFT.purpose);
-        findings.push(Finding::new(
+        findings.push(HostCheck::new(
             NFT.name,
             Status::Missing,
             found,
@@ -78,7 +78,7 @@ pub(super) async fn all(host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> 
         ));
     }
     if !kernel::has_bridge_filter(host) {
-        findings.push(Finding::new(
+        findings.push(HostCheck::new(
             "br_netfilter",
             Status::Limited,
             "the kernel has no br_netfilter module, which network plugins such as Flannel need",
@@ -114,8 +114,8 @@ impl Daemon {
     }
 }
 
-async fn daemon(host: &Host) -> Finding {
-    let problem = |status, found: &str, fix: &str| Finding::new("docker", status, found, fix);
+async fn daemon(host: &Host) -> HostCheck {
+    let problem = |status, found: &str, fix: &str| HostCheck::new("docker", status, found, fix);
     match Daemon::probe(host).await {
         Daemon::PermissionDenied => problem(
             Status::Unusable,
@@ -137,12 +137,12 @@ async fn daemon(host: &Host) -> Finding {
                 "install Docker 20.10 or newer",
             )
         }
-        Daemon::Running(version) => Finding::ok("docker", format!("Docker {version}")),
+        Daemon::Running(version) => HostCheck::ok("docker", format!("Docker {version}")),
     }
 }
 
 /// Detects Docker setups that are known not to work, in order to suggest a specific fix.
-async fn unsuitable(host: &Host) -> Option<Finding> {
+async fn unsuitable(host: &Host) -> Option<HostCheck> {
     let context = [
         "context",
         "inspect",
@@ -159,7 +159,7 @@ async fn unsuitable(host: &Host) -> Option<Finding> {
             "the Docker daemon is remote ({}), so Quorate cannot reach its containers",
             address.trim()
         );
-        return Some(Finding::new(
+        return Some(HostCheck::new(
             "docker",
             Status::Unusable,
             found,
@@ -170,18 +170,18 @@ async fn unsuitable(host: &Host) -> Option<Finding> {
     let (_, found, fix) = UNSUITABLE
         .into_iter()
         .find(|(sign, ..)| info.contains(sign))?;
-    Some(Finding::new("docker", Status::Unusable, found, fix))
+    Some(HostCheck::new("docker", Status::Unusable, found, fix))
 }
 
 /// Starts a test container that exercises the privileges that machines need.
-async fn smoke_test(host: &Host) -> Finding {
+async fn smoke_test(host: &Host) -> HostCheck {
     let part = "test container";
     let script = [ROOT_IMAGE, include_str!("trial.sh")].concat();
     let Err(error) = host.run("bash", &["-c", &script]).await else {
-        return Finding::ok(part, "works");
+        return HostCheck::ok(part, "works");
     };
     let reason = error.tail().iter().rfind(|line| !line.contains("--help"));
-    Finding::new(
+    HostCheck::new(
         part,
         Status::Unusable,
         reason.map_or("the test container timed out", String::as_str),
@@ -191,7 +191,7 @@ async fn smoke_test(host: &Host) -> Finding {
 }
 
 /// Checks for the required controllers in cgroup v1 or v2. Returns `None` if neither is readable.
-fn control_groups(host: &Host) -> Option<Finding> {
+fn control_groups(host: &Host) -> Option<HostCheck> {
     let v1 = host.read("/proc/cgroups");
     let v2 = host.read("/sys/fs/cgroup/cgroup.controllers");
     if v1.is_none() && v2.is_none() {
@@ -214,7 +214,7 @@ fn control_groups(host: &Host) -> Option<Finding> {
         .collect();
     let part = "control groups";
     if missing.is_empty() {
-        return Some(Finding::ok(part, "available"));
+        return Some(HostCheck::ok(part, "available"));
     }
     let found = format!(
         "kubelet requires cgroup controllers that are not enabled: {}",
@@ -224,18 +224,18 @@ fn control_groups(host: &Host) -> Option<Finding> {
         "boot this host with `cgroup_enable={}`",
         missing.join(" cgroup_enable=")
     );
-    Some(Finding::new(part, Status::Missing, found, fix))
+    Some(HostCheck::new(part, Status::Missing, found, fix))
 }
 
 /// Runs the slower checks: the test container, the tools for building the node image, and the
 /// kernel features that individual faults need.
-pub(super) async fn limits(host: &Host) -> Vec<Finding> {
+pub(super) async fn limits(host: &Host) -> Vec<HostCheck> {
     let mut findings = vec![smoke_test(host).await, tools::build(host, &[])];
     for (fault, capability) in FAULTS {
-        findings.push(match kernel::lacks(capability, host).await {
-            None => Finding::ok(fault, "available"),
+        findings.push(match kernel::why_unsupported(capability, host).await {
+            None => HostCheck::ok(fault, "available"),
             Some(unsupported) => {
-                Finding::new(fault, Status::Limited, unsupported.what, unsupported.fix)
+                HostCheck::new(fault, Status::Limited, unsupported.message, unsupported.fix)
             }
         });
     }

@@ -11,7 +11,7 @@ use crate::machine::host::Host;
 pub(super) const BRIDGE_FILTER: &str = "/proc/sys/net/bridge";
 
 /// Returns the reason that containers on `host` lack `capability`, or `None` if it is available.
-pub(super) async fn lacks(capability: Capability, host: &Host) -> Option<Problem> {
+pub(super) async fn why_unsupported(capability: Capability, host: &Host) -> Option<Problem> {
     let (reason, alternative) = match capability {
         Capability::OwnClock => (
             "containers share the host's clock".to_owned(),
@@ -169,8 +169,12 @@ mod tests {
             std::fs::create_dir_all(host.file(path).parent().unwrap()).unwrap();
             std::fs::write(host.file(path), text).unwrap();
         }
-        assert_eq!(lacks(Capability::NetworkDelay, &host).await, None);
-        assert!(lacks(Capability::NetworkRate, &host).await.is_some());
+        assert_eq!(why_unsupported(Capability::NetworkDelay, &host).await, None);
+        assert!(
+            why_unsupported(Capability::NetworkRate, &host)
+                .await
+                .is_some()
+        );
     }
 
     #[tokio::test]
@@ -191,16 +195,18 @@ mod tests {
             if let Some(config) = config {
                 write(&format!("/boot/config-{release}"), config);
             }
-            let problem = lacks(Capability::EgressFilter, &host).await;
+            let problem = why_unsupported(Capability::EgressFilter, &host).await;
             assert_eq!(problem.is_some(), is_lacking, "{release}");
         }
     }
 
     #[tokio::test]
     async fn lacks_reports_that_containers_share_the_host_clock() {
-        let problem = lacks(Capability::OwnClock, &Host::here()).await.unwrap();
+        let problem = why_unsupported(Capability::OwnClock, &Host::here())
+            .await
+            .unwrap();
         assert!(
-            problem.what.contains("clock") && problem.fix.contains("virtual machines"),
+            problem.message.contains("clock") && problem.fix.contains("virtual machines"),
             "{problem:?}"
         );
     }

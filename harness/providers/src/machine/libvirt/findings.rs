@@ -5,18 +5,18 @@ use quorate_model::Cluster;
 
 use super::URI;
 use crate::artifact::tools::LIBVIRT;
-use crate::machine::finding::{Finding, Status};
+use crate::machine::finding::{HostCheck, Status};
 use crate::machine::host::Host;
 use crate::machine::{memory, tools};
 
 const PLUGIN: &str = crate::artifact::tools::PLUGIN.name;
 const INSTALL: &str = "install it with `quorate setup --provider libvirt`";
 
-pub(super) async fn all(host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> {
+pub(super) async fn all(host: &Host, cluster: Option<&Cluster>) -> Vec<HostCheck> {
     if !host.has("virsh") {
         let packages: Vec<&str> = LIBVIRT.iter().map(|tool| tool.package).collect();
         let packages = packages.join(" ");
-        return vec![Finding::new(
+        return vec![HostCheck::new(
             "libvirt",
             Status::Missing,
             "virsh is not on the PATH",
@@ -35,13 +35,13 @@ pub(super) async fn all(host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> 
     findings
 }
 
-async fn daemon(host: &Host) -> Finding {
+async fn daemon(host: &Host) -> HostCheck {
     let part = "libvirt";
     let Err(error) = host
         .run("virsh", &["--connect", URI, "version", "--daemon"])
         .await
     else {
-        return Finding::ok(part, format!("the daemon is running at {URI}"));
+        return HostCheck::ok(part, format!("the daemon is running at {URI}"));
     };
     let message = error.tail().join(" ");
     let (found, fix) =
@@ -58,12 +58,12 @@ async fn daemon(host: &Host) -> Finding {
                 fix,
             )
         };
-    Finding::new(part, Status::Unusable, found, fix)
+    HostCheck::new(part, Status::Unusable, found, fix)
 }
 
 /// Checks the `default` pool. vagrant-libvirt creates a missing pool, but does not start an
 /// inactive one.
-async fn pool(host: &Host) -> Option<Finding> {
+async fn pool(host: &Host) -> Option<HostCheck> {
     let part = "storage pool";
     let output = host
         .run("virsh", &["--connect", URI, "pool-info", "default"])
@@ -75,10 +75,10 @@ async fn pool(host: &Host) -> Option<Finding> {
         .find_map(|line| line.trim().strip_prefix("State:"))?
         .trim();
     if state == "running" {
-        return Some(Finding::ok(part, "the pool `default` is active"));
+        return Some(HostCheck::ok(part, "the pool `default` is active"));
     }
     let fix = format!("run `virsh --connect {URI} pool-start default`");
-    Some(Finding::new(
+    Some(HostCheck::new(
         part,
         Status::Unusable,
         format!("the storage pool `default` is {state}"),
@@ -96,12 +96,12 @@ pub(in crate::machine) async fn has_plugin(host: &Host) -> bool {
     })
 }
 
-async fn plugin(host: &Host) -> Finding {
+async fn plugin(host: &Host) -> HostCheck {
     if has_plugin(host).await {
-        return Finding::ok(PLUGIN, "installed");
+        return HostCheck::ok(PLUGIN, "installed");
     }
     let fix = format!("{INSTALL}, or with `vagrant plugin install {PLUGIN}`");
-    Finding::new(
+    HostCheck::new(
         PLUGIN,
         Status::Missing,
         format!("the Vagrant plugin {PLUGIN} is not installed"),
@@ -110,13 +110,13 @@ async fn plugin(host: &Host) -> Finding {
 }
 
 /// Checks both `/dev/kvm` and CPU support, because some hosts have one without the other.
-fn kvm(host: &Host) -> Finding {
-    let disabled = tools::virtualization(host).filter(Finding::blocks);
+fn kvm(host: &Host) -> HostCheck {
+    let disabled = tools::virtualization(host).filter(HostCheck::blocks);
     if host.has_file("/dev/kvm") && disabled.is_none() {
-        return Finding::ok("KVM", "available");
+        return HostCheck::ok("KVM", "available");
     }
     let fix = disabled
         .and_then(|finding| finding.fix)
         .unwrap_or_else(|| "run `sudo modprobe kvm_intel` (or `kvm_amd`)".into());
-    Finding::new("KVM", Status::Unusable, "KVM is not available", fix)
+    HostCheck::new("KVM", Status::Unusable, "KVM is not available", fix)
 }

@@ -101,7 +101,7 @@ async fn plan_contains_only_missing_requirements() {
         .plan(SetupProvider::Docker, &["docker"])
         .await
         .unwrap_err();
-    assert!(problem.what.contains("docker.io"), "{problem}");
+    assert!(problem.message.contains("docker.io"), "{problem}");
 
     fake.program("dockerd", "");
     let plan = fake.plan(SetupProvider::Docker, &["docker"]).await.unwrap();
@@ -124,7 +124,8 @@ async fn plan_includes_box_tools_if_virtualbox_is_installed() {
 async fn plan_installs_a_vagrant_that_supports_virtualbox() {
     use SetupProvider::{Libvirt, VirtualBox};
 
-    // The distribution, the provider, the installed VirtualBox and Vagrant, and the expected source.
+    // The distribution, the provider, the installed VirtualBox and Vagrant, and the expected
+    // source.
     for (release, provider, virtualbox, vagrant, expected) in [
         (DEBIAN, VirtualBox, "7.0.20", None, "Debian"),
         (DEBIAN, VirtualBox, "7.1.4", None, "HashiCorp"),

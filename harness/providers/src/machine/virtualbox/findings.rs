@@ -5,7 +5,7 @@ use quorate_model::Cluster;
 use semver::Version;
 
 use super::networks;
-use crate::machine::finding::{Finding, Status};
+use crate::machine::finding::{HostCheck, Status};
 use crate::machine::host::{Host, parse_version};
 use crate::machine::{memory, tools};
 
@@ -35,10 +35,10 @@ const SHARED_ON_AMD: Version = Version::new(7, 2, 6);
 const SECURE_BOOT: &str =
     "/sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c";
 
-pub(super) async fn all(host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> {
+pub(super) async fn all(host: &Host, cluster: Option<&Cluster>) -> Vec<HostCheck> {
     if !host.has("VBoxManage") {
         let fix = "install VirtualBox from https://www.virtualbox.org/wiki/Linux_Downloads";
-        return vec![Finding::new(
+        return vec![HostCheck::new(
             "VirtualBox",
             Status::Missing,
             "VBoxManage is not on the PATH",
@@ -47,7 +47,7 @@ pub(super) async fn all(host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> 
     }
     let Some(version) = virtualbox_version(host).await else {
         let found = "`VBoxManage --version` does not print a version";
-        return vec![Finding::new(
+        return vec![HostCheck::new(
             "VirtualBox",
             Status::Unusable,
             found,
@@ -100,12 +100,12 @@ fn version_in(output: &str) -> Option<Version> {
         .find_map(|line| parse_version(line.trim()))
 }
 
-fn check_version(version: &Version) -> Finding {
+fn check_version(version: &Version) -> HostCheck {
     let part = "VirtualBox";
     let (oldest, newest) = SUPPORTED;
     if *version < oldest {
         let found = format!("VirtualBox {version} is too old");
-        Finding::new(
+        HostCheck::new(
             part,
             Status::TooOld,
             found,
@@ -114,23 +114,23 @@ fn check_version(version: &Version) -> Finding {
     } else if *version > newest {
         let found =
             format!("VirtualBox {version} is newer than the supported versions (6.1 to 7.2)");
-        Finding::new(
+        HostCheck::new(
             part,
             Status::Limited,
             found,
             "if machines fail to start, upgrade Quorate",
         )
     } else {
-        Finding::ok(part, format!("VirtualBox {version}"))
+        HostCheck::ok(part, format!("VirtualBox {version}"))
     }
 }
 
 /// Checks that the installed Vagrant supports this version of VirtualBox.
-async fn vagrant(host: &Host, virtualbox: &Version) -> Option<Finding> {
+async fn vagrant(host: &Host, virtualbox: &Version) -> Option<HostCheck> {
     let vagrant = vagrant_version(host).await?;
     let needed = required_vagrant(virtualbox)?;
     if vagrant >= *needed {
-        return Some(Finding::ok(
+        return Some(HostCheck::ok(
             "Vagrant",
             format!("Vagrant {vagrant} supports VirtualBox {virtualbox}"),
         ));
@@ -140,12 +140,12 @@ async fn vagrant(host: &Host, virtualbox: &Version) -> Option<Finding> {
         "run `quorate setup --provider virtualbox`, or install Vagrant {needed} or newer from {}",
         tools::VAGRANT_SITE
     );
-    Some(Finding::new("Vagrant", Status::TooOld, found, fix))
+    Some(HostCheck::new("Vagrant", Status::TooOld, found, fix))
 }
 
-fn module(host: &Host, (device, module): (&str, &str)) -> Finding {
+fn module(host: &Host, (device, module): (&str, &str)) -> HostCheck {
     if host.has_file(device) {
-        return Finding::ok(module, "the kernel module is loaded");
+        return HostCheck::ok(module, "the kernel module is loaded");
     }
     // Only Oracle's packages include vboxconfig. Distribution packages use DKMS.
     let build = if host.has_file("/sbin/vboxconfig") {
@@ -164,7 +164,7 @@ fn module(host: &Host, (device, module): (&str, &str)) -> Finding {
                 with `sudo mokutil --import KEY` and reboot. KEY is /var/lib/shim-signed/mok/MOK.der, \
                 or /var/lib/dkms/mok.pub with Debian's DKMS";
     }
-    Finding::new(
+    HostCheck::new(
         module,
         Status::Unusable,
         format!("VirtualBox's kernel module {module} is not loaded"),
@@ -173,7 +173,7 @@ fn module(host: &Host, (device, module): (&str, &str)) -> Finding {
 }
 
 /// Checks whether KVM holds hardware virtualization, which prevents VirtualBox from using it.
-fn kvm(host: &Host, virtualbox: &Version) -> Option<Finding> {
+fn kvm(host: &Host, virtualbox: &Version) -> Option<HostCheck> {
     let module = ["kvm_intel", "kvm_amd"]
         .into_iter()
         .find(|module| host.has_file(&format!("/sys/module/{module}")))?;
@@ -192,14 +192,14 @@ fn kvm(host: &Host, virtualbox: &Version) -> Option<Finding> {
     };
     let shared = *virtualbox >= shared_since && kernel >= SHARED.1;
     if shared || !(machines || at_load) {
-        return Some(Finding::ok("KVM", "does not block VirtualBox"));
+        return Some(HostCheck::ok("KVM", "does not block VirtualBox"));
     }
     let found = "KVM is using hardware virtualization, so VirtualBox cannot start machines";
     let fix = format!(
         "shut down all KVM machines (see `virsh list`), then run `sudo modprobe -r {module} kvm`. \
          To make this permanent, boot with `kvm.enable_virt_at_load=0`"
     );
-    Some(Finding::new("KVM", Status::Conflict, found, fix))
+    Some(HostCheck::new("KVM", Status::Conflict, found, fix))
 }
 
 #[cfg(test)]

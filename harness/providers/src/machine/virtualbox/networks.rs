@@ -7,7 +7,7 @@
 use ipnet::Ipv4Net;
 use semver::Version;
 
-use crate::machine::finding::{Finding, Status};
+use crate::machine::finding::{HostCheck, Status};
 use crate::machine::host::Host;
 
 const FILE: &str = "/etc/vbox/networks.conf";
@@ -16,11 +16,11 @@ const SINCE: Version = Version::new(6, 1, 28);
 /// The allowed range if the file does not exist.
 const DEFAULT: &str = "192.168.56.0/21";
 
-pub(super) fn finding(host: &Host, version: &Version, network: Ipv4Net) -> Finding {
+pub(super) fn finding(host: &Host, version: &Version, network: Ipv4Net) -> HostCheck {
     let part = "host-only network";
     let allowed = allowed(host);
     if *version < SINCE || allowed.iter().any(|range| range.contains(&network)) {
-        return Finding::ok(part, format!("{network} is allowed"));
+        return HostCheck::ok(part, format!("{network} is allowed"));
     }
     let ranges = allowed
         .iter()
@@ -36,7 +36,7 @@ pub(super) fn finding(host: &Host, version: &Version, network: Ipv4Net) -> Findi
         format!("the lines `* {DEFAULT}` and `* {network}`")
     };
     let fix = format!("add {lines} to {FILE}, or choose an allowed network with `--network`");
-    Finding::new(part, Status::Conflict, found, fix)
+    HostCheck::new(part, Status::Conflict, found, fix)
 }
 
 /// Returns the allowed IPv4 ranges, from lines such as `* 10.0.0.0/8 192.168.0.0/16`.
@@ -67,7 +67,7 @@ fn network(word: &str) -> Option<Ipv4Net> {
 mod tests {
     use super::*;
 
-    fn finding_with(written: Option<&str>, version: &Version) -> Finding {
+    fn finding_with(written: Option<&str>, version: &Version) -> HostCheck {
         let directory = tempfile::tempdir().unwrap();
         if let Some(text) = written {
             std::fs::create_dir_all(directory.path().join("etc/vbox")).unwrap();

@@ -31,8 +31,8 @@ fn log(faults: &[(f64, FaultAction, &str)]) -> LogBuilder {
     for machine in ["master1", "master2", "master3"] {
         log.machine(1.0, machine, State::Running);
     }
-    for (at, verb, machine) in faults {
-        log.fault(*at, verb.clone(), machine);
+    for (at, action, machine) in faults {
+        log.fault(*at, action.clone(), machine);
     }
     log
 }
@@ -201,12 +201,12 @@ fn after_names_the_latest_fault_if_none_is_active() {
 
 #[test]
 fn after_omits_faults_that_were_injected_during_the_outage() {
-    for (at, verb, expected) in [
+    for (at, action, expected) in [
         (80.0, action("kill"), Some("kill master1")),
         (80.0, action("reboot"), Some("reboot master1")),
         (90.0, action("kill"), None),
     ] {
-        let mut log = log(&[(at, verb, "master1")]);
+        let mut log = log(&[(at, action, "master1")]);
         let invariant = "API outages stay below 20s".to_owned();
         log.add(
             0.0,
@@ -230,6 +230,7 @@ fn after_omits_faults_that_were_injected_during_the_outage() {
                 verdict: Verdict::Failed,
                 reason: String::new(),
                 symptom: Some(ScenarioPart::Invariant(0).into()),
+                error: None,
             },
         );
         assert_eq!(

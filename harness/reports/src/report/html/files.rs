@@ -20,7 +20,7 @@ pub(super) fn files(events: &[Event]) -> Vec<File> {
             role,
             machine,
             ..
-        } = &event.what
+        } = &event.kind
         else {
             continue;
         };

@@ -46,11 +46,11 @@ const SCRIPT: &str = include_str!("report.js");
 /// Renders the HTML report of a run.
 pub fn html(log: &Log) -> Result<String, minijinja::Error> {
     let summary = Summary::of(&log.events);
-    let history = History::of(&log.events);
+    let history = History::from_events(&log.events);
     let started = summary.run.started;
     let axis = timeline_range(&summary);
     let Range { start: zero, end } = axis;
-    let scenario = match log.events.first().map(|event| &event.what) {
+    let scenario = match log.events.first().map(|event| &event.kind) {
         Some(EventKind::RunStarted { text, .. }) => text.as_str(),
         _ => "",
     };
@@ -115,7 +115,7 @@ fn timeline_range(summary: &Summary) -> Range<Moment> {
 /// Serializes the API requests as JSON for the script.
 fn script_data(history: &History, started: Timestamp, axis: &Range<Moment>) -> Value {
     let mut requests = Vec::new();
-    for request in between(&history.requests, axis.start, axis.end) {
+    for request in between(history.clients.api_reads(), axis.start, axis.end) {
         let error = request.error.as_deref().unwrap_or_default();
         requests.push((
             request.sent.offset_from(axis.start),

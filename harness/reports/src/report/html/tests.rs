@@ -100,7 +100,11 @@ fn messages_show_no_backticks() {
 fn legend_explains_the_bars_of_clients() {
     let events = testing::recorded("tcp-check");
     let summary = Summary::of(&events);
-    let tracks = timeline::clients(&summary, &History::of(&events), &timeline_range(&summary));
+    let tracks = timeline::clients(
+        &summary,
+        &History::from_events(&events),
+        &timeline_range(&summary),
+    );
     let tracks = serde_json::to_value(tracks).unwrap();
     let page = page(events);
     let bars = tracks.as_array().unwrap().iter();

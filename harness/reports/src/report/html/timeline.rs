@@ -10,7 +10,7 @@ use std::time::Duration;
 use quorate_model::event::{Event, EventKind, Pod, Ready, Silence};
 use quorate_model::history::{History, Outage, Periods, between, idle, longest_break};
 use quorate_model::text::time;
-use quorate_model::{App, Effect, Moment, State};
+use quorate_model::{ClientId, Effect, Moment, Owner, State};
 use serde::Serialize;
 
 use crate::report::Summary;
@@ -97,8 +97,14 @@ pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
 
 /// Returns the rows at the top of the timeline, which show each client's availability.
 pub(super) fn clients(summary: &Summary, history: &History, axis: &Range<Moment>) -> Vec<Row> {
-    let mut rows = vec![client_row("API reads", &App::API, history, axis)];
-    for app in [&App::ApiWriter].into_iter().chain(history.apps.keys()) {
+    let mut rows = vec![client_row("API reads", &ClientId::API, history, axis)];
+    for app in [&ClientId::ApiWriter].into_iter().chain(
+        history
+            .clients
+            .logs()
+            .keys()
+            .filter(|app| !app.always_runs()),
+    ) {
         rows.push(client_row(&app.to_string(), app, history, axis));
     }
     let others = summary.applications.iter().flat_map(application_rows);
@@ -110,9 +116,9 @@ pub(super) fn clients(summary: &Summary, history: &History, axis: &Range<Moment>
 }
 
 /// Builds a client's row. The row has no gaps, so "ok" is distinguishable from "not measured".
-fn client_row(name: &str, app: &App, history: &History, axis: &Range<Moment>) -> Row {
-    let requests = history.requests_of(app);
-    let client_downtime = history.client_off(app);
+fn client_row(name: &str, client: &ClientId, history: &History, axis: &Range<Moment>) -> Row {
+    let requests = history.clients.requests_of(client);
+    let client_downtime = history.client_off_periods(client);
     let unmeasured = idle(requests, axis.start, axis.end)
         .into_iter()
         .filter(|gap| gap.end - gap.start > longest_break() || gap == axis);
@@ -217,8 +223,8 @@ fn application_rows(application: &Application) -> Vec<Row> {
 /// Returns a bar for each fault, from injection until it ended, or until `end` if still active.
 pub(super) fn faults(history: &History, end: Moment) -> Vec<Bar> {
     let faults = history.faults.iter().map(|fault| {
-        let name = fault.verb.describe(&fault.machine);
-        let class = if fault.over.is_some() {
+        let name = fault.action.describe(&fault.machine);
+        let class = if fault.ended_at.is_some() {
             "fault"
         } else {
             "fault active"
@@ -226,7 +232,7 @@ pub(super) fn faults(history: &History, end: Moment) -> Vec<Bar> {
         let title = format!("{name}: {}", shorten(&fault.proof));
         Bar {
             from: fault.begun,
-            to: fault.over.unwrap_or(end),
+            to: fault.ended_at.unwrap_or(end),
             ..bar(class, &name, title)
         }
     });
@@ -254,9 +260,13 @@ pub(super) fn outages(requests: &Requests, class: &str, label: &str) -> Vec<Bar>
 pub(super) fn lanes(events: &[Event], history: &History, axis: &Range<Moment>) -> Vec<Lane> {
     let end = axis.end;
     // The cluster's state is unknown after the observers stop.
-    let observed = history.requests.last().map_or(end, |request| request.done);
+    let observed = history
+        .clients
+        .api_reads()
+        .last()
+        .map_or(end, |request| request.done);
     let mut lanes: Vec<Lane> = history
-        .machines
+        .power_states
         .keys()
         .map(|name| Lane {
             name: name.clone(),
@@ -266,7 +276,7 @@ pub(super) fn lanes(events: &[Event], history: &History, axis: &Range<Moment>) -
     // Some changes, such as a power-off, are recorded late, so sort by the time they occurred.
     let mut events: Vec<&Event> = events
         .iter()
-        .filter(|event| event.at <= observed && changes_state(&event.what))
+        .filter(|event| event.at <= observed && changes_state(&event.kind))
         .collect();
     events.sort_by(|one, other| one.began().total_cmp(&other.began()));
     let mut past = History::default();
@@ -376,7 +386,7 @@ fn states(history: &History, machine: &str) -> Vec<(&'static str, String, Bar)> 
     add("etcd", "etcd", etcd_bar(history, machine));
     add("api-server", "API server", api_server_bar(history, machine));
     add("lease", "virtual IP", address_bar(history, machine));
-    for (component, leader) in &history.leaders {
+    for (component, leader) in history.leases.leaders() {
         if leader == machine {
             let title = format!("{component} on {machine} is the leader");
             add(
@@ -396,7 +406,7 @@ fn states(history: &History, machine: &str) -> Vec<(&'static str, String, Bar)> 
 /// Marks a healthy status as outdated if the machine is not running. The API server keeps serving
 /// the last status that it received.
 fn as_reported(reported: Bar, history: &History, machine: &str) -> Bar {
-    match history.machines.get(machine) {
+    match history.power_states.get(machine) {
         Some(state) if *state != State::Running && reported.class.starts_with("up") => {
             let Bar { label, title, .. } = reported;
             let title = format!("{title} according to the API, but the machine is {state}");
@@ -409,13 +419,13 @@ fn as_reported(reported: Bar, history: &History, machine: &str) -> Bar {
 fn machine_bar(history: &History, machine: &str) -> Option<Bar> {
     let network_state = history
         .active_faults(machine)
-        .flat_map(|fault| &fault.verb.effects)
+        .flat_map(|fault| &fault.action.effects)
         .find_map(|effect| match effect {
             Effect::Unplugged => Some("isolated"),
             Effect::Partitioned(_) => Some("partitioned"),
             _ => None,
         });
-    let (class, label) = match (history.machines.get(machine)?, network_state) {
+    let (class, label) = match (history.power_states.get(machine)?, network_state) {
         (State::Running, Some(label)) => ("isolated", label),
         (State::Running, None) => ("up", "running"),
         (State::Paused, _) => ("paused", "paused"),
@@ -437,7 +447,7 @@ fn node_bar(history: &History, machine: &str) -> Option<Bar> {
 }
 
 fn etcd_bar(history: &History, machine: &str) -> Option<Bar> {
-    let etcd = history.etcd.get(machine)?;
+    let etcd = history.etcd.statuses().get(machine)?;
     let leads = etcd.member.is_some() && etcd.member == etcd.leader;
     let (class, label) = if etcd.healthy && leads {
         ("up leads", "leader")
@@ -453,7 +463,7 @@ fn etcd_bar(history: &History, machine: &str) -> Option<Bar> {
 }
 
 fn api_server_bar(history: &History, machine: &str) -> Option<Bar> {
-    let server = history.servers.get(machine)?;
+    let server = history.api_server_readiness.get(machine)?;
     let (class, label) = if server.ready {
         ("up", "ready")
     } else {
@@ -475,24 +485,24 @@ fn with_error(title: String, error: Option<&str>) -> String {
 }
 
 fn address_bar(history: &History, machine: &str) -> Option<Bar> {
-    let is_held = **history.holds_virtual_ip.get(machine)? && history.halted(machine).is_none();
+    let is_held =
+        **history.holds_virtual_ip.get(machine)? && history.halted_state(machine).is_none();
     let title = format!("{machine} holds the virtual IP");
     is_held.then(|| bar("up leads", "holder", title))
 }
 
 /// Returns one pod per owner, preferring a ready one. A terminating pod and its replacement briefly
 /// coexist.
-fn pods_by_owner<'a>(history: &'a History, machine: &str) -> BTreeMap<&'a str, &'a Pod> {
+fn pods_by_owner<'a>(history: &'a History, machine: &str) -> BTreeMap<&'a Owner, &'a Pod> {
     let mut pods = BTreeMap::new();
-    for pod in history.pods.values() {
+    for pod in history.pods.current().values() {
         // Omit infrastructure pods, whose rows would crowd out the applications.
-        let is_infrastructure = ["/quorate-observer", "/kube-proxy"]
-            .iter()
-            .any(|suffix| pod.owner.ends_with(suffix));
+        let is_infrastructure =
+            ["quorate-observer", "kube-proxy"].contains(&pod.owner.name.as_str());
         if pod.node.as_deref() != Some(machine) || is_infrastructure {
             continue;
         }
-        let best = pods.entry(pod.owner.as_str()).or_insert(pod);
+        let best = pods.entry(&pod.owner).or_insert(pod);
         if pod.ready && !pod.terminating {
             *best = pod;
         }
@@ -562,7 +572,7 @@ mod tests {
     /// Returns a machine's bars as `(row, start, end, label)`.
     fn bars(events: &[Event], machine: &str) -> Vec<(String, f64, f64, String)> {
         let summary = Summary::of(events);
-        let history = History::of(events);
+        let history = History::from_events(events);
         let lanes = lanes(events, &history, &(Moment::START..summary.run.last_event()));
         let lane = lanes.into_iter().find(|lane| lane.name == machine).unwrap();
         let bars = |row: Row| {
@@ -703,7 +713,7 @@ mod tests {
             (2.0, "new", "Running", true),
             (3.0, "old", "absent", false),
         ] {
-            let owner = "sh-cgi".to_owned();
+            let owner = "sh-cgi".into();
             let pod = pod.to_owned();
             let phase = phase.to_owned();
             let node = Some("m1".to_owned());
@@ -783,7 +793,7 @@ mod tests {
         for tick in (0..=40).chain(80..=120) {
             log.sample(f64::from(tick) / 4.0, !(20..28).contains(&tick), 0.0);
         }
-        let history = History::of(&log.finish());
+        let history = History::from_events(&log.finish());
         let rows = clients(
             &Summary::default(),
             &history,

@@ -48,7 +48,11 @@ impl Terminal {
     /// Creates a terminal that writes to standard error.
     pub fn new(mode: Mode) -> Self {
         let dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
-        let size = console::Term::stderr().size_checked().filter(|_| !dumb);
+        let size = if dumb {
+            None
+        } else {
+            console::Term::stderr().size_checked()
+        };
         let out = Box::new(output::stderr());
         Self::on(mode, size.map(|(_, columns)| columns.into()), out)
     }
@@ -91,7 +95,7 @@ impl Terminal {
                         let Some(event) = event else { return self };
                         // Mask secrets first, because a line break could split one.
                         self.event(&quorate_model::secret::masked(&event));
-                        if matches!(event.what, EventKind::RunEnded { .. }) {
+                        if matches!(event.kind, EventKind::RunEnded { .. }) {
                             return self;
                         }
                     }
@@ -127,7 +131,7 @@ impl Terminal {
     pub fn conclude(&mut self, directory: &Path) {
         self.guarded(|terminal| {
             if !matches!(
-                terminal.events.last().map(|event| &event.what),
+                terminal.events.last().map(|event| &event.kind),
                 Some(EventKind::RunEnded { .. })
             ) {
                 return Ok(());

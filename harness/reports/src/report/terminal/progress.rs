@@ -27,8 +27,6 @@ pub(super) struct Progress {
     label: Option<String>,
     /// The status line, if the output is a TTY.
     status: Option<ProgressBar>,
-    /// Whether the console is open, in which case cluster changes are shown too.
-    is_interactive: bool,
     describer: Describer,
     clock: StepClock,
     phase: Option<Phase>,
@@ -61,7 +59,6 @@ impl Progress {
             verbose,
             label: None,
             status,
-            is_interactive: false,
             describer: Describer::default(),
             clock: StepClock::default(),
             phase: None,
@@ -83,30 +80,13 @@ impl Progress {
     pub(super) fn event(&mut self, event: &Event, out: &mut dyn Write) -> Result<()> {
         self.clock.apply(event);
         let text = self.describer.describe_change(event);
-        let line = match &event.what {
+        let line = match &event.kind {
             EventKind::RunStarted {
                 run,
                 scenario,
                 path,
                 ..
             } => Some(format!("{scenario}: run {run} of {path}")),
-            EventKind::ConsoleOpened => {
-                self.is_interactive = true;
-                self.running.clear();
-                self.status
-                    .take()
-                    .iter()
-                    .for_each(ProgressBar::finish_and_clear);
-                None
-            }
-            EventKind::Node { .. }
-            | EventKind::ComponentLease { .. }
-            | EventKind::Selection { .. }
-            | EventKind::VirtualIp { .. }
-                if self.is_interactive =>
-            {
-                text.map(|text| format!("  {text}"))
-            }
             EventKind::SpanStarted { .. } => self.start(event),
             EventKind::Progress {
                 span,
@@ -138,9 +118,8 @@ impl Progress {
             | EventKind::Violation { .. }
             | EventKind::Unexplained { .. }
             | EventKind::Notice { .. } => text.map(|text| bold(&format!("! {text}"))),
-            _ => text
-                .filter(|_| self.verbose)
-                .map(|text| dim(&format!("  {text}"))),
+            _ if self.verbose => text.map(|text| dim(&format!("  {text}"))),
+            _ => None,
         };
         if let Some(line) = line {
             self.line(event.at, &line, out)?;
@@ -193,7 +172,7 @@ impl Progress {
             machine,
             step,
             ..
-        } = &event.what
+        } = &event.kind
         else {
             return None;
         };
@@ -227,10 +206,12 @@ impl Progress {
             format!("{verdict}: ")
         };
         // Show only the first line. The verdict includes the full command output.
-        let message = message.filter(|_| verdict != Verdict::Interrupted);
-        let message = message.map_or(String::new(), |message| {
-            format!(": {}", first_line(message))
-        });
+        let message = match message {
+            Some(message) if verdict != Verdict::Interrupted => {
+                format!(": {}", first_line(message))
+            }
+            _ => String::new(),
+        };
         (matters || self.verbose).then(|| {
             format!(
                 "{} {word}{} ({}){message}",

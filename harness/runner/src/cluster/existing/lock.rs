@@ -130,7 +130,7 @@ impl Lock {
         let label = format!("{action} the lock on {}", machine.machine());
         let stdout = script
             .label(label)
-            .deadline(TIMEOUT * quorate_model::slowness::slowness())
+            .timeout(TIMEOUT * quorate_model::timeouts::timeout_multiplier())
             .output()
             .await?
             .stdout;

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use lock::Lock;
-use quorate_engine::failure::{Result, end, run_error, stopped, within};
+use quorate_engine::failure::{Result, end_span, run_error, stopped, with_timeout};
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Phase;
 use quorate_model::problem::{Error, Problem};
@@ -23,7 +23,7 @@ use quorate_providers::machine::vagrant;
 use quorate_remote::fleet::Fleet;
 use tokio_util::sync::CancellationToken;
 
-use super::{Context, Outcome, prepare};
+use super::{RunContext, RunOutcome, prepare};
 use crate::attach::credentials;
 use crate::execute::{Execution, require_support};
 use crate::render::Workloads;
@@ -37,18 +37,20 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Locks the cluster and runs the scenario. Reverts the faults and collects the logs even if the
 /// scenario fails.
-pub(super) async fn run(context: &mut Context, attachment: &Attachment) -> Result<Outcome> {
+pub(super) async fn run(context: &mut RunContext, attachment: &Attachment) -> Result<RunOutcome> {
     prepare::render(context, None).await?;
     let context = &*context;
     let span = context.recorder.span(Phase::Prepare, "check the machines");
-    let (fleet, lock) = end(&span, check_and_lock(context, attachment).await)?;
+    let (fleet, lock) = end_span(&span, check_and_lock(context, attachment).await)?;
     context.record_settings(Some("existing"));
     let testbed = &context.testbed(fleet, context.directory(), None, None);
     let work = async {
         let execution = Execution::new(testbed);
         let scenario = async {
             connect(testbed, attachment).boxed_local().await?;
-            execution.run(&context.input, std::future::pending()).await
+            execution
+                .run(context.link.take(), std::future::pending())
+                .await
         };
         let ended = scenario.boxed_local().await;
         let reverted = execution.wind_down(&ended).await;
@@ -56,7 +58,7 @@ pub(super) async fn run(context: &mut Context, attachment: &Attachment) -> Resul
         testbed.fleet.close().await;
         ended.and(reverted).and(finished)
     };
-    Ok(Outcome {
+    Ok(RunOutcome {
         result: lock
             .renew_during(work.boxed_local())
             .await
@@ -66,7 +68,7 @@ pub(super) async fn run(context: &mut Context, attachment: &Attachment) -> Resul
 }
 
 /// Checks the machines, and locks them for this run.
-async fn check_and_lock(context: &Context, attachment: &Attachment) -> Result<(Fleet, Lock)> {
+async fn check_and_lock(context: &RunContext, attachment: &Attachment) -> Result<(Fleet, Lock)> {
     let directory = &context.own_cluster.directory;
     let machines =
         ExistingMachines::new(attachment, context.scenario.cluster.network).map_err(run_error)?;
@@ -171,7 +173,10 @@ async fn connect(testbed: &Testbed, attachment: &Attachment) -> Result<()> {
             })
             .map_err(run_error)
     };
-    end(&span, within(TIMEOUT, &span, &testbed.cancel, work).await)
+    end_span(
+        &span,
+        with_timeout(TIMEOUT, &span, &testbed.cancel, work).await,
+    )
 }
 
 /// Lists the objects and data that a run would create in an existing cluster, for `quorate plan`.

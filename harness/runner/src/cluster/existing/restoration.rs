@@ -15,8 +15,8 @@ use jiff::Timestamp;
 use kube::Client;
 use quorate_model::history::log;
 use quorate_model::problem::Error;
-use quorate_model::record::{EVENTS, Recorder};
-use quorate_model::slowness::slowness;
+use quorate_model::record::{EVENT_LOG_FILE, Recorder};
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Attachment, Cluster, Login, MachineName, State};
 use quorate_providers::machine::existing::ExistingMachines;
 use quorate_providers::machine::vagrant;
@@ -218,7 +218,7 @@ impl<'a> Restoration<'a> {
         let cleared = clear_until_done(self.client().await?, ClearScope::Namespace, |message| {
             _ = last_error.replace(message);
         });
-        timeout(TIMEOUT * slowness(), cleared)
+        timeout(TIMEOUT * timeout_multiplier(), cleared)
             .await
             .map_err(|_| last_error.take())?
     }
@@ -233,14 +233,16 @@ impl<'a> Restoration<'a> {
         let removed = owned::remove(&client, &owned, Some(ended), |message| {
             _ = last_error.replace(message);
         });
-        Ok(timeout(owned::REMOVAL_TIMEOUT * slowness(), removed)
-            .await
-            .map_err(|_| last_error.take())?)
+        Ok(
+            timeout(owned::REMOVAL_TIMEOUT * timeout_multiplier(), removed)
+                .await
+                .map_err(|_| last_error.take())?,
+        )
     }
 
     /// Returns the time of the run's last event, or the log's modification time if it is damaged.
     fn end_of_run(&self) -> Result<Timestamp, Error> {
-        let path = self.directory.path().join(EVENTS);
+        let path = self.directory.path().join(EVENT_LOG_FILE);
         match log::read(&path).ok().and_then(|mut log| log.events.pop()) {
             Some(last) => Ok(last.wall),
             None => Ok(path.metadata()?.modified()?.try_into()?),

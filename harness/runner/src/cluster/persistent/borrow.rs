@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::FutureExt;
-use quorate_engine::failure::{Failure, Result, end, run_error};
+use quorate_engine::failure::{Failure, Result, end_span, run_error};
 use quorate_model::event::{EventKind, Phase};
 use quorate_model::problem::Problem;
 use quorate_providers::artifact::NodeImage;
@@ -12,17 +12,18 @@ use quorate_providers::machine::site::VmBox;
 use super::{BorrowedCluster, PersistentCluster, REBUILD_HINT, renewal};
 use crate::Ending;
 use crate::cluster::disposable::DisposableCluster;
-use crate::cluster::{Context, Outcome};
+use crate::cluster::{RunContext, RunOutcome};
 use crate::testbed::PersistentClusterState;
 
 /// How long the cluster may take to recover from the previous run. Its API may still be starting.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Returns the persistent cluster if the run is allowed to use it and the topologies match.
-pub(in crate::cluster) fn find(context: &Context) -> Result<Option<PersistentCluster>> {
-    let found = PersistentCluster::find()
-        .map_err(run_error)?
-        .filter(|_| context.options.uses_persistent);
+pub(in crate::cluster) fn find(context: &RunContext) -> Result<Option<PersistentCluster>> {
+    if !context.options.uses_persistent {
+        return Ok(None);
+    }
+    let found = PersistentCluster::find().map_err(run_error)?;
     let Some(record) = found.as_ref().and_then(PersistentCluster::record) else {
         return Ok(None);
     };
@@ -30,15 +31,15 @@ pub(in crate::cluster) fn find(context: &Context) -> Result<Option<PersistentClu
         context,
         record.topology_mismatch(&context.scenario, &context.options),
     )?;
-    Ok(found.filter(|_| is_usable))
+    Ok(if is_usable { found } else { None })
 }
 
 /// Runs the scenario. Returns `None` if the cluster's software or workload does not match.
 pub(in crate::cluster) async fn run(
-    context: &mut Context,
+    context: &mut RunContext,
     persistent: PersistentCluster,
     image: &NodeImage,
-) -> Result<Option<Outcome>> {
+) -> Result<Option<RunOutcome>> {
     let Some(borrowed) = take(context, persistent, image).await? else {
         return Ok(None);
     };
@@ -83,7 +84,7 @@ pub(in crate::cluster) async fn run(
 /// Waits for the persistent cluster's lock, then borrows the cluster if its software and workload
 /// match.
 async fn take(
-    context: &Context,
+    context: &RunContext,
     persistent: PersistentCluster,
     image: &NodeImage,
 ) -> Result<Option<BorrowedCluster>> {
@@ -101,7 +102,7 @@ async fn take(
             .or_else(|| record.workload_mismatch(&context.workloads)),
         None => Some("no longer exists".to_owned()),
     };
-    if !end(&span, accept_match(context, mismatch))? {
+    if !end_span(&span, accept_match(context, mismatch))? {
         return Ok(None);
     }
     let span = context.recorder.span(Phase::Prepare, "check the machines");
@@ -109,7 +110,7 @@ async fn take(
         .cancel
         .run_until_cancelled(locked.take().boxed_local())
         .await;
-    let (borrowed, notes) = end(
+    let (borrowed, notes) = end_span(
         &span,
         borrowed.ok_or(Failure::Interrupted)?.map_err(run_error),
     )?;
@@ -120,7 +121,7 @@ async fn take(
 
 /// Returns `true` if there is no `mismatch`. A mismatch is an error for `quorate up`, and a notice
 /// for other runs, which then use a different cluster.
-fn accept_match(context: &Context, mismatch: Option<String>) -> Result<bool> {
+fn accept_match(context: &RunContext, mismatch: Option<String>) -> Result<bool> {
     let Some(mismatch) = mismatch else {
         return Ok(true);
     };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use quorate_model::problem::Error;
 use quorate_model::record::Recorder;
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Layout, MachineName, State};
 use quorate_providers::machine::built::BuiltMachines;
 use quorate_remote::fleet::Fleet;
@@ -52,7 +52,7 @@ async fn revert(
             .map(|machine| power_on(machines, fleet, &machine.name, cancel)),
     )
     .await?;
-    let mut notes = Vec::from_iter(power_notes.into_iter().flatten());
+    let mut notes: Vec<_> = power_notes.into_iter().flatten().collect();
 
     let faults = active_faults(&ledger);
     if !faults.is_empty() {
@@ -122,7 +122,7 @@ async fn power_on(
 pub(super) async fn clear_writes(directory: &RunDirectory) {
     if let Ok(client) = ClusterRecord::access(directory).through_balancer().await {
         let _ = timeout(
-            CLEAR_TIMEOUT * slowness(),
+            CLEAR_TIMEOUT * timeout_multiplier(),
             clear_until_done(client, ClearScope::Writes, drop),
         )
         .await;

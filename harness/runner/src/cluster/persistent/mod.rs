@@ -106,7 +106,7 @@ impl PersistentCluster {
             attempts += 1;
             if attempts == ATTEMPTS_BEFORE_NOTICE {
                 notify(
-                    "waiting for the persistent cluster: a console or run is using it, or its \
+                    "waiting for the persistent cluster: another run is using it, or its \
                      faults are being reverted",
                 );
             }

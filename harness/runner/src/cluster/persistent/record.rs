@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use ipnet::Ipv4Net;
 use quorate_builder::recipe::Recipe;
@@ -19,15 +19,13 @@ use quorate_providers::artifact::NodeImage;
 use quorate_providers::machine::built::BuiltMachines;
 use quorate_providers::machine::providers;
 use quorate_providers::machine::site::{MachineSite, VmBox};
-use quorate_remote::access::{Access, Recipient};
+use quorate_remote::access::Access;
 use quorate_remote::fleet::Fleet;
-use quorate_remote::proxy;
-use quorate_syntax::command::quote;
 use serde::{Deserialize, Serialize};
 
 use crate::Options;
 use crate::cluster::{balancer, settings};
-use crate::render::{HELM_OVERRIDES, RenderedPart, Workloads};
+use crate::render::{RenderedPart, Workloads};
 use crate::state::{RunDirectory, StoreError};
 use crate::testbed::Testbed;
 use crate::workload::{self, owned};
@@ -115,10 +113,7 @@ impl ClusterRecord {
         testbed: &Testbed,
         directory: &RunDirectory,
     ) -> Result<(), Error> {
-        self.exports = exports(
-            testbed,
-            &testbed.access.export_kubeconfig(Recipient::Person)?,
-        );
+        self.exports = testbed.shell_setup()?;
         let file = tempfile::NamedTempFile::new_in(directory.credentials())?;
         serde_json::to_writer(&file, &*self)?;
         file.as_file().sync_all()?;
@@ -213,8 +208,8 @@ impl ClusterRecord {
             .then(|| "has a different version of Kubernetes or its tools".to_owned())
     }
 
-    /// Like [`Self::topology_mismatch`], but compares the workload. A run can add its scenario's parts
-    /// unless their objects conflict with installed ones.
+    /// Like [`Self::topology_mismatch`], but compares the workload. A run can add its scenario's
+    /// parts unless their objects conflict with installed ones.
     pub(in crate::cluster) fn workload_mismatch(&self, workloads: &Workloads) -> Option<String> {
         let clashing = workloads.own.iter().filter(|rendered| {
             owned::created_by(&rendered.part, &rendered.manifest)
@@ -319,30 +314,6 @@ fn rank(setting: &str) -> u8 {
         Some(_) => 1,
         None => 2,
     }
-}
-
-/// Returns shell commands that select `kubeconfig` and bypass any HTTP proxy for the cluster.
-fn exports(testbed: &Testbed, kubeconfig: &Path) -> Vec<String> {
-    let mut lines = vec![format!(
-        "export KUBECONFIG={}",
-        quote(&kubeconfig.display().to_string())
-    )];
-    let overrides = HELM_OVERRIDES
-        .iter()
-        .filter(|name| std::env::var_os(name).is_some());
-    lines.extend(overrides.map(|name| format!("unset {name}")));
-    let binaries = testbed.workloads.binaries.iter();
-    lines.extend(binaries.map(|directory| {
-        format!(
-            "export PATH=\"$PATH\":{}",
-            quote(&directory.display().to_string())
-        )
-    }));
-    if !proxy::variables().is_empty() {
-        let bypass = proxy::bypass(&testbed.scenario.cluster);
-        lines.extend(bypass.map(|(name, hosts)| format!("export {name}={}", quote(&hosts))));
-    }
-    lines
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ mod tests;
 use quorate_model::event::Pod;
 use quorate_model::event::names::IGNORE_REPLICAS;
 use quorate_model::history::{FaultRecord, History, Liveness};
-use quorate_model::{Cluster, Evaluation, Machine, Mismatch, Subject, SymptomKind};
+use quorate_model::{Cluster, Evaluation, Machine, Mismatch, Owner, Subject, SymptomKind};
 
 use super::survivors;
 use crate::check::pods;
@@ -23,7 +23,8 @@ const MAX_CONTROLLERS: usize = 3;
 pub(super) fn evaluate(cluster: &Cluster, history: &History) -> Evaluation {
     let impact = FaultImpact::new(cluster, history);
     let shortfalls = history
-        .replicas
+        .pods
+        .desired_replicas()
         .iter()
         .filter_map(|(controller, declared)| shortfall(controller, *declared, &impact, history))
         .take(MAX_CONTROLLERS);
@@ -40,7 +41,7 @@ pub(super) fn evaluate(cluster: &Cluster, history: &History) -> Evaluation {
 
 /// Describes a controller's missing pods, or returns `None` if enough are ready.
 fn shortfall(
-    controller: &str,
+    controller: &Owner,
     declared: usize,
     impact: &FaultImpact<'_>,
     history: &History,
@@ -48,8 +49,9 @@ fn shortfall(
     let needed = declared.saturating_sub(impact.affected_replicas(controller));
     let (ready, unready): (Vec<&Pod>, Vec<&Pod>) = history
         .pods
+        .current()
         .values()
-        .filter(|pod| pod.owner == controller && pod.is_live() && !impact.affects(pod))
+        .filter(|pod| pod.owner == *controller && pod.is_live() && !impact.affects(pod))
         .partition(|pod| is_ready(pod, history));
     if ready.len() >= needed {
         return None;
@@ -69,7 +71,7 @@ fn shortfall(
     let ready = ready.len();
     let shortfall =
         cause.map(|cause| format!("{controller} has {ready} of {needed} ready pods: {cause}"));
-    Some(shortfall.with(Subject::Workload(controller.to_owned())))
+    Some(shortfall.with(Subject::Workload(controller.clone())))
 }
 
 /// Returns true if `pod` is ready and not known to be dead. The API keeps reporting a pod as ready
@@ -91,7 +93,7 @@ struct FaultImpact<'a> {
 impl<'a> FaultImpact<'a> {
     fn new(cluster: &'a Cluster, history: &'a History) -> Self {
         let faults: Vec<_> = history
-            .injected()
+            .injected_faults()
             .filter(|fault| fault.period().contains(&history.now))
             .collect();
         let snapshots = faults
@@ -99,7 +101,7 @@ impl<'a> FaultImpact<'a> {
             .map(|fault| fault.begun)
             .chain(history.injection.as_ref().map(|injection| injection.begun))
             .chain([history.now])
-            .map(|at| history.live_pods_at(at).collect())
+            .map(|at| history.pods.live_at(at).collect())
             .collect();
         Self {
             history,
@@ -115,18 +117,22 @@ impl<'a> FaultImpact<'a> {
         let Some(node) = pod.node.as_deref() else {
             return false;
         };
-        let mut survivors = self.survivors.iter();
-        let mut faults = self.faults.iter();
-        !survivors.any(|survivor| survivor.name.as_str() == node)
-            || self.history.injection_on(node).is_some()
-            || faults.any(|fault| fault.pods.get(&pod.pod) == Some(&pod.uid))
+        let node_survives = self
+            .survivors
+            .iter()
+            .any(|machine| machine.name.as_str() == node);
+        let pod_is_hit = self
+            .faults
+            .iter()
+            .any(|fault| fault.pods.get(&pod.pod) == Some(&pod.uid));
+        !node_survives || pod_is_hit || self.history.injection_on(node).is_some()
     }
 
     /// Returns the number of a controller's replicas that are affected by faults. Evicted pods are
     /// included, because their replacements may be unschedulable until the fault is reverted.
-    fn affected_replicas(&self, controller: &str) -> usize {
+    fn affected_replicas(&self, controller: &Owner) -> usize {
         let affected_in = |pods: &Vec<&Pod>| {
-            let replicas = pods.iter().filter(|pod| pod.owner == controller);
+            let replicas = pods.iter().filter(|pod| pod.owner == *controller);
             replicas.filter(|pod| self.affects(pod)).count()
         };
         self.snapshots.iter().map(affected_in).max().unwrap_or(0)

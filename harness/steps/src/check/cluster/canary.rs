@@ -7,9 +7,9 @@ use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{Endpoints, Node, Pod, Service};
 use kube::api::{Api, DeleteParams, ListParams, PostParams};
 use kube::{Client, ResourceExt};
-use quorate_model::slowness::slowness;
-use quorate_model::{Evaluation, Machine, Obstacle, Subject, SymptomKind};
-use quorate_observers::probe::{self, ANSWER_TIMEOUT, CANARY, NAMESPACE, within};
+use quorate_model::timeouts::timeout_multiplier;
+use quorate_model::{Evaluation, Machine, NodeMapping, NodeName, Obstacle, Subject, SymptomKind};
+use quorate_observers::probe::{ANSWER_TIMEOUT, CANARY, NAMESPACE, within};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -35,15 +35,15 @@ impl Canary {
         client: &Client,
         observers: &DaemonSet,
         machines: &[&Machine],
+        mapping: &NodeMapping,
     ) -> Result<Self, Evaluation> {
         let all = ListParams::default();
         let mut nodes = call_api(Api::<Node>::all(client.clone()).list(&all))
             .await?
             .items;
         nodes.retain(|node| {
-            machines
-                .iter()
-                .any(|machine| machine.name.as_str() == probe::machine(&node.name_any()))
+            let name = mapping.machine_of(NodeName(&node.name_any()));
+            machines.iter().any(|machine| machine.name == name)
         });
         let name = format!("{CANARY}-{:x}", jiff::Timestamp::now().as_microsecond());
         // Construct the guard first, because the pod may be created even if the request fails.
@@ -145,7 +145,7 @@ impl Drop for Canary {
 /// Service is garbage-collected through its owner reference.
 async fn delete(pods: Api<Pod>, name: String) -> bool {
     within(
-        ANSWER_TIMEOUT * slowness(),
+        ANSWER_TIMEOUT * timeout_multiplier(),
         "answer",
         pods.delete(&name, &DeleteParams::default().grace_period(0)),
     )
@@ -215,7 +215,7 @@ async fn call_api_within<T>(
     problem: &str,
     request: impl Future<Output = kube::Result<T>>,
 ) -> Result<T, Evaluation> {
-    let answer = within(timeout * slowness(), "answer", async {
+    let answer = within(timeout * timeout_multiplier(), "answer", async {
         match request.await {
             Err(kube::Error::Api(status)) => Ok(Err(Evaluation::fails(format!(
                 "{problem}: {}",

@@ -10,18 +10,18 @@ use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::Service;
 use kube::api::{Api, ListParams};
 use quorate_model::problem::Error;
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{
-    Destination, Evaluation, Machine, MachineName, Obstacle, Probe, Subject, SymptomKind, Unknown,
+    DNS_LABEL, Destination, Evaluation, Machine, MachineName, Obstacle, Probe, Subject,
+    SymptomKind, Unknown,
 };
 use quorate_observers::Relay;
 use quorate_observers::probe::{ANSWER_TIMEOUT, NAMESPACE, failures};
-use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use super::canary::{Canary, call_api};
 use crate::check::app;
-use crate::check::definition::{TestContext, TestOutcome};
+use crate::check::definition::{ProbeContext, ProbeOutcome};
 
 /// A script that prints `ADDRESS SERVICE` for each Service backend configured on a node.
 const SERVICE_TARGETS: &str = include_str!("service-targets.sh");
@@ -38,7 +38,7 @@ const REQUESTS_PER_MASTER: usize = 3;
 type PartResult<T = ()> = Result<T, Evaluation>;
 
 pub(super) struct SmokeTest<'a> {
-    context: &'a TestContext<'a>,
+    context: &'a ProbeContext<'a>,
     survivors: Vec<&'a Machine>,
     lost: Vec<&'a Machine>,
     /// The observer pod on each survivor.
@@ -46,12 +46,12 @@ pub(super) struct SmokeTest<'a> {
     /// The result to report if the test times out now.
     pending: RefCell<Evaluation>,
     /// The parts that cannot be tested on this cluster, each with the reason.
-    untried: RefCell<BTreeSet<&'static str>>,
+    skipped: RefCell<BTreeSet<&'static str>>,
 }
 
 impl<'a> SmokeTest<'a> {
     pub(super) fn new(
-        context: &'a TestContext<'a>,
+        context: &'a ProbeContext<'a>,
         survivors: Vec<&'a Machine>,
         lost: Vec<&'a Machine>,
     ) -> Self {
@@ -72,16 +72,20 @@ impl<'a> SmokeTest<'a> {
                 Obstacle::Quorate,
                 "timed out waiting for a machine to respond",
             )),
-            untried: RefCell::default(),
+            skipped: RefCell::default(),
         }
     }
 
-    pub(super) async fn run(self) -> TestOutcome {
-        let evaluation = match timeout(TIMEOUT * slowness(), Box::pin(self.all_parts())).await {
-            Ok(result) => result.err().unwrap_or(Evaluation::True),
-            Err(_) => self.pending.into_inner(),
-        };
-        (evaluation, json!({ "untried": self.untried }))
+    pub(super) async fn run(self) -> ProbeOutcome {
+        let evaluation =
+            match timeout(TIMEOUT * timeout_multiplier(), Box::pin(self.all_parts())).await {
+                Ok(result) => result.err().unwrap_or(Evaluation::True),
+                Err(_) => self.pending.into_inner(),
+            };
+        ProbeOutcome {
+            skipped: self.skipped.take().into_iter().collect(),
+            ..evaluation.into()
+        }
     }
 
     async fn all_parts(&self) -> PartResult {
@@ -95,7 +99,7 @@ impl<'a> SmokeTest<'a> {
     /// survivor.
     async fn test_pods(&self) -> PartResult {
         let Some(observers) = self.observers().await? else {
-            self.untried.borrow_mut().insert(
+            self.skipped.borrow_mut().insert(
                 "new pods and requests from pods, because its observer pods are unavailable",
             );
             return Ok(());
@@ -107,7 +111,13 @@ impl<'a> SmokeTest<'a> {
         self.pending.replace(
             Evaluation::fails("a new pod was not admitted in time").with(SymptomKind::NotAdmitted),
         );
-        let canary = Canary::create(client, &observers, &self.survivors).await?;
+        let canary = Canary::create(
+            client,
+            &observers,
+            &self.survivors,
+            &self.context.cluster.node_mapping(),
+        )
+        .await?;
         self.retry(async || canary.is_ready().await).await;
         self.connect_to(&canary.address, SymptomKind::RequestsFailed)
             .await;
@@ -179,7 +189,7 @@ impl<'a> SmokeTest<'a> {
             .await
             .map_err(|error| Unknown::new(Obstacle::Quorate, error.to_string()))?;
         if targets.trim().is_empty() {
-            self.untried
+            self.skipped
                 .borrow_mut()
                 .insert("whether Services avoid a lost machine, because no kube-proxy runs");
         }
@@ -214,6 +224,7 @@ impl<'a> SmokeTest<'a> {
             .context
             .history
             .pods
+            .current()
             .values()
             .filter(|pod| !pod.has_ended());
         machine.ip.to_string() == address
@@ -239,13 +250,13 @@ impl<'a> SmokeTest<'a> {
 
     async fn has_dns(&self) -> PartResult<bool> {
         let services = Api::<Service>::all(self.context.observers.balancer().clone());
-        let labels = ListParams::default().labels("k8s-app=kube-dns");
+        let labels = ListParams::default().labels(DNS_LABEL);
         let has_dns = !call_api(services.list_metadata(&labels))
             .await?
             .items
             .is_empty();
         if !has_dns {
-            self.untried
+            self.skipped
                 .borrow_mut()
                 .insert("DNS names of Services, because no Service has the label k8s-app=kube-dns");
         }

@@ -11,7 +11,7 @@ use quorate_model::{
     Cluster, Evaluation, FaultAction, MachineName, Moment, Placement, State, Unknown,
 };
 
-use crate::check::{Always, Check, DaemonSet, Invariant, Threshold, evaluate};
+use crate::check::{Check, DaemonSet, DeclaredInvariant, Invariant, ThresholdEvaluator, evaluate};
 
 pub(in crate::check) const MASTERS: [&str; 3] = ["master1", "master2", "master3"];
 
@@ -78,15 +78,15 @@ pub(super) fn with_threshold<T>(
     history: &History,
     from: f64,
     steps_ended: Moment,
-    query: impl FnOnce(Threshold<'_>) -> T,
+    query: impl FnOnce(ThresholdEvaluator<'_>) -> T,
 ) -> T {
-    let always = Always {
+    let always = DeclaredInvariant {
         invariant: invariant.clone(),
         line: 1,
         known_failure: None,
         except: Vec::new(),
     };
-    query(Threshold {
+    query(ThresholdEvaluator {
         always: &always,
         cluster: &cluster(),
         history,
@@ -124,7 +124,7 @@ impl HistoryBuilder {
         self.0.apply(&Event {
             at: Moment::from_secs(at),
             wall: wall(at),
-            what,
+            kind: what,
         });
         self
     }
@@ -249,7 +249,7 @@ impl HistoryBuilder {
         started: f64,
         terminating: bool,
     ) -> Self {
-        let owner = owner.to_owned();
+        let owner = owner.into();
         let pod = pod.to_owned();
         let node = node.map(str::to_owned);
         let phase = "Running".to_owned();
@@ -378,6 +378,16 @@ impl HistoryBuilder {
         )
     }
 
+    /// Reports every pod again, after `change` has modified it.
+    pub(in crate::check) fn with_each_pod(mut self, change: impl Fn(&mut Pod)) -> Self {
+        let at = self.0.now.since_start();
+        for mut pod in self.0.pods.current().clone().into_values() {
+            change(&mut pod);
+            self = self.add(at, EventKind::Pod(pod));
+        }
+        self
+    }
+
     /// Records a fault or revert that began at `begun` and was verified at `at`.
     pub(in crate::check) fn fault(
         self,
@@ -390,9 +400,9 @@ impl HistoryBuilder {
             .0
             .faults
             .iter()
-            .filter(|fault| fault.machine == machine && fault.over.is_none());
+            .filter(|fault| fault.machine == machine && fault.is_active());
         let reverted = active
-            .map(|fault| fault.verb.clone())
+            .map(|fault| fault.action.clone())
             .filter(|active| action.ends(active))
             .collect();
         let machine = machine.to_owned();
@@ -402,7 +412,7 @@ impl HistoryBuilder {
             at,
             EventKind::Fault {
                 step: None,
-                verb: Box::new(action),
+                action: Box::new(action),
                 machine,
                 reverted,
                 begun,

@@ -18,18 +18,18 @@ const STARTED: f64 = 8.0;
 const NOW: f64 = 100.0;
 
 /// Returns the history 80 s after a fault.
-fn after(verb: &FaultAction) -> HistoryBuilder {
-    let builder = HistoryBuilder::healthy().fault(20.0, 21.0, verb.clone(), VICTIM);
+fn after(action: &FaultAction) -> HistoryBuilder {
+    let builder = HistoryBuilder::healthy().fault(20.0, 21.0, action.clone(), VICTIM);
     let reporting =
         |builder: HistoryBuilder| builder.lease(90.0, VICTIM, 90.0).lease(NOW, VICTIM, NOW);
-    let cuts_off_kubelet = verb.has(&Effect::Unplugged)
-        || verb.partitioned_from().is_some()
-        || verb.blocked_ports().is_some();
-    let mut builder = match verb {
-        _ if verb.has(&Effect::PoweredOff) => builder.machine(21.0, VICTIM, State::Stopped),
-        _ if verb.has(&Effect::Paused) => builder.machine(21.0, VICTIM, State::Paused),
+    let cuts_off_kubelet = action.has(&Effect::Unplugged)
+        || action.partitioned_from().is_some()
+        || action.blocked_ports().is_some();
+    let mut builder = match action {
+        _ if action.has(&Effect::PoweredOff) => builder.machine(21.0, VICTIM, State::Stopped),
+        _ if action.has(&Effect::Paused) => builder.machine(21.0, VICTIM, State::Paused),
         _ if cuts_off_kubelet => builder.node(70.0, VICTIM, Ready::Unknown),
-        _ if verb.hits_only_pods() => reporting(builder.add(
+        _ if action.hits_only_pods() => reporting(builder.add(
             21.0,
             EventKind::PodsHit {
                 machine: VICTIM.into(),
@@ -38,9 +38,7 @@ fn after(verb: &FaultAction) -> HistoryBuilder {
         )),
         _ => reporting(builder),
     };
-    for pod in builder.0.pods.values_mut() {
-        pod.address = Some("10.244.0.5".into());
-    }
+    builder = builder.with_each_pod(|pod| pod.address = Some("10.244.0.5".into()));
     for at in [90.0, NOW] {
         builder = builder.lease(at, "master2", at).lease(at, "master3", at);
     }
@@ -81,20 +79,20 @@ fn pod_checks_agree_on_liveness() {
         ("block: { ports: [6443] }", Unconfirmed, '?', 3),
         ("slow: { rate: 1mbit }", Running, 'y', 3),
     ] {
-        let verb = action(step);
-        let builder = after(&verb);
+        let action = action(step);
+        let builder = after(&action);
         assert_eq!(
             builder.0.pod_liveness(POD, VICTIM, Some(wall(STARTED))),
             liveness,
-            "{verb:?}"
+            "{action:?}"
         );
         assert_eq!(
             answer(&one_pod_per_master(), &builder),
             expected,
-            "{verb:?}"
+            "{action:?}"
         );
         let object = evaluate_pod("condition=Ready", STARTED, &builder);
-        assert_eq!(letter(&object), expected, "{verb:?}");
+        assert_eq!(letter(&object), expected, "{action:?}");
         let check = PodsConnected {
             of: "sh-cgi".into(),
             port: 80,
@@ -102,17 +100,15 @@ fn pod_checks_agree_on_liveness() {
         assert_eq!(
             check.pods(&cluster(), &builder.0).unwrap().len(),
             connected,
-            "{verb:?}"
+            "{action:?}"
         );
     }
 }
 
 #[test]
 fn replicas_exclude_dead_pods() {
-    let mut builder = after(&action("kill"));
-    for pod in builder.0.pods.values_mut() {
-        pod.owner = Replicated::StatefulSet.owner("db");
-    }
+    let builder =
+        after(&action("kill")).with_each_pod(|pod| pod.owner = Replicated::StatefulSet.owner("db"));
     let each = [1, 2, 3].map(|pods| {
         let check = Replicas {
             kind: Replicated::StatefulSet,
@@ -148,7 +144,7 @@ fn hides_a_crash(builder: &HistoryBuilder) -> bool {
 
 #[test]
 fn crash_reports_require_container_runtime() {
-    for (verb, can) in [
+    for (action, can) in [
         (action("stop-service: { service: containerd }"), false),
         (action("fill-etcd"), true),
     ] {
@@ -157,9 +153,9 @@ fn crash_reports_require_container_runtime() {
             connected: true,
             error: None,
         };
-        let history = after(&verb).add(NOW, watched).0;
+        let history = after(&action).add(NOW, watched).0;
         let reported = containers::are_reported(&[], &cluster(), &history, Moment::from_secs(90.0));
-        assert_eq!(reported.is_ok(), can, "{verb:?}");
+        assert_eq!(reported.is_ok(), can, "{action:?}");
     }
 }
 
@@ -195,9 +191,9 @@ fn pod_status_is_unknown_until_the_runtime_responds_again() {
 
 #[test]
 fn forced_deletion_hides_crashes_unless_machine_is_off() {
-    for (verb, is_hidden) in [(action("isolate"), true), (action("kill"), false)] {
-        let builder = after(&verb);
-        assert!(!hides_a_crash(&builder), "{verb:?}");
+    for (action, is_hidden) in [(action("isolate"), true), (action("kill"), false)] {
+        let builder = after(&action);
+        assert!(!hides_a_crash(&builder), "{action:?}");
         let deletion = EventKind::ForcedDeletion(ForcedDeletion {
             pod: POD.into(),
             node: VICTIM.into(),
@@ -205,7 +201,7 @@ fn forced_deletion_hides_crashes_unless_machine_is_off() {
         assert_eq!(
             hides_a_crash(&builder.add(NOW, deletion)),
             is_hidden,
-            "{verb:?}"
+            "{action:?}"
         );
     }
 }

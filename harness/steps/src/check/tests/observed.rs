@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use quorate_model::event::StreamState::{Cut, Delivering};
-use quorate_model::event::{Etcd, Readyz, Silence, StreamState, Test, WritesAudit};
+use quorate_model::event::{Etcd, ProbeResult, Readyz, Silence, StreamState, WritesAudit};
 use quorate_model::history::History;
-use quorate_model::{App, Destination, Moment, Probe, Service};
+use quorate_model::{ClientId, Destination, Moment, Probe, Service};
 use quorate_syntax::percentage::Percentage;
 use serde_json::json;
 
@@ -378,7 +378,7 @@ fn writes_stopped_fails_on_single_acknowledged_write() {
 
 #[test]
 fn none_lost_requires_complete_audit() {
-    let none_lost = Invariant::WritesNoneLost(Traffic::Writes);
+    let none_lost = Invariant::WritesNoneLost(Traffic::API_WRITES);
     let evaluated = |builder: &HistoryBuilder| none_lost.was_observed(builder, 0.0).is_ok();
     let builder = HistoryBuilder::default()
         .write(1, 9.0, 9.1, true)
@@ -478,8 +478,8 @@ fn active_check_uses_latest_test_of_step() {
         let found = json!({ "machines": ["master1"] });
         builder.add(
             began + 3.0,
-            EventKind::Test(Test {
-                id: connected(8080).spec().test.unwrap(),
+            EventKind::ProbeResult(ProbeResult {
+                id: connected(8080).spec().probe_id.unwrap(),
                 check,
                 began: Moment::from_secs(began),
                 evaluation,
@@ -558,7 +558,7 @@ fn watch_gap_is_clipped_to_window() {
 
 #[test]
 fn write_outage_is_clipped_to_window() {
-    let below = |seconds| Invariant::OutageBelow(Traffic::Writes, Duration::from_secs(seconds));
+    let below = |seconds| Invariant::OutageBelow(Traffic::API_WRITES, Duration::from_secs(seconds));
     let builder = HistoryBuilder::default()
         .write(1, 9.9, 10.0, true)
         .write(2, 10.0, 14.0, false)
@@ -592,7 +592,7 @@ fn hung_write_counts_as_outage_from_window_start() {
     let builder = HistoryBuilder::default()
         .add(5.0, write(0.0))
         .add(40.0, write(34.0));
-    let client = Traffic::App(App::Client("db".to_owned(), None));
+    let client = Traffic::Client(ClientId::Writer("db".to_owned(), None));
     let below = |seconds| Invariant::OutageBelow(client.clone(), Duration::from_secs(seconds));
     assert_eq!(began(&below(30), &builder.0, 10.0), Some(10.0));
     assert_eq!(began(&below(31), &builder.0, 10.0), None);
@@ -600,7 +600,7 @@ fn hung_write_counts_as_outage_from_window_start() {
 
 #[test]
 fn reused_connection_has_separate_outages() {
-    let app = App::Probe(quorate_model::Probe {
+    let app = ClientId::Probe(quorate_model::Probe {
         is_reused: true,
         ..quorate_model::Probe::to(quorate_model::Destination::Api)
     });
@@ -627,8 +627,8 @@ fn reused_connection_has_separate_outages() {
             .add(sent + 4.0, what)
     });
     let below = |on| Invariant::OutageBelow(on, Duration::from_secs(20));
-    assert_eq!(violated(&below(Traffic::Api), &builder, 0.0), None);
-    let message = violated(&below(Traffic::App(app)), &builder, 0.0).unwrap();
+    assert_eq!(violated(&below(Traffic::API), &builder, 0.0), None);
+    let message = violated(&below(Traffic::Client(app)), &builder, 0.0).unwrap();
     assert!(
         message.starts_with("the API over a reused connection was unavailable for at least 28."),
         "{message}"
@@ -652,7 +652,7 @@ fn write_latency_is_evaluated_at_end() {
             )
         })
     };
-    let threshold = Invariant::LatencyBelow(Traffic::Writes, Duration::from_millis(500));
+    let threshold = Invariant::P99LatencyBelow(Traffic::API_WRITES, Duration::from_millis(500));
     let last = |slow| final_violation(&threshold, &builder(slow).0, 10.0);
     assert_eq!(last(0), None);
     assert!(
@@ -683,22 +683,22 @@ fn violation_begins_with_first_counted_request() {
         |invariant: &Invariant| began(invariant, &builder.0, 9.25).map(|at| format!("{at:.2}"));
     for (invariant, expected) in [
         (
-            Invariant::ErrorRateBelow(Traffic::Api, Percentage(4.0)),
+            Invariant::ErrorRateBelow(Traffic::API, Percentage(4.0)),
             Some("10.25"),
         ),
         (
-            Invariant::OutageBelow(Traffic::Api, Duration::from_secs(1)),
+            Invariant::OutageBelow(Traffic::API, Duration::from_secs(1)),
             Some("9.25"),
         ),
         (
-            Invariant::LatencyBelow(Traffic::Api, Duration::from_millis(500)),
+            Invariant::P99LatencyBelow(Traffic::API, Duration::from_millis(500)),
             Some("10.00"),
         ),
         (
-            Invariant::LatencyBelow(Traffic::Api, Duration::from_secs(2)),
+            Invariant::P99LatencyBelow(Traffic::API, Duration::from_secs(2)),
             None,
         ),
-        (Invariant::WritesNoneLost(Traffic::Writes), None),
+        (Invariant::WritesNoneLost(Traffic::API_WRITES), None),
     ] {
         assert_eq!(when(&invariant).as_deref(), expected, "{invariant}");
     }
@@ -717,8 +717,8 @@ fn violation_begins_with_first_counted_request() {
 
 #[test]
 fn error_rate_and_latency_need_enough_requests() {
-    let error_rate = Invariant::ErrorRateBelow(Traffic::Api, Percentage(5.0));
-    let latency = Invariant::LatencyBelow(Traffic::Api, Duration::from_secs(2));
+    let error_rate = Invariant::ErrorRateBelow(Traffic::API, Percentage(5.0));
+    let latency = Invariant::P99LatencyBelow(Traffic::API, Duration::from_secs(2));
     let builder = |requests: usize, failed: usize, slow: usize| {
         (0..requests).fold(HistoryBuilder::default(), |builder, index| {
             let sent = 10.0 + index as f64 * 0.25;
@@ -754,7 +754,7 @@ fn error_rate_and_latency_need_enough_requests() {
     );
     assert!(
         last(
-            &Invariant::OutageBelow(Traffic::Api, Duration::from_secs(1)),
+            &Invariant::OutageBelow(Traffic::API, Duration::from_secs(1)),
             &builder(200, 0, 0)
         )
         .is_none()
@@ -763,10 +763,10 @@ fn error_rate_and_latency_need_enough_requests() {
 
 #[test]
 fn error_rate_counts_failed_application_requests() {
-    let app = App::Probe(Probe::to(Destination::Http(
+    let app = ClientId::Probe(Probe::to(Destination::Http(
         "http://master1:30081/".to_owned(),
     )));
-    let error_rate = Invariant::ErrorRateBelow(Traffic::App(app.clone()), Percentage(1.0));
+    let error_rate = Invariant::ErrorRateBelow(Traffic::Client(app.clone()), Percentage(1.0));
     let mut builder = HistoryBuilder::healthy();
     for index in 0..80 {
         let at = 10.25 + f64::from(index) * 0.25;
@@ -790,7 +790,7 @@ fn error_rate_counts_failed_application_requests() {
     assert_eq!(message, expected);
     assert_eq!(
         final_violation(
-            &Invariant::ErrorRateBelow(Traffic::App(app), Percentage(30.0)),
+            &Invariant::ErrorRateBelow(Traffic::Client(app), Percentage(30.0)),
             &builder.0,
             10.0
         ),
@@ -858,11 +858,15 @@ fn watch_gap_is_not_hidden_by_one_acknowledged_write() {
         .sample(9.9, 9.9, true)
         .sample(10.0, 14.0, false)
         .sample(14.0, 14.0, true);
-    let HistoryBuilder(mut history) = reads;
-    history.writes = HistoryBuilder::default()
-        .sample(10.25, 10.25, true)
-        .0
-        .requests;
+    let write = EventKind::Write {
+        seq: 1,
+        object: "a".to_owned(),
+        acknowledged: true,
+        revision: None,
+        latency_ms: 0.0,
+        error: None,
+    };
+    let HistoryBuilder(history) = reads.add(10.25, write);
     let gaps = history.watch_gaps(Moment::START, history.now);
     assert_eq!(
         Vec::from_iter(gaps.iter()),

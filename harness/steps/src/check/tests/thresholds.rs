@@ -2,15 +2,15 @@
 
 use quorate_model::Obstacle::{Cluster, Quorate, TooEarly};
 use quorate_model::event::StreamState::{Cut, Delivering};
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Destination, Moment, Probe, Unknown};
 use quorate_syntax::percentage::Percentage;
 
 use super::history_builder::with_threshold;
 use super::*;
 
-const ERROR_RATE: Invariant = Invariant::ErrorRateBelow(Traffic::Api, Percentage(5.0));
-const LATENCY: Invariant = Invariant::LatencyBelow(Traffic::Api, Duration::from_secs(2));
+const ERROR_RATE: Invariant = Invariant::ErrorRateBelow(Traffic::API, Percentage(5.0));
+const LATENCY: Invariant = Invariant::P99LatencyBelow(Traffic::API, Duration::from_secs(2));
 
 fn outage_below(seconds: u64, on: Traffic) -> Invariant {
     Invariant::OutageBelow(on, Duration::from_secs(seconds))
@@ -43,7 +43,7 @@ impl Invariant {
 
     pub(super) fn was_observed(&self, builder: &HistoryBuilder, from: f64) -> Result<(), Unknown> {
         with_threshold(self, &builder.0, from, builder.0.now, |threshold| {
-            threshold.was_observed()
+            threshold.require_observed()
         })
     }
 }
@@ -98,7 +98,7 @@ fn only_outage_thresholds_wait_for_outage_to_end() {
         .samples(42..44, false)
         .stream(44.0, Cut, 2.0, 0, 0);
     for (threshold, expected) in [
-        (outage_below(9, Traffic::Api), Some(TooEarly)),
+        (outage_below(9, Traffic::API), Some(TooEarly)),
         (outage_below(9, Traffic::Watch), Some(TooEarly)),
         (ERROR_RATE, None),
         (Invariant::WatchNoneMissed, None),
@@ -132,7 +132,7 @@ fn too_few_latencies_are_attributed_to_cluster_only_after_failures() {
 #[test]
 fn timeout_multiplier_extends_response_age() {
     // The timeout multiplier is read once per process, so rerun this test in a child process.
-    if slowness() != 3 {
+    if timeout_multiplier() != 3 {
         let again = duct::cmd!(
             std::env::current_exe().unwrap(),
             "timeout_multiplier_extends_response_age"
@@ -167,7 +167,7 @@ fn outage_reports_its_own_last_error() {
         .samples(10..15, false)
         .samples(15..16, true)
         .sample_from(16.0, 4.0, "master1", false);
-    let message = final_violation(&outage_below(5, Traffic::Api), &builder.0, 0.0).unwrap();
+    let message = final_violation(&outage_below(5, Traffic::API), &builder.0, 0.0).unwrap();
     assert!(
         message
             .contains("(threshold 5s); last error: connection refused; failed requests: 5 reached"),
@@ -193,7 +193,7 @@ fn watch_must_report_after_writer_stops() {
 fn audit_without_writes_is_inconclusive() {
     let builder = HistoryBuilder::default().audit(1.0, 0, [0; 3]);
     assert_eq!(
-        obstacle(Invariant::WritesNoneLost(Traffic::Writes).was_observed(&builder, 0.0)),
+        obstacle(Invariant::WritesNoneLost(Traffic::API_WRITES).was_observed(&builder, 0.0)),
         Some(Quorate)
     );
 }
@@ -220,7 +220,7 @@ fn coverage_rejects_rate_too_low_for_threshold() {
         .samples(0..5, true)
         .samples(5..6, false)
         .samples(6..10, true);
-    let unknown = |threshold| outage_below(threshold, Traffic::Api).was_observed(&builder, 0.0);
+    let unknown = |threshold| outage_below(threshold, Traffic::API).was_observed(&builder, 0.0);
     assert!(unknown(2).unwrap_err().reason.contains("`rate`"));
     assert_eq!(unknown(3), Ok(()));
 }
@@ -237,16 +237,16 @@ fn coverage_excludes_machine_restarts_and_explains_stalls() {
     let paused = HistoryBuilder::default()
         .add(10.0, answer())
         .add(20.0, answer());
-    let threshold = outage_below(5, Traffic::App(app));
+    let threshold = outage_below(5, Traffic::Client(app));
     let reason = |builder: HistoryBuilder| {
         threshold
             .was_observed(&builder, 10.0)
             .err()
             .map(|unknown| unknown.reason)
     };
-    for verb in [action("kill"), action("reboot"), action("crash")] {
+    for action in [action("kill"), action("reboot"), action("crash")] {
         assert_eq!(
-            reason(paused.clone().fault(11.0, 19.0, verb, "master1")),
+            reason(paused.clone().fault(11.0, 19.0, action, "master1")),
             None
         );
     }

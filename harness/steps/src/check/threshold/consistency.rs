@@ -3,33 +3,32 @@
 use std::time::Duration;
 
 use quorate_model::event::{StaleRead, Unit};
-use quorate_model::history::{LastSeen, Request, SplitBrain, between};
+use quorate_model::history::{Observation, Request, SplitBrain, between};
 use quorate_model::seconds;
 use quorate_model::text::{format_duration, time};
 use quorate_model::{Moment, Obstacle, Unknown};
 
 use super::metric::{Metric, measurement};
-use super::{Client, Threshold};
+use super::{Client, ThresholdEvaluator};
 use crate::check::invariant::{Invariant, Traffic, Violation};
 
-impl Threshold<'_> {
+impl ThresholdEvaluator<'_> {
     /// Returns the stale reads of `reader` that completed at or after `since`.
     fn stale_reads(
         &self,
         reader: &Client<'_>,
         since: Moment,
-    ) -> impl Iterator<Item = &LastSeen<StaleRead>> {
-        let client = reader.traffic.client();
+    ) -> impl Iterator<Item = &Observation<StaleRead>> {
+        let client = reader.id.clone();
         let recent = self
             .history
-            .stale_reads
+            .clients
+            .stale_reads()
             .iter()
             .rev()
             .take_while(move |read| read.at >= since);
         recent.filter(move |read| {
-            Some(&read.reader) == client.as_ref()
-                && read.began >= self.window.from
-                && read.at <= self.window.to
+            read.reader == client && read.began >= self.window.from && read.at <= self.window.to
         })
     }
 
@@ -105,10 +104,13 @@ impl Threshold<'_> {
         on: &Traffic,
         readers: &[Client<'_>],
     ) -> Result<(), Unknown> {
-        let writers = self.history.clients(on.application().unwrap_or_default());
+        let writers = self
+            .history
+            .clients
+            .writers(on.application().unwrap_or_default());
         let writes = writers.filter_map(|writer| {
             between(
-                self.history.requests_of(writer),
+                self.history.clients.requests_of(writer),
                 self.window.from,
                 self.window.to,
             )
@@ -180,7 +182,7 @@ impl Threshold<'_> {
     pub(super) fn lacks_primaries(&self, clients: &[Client<'_>]) -> Option<&'static str> {
         let running = clients
             .iter()
-            .filter(|client| !self.downtime(&client.traffic).is_ongoing());
+            .filter(|client| !self.history.client_off_periods(&client.id).is_ongoing());
         if running.count() < 2 {
             return Some(
                 "detecting two primaries requires at least two running clients: start their nodes \

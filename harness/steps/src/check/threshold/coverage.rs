@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use quorate_model::event::Window;
 use quorate_model::history::{MIN_OUTAGE, Outage, Periods, between, idle, longest_break};
-use quorate_model::slowness::slowness;
+use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Evaluation, Moment, Obstacle, Unknown};
 
-use super::{Client, MIN_REQUESTS, Threshold};
+use super::{Client, MIN_REQUESTS, ThresholdEvaluator};
 use crate::check::containers;
 use crate::check::invariant::{Invariant, Traffic};
-use crate::check::observations::TOLERANCE;
+use crate::check::observations::MAX_UNKNOWN_DURATION;
 
-impl Threshold<'_> {
+impl ThresholdEvaluator<'_> {
     /// True once every client has succeeded. False if a client has had only failures.
     pub fn all_clients_succeeded(&self) -> Evaluation {
         if self.is_about_watch() && !self.history.deliveries.begun {
@@ -25,12 +25,14 @@ impl Threshold<'_> {
         let clients = self.clients();
         let unanswered = clients
             .iter()
-            .filter(|client| client.excluded != Periods::always() || self.always.starts_up())
+            .filter(|client| {
+                client.excluded != Periods::always() || self.always.excludes_start_up()
+            })
             .filter(|client| !client.requests.iter().any(|request| request.ok));
         Evaluation::all(unanswered.map(|client| {
-            let problem = format!("{} never worked", client.traffic);
+            let problem = format!("{} never worked", client.id);
             match client.requests.last() {
-                Some(last) => Evaluation::fails(format!("{problem}: {}", last.why())),
+                Some(last) => Evaluation::fails(format!("{problem}: {}", last.error_message())),
                 None => {
                     let why = self
                         .explain_gap(client, &(Moment::START..self.window.to))
@@ -68,13 +70,14 @@ impl Threshold<'_> {
                 return Err(self.explain_gap(client, &(ended..self.window.to)));
             };
             if self.longest_outage().is_some() && self.is_in_outage(client) {
-                let reason = match self.is_about_watch() {
-                    true => "the watch has not resumed".to_owned(),
-                    false => format!(
+                let reason = if self.is_about_watch() {
+                    "the watch has not resumed".to_owned()
+                } else {
+                    format!(
                         "an outage of {} has not ended: {}",
-                        client.traffic,
-                        last.why()
-                    ),
+                        client.id,
+                        last.error_message()
+                    )
                 };
                 return Err(Unknown::new(Obstacle::TooEarly, reason));
             }
@@ -101,7 +104,11 @@ impl Threshold<'_> {
         let has_succeeded =
             between(client.requests, self.window.steps_ended, to).any(|request| request.ok);
         if self.is_about_watch() {
-            let mut reads = between(&self.history.requests, self.window.steps_ended, to);
+            let mut reads = between(
+                self.history.clients.api_reads(),
+                self.window.steps_ended,
+                to,
+            );
             return self.history.deliveries.gap_since.is_some()
                 || !(has_succeeded || reads.any(|read| read.ok));
         }
@@ -115,7 +122,7 @@ impl Threshold<'_> {
         let sent = client.counted().take(MIN_REQUESTS).count();
         let (count, what) = match self.always.invariant {
             Invariant::ErrorRateBelow(..) => (sent, "were sent"),
-            Invariant::LatencyBelow(..) => (
+            Invariant::P99LatencyBelow(..) => (
                 client
                     .counted()
                     .filter(|request| request.ok)
@@ -138,14 +145,14 @@ impl Threshold<'_> {
 
     /// Fails if a violation could have gone undetected. Call this after the writes have been read
     /// back.
-    pub fn was_observed(&self) -> Result<(), Unknown> {
+    pub fn require_observed(&self) -> Result<(), Unknown> {
         let clients = self.clients();
         for client in &clients {
             self.require_coverage(client)?;
         }
         let lack = match &self.always.invariant {
             Invariant::WritesNoneLost(on)
-            | Invariant::RefusedAbsent(on)
+            | Invariant::WritesRefusedAbsent(on)
             | Invariant::WritesNoneRepeated(on) => self
                 .audit(on)
                 .is_none()
@@ -168,10 +175,10 @@ impl Threshold<'_> {
                     self.window,
                 );
             }
-            Invariant::Stays(_) => None,
+            Invariant::Check(_) => None,
             Invariant::OutageBelow(..)
             | Invariant::ErrorRateBelow(..)
-            | Invariant::LatencyBelow(..) => {
+            | Invariant::P99LatencyBelow(..) => {
                 let counted: Vec<_> = clients
                     .iter()
                     .filter(|client| client.counted().next().is_some())
@@ -191,7 +198,8 @@ impl Threshold<'_> {
     /// violation.
     fn require_coverage(&self, client: &Client<'_>) -> Result<(), Unknown> {
         for silence in self.silences(client) {
-            let is_too_long = client.counted_time(silence.clone()) >= TOLERANCE * slowness();
+            let is_too_long =
+                client.counted_time(silence.clone()) >= MAX_UNKNOWN_DURATION * timeout_multiplier();
             if is_too_long
                 || self
                     .longest_outage()
@@ -206,7 +214,8 @@ impl Threshold<'_> {
                     self.history.clock.show(silence.end)
                 );
                 if self
-                    .downtime(&client.traffic)
+                    .history
+                    .client_off_periods(&client.id)
                     .overlaps(silence.start - longest_break(), silence.end)
                 {
                     reason += "; to give a client time to restart with its machine, write `except: { during: cut-off, plus: 1m }`";
@@ -260,10 +269,7 @@ impl Threshold<'_> {
     }
 
     fn cause_of_silence(&self, client: &Client<'_>, time: &Range<Moment>) -> Option<Unknown> {
-        let unsent = client
-            .traffic
-            .client()
-            .and_then(|app| self.history.unsent.get(&app));
+        let unsent = self.history.clients.unsent().get(&client.id);
         match unsent
             .into_iter()
             .flatten()
@@ -281,13 +287,14 @@ impl Threshold<'_> {
     fn explain_gap(&self, client: &Client<'_>, time: &Range<Moment>) -> Unknown {
         self.cause_of_silence(client, time).unwrap_or_else(|| {
             let from = client
-                .traffic
+                .id
                 .machine()
                 .map(|machine| format!(" from {machine}"))
                 .unwrap_or_default();
-            let fix = match time.end - time.start <= longest_break() {
-                true => "; if the client's `rate` is low, raise it",
-                false => "",
+            let fix = if time.end - time.start <= longest_break() {
+                "; if the client's `rate` is low, raise it"
+            } else {
+                ""
             };
             Unknown::new(
                 Obstacle::Quorate,
@@ -298,7 +305,7 @@ impl Threshold<'_> {
 
     /// Returns the threshold of an `outage-below` invariant.
     fn longest_outage(&self) -> Option<Duration> {
-        self.always.invariant.longest_outage()
+        self.always.invariant.outage_limit()
     }
 
     fn is_about_watch(&self) -> bool {

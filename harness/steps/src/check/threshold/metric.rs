@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use quorate_model::event::{Measurement, Unit, WritesAudit};
 use quorate_model::history::{Outage, Request, between, percentile};
-use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
-use quorate_model::{App, Moment};
+use quorate_model::timeouts::timeout_multiplier;
+use quorate_model::{ClientId, Moment};
 use quorate_model::{Subject, Symptom, seconds};
 use quorate_observers::probe::WRITE_INTERVAL;
 use quorate_syntax::percentage::Percentage;
 
-use super::{Client, MIN_REQUESTS, Threshold};
+use super::{Client, MIN_REQUESTS, ThresholdEvaluator};
 use crate::check::invariant::{Invariant, Traffic, Violation};
-use crate::check::{TOLERANCE, api, app, containers, writes};
+use crate::check::{MAX_UNKNOWN_DURATION, api, app, containers, writes};
 
 /// The measured value of a threshold.
 pub struct Metric {
@@ -48,7 +48,7 @@ pub(super) fn measurement(name: &str, unit: Unit, value: f64, threshold: f64) ->
     }
 }
 
-impl Threshold<'_> {
+impl ThresholdEvaluator<'_> {
     /// Measures the whole window. Returns `None` if there is not enough data.
     pub fn measure(&self) -> Option<Metric> {
         self.measure_since(self.window.from)
@@ -81,11 +81,11 @@ impl Threshold<'_> {
             Invariant::ErrorRateBelow(_, bound) => {
                 self.worst_metric(|client| self.error_rate(client, *bound))
             }
-            Invariant::LatencyBelow(_, bound) => {
+            Invariant::P99LatencyBelow(_, bound) => {
                 self.worst_metric(|client| latency_metric(client, *bound))
             }
             Invariant::WritesNoneLost(on) => self.audit(on).map(lost_writes_metric),
-            Invariant::RefusedAbsent(on) => self.audit(on).map(rejected_present),
+            Invariant::WritesRefusedAbsent(on) => self.audit(on).map(rejected_present),
             Invariant::WritesNoneRepeated(on) => self.audit(on).map(repeated_writes_metric),
             Invariant::OnePrimary(on) => Some(self.split_brains(on.application()?)),
             Invariant::StalenessBelow(_, bound) => {
@@ -111,7 +111,7 @@ impl Threshold<'_> {
                     crashes[0].clone()
                 }))
             }
-            Invariant::Stays(_) => None,
+            Invariant::Check(_) => None,
         }
     }
 
@@ -122,13 +122,11 @@ impl Threshold<'_> {
             .rev()
             .filter_map(|client| {
                 let mut metric = measure(client)?;
-                if let (Some(violation), Some(client)) =
-                    (&mut metric.violation, client.traffic.client())
-                {
+                if let Some(violation) = &mut metric.violation {
                     violation
                         .symptom
                         .subjects
-                        .extend(app::symptom_of(&client).subjects);
+                        .extend(app::symptom_of(&client.id).subjects);
                 }
                 Some(metric)
             })
@@ -137,28 +135,29 @@ impl Threshold<'_> {
 
     /// Returns the audit that read the writes back after the steps, if it covers all of them.
     pub(super) fn audit(&self, on: &Traffic) -> Option<&WritesAudit> {
-        let audit = self.history.audit(on.application())?;
+        let audit = self.history.clients.audit(on.application())?;
         // Only the API writer has stopped by then, so only its count can be compared.
-        let acknowledged = on
-            .requests(self.history)
-            .iter()
-            .filter(|write| write.ok)
-            .count();
+        let acknowledged = if *on == Traffic::API_WRITES {
+            let writes = self.history.clients.api_writes();
+            writes.iter().filter(|write| write.ok).count()
+        } else {
+            0
+        };
         (audit.at >= self.window.to && audit.acknowledged >= acknowledged.max(1)).then_some(audit)
     }
 
     fn outage_metric(&self, client: &Client<'_>, bound: Duration, checked: Moment) -> Metric {
-        let on = &client.traffic;
+        let on = &client.id;
         let (name, what) = match on {
-            Traffic::Api => (
+            _ if *on == ClientId::API => (
                 "longest outage",
                 "the API was unreachable through the load balancer".to_owned(),
             ),
-            Traffic::Writes => (
+            ClientId::ApiWriter => (
                 "longest pause",
                 "no write to the API was acknowledged".to_owned(),
             ),
-            Traffic::App(App::Client(..)) => ("longest pause", format!("{on} could not write")),
+            ClientId::Writer(..) => ("longest pause", format!("{on} could not write")),
             _ => ("longest outage", format!("{on} was unavailable")),
         };
         let outages = Outage::across(
@@ -172,7 +171,7 @@ impl Threshold<'_> {
             let why = between(client.requests, outage.start, self.window.to)
                 .rfind(|request| !request.ok && request.sent <= outage.end)
                 .map_or("the requests hung".to_owned(), |request| {
-                    format!("last error: {}", request.why())
+                    format!("last error: {}", request.error_message())
                 });
             let mut message = format!(
                 "{what} for {amount} (threshold {}); {why}",
@@ -180,7 +179,7 @@ impl Threshold<'_> {
             );
             let during = between(client.requests, outage.start, self.window.to)
                 .filter(|request| request.sent <= outage.end);
-            if *on == Traffic::Api
+            if *on == ClientId::API
                 && let Some(servers) = api::failures(during.clone())
             {
                 message += &format!("; failed requests: {servers}");
@@ -196,7 +195,7 @@ impl Threshold<'_> {
     fn gap_metric(&self, writer: &Client<'_>, bound: Duration, checked: Moment) -> Metric {
         // Look back far enough to find a gap as long as the threshold, even if it is reported late.
         let excluded = writer.excluded.duration_within(self.window.from..checked);
-        let recent = bound + TOLERANCE + excluded;
+        let recent = bound + MAX_UNKNOWN_DURATION + excluded;
         let from = self.window.from.max(checked - recent);
         let gaps = self
             .history
@@ -230,12 +229,15 @@ impl Threshold<'_> {
         Some(Metric::new(
             measurement("failed requests", Unit::Percent, percent, bound.0),
             |amount| {
-                let (what, details) = match &client.traffic {
-                    Traffic::App(app) => (
+                let (what, details) = match &client.id {
+                    app if !app.always_runs() => (
                         format!("requests to {app}"),
                         format!(
                             "last error: {}",
-                            failures.clone().next_back().map_or("none", Request::why)
+                            failures
+                                .clone()
+                                .next_back()
+                                .map_or("none", Request::error_message)
                         ),
                     ),
                     _ => (
@@ -297,7 +299,7 @@ fn latency_metric(client: &Client<'_>, bound: Duration) -> Option<Metric> {
     if latencies.len() < MIN_REQUESTS {
         return None;
     }
-    if client.traffic == Traffic::Writes {
+    if client.id == ClientId::ApiWriter {
         latencies = latencies
             .into_iter()
             .flat_map(with_waiting_writes)
@@ -309,7 +311,7 @@ fn latency_metric(client: &Client<'_>, bound: Duration) -> Option<Metric> {
         |amount| Violation {
             message: format!(
                 "the p99 latency of {} was {amount} (threshold {})",
-                client.traffic,
+                client.id,
                 format_duration(bound)
             ),
             began: successes
@@ -324,7 +326,7 @@ fn latency_metric(client: &Client<'_>, bound: Duration) -> Option<Metric> {
 /// Returns the latency of a write, followed by the latencies of the writes that it delayed. This
 /// corrects for coordinated omission: a long freeze would otherwise count as one slow write.
 fn with_waiting_writes(latency: Duration) -> impl Iterator<Item = Duration> {
-    let interval = WRITE_INTERVAL * slowness();
+    let interval = WRITE_INTERVAL * timeout_multiplier();
     std::iter::successors(Some(latency), move |previous| {
         previous
             .checked_sub(interval)

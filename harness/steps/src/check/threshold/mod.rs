@@ -15,18 +15,18 @@ use std::time::Duration;
 
 use quorate_model::event::{Exclusion, Window};
 use quorate_model::history::{History, Periods, Request, between};
-use quorate_model::{Cluster, Moment};
+use quorate_model::{ClientId, Cluster, MachineName, Moment};
 
-use super::invariant::{Always, Invariant, Traffic};
+use super::invariant::{DeclaredInvariant, Invariant, Traffic};
 
 /// The minimum number of requests for an error rate or a latency percentile.
 const MIN_REQUESTS: usize = 40;
 
 /// A threshold together with the data needed to evaluate it.
 #[derive(Clone, Copy)]
-pub struct Threshold<'a> {
+pub struct ThresholdEvaluator<'a> {
     /// The invariant, with its exceptions.
-    pub always: &'a Always,
+    pub always: &'a DeclaredInvariant,
     /// The cluster under test.
     pub cluster: &'a Cluster,
     /// The recorded observations.
@@ -37,36 +37,39 @@ pub struct Threshold<'a> {
 
 /// One client measured by a threshold.
 struct Client<'a> {
-    traffic: Traffic,
+    id: ClientId,
     /// All of the client's requests, in order of completion.
     requests: &'a [Request],
     excluded: Periods,
     window: Window,
 }
 
-impl<'a> Threshold<'a> {
+impl<'a> ThresholdEvaluator<'a> {
     fn clients(&self) -> Vec<Client<'a>> {
         let mut clients = Vec::new();
-        for traffic in self.always.invariant.clients() {
-            let reasons = self.exclusions_of(&traffic);
+        for id in self.always.invariant.clients() {
+            let reasons = self.exclusions_of(&id);
             clients.push(Client {
-                requests: traffic.requests(self.history),
+                requests: self.history.clients.requests_of(&id),
                 excluded: reasons
                     .iter()
                     .flat_map(|(_, periods)| periods.iter())
                     .collect(),
                 window: self.window,
-                traffic,
+                id,
             });
         }
         clients
     }
 
     /// Returns the periods that are excluded for a client, each with its reason.
-    fn exclusions_of(&self, client: &Traffic) -> Vec<(String, Periods)> {
-        let first_success = Request::first_answered(client.requests(self.history));
-        let mut reasons = self.exceptions(client.machine(), first_success);
-        let downtime = self.downtime(client).without(&self.all_clients_offline());
+    fn exclusions_of(&self, client: &ClientId) -> Vec<(String, Periods)> {
+        let first_success = Request::first_answered(self.history.clients.requests_of(client));
+        let mut reasons = self.exceptions(client.machine().map(MachineName::as_str), first_success);
+        let downtime = self
+            .history
+            .client_off_periods(client)
+            .without(&self.all_clients_offline());
         reasons.push(("while it was off".to_owned(), downtime));
         reasons
     }
@@ -86,23 +89,17 @@ impl<'a> Threshold<'a> {
         .collect()
     }
 
-    fn downtime(&self, client: &Traffic) -> Periods {
-        client
-            .machine()
-            .map(|machine| self.history.off(machine))
-            .unwrap_or_default()
-    }
-
     /// Returns the periods in which all clients of an application were off. They are not excluded
     /// automatically, because nothing was observed that could rule out an outage.
     fn all_clients_offline(&self) -> Periods {
-        let Invariant::OutageBelow(all @ Traffic::Clients(..), _) = &self.always.invariant else {
+        let Invariant::OutageBelow(all @ Traffic::Application { .. }, _) = &self.always.invariant
+        else {
             return Periods::default();
         };
         all.clients()
             .iter()
             .fold(Periods::always(), |times, client| {
-                times.intersection(&self.downtime(client))
+                times.intersection(&self.history.client_off_periods(client))
             })
     }
 
@@ -112,7 +109,7 @@ impl<'a> Threshold<'a> {
         let mut clients = invariant.clients();
         // The clients on one machine share their exceptions.
         let mut machines = BTreeSet::new();
-        clients.retain(|client| machines.insert(client.machine().map(str::to_owned)));
+        clients.retain(|client| machines.insert(client.machine().cloned()));
         let places: Vec<_> = match invariant {
             Invariant::NoneCrashed(_) => {
                 let nodes = self.cluster.nodes().map(|node| Some(node.name.as_str()));
@@ -124,7 +121,12 @@ impl<'a> Threshold<'a> {
             _ if invariant.is_about_each_write() => Vec::new(),
             _ => clients
                 .iter()
-                .map(|client| (client.machine(), self.exclusions_of(client)))
+                .map(|client| {
+                    (
+                        client.machine().map(MachineName::as_str),
+                        self.exclusions_of(client),
+                    )
+                })
                 .collect(),
         };
         let mut all = Vec::new();

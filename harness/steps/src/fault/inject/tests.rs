@@ -22,7 +22,7 @@ fn unavailable<T>() -> std::result::Result<T, MachineError> {
 
 #[async_trait]
 impl Power for PoweredOff {
-    async fn lacks(&self, _: &[MachineName], _: Capability) -> Option<Problem> {
+    async fn why_unsupported(&self, _: &[MachineName], _: Capability) -> Option<Problem> {
         None
     }
 

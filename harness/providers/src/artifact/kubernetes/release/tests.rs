@@ -29,13 +29,13 @@ fn with_release(version: &str) -> Site {
     site
 }
 
-fn cache() -> (tempfile::TempDir, Context) {
+fn cache() -> (tempfile::TempDir, BuildContext) {
     let temp = tempfile::tempdir().unwrap();
     let context = context(&Cache::at(temp.path()));
     (temp, context)
 }
 
-async fn get(url: &str, version: &str, context: &Context) -> Result<String> {
+async fn get(url: &str, version: &str, context: &BuildContext) -> Result<String> {
     let kubernetes = wanted(version)
         .get(&SoftwareSource::Mirror(url.to_owned()), context)
         .await?;
@@ -45,7 +45,7 @@ async fn get(url: &str, version: &str, context: &Context) -> Result<String> {
     ))
 }
 
-async fn unavailable_reason(url: &str, version: &str, context: &Context) -> String {
+async fn unavailable_reason(url: &str, version: &str, context: &BuildContext) -> String {
     match get(url, version, context).await {
         Err(ArtifactError::Unavailable(reason)) => reason,
         other => panic!("{other:?}"),

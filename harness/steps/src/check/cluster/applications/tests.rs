@@ -19,7 +19,7 @@ fn pod(uid: &str, state: &str) -> Pod {
         _ => panic!("unknown state: {state}"),
     };
     Pod {
-        owner: "app".to_owned(),
+        owner: "app".into(),
         pod: name.to_owned(),
         uid: uid.to_owned(),
         node: (state != "unscheduled").then(|| format!("master{}", &name[name.len() - 1..])),
@@ -43,9 +43,9 @@ fn pause(builder: HistoryBuilder, at: f64, pod: Pod) -> HistoryBuilder {
         .add(at, EventKind::PodsHit { machine, pods })
 }
 
-fn on_other_masters(builder: HistoryBuilder, at: f64, verb: &FaultAction) -> HistoryBuilder {
-    let builder = builder.fault(at, at, verb.clone(), "master2");
-    builder.fault(at, at, verb.clone(), "master3")
+fn on_other_masters(builder: HistoryBuilder, at: f64, action: &FaultAction) -> HistoryBuilder {
+    let builder = builder.fault(at, at, action.clone(), "master2");
+    builder.fault(at, at, action.clone(), "master3")
 }
 
 fn from_master1() -> FaultAction {
@@ -73,7 +73,7 @@ fn history(events: &str) -> History {
             ("restore", _) => builder = on_other_masters(builder, at, &action("restore")),
             ("pause", name) => builder = pause(builder, at, pod(name, "ready")),
             ("scale", replicas) => {
-                let owner = "app".to_owned();
+                let owner = "app".into();
                 let replicas = replicas.parse().unwrap();
                 builder = builder.add(at, EventKind::Scale { owner, replicas });
             }
@@ -147,7 +147,7 @@ fn evaluate_excludes_replicas_affected_by_active_faults() {
 #[test]
 fn evaluate_ignores_readiness_from_before_a_reboot() {
     let scale = EventKind::Scale {
-        owner: "sh-cgi".to_owned(),
+        owner: "sh-cgi".into(),
         replicas: 3,
     };
     let rebooted =

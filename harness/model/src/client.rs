@@ -1,0 +1,337 @@
+//! Identifies the clients that send requests to a cluster during a run.
+//!
+//! An [`ClientId`] is the key under which events, the history and baselines store a client's
+//! requests.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use http::Uri;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use crate::{Cluster, MachineName};
+
+/// The identity of a client. Events record this value, and `Display` gives its name in reports.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ClientId {
+    /// Sends one kind of request at a fixed interval.
+    Probe(Probe),
+    /// Writes to the API through the load balancer.
+    ApiWriter,
+    /// Reads from the API through the local load balancer of this worker.
+    ApiFromWorker(MachineName),
+    /// Uses the route of the inner API client, but keeps a connection open to this master.
+    ReusedApi(Box<ClientId>, MachineName),
+    /// Writes to the named application, from a node or (for `None`) from the host.
+    #[serde(rename = "client")]
+    Writer(String, Option<MachineName>),
+    /// Continuously reads back the writes to the named application, from a node or from the host.
+    Reader(String, Option<MachineName>),
+}
+
+/// A client that sends one kind of request at a fixed interval.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Probe {
+    /// The destination of the requests.
+    pub to: Destination,
+    /// The node whose observer pod sends the requests, or `None` for the host.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from: Option<MachineName>,
+    /// Whether requests reuse one connection until it closes.
+    #[serde(rename = "reused", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_reused: bool,
+    /// The number of requests per second, if the scenario overrides the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rate: Option<u32>,
+    /// The HTTP headers to add or replace.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub headers: BTreeMap<String, Header>,
+}
+
+/// An HTTP header value. It may be a secret, so events and reports contain only a fingerprint.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Header {
+    /// The literal value for `Host`, and a short hash for any other header.
+    fingerprint: String,
+    /// The value to send. Empty if the header was read from an event log.
+    #[serde(skip)]
+    pub value: String,
+}
+
+/// The destination of a [`Probe`].
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Destination {
+    /// A URL that must respond with a status below 400.
+    Http(String),
+    /// A `HOST:PORT` that must accept a TCP connection.
+    Tcp(String),
+    /// A DNS name that must resolve to an address.
+    Lookup(String),
+    /// The Kubernetes API. The host uses the load balancer, and pods use the `kubernetes` Service.
+    Api,
+}
+
+impl Probe {
+    /// Creates a probe that runs on the host and opens a new connection for each request.
+    pub const fn to(destination: Destination) -> Self {
+        Self {
+            to: destination,
+            from: None,
+            is_reused: false,
+            rate: None,
+            headers: BTreeMap::new(),
+        }
+    }
+
+    /// Adds or replaces an HTTP header.
+    pub fn set_header(&mut self, name: &str, value: &str) {
+        let fingerprint = if name.eq_ignore_ascii_case("host") {
+            value.to_owned()
+        } else {
+            let digest = Sha256::digest(value);
+            format!("#{:02x}{:02x}", digest[0], digest[1])
+        };
+        let value = value.to_owned();
+        self.headers
+            .insert(name.to_owned(), Header { fingerprint, value });
+    }
+
+    /// Returns a copy of this probe that runs in a pod on `node`.
+    pub fn on(&self, node: MachineName) -> ClientId {
+        ClientId::Probe(Self {
+            from: Some(node),
+            ..self.clone()
+        })
+    }
+
+    /// Returns the time between requests. Reused connections default to a lower rate, because they
+    /// either work or hang for many seconds.
+    pub fn interval(&self) -> Duration {
+        let default_rate = if self.is_reused { 1 } else { 4 };
+        Duration::from_secs(1) / self.rate.unwrap_or(default_rate)
+    }
+}
+
+impl ClientId {
+    /// The built-in client that reads from the API on the host, with a new connection per request.
+    pub const API: Self = Self::Probe(Probe::to(Destination::Api));
+
+    /// Returns the built-in API clients with long-lived connections, one per master. They run on
+    /// the host or, if workers have local load balancers, on every worker.
+    pub fn reused_api_clients(cluster: &Cluster) -> Vec<Self> {
+        let routes = if cluster.has_local_balancers() {
+            let workers = cluster.balancers();
+            Vec::from_iter(workers.map(|worker| Self::ApiFromWorker(worker.name.clone())))
+        } else {
+            vec![Self::API]
+        };
+        let masters: Vec<_> = cluster
+            .masters()
+            .map(|master| master.name.clone())
+            .collect();
+        Self::reused_to_each(&routes, &masters)
+    }
+
+    /// Returns a [`Self::ReusedApi`] client for each combination of route and master.
+    pub fn reused_to_each(routes: &[Self], masters: &[MachineName]) -> Vec<Self> {
+        let mut clients = Vec::new();
+        for route in routes {
+            let reused_to = |master| Self::ReusedApi(Box::new(route.clone()), master);
+            clients.extend(masters.iter().cloned().map(reused_to));
+        }
+        clients
+    }
+
+    /// Returns the key under which baselines store this client's metrics, such as
+    /// `api@worker1+reused`. All reused connections of one route share a key.
+    ///
+    /// Changing this format invalidates saved baselines.
+    pub fn metric_id(&self) -> String {
+        let mut id = match self {
+            Self::ReusedApi(route, _) => route.metric_id(),
+            Self::Probe(probe) => {
+                let mut id = match &probe.to {
+                    Destination::Api => "api".to_owned(),
+                    Destination::Http(address) | Destination::Tcp(address) => address.clone(),
+                    Destination::Lookup(name) => format!("lookup:{name}"),
+                };
+                let headers = probe.headers.iter();
+                id.extend(headers.map(|(name, header)| format!("+{name}={}", header.fingerprint)));
+                id.extend(probe.rate.map(|rate| format!("+rate={rate}")));
+                id.extend(probe.from.iter().map(|node| format!("@{node}")));
+                id
+            }
+            Self::ApiWriter => "writes".to_owned(),
+            Self::ApiFromWorker(worker) => format!("local-api@{worker}"),
+            Self::Writer(name, None) => format!("writes:{name}"),
+            Self::Writer(name, Some(node)) => format!("writes:{name}@{node}"),
+            Self::Reader(name, None) => format!("reads:{name}"),
+            Self::Reader(name, Some(node)) => format!("reads:{name}@{node}"),
+        };
+        if self.is_reused() {
+            id.push_str("+reused");
+        }
+        id
+    }
+
+    /// Returns the request that this client repeats, or `None` for writers and application readers.
+    pub fn probe(&self) -> Option<Probe> {
+        match self {
+            Self::Probe(probe) => Some(probe.clone()),
+            Self::ApiFromWorker(_) => Some(Probe::to(Destination::Api)),
+            Self::ReusedApi(route, _) => Some(Probe {
+                is_reused: true,
+                ..route.probe()?
+            }),
+            Self::ApiWriter | Self::Writer(..) | Self::Reader(..) => None,
+        }
+    }
+
+    /// Returns true if the client needs Quorate's observer pod on its node.
+    pub fn is_in_pod(&self) -> bool {
+        self.probe().is_some_and(|probe| probe.from.is_some())
+    }
+
+    /// Returns the host part of the client's [`address`](Self::address).
+    pub fn host(&self) -> String {
+        self.address()
+            .parse::<Uri>()
+            .ok()
+            .and_then(|uri| uri.host().map(str::to_owned))
+            .unwrap_or_default()
+    }
+
+    /// Returns the port in the client's [`address`](Self::address), if one is specified.
+    pub fn port(&self) -> Option<u16> {
+        self.address().parse::<Uri>().ok()?.port_u16()
+    }
+
+    /// Returns true if the client uses the Kubernetes API.
+    pub fn is_api(&self) -> bool {
+        *self == Self::ApiWriter
+            || self
+                .probe()
+                .is_some_and(|probe| probe.to == Destination::Api)
+    }
+
+    /// Returns true for the API's default reader and writer, which every run has.
+    pub fn always_runs(&self) -> bool {
+        *self == Self::API || *self == Self::ApiWriter
+    }
+
+    /// Returns the machine that sends the requests, or `None` for the host.
+    pub fn machine(&self) -> Option<&MachineName> {
+        match self {
+            Self::ApiWriter => None,
+            Self::ApiFromWorker(on) => Some(on),
+            Self::ReusedApi(route, _) => route.machine(),
+            Self::Writer(_, from) | Self::Reader(_, from) | Self::Probe(Probe { from, .. }) => {
+                from.as_ref()
+            }
+        }
+    }
+
+    /// Returns true if the client's requests share a connection.
+    pub fn is_reused(&self) -> bool {
+        self.probe().is_some_and(|probe| probe.is_reused)
+    }
+
+    /// Returns the URL, `HOST:PORT` or DNS name. Empty for API clients, writers and readers.
+    pub fn address(&self) -> &str {
+        let Self::Probe(probe) = self else { return "" };
+        match &probe.to {
+            Destination::Api => "",
+            Destination::Http(address)
+            | Destination::Tcp(address)
+            | Destination::Lookup(address) => address,
+        }
+    }
+}
+
+impl fmt::Display for ClientId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Probe(probe) => probe.fmt(f),
+            Self::ApiFromWorker(machine) => {
+                write!(f, "the API through the load balancer on {machine}")
+            }
+            Self::ReusedApi(route, master) => {
+                write!(f, "{route} over a reused connection to {master}")
+            }
+            Self::ApiWriter => f.write_str("writes to the API"),
+            Self::Reader(name, None) => write!(f, "the reader of {name}"),
+            Self::Reader(name, Some(node)) => write!(f, "the reader of {name} on {node}"),
+            Self::Writer(name, None) => write!(f, "the client of {name}"),
+            Self::Writer(name, Some(node)) => write!(f, "the client of {name} on {node}"),
+        }
+    }
+}
+
+impl fmt::Display for Probe {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.to {
+            Destination::Api => f.write_str("the API")?,
+            Destination::Http(address) | Destination::Tcp(address) => f.write_str(address)?,
+            Destination::Lookup(name) => write!(f, "the lookup of {name}")?,
+        }
+        for (name, header) in &self.headers {
+            write!(f, " ({name} {})", header.fingerprint)?;
+        }
+        if let Some(rate) = self.rate {
+            write!(f, " ({rate} per second)")?;
+        }
+        if self.is_reused {
+            f.write_str(" over a reused connection")?;
+        }
+        match &self.from {
+            Some(node) => write!(f, " from a pod on {node}"),
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn set_header_distinguishes_clients_without_revealing_values() {
+        let [first, second] = ["swordfish", "marlin"].map(|value| {
+            let mut probe = Probe::to(Destination::Http("http://master1/".to_owned()));
+            probe.set_header("X-Key", value);
+            let client = ClientId::Probe(probe);
+            let recorded = serde_json::to_string(&client).unwrap();
+            let replayed: ClientId = serde_json::from_str(&recorded).unwrap();
+            assert_eq!(replayed.metric_id(), client.metric_id());
+            [client.to_string(), client.metric_id(), recorded]
+        });
+        for (first, second) in first.iter().zip(&second) {
+            assert_ne!(first, second);
+            assert!(!first.contains("swordfish"), "{first}");
+        }
+    }
+
+    #[test]
+    fn metric_id_is_shared_by_reused_connections_of_a_route() {
+        let name = |name: &str| MachineName(name.to_owned());
+        let routes = [
+            ClientId::API,
+            Probe::to(Destination::Api).on(name("worker1")),
+        ];
+        let clients = ClientId::reused_to_each(&routes, &[name("master1"), name("master2")]);
+        assert_eq!(
+            Vec::from_iter(clients.iter().map(ClientId::metric_id)),
+            [
+                "api+reused",
+                "api+reused",
+                "api@worker1+reused",
+                "api@worker1+reused"
+            ]
+        );
+    }
+}
