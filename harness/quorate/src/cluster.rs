@@ -253,8 +253,9 @@ impl Cluster {
     /// # async fn test(cluster: quorate::Cluster) -> quorate::Result {
     /// let maps: Api<ConfigMap> = Api::default_namespaced(cluster.client());
     /// let exists = async || Ok(maps.get("settings").await?);
-    /// let settings = cluster.eventually("the settings exist", Duration::from_secs(60),
-    /// exists).await?; # Ok(()) # }
+    /// let settings = cluster.eventually("the settings exist", Duration::from_secs(60), exists).await?;
+    /// # Ok(())
+    /// # }
     /// ```
     ///
     /// # Errors
