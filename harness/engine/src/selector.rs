@@ -29,7 +29,7 @@ use crate::failure::{Failure, Result, cluster_failure};
 const SELECTOR_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// What selectors remember between the steps of a run.
+/// The state that selectors keep between the steps of a run.
 #[derive(Default)]
 pub(super) struct SelectorState {
     /// The seed for random selectors such as `one-master`.

@@ -42,7 +42,7 @@ pub(super) struct FinalState {
     span: Span,
 }
 
-/// What is known about an invariant at the end of the measurement window.
+/// The state of an invariant at the end of the measurement window.
 struct FinalObservation {
     /// Why the invariant still lacks a final observation, if it does.
     missing: Option<Unknown>,

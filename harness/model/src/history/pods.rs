@@ -188,7 +188,8 @@ impl PodHistory {
 
     /// Records a Kubernetes warning about `object`, if it explains a missing pod.
     pub(super) fn record_warning(&mut self, at: Moment, object: &str, reason: &str, message: &str) {
-        let (object, message) = (object.to_owned(), message.to_owned());
+        let object = object.to_owned();
+        let message = message.to_owned();
         match reason {
             "FailedCreate" => self.refusals.push(Refusal {
                 at,
