@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::Role;
-use quorate_model::snapshot::Difference;
+use quorate_model::snapshot::{Difference, MachineSnapshot, ProgramFile};
 
 /// Flags that normally differ, because they depend on the order in which etcd members joined.
 const EXPECTED_TO_DIFFER: [&str; 3] = ["--initial-cluster", "--initial-cluster-state", "--name"];
@@ -18,6 +18,13 @@ pub(crate) struct MachineFlags {
     pub(crate) address: String,
     pub(crate) role: Role,
     pub(crate) flags: Flags,
+}
+
+impl MachineFlags {
+    /// Only files that must match on all masters have a digest.
+    fn digest(&self, file: &ProgramFile) -> Option<&String> {
+        self.flags.get(&file.program)?.get(&file.path)
+    }
 }
 
 /// Returns the flags that are missing or different on some machines of a role.
@@ -57,6 +64,28 @@ pub(crate) fn differences(machines: &[MachineFlags]) -> Vec<Difference> {
     differences
 }
 
+/// Stops treating a file as edited if the same program has already loaded identical contents on
+/// another machine. For example, `kubeadm join` rewrites the CA certificate of an external etcd.
+pub(super) fn ignore_edits_in_use(
+    all: &[MachineFlags],
+    snapshots: &mut BTreeMap<String, MachineSnapshot>,
+) {
+    let loaded_by_peer = |machine: &MachineFlags, file: &ProgramFile| {
+        let has_loaded = |peer: &&MachineFlags| !snapshots[&peer.name].edited.contains(file);
+        let mut peers = all.iter().filter(has_loaded);
+        let digest = machine.digest(file);
+        digest.is_some() && peers.any(|peer| peer.digest(file) == digest)
+    };
+    let remaining = Vec::from_iter(all.iter().map(|machine| {
+        let mut edited = snapshots[&machine.name].edited.clone();
+        edited.retain(|file| !loaded_by_peer(machine, file));
+        (&machine.name, edited)
+    }));
+    for (name, edited) in remaining {
+        snapshots.entry(name.clone()).or_default().edited = edited;
+    }
+}
+
 /// Groups machines by flag value. Values that differ only in the machine's own name or address
 /// count as equal.
 fn by_value(values: &[(&MachineFlags, &String)]) -> Vec<Vec<String>> {
@@ -79,6 +108,38 @@ fn by_value(values: &[(&MachineFlags, &String)]) -> Vec<Vec<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn edit_is_ignored_only_if_a_peer_has_loaded_the_same_contents() {
+        let still_edited = |masters: [(&str, bool); 3]| {
+            let file = ProgramFile {
+                program: "etcd".to_owned(),
+                path: "/ca.pem".to_owned(),
+            };
+            let mut all = Vec::new();
+            let mut snapshots = BTreeMap::<_, MachineSnapshot>::new();
+            for (index, (digest, is_edited)) in masters.into_iter().enumerate() {
+                let name = format!("master{}", index + 1);
+                let snapshot = snapshots.entry(name.clone()).or_default();
+                snapshot.edited.extend(is_edited.then(|| file.clone()));
+                let digests = BTreeMap::from([(file.path.clone(), digest.to_owned())]);
+                all.push(MachineFlags {
+                    name,
+                    address: String::new(),
+                    role: Role::Master,
+                    flags: Flags::from([(file.program.clone(), digests)]),
+                });
+            }
+            ignore_edits_in_use(&all, &mut snapshots);
+            snapshots.retain(|_, snapshot| !snapshot.edited.is_empty());
+            Vec::from_iter(snapshots.into_keys())
+        };
+        assert_eq!(
+            still_edited([("old", false), ("old", true), ("new", true)]),
+            ["master3"]
+        );
+        assert_eq!(still_edited([("new", true); 3]).len(), 3);
+    }
 
     #[test]
     fn differences_ignores_own_name_and_address() {

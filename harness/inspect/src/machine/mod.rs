@@ -94,6 +94,7 @@ pub(crate) async fn read(machines: &Machines<'_>) -> Snapshot {
         });
     }
     snapshot.differences = flags::differences(&all_flags);
+    flags::ignore_edits_in_use(&all_flags, &mut snapshot.machines);
     for ((what, reason), names) in unknown {
         let what = format!("{what} on {}", abbreviated(&names));
         snapshot.unknown.push(Unknown::new(what, reason));
