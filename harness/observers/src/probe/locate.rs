@@ -4,6 +4,7 @@
 //! usually need a change to the scenario.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -75,12 +76,38 @@ pub async fn pods(
     )
 }
 
-/// All running pods that are not being deleted.
-async fn all_pods(client: &Client, cluster: &Cluster) -> Result<Vec<RunningPod>, Unknown> {
-    let params = ListParams::default().fields(RUNNING);
-    list(cluster, &Api::all(client.clone()), &params)
-        .await
-        .map(without_terminating)
+/// Lists the running pods that [`pod_at`] could find for `host`, excluding terminating ones. The
+/// API server filters them, because a cluster can have thousands.
+async fn candidates(
+    client: &Client,
+    cluster: &Cluster,
+    host: &str,
+) -> Result<Vec<RunningPod>, Unknown> {
+    let api = Api::all(client.clone());
+    let mut pods = Vec::new();
+    for selector in field_selectors(host) {
+        let params = ListParams::default().fields(&format!("{selector},{RUNNING}"));
+        pods.extend(list(cluster, &api, &params).await?);
+    }
+    Ok(without_terminating(pods))
+}
+
+fn field_selectors(host: &str) -> Vec<String> {
+    if host.parse::<IpAddr>().is_ok() {
+        return vec![format!("status.podIP={host}")];
+    }
+    let mut selectors = vec![name_selector(host)];
+    selectors.extend(host.split_once('.').map(|(pod, _)| name_selector(pod)));
+    selectors
+}
+
+/// The name is a command's output, so it may contain the selector's own syntax.
+fn name_selector(name: &str) -> String {
+    let escaped = name
+        .replace('\\', r"\\")
+        .replace(',', r"\,")
+        .replace('=', r"\=");
+    format!("metadata.name={escaped}")
 }
 
 fn without_terminating(mut pods: Vec<RunningPod>) -> Vec<RunningPod> {
@@ -104,16 +131,17 @@ pub async fn resolve(client: &Client, name: &str, cluster: &Cluster) -> Result<N
             reject_ambiguous_name(
                 host,
                 node,
-                &all_pods(client, cluster).await.unwrap_or_default(),
+                &candidates(client, cluster, host).await.unwrap_or_default(),
             )?;
         }
         return Ok(NodeOrPod::Node(node.to_owned()));
     }
-    let running = all_pods(client, cluster).await?;
+    let running = candidates(client, cluster, host).await?;
     if let Some(pod) = pod_at(host, &running) {
         return Ok(NodeOrPod::Pod(pod.clone()));
     }
-    let all = ask(Api::<Pod>::all(client.clone()).list_metadata(&ListParams::default())).await?;
+    let named = ListParams::default().fields(&name_selector(host));
+    let all = ask(Api::<Pod>::all(client.clone()).list_metadata(&named)).await?;
     if all.iter().any(|pod| pod.name_any() == host) && running.iter().all(|pod| pod.name != host) {
         return Ok(NodeOrPod::IdlePod(host.to_owned()));
     }
@@ -231,16 +259,14 @@ pub async fn holder(client: &Client, lease: &str, cluster: &Cluster) -> Result<H
         .ok_or_else(|| missing("the Lease has no holder".to_owned()))?;
     // Selectors poll the holder, so list all pods only if the Lease's namespace gives no match.
     let nearby = Api::namespaced(client.clone(), namespace);
-    let nearby = list(cluster, &nearby, &ListParams::default().fields(RUNNING)).await?;
+    let running = ListParams::default().fields(RUNNING);
+    let nearby = list(cluster, &nearby, &running).await?;
     let nodes = NodeMapping::new(cluster.nodes());
     let mut machine = machine_of(&identity, namespace, &without_terminating(nearby), &nodes);
     if machine.is_none() {
-        machine = machine_of(
-            &identity,
-            namespace,
-            &all_pods(client, cluster).await?,
-            &nodes,
-        );
+        let everywhere = Api::all(client.clone());
+        let all = list(cluster, &everywhere, &running).await?;
+        machine = machine_of(&identity, namespace, &without_terminating(all), &nodes);
     }
     let machine = machine.ok_or_else(|| {
         missing(format!(
@@ -313,6 +339,16 @@ mod tests {
                 is_clear
             );
         }
+    }
+
+    #[test]
+    fn field_selectors_cover_addresses_and_both_forms_of_names() {
+        assert_eq!(field_selectors("192.0.2.7"), ["status.podIP=192.0.2.7"]);
+        assert_eq!(
+            field_selectors("db-1.db"),
+            ["metadata.name=db-1.db", "metadata.name=db-1"]
+        );
+        assert_eq!(field_selectors("a=b,c"), [r"metadata.name=a\=b\,c"]);
     }
 
     #[test]
