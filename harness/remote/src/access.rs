@@ -12,6 +12,7 @@ use kube::{Client, Config};
 use quorate_connector::Connector;
 use quorate_model::Trust;
 use quorate_model::problem::Problem;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
@@ -23,6 +24,15 @@ const READ_TIMEOUT: Duration = Duration::from_secs(15);
 /// The suggested fix when the kubeconfig on a machine is unusable.
 const OWN_KUBECONFIG: &str =
     "provide a kubeconfig with `--kubeconfig`, or set `kubeconfig` in the cluster file";
+
+/// Converts JSON to a Kubernetes object. Use this instead of [`serde_json::from_value`]: it goes
+/// through text, as kube does, so that the binary has only one copy of each kind's large decoder.
+///
+/// # Errors
+/// Fails if `json` does not have the shape of a `K`.
+pub fn decode_object<K: DeserializeOwned>(json: &Value) -> serde_json::Result<K> {
+    serde_json::from_str(&json.to_string())
+}
 
 /// An error that occurred while setting up credentials or creating a client.
 #[derive(Debug, thiserror::Error)]

@@ -7,6 +7,7 @@ use k8s_openapi::api::networking::v1::{Ingress, IngressBackend};
 use kube::{Resource, ResourceExt};
 use quorate_model::snapshot::{ServicePort, ServiceSnapshot, Snapshot};
 use quorate_model::{EntryKind, EntryPoint, Route, Scheme, host_matches};
+use quorate_remote::access::decode_object;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -31,7 +32,7 @@ pub async fn read_request_path(api: &ApiServers) -> Result<Snapshot, ApiError> {
 pub fn planned_request_path(objects: &[Value]) -> Snapshot {
     fn of_kind<K: Resource<DynamicType = ()> + DeserializeOwned>(objects: &[Value]) -> Vec<K> {
         let objects = objects.iter().filter(|it| it["kind"] == *K::kind(&()));
-        objects.filter_map(|it| K::deserialize(it).ok()).collect()
+        objects.filter_map(|it| decode_object(it).ok()).collect()
     }
     let gateways = of_kind(objects);
     let mut routes = Vec::from_iter(of_kind(objects).iter().flat_map(of_ingress));

@@ -11,6 +11,7 @@ use kube::core::Request;
 use kube::{Client, Resource};
 use quorate_diagnosis::predict::abbreviated;
 use quorate_model::snapshot::Unknown;
+use quorate_remote::access::decode_object;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -159,7 +160,7 @@ impl ApiServers {
         let mut items = Vec::new();
         let mut invalid = Vec::new();
         for item in page.items.iter().flatten() {
-            match serde_json::from_value(item.clone()) {
+            match decode_object(item) {
                 Ok(object) => items.push(object),
                 // The error may quote a secret value.
                 Err(_) => invalid.push(super::text(&item["metadata"]["name"])),

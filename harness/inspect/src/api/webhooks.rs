@@ -11,6 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::ResourceExt;
 use kube::core::{Selector, SelectorExt};
 use quorate_model::snapshot::{Obstacle, PodSnapshot};
+use quorate_remote::access::decode_object;
 use serde_json::json;
 
 use super::pods::PodRecord;
@@ -31,7 +32,7 @@ pub(super) fn failing_closed(
 ) -> Vec<Webhook> {
     // A mutating webhook has all the fields of a validating one.
     let mutating = (mutating.into_iter().flat_map(|it| it.webhooks).flatten())
-        .filter_map(|webhook| serde_json::from_value(json!(webhook)).ok());
+        .filter_map(|webhook| decode_object(&json!(webhook)).ok());
     let validating = validating.into_iter().flat_map(|it| it.webhooks).flatten();
     let all = mutating.chain(validating);
     let required = all.filter(|webhook| webhook.failure_policy.as_deref() == Some("Fail"));

@@ -20,7 +20,7 @@ use quorate_model::problem::Error;
 use quorate_model::snapshot::quantity;
 use quorate_model::timeouts::timeout_multiplier;
 use quorate_providers::machine::disk::Disk;
-use quorate_remote::access::Access;
+use quorate_remote::access::{Access, decode_object};
 use quorate_remote::process::{Command, ProcessError};
 use quorate_remote::ssh::Ssh;
 use quorate_remote::template::render;
@@ -155,7 +155,7 @@ impl Volumes {
         }
         let values = context! { name, claim => Serde(claim), node, directory => disk.directory, provisioner => PROVISIONER };
         let volume = render(include_str!("volume.yaml"), values)?;
-        Ok(Some(serde_saphyr::from_str(&volume)?))
+        Ok(Some(decode_object(&serde_saphyr::from_str(&volume)?)?))
     }
 
     async fn delete_released(&self, client: &Client) -> Result<(), Error> {

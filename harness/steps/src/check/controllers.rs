@@ -11,6 +11,7 @@ use quorate_model::history::History;
 use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Evaluation, Service, SymptomKind};
 use quorate_observers::probe::{NAMESPACE, NoAnswer, within};
+use quorate_remote::access::decode_object;
 use quorate_syntax::table::{Field, Keywords};
 use serde_json::json;
 
@@ -84,7 +85,7 @@ async fn creates_endpoints(context: &ProbeContext<'_>) -> Result<bool, NoAnswer>
         "metadata": { "generateName": "controllers-" },
         "spec": { "clusterIP": "None", "selector": { "app": "none" }, "ports": [{ "port": 80 }] },
     });
-    let service = serde_json::from_value(service).map_err(|error| NoAnswer::own(&error))?;
+    let service = decode_object(&service).map_err(|error| NoAnswer::own(&error))?;
     let started = Instant::now();
     let name = loop {
         match within(

@@ -17,9 +17,9 @@ use quorate_model::{
 };
 use quorate_observers::probe;
 use quorate_observers::probe::object::{Kind, ObjectSelector};
+use quorate_remote::access::decode_object;
 use quorate_syntax::table::{Field, text_schema};
 use quorate_syntax::{Problems, name, selector};
-use serde::Deserialize;
 use serde_json::json;
 
 use super::definition::{CheckSpec, Definition, ProbeContext, ProbeOutcome};
@@ -226,7 +226,7 @@ impl ObjectHas {
             let json = json!(object);
             let reported = self.condition.evaluate(&name, &json, kind == "Secret");
             let pod = if kind == "Pod" {
-                Pod::deserialize(&json).ok()
+                decode_object::<Pod>(&json).ok()
             } else {
                 None
             };

@@ -10,6 +10,7 @@ use kube::{Client, ResourceExt};
 use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Evaluation, Machine, NodeMapping, NodeName, Obstacle, Subject, SymptomKind};
 use quorate_observers::probe::{ANSWER_TIMEOUT, CANARY, NAMESPACE, within};
+use quorate_remote::access::decode_object;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -55,7 +56,7 @@ impl Canary {
         };
         let name = &canary.name;
 
-        let pod = deserialize_manifest(pod(name, observers, &nodes))?;
+        let pod = deserialize_manifest(&pod(name, observers, &nodes))?;
         let post = PostParams::default();
         let pod = call_api_within(
             ADMISSION_TIMEOUT,
@@ -64,7 +65,7 @@ impl Canary {
             canary.pods().create(&post, &pod),
         )
         .await?;
-        let service: Service = deserialize_manifest(json!({
+        let service: Service = deserialize_manifest(&json!({
             "metadata": {
                 "name": name,
                 "ownerReferences": [{ "apiVersion": "v1", "kind": "Pod", "name": name, "uid": pod.uid() }],
@@ -191,8 +192,8 @@ fn pod(name: &str, observers: &DaemonSet, nodes: &[Node]) -> Value {
     })
 }
 
-fn deserialize_manifest<K: DeserializeOwned>(manifest: Value) -> Result<K, Evaluation> {
-    serde_json::from_value(manifest)
+fn deserialize_manifest<K: DeserializeOwned>(manifest: &Value) -> Result<K, Evaluation> {
+    decode_object(manifest)
         .map_err(|error| Evaluation::unknown(Obstacle::Quorate, error.to_string()))
 }
 
