@@ -100,11 +100,7 @@ pub(crate) fn obstacle(case: &Case<'_>, owner: &Owner) -> Option<Finding> {
 /// Reports a pod that Kubernetes leaves on its failed node for now.
 fn tolerating(case: &Case<'_>, pod: &Pod) -> Option<Finding> {
     let node = node_of(pod);
-    let is_replaceable = matches!(
-        pod.owner.kind,
-        OwnerKind::Deployment | OwnerKind::ReplicaSet
-    );
-    if pod.terminating || case.is_ready(node) || !is_replaceable {
+    if pod.terminating || case.is_ready(node) || !pod.owner.kind.is_stateless() {
         return None;
     }
     let (not_ready_since, _) = case.history.nodes.get(node)?.transitions.last()?;

@@ -65,6 +65,12 @@ impl OwnerKind {
         )
     }
 
+    /// Returns true for the kinds that replace a pod without waiting for its node to confirm that
+    /// the pod has stopped.
+    pub fn is_stateless(&self) -> bool {
+        matches!(self, Self::Deployment | Self::ReplicaSet)
+    }
+
     /// The kind in lowercase, as `kubectl` prints it.
     pub fn as_str(&self) -> &str {
         match self {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_model::event::{Pod, Ready};
 use quorate_model::history::FaultRecord;
-use quorate_model::{Effect, Moment, OwnerKind};
+use quorate_model::{Effect, Moment};
 
 use super::{Hop, RequestPath};
 use crate::case::lost;
@@ -187,10 +187,7 @@ impl RequestPath<'_> {
         let transitions = self.history.nodes.get(node).map(|node| &node.transitions);
         let status = transitions.and_then(|all| all.iter().rfind(|(since, _)| *since <= at));
         let is_stranded = status.is_some_and(|(_, ready)| *ready != Ready::True);
-        let is_replaceable = matches!(
-            pod.owner.kind,
-            OwnerKind::Deployment | OwnerKind::ReplicaSet
-        );
+        let is_replaceable = pod.owner.kind.is_stateless();
         match (is_stranded, pod.terminating) {
             (false, false) => Wait::Readiness,
             (true, false) if is_replaceable && self.toleration(pod).is_some() => Wait::Toleration,

@@ -157,7 +157,7 @@ impl PodSnapshot {
     /// Returns whether Kubernetes creates a replacement for this pod while its node is unreachable.
     pub fn is_recreated(&self) -> bool {
         let kind = self.owner.as_ref().map(|owner| &owner.kind);
-        matches!(kind, Some(OwnerKind::Deployment | OwnerKind::ReplicaSet))
+        kind.is_some_and(OwnerKind::is_stateless)
             && self.toleration_seconds.is_some()
             && !self.terminating
     }

@@ -286,7 +286,7 @@ pub(super) fn stopped_program(index: &Index<'_>, domain: &FailureDomain) -> Opti
 fn controller_blocker(pod: &PodSnapshot) -> Option<Blocker> {
     Some(match pod.owner.as_ref().map(|owner| &owner.kind) {
         _ if pod.is_recreated() => return None,
-        Some(OwnerKind::Deployment | OwnerKind::ReplicaSet) => Blocker::new(
+        Some(kind) if kind.is_stateless() => Blocker::new(
             "the pod tolerates an unreachable node indefinitely",
             "narrow the pod's `tolerations` or set `tolerationSeconds`",
         ),

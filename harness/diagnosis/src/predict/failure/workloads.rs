@@ -290,10 +290,7 @@ impl<'a> Outage<'a> {
                 .index
                 .room(self.pod)
                 .is_none_or(|all| all.iter().any(|it| !loss.contains(it.node)));
-        let is_stateless = matches!(
-            workload.owner.kind,
-            OwnerKind::Deployment | OwnerKind::ReplicaSet
-        );
+        let is_stateless = workload.owner.kind.is_stateless();
         let replicas =
             format!("run two or more pods on different {places} (`topologySpreadConstraints`)");
         let fix = match (rule, blocker) {
