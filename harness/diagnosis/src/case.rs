@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use quorate_model::NodeName;
-use quorate_model::event::{Etcd, Ready};
+use quorate_model::event::{Etcd, Pod, Ready};
 use quorate_model::history::{FaultRecord, History, Periods};
 use quorate_model::snapshot::{
     MachineSnapshot, PodSnapshot, ServiceSnapshot, Snapshot, host_and_port,
@@ -120,13 +120,8 @@ impl<'a> Case<'a> {
 
     /// Whether the symptom refers to the named Service, or to a client that depends on it.
     pub(crate) fn involves_service(&self, name: &str) -> bool {
-        let mut services = self
-            .before
-            .services
-            .iter()
-            .filter(|service| service.name == name);
         self.symptom_mentions(name)
-            || services.any(|service| {
+            || self.before.service(name).is_some_and(|service| {
                 self.clients()
                     .any(|client| self.depends_on_service(client, service))
             })
@@ -291,6 +286,10 @@ fn state_at(history: &History, at: Moment) -> Snapshot {
         kube_proxy_server: objects.kube_proxy_server.clone(),
         ..first.clone()
     }
+}
+
+pub(crate) fn node_of(pod: &Pod) -> &str {
+    pod.node.as_deref().unwrap_or_default()
 }
 
 /// Returns the periods in which a machine was off, unplugged, or partitioned from all others.

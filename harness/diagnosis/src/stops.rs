@@ -15,7 +15,7 @@ use quorate_model::{Moment, Owner, OwnerKind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::case::lost;
+use crate::case::{lost, node_of};
 use crate::text::application;
 
 /// Shorter outages are ignored, because pod status updates lag by about this much.
@@ -235,7 +235,7 @@ impl ObservedRun<'_> {
             .zip(ends)
             .filter(|((_, report), _)| report.ready && !report.is_gone())
         {
-            let node = pod.node.as_deref().unwrap_or_default();
+            let node = node_of(pod);
             // After a power cut, the API keeps reporting the old containers as ready.
             let first_seen = reports
                 .iter()

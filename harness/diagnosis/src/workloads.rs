@@ -12,7 +12,7 @@ use quorate_model::history::Refusal;
 use quorate_model::text::whole_seconds;
 use quorate_model::{Moment, Owner, OwnerKind, Subject};
 
-use crate::case::Case;
+use crate::case::{Case, node_of};
 use crate::finding::REMOVE_CAUSE;
 use crate::text::{application, list};
 use crate::{Finding, FindingKind, predict};
@@ -77,10 +77,6 @@ fn is_affected(case: &Case<'_>, owner: &Owner) -> bool {
 fn pods_of<'a>(case: &Case<'a>, owner: &'a Owner) -> impl Iterator<Item = &'a Pod> + use<'a> {
     let pods = case.history.pods.current().values();
     pods.filter(move |pod| pod.owner == *owner && !pod.has_ended())
-}
-
-fn node_of(pod: &Pod) -> &str {
-    pod.node.as_deref().unwrap_or_default()
 }
 
 /// Splits a workload's pods into those on failed nodes and the others.

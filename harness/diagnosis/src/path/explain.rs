@@ -10,9 +10,9 @@ use quorate_model::history::{History, Request};
 use quorate_model::{Moment, OwnerKind, SiteAddress, SymptomKind};
 
 use super::phases::{disruptions, sent_during, stretches};
-use super::state::{Break, node_of};
+use super::state::Break;
 use super::{Hop, RequestPath, objects};
-use crate::case::Case;
+use crate::case::{Case, node_of};
 use crate::disruption::{Disruption, DisruptionPhase, Wait};
 use crate::text::{application, list};
 use crate::{Finding, FindingKind, workloads};

@@ -7,7 +7,7 @@ use quorate_model::history::FaultRecord;
 use quorate_model::{Effect, Moment};
 
 use super::{Hop, RequestPath};
-use crate::case::lost;
+use crate::case::{lost, node_of};
 use crate::disruption::Wait;
 
 /// How far apart a change to a pod and its report may be, including the delay of proxies.
@@ -51,10 +51,6 @@ impl<'a> Break<'a> {
             machine: node_of(pod),
         }
     }
-}
-
-pub(super) fn node_of(pod: &Pod) -> &str {
-    pod.node.as_deref().unwrap_or_default()
 }
 
 impl RequestPath<'_> {
@@ -209,9 +205,8 @@ impl RequestPath<'_> {
     /// Whether a fault kept the pod from serving at `at`, whatever the API reported.
     pub fn is_dead(&self, pod: &Pod, at: Moment) -> bool {
         let has_not_restarted = |fault: &FaultRecord| {
-            let mut before = self.history.pods.reports_of(&pod.pod).iter();
-            let before = before.rfind(|(reported, _)| *reported <= fault.begun);
-            before.is_some_and(|(_, old)| old.uid == pod.uid && old.started == pod.started)
+            let before = self.history.pods.at(&pod.pod, fault.begun);
+            before.is_some_and(|old| old.uid == pod.uid && old.started == pod.started)
         };
         let faults = self.history.injected_faults();
         let mut faults = faults.filter(|fault| fault.machine == node_of(pod) && fault.begun <= at);

@@ -105,8 +105,7 @@ pub(super) fn running(instances: &[Instance]) -> Vec<&str> {
 
 /// Returns the addresses at which pods reach the API.
 pub(super) fn api_endpoints(snapshot: &Snapshot) -> &[String] {
-    let mut services = snapshot.services.iter();
-    match services.find(|service| service.name == "default/kubernetes") {
+    match snapshot.service("default/kubernetes") {
         Some(service) => &service.endpoints,
         None => &[],
     }

@@ -120,14 +120,9 @@ impl PodHistory {
         self.reports.values().map(Vec::as_slice)
     }
 
-    /// Returns the statuses that were reported for the pod `name`, oldest first.
-    pub fn reports_of(&self, name: &str) -> &[(Moment, Pod)] {
-        self.reports.get(name).map_or(&[], Vec::as_slice)
-    }
-
     /// Returns the last status reported for the pod `name` at or before `at`.
-    fn at(&self, name: &str, at: Moment) -> Option<&Pod> {
-        let reports = self.reports_of(name);
+    pub fn at(&self, name: &str, at: Moment) -> Option<&Pod> {
+        let reports = self.reports.get(name)?;
         let (_, pod) = reports.iter().rfind(|(reported, _)| *reported <= at)?;
         Some(pod)
     }
