@@ -36,12 +36,10 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Finding> {
             out_of_memory(case, owner).or_else(|| without_pods(case, owner))
         } else if case.symptom_is(&[DataLost]) {
             without_volume(case, owner)
+        } else if case.symptom_is(&[ContainerCrashed]) {
+            out_of_memory(case, owner)
         } else {
-            if case.symptom_is(&[ContainerCrashed]) {
-                out_of_memory(case, owner)
-            } else {
-                None
-            }
+            None
         }
     });
     let findings = Vec::from_iter(each);
@@ -87,12 +85,6 @@ fn stranded_and_other_pods<'a>(case: &Case<'a>, owner: &'a Owner) -> (Vec<&'a Po
     })
 }
 
-/// Reports the reason that Kubernetes gives for not running a replacement pod.
-pub(crate) fn obstacle(case: &Case<'_>, owner: &Owner) -> Option<Finding> {
-    let (_, others) = stranded_and_other_pods(case, owner);
-    obstacle_finding(case, owner, &others)
-}
-
 /// Reports a pod that Kubernetes leaves on its failed node for now.
 fn tolerating(case: &Case<'_>, pod: &Pod) -> Option<Finding> {
     let node = node_of(pod);
@@ -119,7 +111,7 @@ fn tolerating(case: &Case<'_>, pod: &Pod) -> Option<Finding> {
 
 fn without_pods(case: &Case<'_>, owner: &Owner) -> Option<Finding> {
     let (stranded, others) = stranded_and_other_pods(case, owner);
-    let obstacle = obstacle_finding(case, owner, &others);
+    let obstacle = obstacle(case, owner);
     if others.iter().any(|pod| pod.ready && pod.is_live()) {
         // The workload is still serving, so only a check on its pods can have failed.
         if !case.symptom_is(&[PodsMissing, PodsNotReady]) {
@@ -186,8 +178,9 @@ pub(crate) fn describe_refusal(refusal: &Refusal) -> String {
     )
 }
 
-/// Implements [`obstacle`]. `pods` are the workload's pods on healthy machines.
-fn obstacle_finding(case: &Case<'_>, owner: &Owner, pods: &[&Pod]) -> Option<Finding> {
+/// Reports the reason that Kubernetes gives for not running a replacement pod.
+pub(crate) fn obstacle(case: &Case<'_>, owner: &Owner) -> Option<Finding> {
+    let (_, pods) = stranded_and_other_pods(case, owner);
     let history = case.history;
     // Ignore a rejection if a pod was created after it.
     let refusal = history
