@@ -16,7 +16,7 @@ pub(crate) fn list(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
 }
 
 /// Formats a pod owner for messages, such as `Deployment shop/web`.
-pub fn application(owner: &Owner) -> String {
+pub(crate) fn application(owner: &Owner) -> String {
     let name = owner.qualified_name();
     match owner.kind {
         OwnerKind::Deployment => format!("Deployment {name}"),

@@ -33,7 +33,6 @@ pub(crate) use self::inventory::component;
 pub use self::prediction::{Component, Prediction, Severity, Subject, Target, Trigger};
 pub use self::timers::about;
 pub use crate::rule::Rule;
-pub use crate::text::application;
 use crate::text::list;
 
 /// The rule groups in execution order. `failure` must be last, because it reads earlier findings.

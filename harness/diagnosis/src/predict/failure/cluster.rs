@@ -34,7 +34,7 @@ pub(super) fn predict(index: &Index<'_>, losses: &[Loss<'_>], forecast: &mut For
     }
     forecast.findings.extend(findings);
 
-    if index.simulated.is_none() {
+    if index.snapshot.simulated.is_empty() {
         forecast.unknown("whether replacement pods really fit", "pass `--simulate`");
     }
     let sites = index.snapshot.user_sites();
@@ -131,9 +131,10 @@ fn capacity(losses: &[&Loss<'_>]) -> Option<Prediction> {
         owners: Vec::from_iter(owners),
     };
     let finding = if lacks_resources {
-        let summary = match index.simulated {
-            Some(_) => "the other nodes cannot hold all pods",
-            None => "the other nodes are too full, so pods may stay Pending",
+        let summary = if index.snapshot.simulated.is_empty() {
+            "the other nodes are too full, so pods may stay Pending"
+        } else {
+            "the other nodes cannot hold all pods"
         };
         Prediction::new(Severity::Warning, Rule::Capacity, subject, summary)
             .evidence(usage(index, &machines))

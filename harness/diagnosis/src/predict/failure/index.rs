@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::snapshot::{PodSnapshot, Rescheduling, Resources, ServiceSnapshot, Snapshot};
+use quorate_model::snapshot::{PodSnapshot, Resources, ServiceSnapshot, Snapshot};
 use quorate_model::{EntryKind, Owner, Site, SiteAddress};
 
 use crate::predict::timers::grace_seconds;
@@ -60,7 +60,6 @@ pub(super) struct Index<'a> {
     needs: BTreeMap<String, BTreeSet<usize>>,
     /// The first control plane component that stops with each indispensable machine.
     pub(super) essential: BTreeMap<String, Component>,
-    pub(super) simulated: Option<&'a [Rescheduling]>,
     /// The room on each node, by node set and pod priority.
     room: BTreeMap<(&'a str, i32), Vec<Room<'a>>>,
 }
@@ -88,7 +87,6 @@ impl<'a> Index<'a> {
             dependents: Vec::new(),
             needs: BTreeMap::new(),
             essential: essential_machines(findings),
-            simulated: Some(&snapshot.simulated[..]).filter(|all| !all.is_empty()),
             room: BTreeMap::new(),
         };
         for pod in snapshot.pods.iter().filter(|pod| !pod.terminating) {
@@ -130,7 +128,7 @@ impl<'a> Index<'a> {
         let snapshot = self.snapshot;
         let sites = snapshot.user_sites();
         let routes = sites.chunk_by(|one, other| one.entry == other.entry);
-        self.dependents = routes.map(|routes| self.site(routes)).collect();
+        self.dependents = routes.map(Self::site).collect();
 
         let dns = self.endpoints.keys().filter(|service| is_dns(service));
         // Monitoring adds Services with similar names, which have no cluster IP.
@@ -168,14 +166,11 @@ impl<'a> Index<'a> {
     }
 
     /// `routes` are the sites of one entry point.
-    fn site(&self, routes: &[Site]) -> Dependent {
+    fn site(routes: &[Site]) -> Dependent {
         let is_external = |site: &Site| matches!(site.address, SiteAddress::External(_));
-        let is_local = |name: &&str| self.services.get(name).is_some_and(|it| it.is_local);
         let path = |site: &Site| {
             let controller = site.controller.iter().map(|name| vec![name.clone()]);
-            let front = site
-                .front()
-                .filter(|name| is_external(site) && is_local(name));
+            let front = site.front().filter(|_| is_external(site) && site.is_local);
             Path {
                 hops: controller.chain([site.backends.clone()]).collect(),
                 local_front: front.map(str::to_owned),

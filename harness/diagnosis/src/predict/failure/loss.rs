@@ -122,7 +122,7 @@ impl<'a> Loss<'a> {
 
     /// Replaces the estimated shortages with the decisions of the real scheduler, if there are any.
     fn apply_simulation(&mut self) {
-        let mut results = self.index.simulated.into_iter().flatten();
+        let mut results = self.index.snapshot.simulated.iter();
         let Some(result) = results.find(|result| result.domain == *self.domain) else {
             return;
         };
