@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use kube::ResourceExt;
 use quorate_model::Role;
 use quorate_model::snapshot::{Difference, Instance, LeaseSnapshot};
-use serde_json::json;
 
-use super::pods::is_static;
-use super::{Objects, condition, items, text};
+use super::Objects;
+use super::pods::{condition, is_static};
 use crate::machine::flags::{self, Flags, MachineFlags};
 
 const PROGRAMS: [&str; 4] = [
@@ -52,31 +51,25 @@ pub(super) fn differences(objects: &Objects) -> Vec<Difference> {
 
 /// Returns each control plane instance with its unfiltered flags and its node's IP address.
 fn with_all_flags(objects: &Objects) -> impl Iterator<Item = (Instance, String)> {
-    objects
-        .complete_pods()
-        .filter(|pod| is_static(pod))
-        .filter_map(move |pod| {
-            let spec = json!(pod.spec);
-            let status = json!(pod.status);
-            let container = items(&spec["containers"])
-                .find(|container| PROGRAMS.iter().any(|name| container["name"] == *name))?;
-            let arguments = items(&container["command"]).chain(items(&container["args"]));
-            let flags = arguments
-                .filter_map(|argument| {
-                    argument
-                        .as_str()
-                        .filter(|argument| argument.starts_with("--"))
-                })
-                .map(|flag| flag.split_once(['=', ' ']).unwrap_or((flag, "")))
-                .map(|(name, value)| (name.to_owned(), value.to_owned()));
-            let instance = Instance {
-                program: text(&container["name"]),
-                machine: objects.machine(&text(&spec["nodeName"])),
-                ready: condition(&status, "Ready")["status"] == "True",
-                flags: flags.collect(),
-            };
-            Some((instance, text(&status["hostIP"])))
-        })
+    let static_pods = objects.complete_pods().filter(|pod| is_static(pod));
+    static_pods.filter_map(move |pod| {
+        let spec = pod.spec.as_ref()?;
+        let mut containers = spec.containers.iter();
+        let container = containers.find(|it| PROGRAMS.contains(&it.name.as_str()))?;
+        let arguments = container.command.iter().chain(&container.args).flatten();
+        let flags = arguments
+            .filter(|argument| argument.starts_with("--"))
+            .map(|flag| flag.split_once(['=', ' ']).unwrap_or((flag.as_str(), "")))
+            .map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let instance = Instance {
+            program: container.name.clone(),
+            machine: objects.machine(spec.node_name.as_deref().unwrap_or_default()),
+            ready: condition(pod, "Ready").is_some_and(|ready| ready.status == "True"),
+            flags: flags.collect(),
+        };
+        let address = pod.status.as_ref().and_then(|it| it.host_ip.clone());
+        Some((instance, address.unwrap_or_default()))
+    })
 }
 
 pub(super) fn leases(objects: &Objects) -> BTreeMap<String, LeaseSnapshot> {
@@ -85,12 +78,12 @@ pub(super) fn leases(objects: &Objects) -> BTreeMap<String, LeaseSnapshot> {
             && PROGRAMS.contains(&lease.name_any().as_str())
     });
     let each = component_leases.filter_map(|lease| {
-        let spec = json!(lease.spec);
+        let spec = lease.spec.as_ref()?;
         // The holder identity has the form `HOST_UUID`.
-        let host = spec["holderIdentity"].as_str()?.split('_').next()?;
+        let host = spec.holder_identity.as_ref()?.split('_').next()?;
         let snapshot = LeaseSnapshot {
             holder: objects.machine(host),
-            seconds: spec["leaseDurationSeconds"].as_u64()?,
+            seconds: spec.lease_duration_seconds?.try_into().ok()?,
         };
         Some((lease.name_any(), snapshot))
     });

@@ -137,13 +137,6 @@ fn full_name(object: &impl ResourceExt) -> String {
     format!("{namespace}/{}", object.name_any())
 }
 
-/// Returns the condition of type `kind` from an object's status, or null if there is none.
-fn condition<'a>(status: &'a Value, kind: &str) -> &'a Value {
-    items(&status["conditions"])
-        .find(|condition| condition["type"] == kind)
-        .unwrap_or(&Value::Null)
-}
-
 /// Calls `visit` with each key and value in a JSON document, at any depth.
 fn walk<'a>(value: &'a Value, visit: &mut impl FnMut(&'a str, &'a Value)) {
     for item in items(value) {
