@@ -22,7 +22,6 @@ pub use self::api::{
 pub use self::machine::{Activity, Machines};
 
 /// The sources from which to read a snapshot.
-#[derive(Debug)]
 pub struct Inspection<'a> {
     /// The URL at which clients reach the API.
     pub url: String,

@@ -1,7 +1,6 @@
 //! Sends list and dry-run requests, the only API requests that an inspection makes.
 
 use std::error::Error;
-use std::fmt::{self, Debug};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -77,12 +76,6 @@ pub struct ApiServers {
     clients: Vec<Client>,
     timeout: Duration,
     skipped: Mutex<Vec<Unknown>>,
-}
-
-impl Debug for ApiServers {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ApiServers").finish_non_exhaustive()
-    }
 }
 
 impl ApiServers {
