@@ -88,10 +88,7 @@ pub async fn with_kubeconfig(credentials: &Credentials) -> Result<(Snapshot, Obj
     let mut config = config.map_err(|error| kubeconfig_problem(&error))?;
 
     let is_persistent = persistent_config.is_some_and(|other| other.root_cert == config.root_cert);
-    if !is_persistent {
-        return read(config, None).await;
-    }
-    let Some((cluster, _, logins)) = persistent else {
+    let (true, Some((cluster, _, logins))) = (is_persistent, persistent) else {
         return read(config, None).await;
     };
     // The persistent cluster runs on this host.
