@@ -9,6 +9,7 @@ use quorate_model::snapshot::Unknown;
 
 use super::{CheckReport, Finding};
 use crate::report::style::bold;
+use crate::report::text::wrap;
 
 /// The maximum number of lines without `--all`.
 const MAX_LINES: usize = 40;
@@ -253,7 +254,7 @@ fn complete_lines(finding: &Finding) -> Vec<String> {
 
 fn entry_lines(entry: &Entry<'_>, shows_phases: bool) -> Vec<String> {
     let first = &entry[0].prediction;
-    let mut lines = wrap(&entry[0].headline, &label(entry[0]), INDENT);
+    let mut lines = wrap(&entry[0].headline, &label(entry[0]), INDENT, WIDTH);
     let mut details = Vec::new();
     if !first.evidence.is_empty() {
         details.push(at_most(MAX_EVIDENCE, first.evidence.clone()).join("; "));
@@ -271,7 +272,11 @@ fn entry_lines(entry: &Entry<'_>, shows_phases: bool) -> Vec<String> {
     if !similar.is_empty() {
         details.push(format!("same fix for: {}", similar.join(", ")));
     }
-    lines.extend(details.iter().flat_map(|it| wrap(it, INDENT, INDENT)));
+    lines.extend(
+        details
+            .iter()
+            .flat_map(|it| wrap(it, INDENT, INDENT, WIDTH)),
+    );
     lines
 }
 
@@ -294,20 +299,9 @@ fn at_most(count: usize, mut items: Vec<String>) -> Vec<String> {
     items
 }
 
-fn wrap(text: &str, first_indent: &str, indent: &str) -> Vec<String> {
-    let options = textwrap::Options::new(WIDTH)
-        .initial_indent(first_indent)
-        .subsequent_indent(indent)
-        .break_words(false)
-        .word_separator(textwrap::WordSeparator::AsciiSpace)
-        .word_splitter(textwrap::WordSplitter::NoHyphenation);
-    let lines = textwrap::wrap(text, options).into_iter();
-    lines.map(String::from).collect()
-}
-
 fn wrap_all(lines: impl IntoIterator<Item = String>) -> Vec<String> {
-    let wrapped = lines.into_iter().flat_map(|line| wrap(&line, "", "    "));
-    wrapped.collect()
+    let wrapped = |line: String| wrap(&line, "", "    ", WIDTH);
+    lines.into_iter().flat_map(wrapped).collect()
 }
 
 fn format_count(number: usize, noun: &str) -> String {

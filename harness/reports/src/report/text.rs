@@ -88,18 +88,19 @@ pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
 /// Wraps `text` to `width` columns (at least 40), with `label` as a hanging indent.
 pub fn wrapped(text: &str, label: &str, width: Option<usize>) -> Vec<String> {
     let width = width.map_or(usize::MAX, |width| width.max(40));
-    let indent = " ".repeat(label.len());
+    wrap(text, label, &" ".repeat(label.len()), width)
+}
+
+pub(crate) fn wrap(text: &str, label: &str, indent: &str, width: usize) -> Vec<String> {
     // Never split URLs or paths, so that they can be copied.
     let options = textwrap::Options::new(width)
         .initial_indent(label)
-        .subsequent_indent(&indent)
+        .subsequent_indent(indent)
         .break_words(false)
         .word_separator(textwrap::WordSeparator::AsciiSpace)
         .word_splitter(textwrap::WordSplitter::NoHyphenation);
-    textwrap::wrap(text, options)
-        .into_iter()
-        .map(|line| line.into_owned())
-        .collect()
+    let lines = textwrap::wrap(text, options).into_iter();
+    lines.map(String::from).collect()
 }
 
 #[cfg(test)]
