@@ -2,10 +2,7 @@
 //!
 //! Source: <https://gateway-api.sigs.k8s.io/reference/spec/>
 
-use std::borrow::Cow;
-
-use k8s_openapi::NamespaceResourceScope;
-use kube::Resource;
+use k8s_openapi::{Metadata, NamespaceResourceScope, Resource};
 use kube::api::ObjectMeta;
 use serde::Deserialize;
 
@@ -112,30 +109,22 @@ impl Spec for HttpRouteSpec {
 }
 
 impl<S: Spec> Resource for Object<S> {
-    type DynamicType = ();
+    const API_VERSION: &'static str = "gateway.networking.k8s.io/v1";
+    const GROUP: &'static str = "gateway.networking.k8s.io";
+    const VERSION: &'static str = "v1";
+    const KIND: &'static str = S::KIND;
+    const URL_PATH_SEGMENT: &'static str = S::PLURAL;
     type Scope = NamespaceResourceScope;
+}
 
-    fn kind((): &()) -> Cow<'_, str> {
-        S::KIND.into()
-    }
+impl<S: Spec> Metadata for Object<S> {
+    type Ty = ObjectMeta;
 
-    fn group((): &()) -> Cow<'_, str> {
-        "gateway.networking.k8s.io".into()
-    }
-
-    fn version((): &()) -> Cow<'_, str> {
-        "v1".into()
-    }
-
-    fn plural((): &()) -> Cow<'_, str> {
-        S::PLURAL.into()
-    }
-
-    fn meta(&self) -> &ObjectMeta {
+    fn metadata(&self) -> &ObjectMeta {
         &self.metadata
     }
 
-    fn meta_mut(&mut self) -> &mut ObjectMeta {
+    fn metadata_mut(&mut self) -> &mut ObjectMeta {
         &mut self.metadata
     }
 }
