@@ -1119,7 +1119,6 @@ impl ClusterBackend for FakeCluster<'_> {
             _ => Vec::new(),
         };
         let pods = (0..).zip(machines).map(|(index, machine)| RunningPod {
-            is_terminating: false,
             has_all_containers: true,
             started: Some(self.recorder.wall()),
             address: None,

@@ -19,7 +19,7 @@ use super::watch::{application, restart_policy, starts};
 
 const RUNNING: &str = "status.phase=Running";
 
-/// A pod in the Running phase.
+/// A pod in the Running phase that is not being deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunningPod {
     /// The pod's namespace.
@@ -32,8 +32,6 @@ pub struct RunningPod {
     pub machine: String,
     /// The pod's IP address.
     pub address: Option<String>,
-    /// Whether the pod is being deleted.
-    pub is_terminating: bool,
     /// Whether all main containers are running or have completed. Init containers and native
     /// sidecars are ignored.
     pub has_all_containers: bool,
@@ -70,10 +68,13 @@ pub async fn pods(
     cluster: &Cluster,
     selector: &PodSelector,
 ) -> Result<Vec<RunningPod>, Unknown> {
-    in_one_namespace(
-        without_terminating(list_matching_pods(client, cluster, selector).await?),
-        selector,
-    )
+    let api = match &selector.namespace {
+        Some(namespace) => Api::namespaced(client.clone(), namespace),
+        None => Api::all(client.clone()),
+    };
+    let params = ListParams::default().labels(&selector.labels);
+    let pods = list(cluster, &api, &params.fields(RUNNING)).await?;
+    in_one_namespace(pods, selector)
 }
 
 /// Lists the running pods that [`pod_at`] could find for `host`, excluding terminating ones. The
@@ -89,7 +90,7 @@ async fn candidates(
         let params = ListParams::default().fields(&format!("{selector},{RUNNING}"));
         pods.extend(list(cluster, &api, &params).await?);
     }
-    Ok(without_terminating(pods))
+    Ok(pods)
 }
 
 fn field_selectors(host: &str) -> Vec<String> {
@@ -108,11 +109,6 @@ fn name_selector(name: &str) -> String {
         .replace(',', r"\,")
         .replace('=', r"\=");
     format!("metadata.name={escaped}")
-}
-
-fn without_terminating(mut pods: Vec<RunningPod>) -> Vec<RunningPod> {
-    pods.retain(|pod| !pod.is_terminating);
-    pods
 }
 
 /// Finds the node or pod with this host name or address, ignoring any `:PORT` suffix. The prefix
@@ -193,25 +189,13 @@ fn in_one_namespace(
     Err(Unknown::new(Obstacle::Quorate, reason))
 }
 
-async fn list_matching_pods(
-    client: &Client,
-    cluster: &Cluster,
-    selector: &PodSelector,
-) -> Result<Vec<RunningPod>, Unknown> {
-    let api = match &selector.namespace {
-        Some(namespace) => Api::namespaced(client.clone(), namespace),
-        None => Api::all(client.clone()),
-    };
-    let params = ListParams::default().labels(&selector.labels);
-    list(cluster, &api, &params.fields(RUNNING)).await
-}
-
 async fn list(
     cluster: &Cluster,
     api: &Api<Pod>,
     params: &ListParams,
 ) -> Result<Vec<RunningPod>, Unknown> {
-    let pods = ask(api.list(params)).await?;
+    let mut pods = ask(api.list(params)).await?.items;
+    pods.retain(|pod| pod.metadata.deletion_timestamp.is_none());
     let mapping = cluster.node_mapping();
     let placed = pods.iter().filter_map(|pod| {
         Some(RunningPod {
@@ -221,7 +205,6 @@ async fn list(
             has_all_containers: has_all_containers(pod),
             started: starts(pod).max(),
             address: pod.status.as_ref().and_then(|status| status.pod_ip.clone()),
-            is_terminating: pod.metadata.deletion_timestamp.is_some(),
             machine: mapping
                 .machine_of(NodeName(pod.spec.as_ref()?.node_name.as_ref()?))
                 .0,
@@ -262,11 +245,11 @@ pub async fn holder(client: &Client, lease: &str, cluster: &Cluster) -> Result<H
     let running = ListParams::default().fields(RUNNING);
     let nearby = list(cluster, &nearby, &running).await?;
     let nodes = NodeMapping::new(cluster.nodes());
-    let mut machine = machine_of(&identity, namespace, &without_terminating(nearby), &nodes);
+    let mut machine = machine_of(&identity, namespace, &nearby, &nodes);
     if machine.is_none() {
         let everywhere = Api::all(client.clone());
         let all = list(cluster, &everywhere, &running).await?;
-        machine = machine_of(&identity, namespace, &without_terminating(all), &nodes);
+        machine = machine_of(&identity, namespace, &all, &nodes);
     }
     let machine = machine.ok_or_else(|| {
         missing(format!(
@@ -324,7 +307,6 @@ mod tests {
             application: None,
             machine: machine.to_owned(),
             address: None,
-            is_terminating: false,
             has_all_containers: true,
             started: None,
         }

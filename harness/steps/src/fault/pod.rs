@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::DeleteParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::text::format_duration;
-use quorate_model::{Effect, FaultAction, MachineName, PodSelector, Service, SymptomKind};
+use quorate_model::{Effect, FaultAction, MachineName, Service, SymptomKind};
 use quorate_observers::probe::locate;
 use quorate_syntax::{Field, Keywords, Problems, target, text_schema};
 use serde_json::{Value as Json, json};
@@ -144,11 +144,13 @@ pub(super) async fn find(
         .pods
         .as_ref()
         .ok_or_else(|| FaultError::Refused("the fault has no pod selector".to_owned()))?;
-    let mut located = locate(tools, selector).await?;
+    let mut located = tools
+        .list_pods(async |client| locate::pods(client, tools.fleet.cluster(), selector).await)
+        .await?;
     located.retain(|pod| pod.machine == machine.as_str());
     if hits_one_pod(fault) {
         // Prefer a healthy pod to one that an earlier step has already hit.
-        located.sort_by_key(|pod| pod.is_terminating || !pod.has_all_containers);
+        located.sort_by_key(|pod| !pod.has_all_containers);
         located.truncate(1);
     }
     let get = async |client: Client| {
@@ -166,13 +168,6 @@ pub(super) async fn find(
         )));
     }
     Ok(pods)
-}
-
-/// Lists the running pods that match a selector, on all machines.
-async fn locate(tools: &FaultTools<'_>, selector: &PodSelector) -> Result<Vec<locate::RunningPod>> {
-    tools
-        .list_pods(async |client| locate::pods(client, tools.fleet.cluster(), selector).await)
-        .await
 }
 
 async fn delete(
