@@ -113,6 +113,14 @@ pub async fn within<T, E: Error + 'static>(
     }
 }
 
+/// Like [`within`] for an answer, but scales `timeout` by the timeout multiplier.
+pub fn answer_within<T, E: Error + 'static>(
+    timeout: Duration,
+    request: impl Future<Output = Result<T, E>>,
+) -> impl Future<Output = Result<T, NoAnswer>> {
+    within(timeout * timeout_multiplier(), "answer", request)
+}
+
 /// Awaits an API request that Quorate needs for an observation, with the default timeout.
 pub(super) async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Unknown> {
     let answered = async {
@@ -124,7 +132,7 @@ pub(super) async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Re
             other => other.map(Ok),
         }
     };
-    within(ANSWER_TIMEOUT * timeout_multiplier(), "answer", answered)
+    answer_within(ANSWER_TIMEOUT, answered)
         .await
         .map_err(|error| {
             Unknown::new(error.obstacle(), format!("the API request failed: {error}"))

@@ -10,7 +10,6 @@ use futures::future::BoxFuture;
 use quorate_connector::{Connector, ReusedConnection};
 use quorate_model::event::EventKind;
 use quorate_model::problem::Problem;
-use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{ClientId, Cluster, Destination, MachineName, Probe, Site, SiteAddress};
 use quorate_remote::access::AccessError;
 use quorate_remote::fleet::Fleet;
@@ -18,7 +17,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::answer::{NoAnswer, within};
+use super::answer::{NoAnswer, answer_within};
 use super::certificates::ServerCertificates;
 use super::holder::HolderFinder;
 use super::http_client::HttpClient;
@@ -116,8 +115,7 @@ impl AppClients {
     pub async fn try_site(&self, probe: &Probe, site: &Site) -> Result<u16, NoAnswer> {
         let request = self.site_request(probe, site);
         let request = request.map_err(|error| NoAnswer::own(&error))?;
-        let timeout = ANSWER_TIMEOUT * timeout_multiplier();
-        within(timeout, "answer", request.send(&mut None)).await
+        answer_within(ANSWER_TIMEOUT, request.send(&mut None)).await
     }
 
     /// Starts the client of a site, unless it is already running. `usual_status` is an error status

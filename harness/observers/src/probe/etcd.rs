@@ -10,11 +10,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use quorate_connector::{Connector, HttpConnection, RequestError};
 use quorate_model::event::{Etcd, EventKind, Silence};
-use quorate_model::timeouts::timeout_multiplier;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::answer::{NoAnswerCause, within};
+use super::answer::{NoAnswerCause, answer_within};
 use super::poll::Server;
 use super::route::{Route, TIMEOUT};
 
@@ -151,18 +150,13 @@ impl Poller {
     }
 
     async fn status(&mut self) -> Result<Etcd, (Silence, String)> {
-        let timeout = TIMEOUT * timeout_multiplier();
         // A failure on a reused connection is inconclusive, so fall through and reconnect.
         if let Some(mut connection) = self.connection.take() {
             self.members
                 .take_if(|(since, _)| since.elapsed() >= MEMBERS_AGE);
             let members = self.members.map(|(_, members)| members);
-            if let Ok(status) = within(
-                timeout,
-                "answer",
-                self.member.status(&mut connection, members),
-            )
-            .await
+            if let Ok(status) =
+                answer_within(TIMEOUT, self.member.status(&mut connection, members)).await
             {
                 self.connection = Some(connection);
                 self.members = self
@@ -173,7 +167,7 @@ impl Poller {
         }
         // Avoid going through the relay on every poll of a member that is known to be stopped.
         if self.is_down
-            && let Err(error) = within(timeout, "answer", self.member.route.direct.connect()).await
+            && let Err(error) = answer_within(TIMEOUT, self.member.route.direct.connect()).await
             && error.cause == NoAnswerCause::Refused
         {
             return Err((Silence::Down, error.reason));

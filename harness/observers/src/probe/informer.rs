@@ -27,7 +27,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ObserverContext;
-use super::answer::{NoAnswer, within};
+use super::answer::{NoAnswer, answer_within};
 
 /// How often a watch is confirmed. Shorter than the load balancer's default idle timeout.
 const CONFIRM_INTERVAL: Duration = Duration::from_secs(4);
@@ -183,7 +183,7 @@ impl<K: Watchable> Informer<K> {
         let from = from.to_string();
         let began = Instant::now();
         let request = self.api.watch(&parameters, &from);
-        let changes = within(TIMEOUT * timeout_multiplier(), "answer", request).await?;
+        let changes = answer_within(TIMEOUT, request).await?;
         let mut changes = changes.boxed().fuse();
         // A distant or busy server gets more time.
         let pause = BACKLOG_PAUSE * timeout_multiplier() + began.elapsed();
@@ -288,7 +288,7 @@ impl<K: Watchable> Informer<K> {
 async fn read_revision<K: Watchable>(api: &Api<K>) -> Result<u64, NoAnswer> {
     let one = ListParams::default().limit(1);
     let request = api.list_metadata(&one);
-    let list = within(TIMEOUT * timeout_multiplier(), "answer", request).await?;
+    let list = answer_within(TIMEOUT, request).await?;
     Ok(parse_revision(list.metadata.resource_version))
 }
 

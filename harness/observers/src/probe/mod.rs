@@ -40,7 +40,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use answer::{NoAnswer, chain, within};
+pub use answer::{NoAnswer, answer_within, chain, within};
 pub use apps::AppClients;
 use certificates::ServerCertificates;
 use etcd::{Member, Poller};
@@ -363,12 +363,7 @@ impl Observers {
             async move {
                 tokio::time::sleep(AUDIT_HEAD_START * index).await;
                 let writes = self.writes.lock().clone();
-                within(
-                    AUDIT_TIMEOUT * timeout_multiplier(),
-                    "answer",
-                    audit::read(client.clone(), name, writes),
-                )
-                .await
+                answer_within(AUDIT_TIMEOUT, audit::read(client.clone(), name, writes)).await
             }
             .boxed()
         });

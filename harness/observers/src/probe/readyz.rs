@@ -9,9 +9,8 @@ use async_trait::async_trait;
 use http::StatusCode;
 use quorate_connector::{Connector, HttpConnection, RequestError};
 use quorate_model::event::{EventKind, Readyz};
-use quorate_model::timeouts::timeout_multiplier;
 
-use super::answer::{NoAnswerCause, within};
+use super::answer::{NoAnswerCause, answer_within};
 use super::certificates::ServerCertificates;
 use super::poll::Server;
 use super::route::TIMEOUT;
@@ -48,12 +47,11 @@ impl ApiServer {
 #[async_trait]
 impl Server for ApiServer {
     async fn ask(&mut self) -> Option<EventKind> {
-        let (status, error) =
-            match within(TIMEOUT * timeout_multiplier(), "answer", self.readiness()).await {
-                Ok((status, problem)) => (Some(status.as_u16()), problem),
-                Err(error) if error.cause == NoAnswerCause::Host => return None,
-                Err(error) => (None, Some(error.reason)),
-            };
+        let (status, error) = match answer_within(TIMEOUT, self.readiness()).await {
+            Ok((status, problem)) => (Some(status.as_u16()), problem),
+            Err(error) if error.cause == NoAnswerCause::Host => return None,
+            Err(error) => (None, Some(error.reason)),
+        };
         Some(EventKind::Readyz(Readyz {
             machine: self.machine.clone(),
             ready: error.is_none(),

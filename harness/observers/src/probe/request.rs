@@ -10,7 +10,7 @@ use quorate_model::{Destination, Probe, Unknown};
 use quorate_remote::access::AccessError;
 use tokio::net::{TcpStream, lookup_host};
 
-use super::answer::{NoAnswer, within};
+use super::answer::{NoAnswer, answer_within};
 use super::certificates::ServerCertificates;
 use super::http_client::HttpClient;
 use super::node_ports::NodePorts;
@@ -127,9 +127,7 @@ pub async fn failures(
         status if probe.to != Destination::Api || is_success(&probe.to, status) => Ok(()),
         status => Err(RequestError::Status(status)),
     };
-    let answers =
-        join_all((0..count).map(|_| within(timeout * timeout_multiplier(), "answer", send())))
-            .await;
+    let answers = join_all((0..count).map(|_| answer_within(timeout, send()))).await;
     let errors: Vec<_> = answers.into_iter().filter_map(Result::err).collect();
     let unsent = errors
         .iter()

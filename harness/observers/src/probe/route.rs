@@ -13,7 +13,7 @@ use quorate_model::event::Silence;
 use quorate_model::timeouts::timeout_multiplier;
 use quorate_remote::fleet::Fleet;
 
-use super::answer::{NoAnswer, NoAnswerCause, within};
+use super::answer::{NoAnswer, NoAnswerCause, answer_within};
 use crate::Relay;
 
 /// The request timeout on each of the two paths.
@@ -43,11 +43,10 @@ impl Route {
     where
         F: Future<Output = Result<T, RequestError>>,
     {
-        let timeout = TIMEOUT * timeout_multiplier();
         let accepted = Arc::new(AtomicBool::new(false));
-        let mut direct = Box::pin(within(timeout, "answer", request(self.direct.clone())));
+        let mut direct = Box::pin(answer_within(TIMEOUT, request(self.direct.clone())));
         let inside =
-            async || within(timeout, "answer", request(self.tunnel_connector(&accepted))).await;
+            async || answer_within(TIMEOUT, request(self.tunnel_connector(&accepted))).await;
         let (direct, inside) =
             match tokio::time::timeout(HEAD_START * timeout_multiplier(), &mut direct).await {
                 Ok(Ok(answer)) => return Ok(answer),

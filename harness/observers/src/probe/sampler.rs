@@ -10,7 +10,7 @@ use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{ClientId, Probe};
 use tokio::task::JoinSet;
 
-use super::answer::{NoAnswer, NoAnswerCause, within};
+use super::answer::{NoAnswer, NoAnswerCause, answer_within};
 use super::http_client::HttpClient;
 use super::request::{Request, is_success};
 use super::{ANSWER_TIMEOUT, ObserverContext};
@@ -120,11 +120,7 @@ impl Sampler {
         let _in_flight = self.context.in_flight.add(&self.client);
         let started = Instant::now();
         let mut server = None;
-        let attempt = within(
-            ANSWER_TIMEOUT * timeout_multiplier(),
-            "answer",
-            request.send(&mut server),
-        );
+        let attempt = answer_within(ANSWER_TIMEOUT, request.send(&mut server));
         let answer = match self.context.cancel.run_until_cancelled(attempt).await {
             Some(answer) => answer,
             None if started.elapsed() < OVERDUE * timeout_multiplier() => return,

@@ -7,8 +7,8 @@ use futures::future::select_ok;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{ListParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
-use quorate_model::{Obstacle, Role, Unknown};
-use quorate_observers::probe::{NoAnswer, within};
+use quorate_model::{Obstacle, Unknown};
+use quorate_observers::probe::{NoAnswer, answer_within};
 use tokio::time::Instant;
 
 use super::error::{FaultError, Result};
@@ -40,8 +40,7 @@ impl FaultTools<'_> {
                     Some(client) => client,
                     None => self.client().await?,
                 };
-                let limit = self.fleet.timeout(ANSWER_TIMEOUT);
-                let answer = within(limit, "answer", request(client.clone())).await;
+                let answer = answer_within(ANSWER_TIMEOUT, request(client.clone())).await;
                 answer.inspect(|_| self.last_client.set(Some(client)))
             };
             match self.unless_cancelled(answer).await? {
@@ -82,11 +81,7 @@ impl FaultTools<'_> {
     pub async fn client(&self) -> Result<Client, NoAnswer> {
         let balanced = self.access.through_balancer().await;
         let mut clients = vec![balanced.map_err(|error| NoAnswer::own(&error))?];
-        for master in self
-            .fleet
-            .machines()
-            .filter(|machine| machine.role == Role::Master)
-        {
+        for master in self.fleet.cluster().masters() {
             clients.extend(self.access.directly(master.ip).await.ok());
         }
         let working = clients.into_iter().map(|client| {
@@ -96,12 +91,7 @@ impl FaultTools<'_> {
                 Ok::<_, kube::Error>(client)
             })
         });
-        let first = within(
-            self.fleet.timeout(ANSWER_TIMEOUT),
-            "answer",
-            select_ok(working),
-        )
-        .await;
+        let first = answer_within(ANSWER_TIMEOUT, select_ok(working)).await;
         first.map(|(client, _)| client)
     }
 

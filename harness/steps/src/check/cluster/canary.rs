@@ -7,9 +7,8 @@ use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{Endpoints, Node, Pod, Service};
 use kube::api::{Api, DeleteParams, ListParams, PostParams};
 use kube::{Client, ResourceExt};
-use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Evaluation, Machine, NodeMapping, NodeName, Obstacle, Subject, SymptomKind};
-use quorate_observers::probe::{ANSWER_TIMEOUT, CANARY, NAMESPACE, within};
+use quorate_observers::probe::{ANSWER_TIMEOUT, CANARY, NAMESPACE, answer_within};
 use quorate_remote::access::decode_object;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -145,9 +144,8 @@ impl Drop for Canary {
 /// Deletes the pod without a grace period, so that it cannot interfere with the next step. The
 /// Service is garbage-collected through its owner reference.
 async fn delete(pods: Api<Pod>, name: String) -> bool {
-    within(
-        ANSWER_TIMEOUT * timeout_multiplier(),
-        "answer",
+    answer_within(
+        ANSWER_TIMEOUT,
         pods.delete(&name, &DeleteParams::default().grace_period(0)),
     )
     .await
@@ -216,7 +214,7 @@ async fn call_api_within<T>(
     problem: &str,
     request: impl Future<Output = kube::Result<T>>,
 ) -> Result<T, Evaluation> {
-    let answer = within(timeout * timeout_multiplier(), "answer", async {
+    let answer = answer_within(timeout, async {
         match request.await {
             Err(kube::Error::Api(status)) => Ok(Err(Evaluation::fails(format!(
                 "{problem}: {}",
