@@ -15,4 +15,11 @@ pub mod client;
 pub mod probe;
 mod relay;
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
 pub use relay::Relay;
+
+/// Locks a mutex, even if a task has panicked while holding it.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::Ipv4Addr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio::io::{copy, split};
@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::Relay;
+use crate::{Relay, lock};
 
 /// A set of loopback ports that each forward to one server. Dropping it closes all connections.
 pub struct Tunnel {
@@ -40,7 +40,7 @@ impl Tunnel {
 
     /// Returns the loopback port that forwards to `server`, opening it on first use.
     pub(super) fn forward(&self, server: Server) -> io::Result<u16> {
-        let mut forwards = self.forwards.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut forwards = lock(&self.forwards);
         if let Some(forward) = forwards.get(&server) {
             return Ok(forward.port);
         }

@@ -9,7 +9,7 @@ use std::fs::File;
 use std::io::{BufWriter, Write as _};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -23,6 +23,7 @@ use quorate_model::{ClientId, MachineName, Moment, Obstacle, Unknown};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 
 use super::{AnyClient, ClientLoss, ClientSpec, Endpoint, Factory, Outcome};
+use crate::lock;
 use crate::probe::chain;
 
 /// The minimum interval between events for acknowledged writes with the same outcome.
@@ -362,10 +363,6 @@ fn is_loopback(server: &str) -> bool {
 
 fn timeout_message(limit: Duration) -> String {
     format!("no answer within {}", format_duration(limit))
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -26,7 +26,7 @@ use super::request::Request;
 use super::reused::PinnedConnection;
 use super::sampler::Sampler;
 use super::{ANSWER_TIMEOUT, ObserverContext, pod, site};
-use crate::Relay;
+use crate::{Relay, lock};
 
 /// One background task per client. The tasks end when the observers are canceled.
 pub struct AppClients {
@@ -70,7 +70,7 @@ impl AppClients {
             return Ok(());
         };
         let needs_lookup = matches!(probe.to, Destination::Site(_) | Destination::AllSites);
-        if needs_lookup || self.tasks().contains_key(app) {
+        if needs_lookup || lock(&self.tasks).contains_key(app) {
             return Ok(());
         }
         let cluster = self.fleet.cluster();
@@ -107,7 +107,7 @@ impl AppClients {
             _ => self.probe(sampler, cluster)?,
         };
         let task = AbortOnDropHandle::new(tokio::spawn(client));
-        self.tasks().insert(app.clone(), task);
+        lock(&self.tasks).insert(app.clone(), task);
         Ok(())
     }
 
@@ -127,7 +127,7 @@ impl AppClients {
         usual_status: Option<u16>,
     ) -> Result<(), AccessError> {
         let client = ClientId::Probe(probe.clone());
-        if self.tasks().contains_key(&client) {
+        if lock(&self.tasks).contains_key(&client) {
             return Ok(());
         }
         let sampler = Sampler {
@@ -143,7 +143,7 @@ impl AppClients {
             site: site.clone(),
         });
         let task = AbortOnDropHandle::new(tokio::spawn(sample));
-        self.tasks().insert(client, task);
+        lock(&self.tasks).insert(client, task);
         Ok(())
     }
 
@@ -178,7 +178,7 @@ impl AppClients {
             && cluster.network.contains(&address)
             && self.fleet.machines().all(|machine| machine.ip != address)
         {
-            let mut holders = self.holders.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut holders = lock(&self.holders);
             holders.entry(address).or_insert_with(|| {
                 let finder = HolderFinder::new(address, &self.fleet, &self.nodes, &self.context);
                 let cancel = self.context.cancel.clone();
@@ -195,7 +195,7 @@ impl AppClients {
             return self.relay(route, fleet);
         }
         let machine = client.machine()?;
-        let mut relays = self.relays.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut relays = lock(&self.relays);
         let relay = relays.entry(client.clone()).or_insert_with(|| {
             if client.is_in_pod() {
                 Relay::in_observer_pod(fleet, machine)
@@ -243,13 +243,9 @@ impl AppClients {
         Ok(sampler.sample(request).boxed())
     }
 
-    fn tasks(&self) -> MutexGuard<'_, BTreeMap<ClientId, AbortOnDropHandle<()>>> {
-        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Waits until all clients have ended. Fails if one has panicked.
     pub(super) async fn join(&self) -> Result<(), JoinError> {
-        let tasks = std::mem::take(&mut *self.tasks());
+        let tasks = std::mem::take(&mut *lock(&self.tasks));
         for task in tasks.into_values() {
             task.await?;
         }

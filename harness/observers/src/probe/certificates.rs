@@ -1,7 +1,9 @@
 //! Identifies the API server behind the load balancer by its serving certificate.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
+
+use crate::lock;
 
 /// The certificate of each API server, by machine.
 #[derive(Clone, Default)]
@@ -9,13 +11,13 @@ pub(super) struct ServerCertificates(Arc<Mutex<BTreeMap<String, Vec<u8>>>>);
 
 impl ServerCertificates {
     pub(super) fn learn(&self, machine: &str, certificate: &[u8]) {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = lock(&self.0);
         known.insert(machine.to_owned(), certificate.to_vec());
     }
 
     /// The machine whose API server has this certificate, or `None` unless exactly one does.
     pub(super) fn machine(&self, certificate: &[u8]) -> Option<String> {
-        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = lock(&self.0);
         let mut same = known
             .iter()
             .filter(|(_, known)| !known.is_empty() && known.as_slice() == certificate);

@@ -3,7 +3,7 @@
 //! The gateway encodes 64-bit integers as strings:
 //! <https://etcd.io/docs/v3.4/dev-guide/api_grpc_gateway/>.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -16,6 +16,7 @@ use serde::de::DeserializeOwned;
 use super::answer::{NoAnswerCause, answer_within};
 use super::poll::Server;
 use super::route::{Route, TIMEOUT};
+use crate::lock;
 
 pub(super) const INTERVAL: Duration = Duration::from_millis(250);
 /// How long the number of members is cached, which saves requests.
@@ -64,10 +65,7 @@ impl Member {
 
     /// Returns the connector through which the member last responded.
     pub(super) fn connector(&self) -> Connector {
-        self.connector
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        lock(&self.connector).clone()
     }
 
     /// The member's latest revision.
@@ -121,10 +119,7 @@ impl Member {
             Ok((connector, connection, status))
         });
         let (connector, connection, status) = request.await?;
-        *self
-            .connector
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = connector;
+        *lock(&self.connector) = connector;
         Ok((connection, status))
     }
 }

@@ -4,7 +4,7 @@
 //! upgrade tool.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -13,6 +13,7 @@ use quorate_model::{Layout, MachineName, Service, Supervisor};
 use quorate_remote::fleet::Fleet;
 
 use super::ObserverContext;
+use crate::lock;
 
 /// Records each restart on a machine until canceled.
 pub(super) async fn watch(
@@ -36,10 +37,7 @@ pub(super) async fn watch(
         let Some((state, times)) = line.split_once(';') else {
             return;
         };
-        let before = states
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(service, state.to_owned());
+        let before = lock(&states).insert(service, state.to_owned());
         if before.is_some_and(|before| before != state) {
             let since = parse_age(times).and_then(|age| Timestamp::now().checked_sub(age).ok());
             recorder.record(EventKind::Restart {

@@ -1,13 +1,14 @@
 //! Observes which machines hold the API's virtual IP.
 
 use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use quorate_model::MachineName;
 use quorate_model::event::EventKind;
 use quorate_remote::fleet::Fleet;
 
 use super::ObserverContext;
+use crate::lock;
 
 /// Records whether a machine holds the address, until canceled. An event is recorded initially, on
 /// every change or refresh, and periodically.
@@ -28,11 +29,7 @@ pub(super) async fn watch(
             _ => return,
         };
         let now = Some((held, *reporter.refresh.borrow(), reporter.period()));
-        if std::mem::replace(
-            &mut *last.lock().unwrap_or_else(PoisonError::into_inner),
-            now,
-        ) != now
-        {
+        if std::mem::replace(&mut *lock(&last), now) != now {
             reporter.recorder.record(EventKind::VirtualIp {
                 machine: name.clone(),
                 held,

@@ -5,7 +5,7 @@
 //! not have been applied, so it is not checked.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::answer::{NoAnswer, NoAnswerCause, within};
 use super::{ANSWER_TIMEOUT, ObserverContext};
+use crate::lock;
 
 /// The interval between API writes.
 pub const WRITE_INTERVAL: Duration = Duration::from_millis(250);
@@ -48,7 +49,7 @@ pub(super) struct Writes(Arc<Mutex<Vec<Write>>>);
 
 impl Writes {
     pub(super) fn lock(&self) -> MutexGuard<'_, Vec<Write>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// See [`super::Observers::restored`].

@@ -1,11 +1,13 @@
 //! Tracks the health of a relay. A request that overlaps a relay problem says nothing about its
 //! server.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Obstacle, Unknown};
+
+use crate::lock;
 
 /// A relay that sends no heartbeat for this long is considered frozen or disconnected.
 const MAX_SILENCE: Duration = Duration::from_millis(1250);
@@ -69,10 +71,6 @@ impl Health {
         }
         activity
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

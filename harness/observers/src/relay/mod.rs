@@ -19,8 +19,9 @@ use quorate_remote::fleet::Fleet;
 use quorate_remote::process::Command;
 use tokio::io::AsyncReadExt;
 
-use self::health::{Health, lock};
+use self::health::Health;
 use self::session::{Channel, Session};
+use crate::lock;
 
 const PROGRAM: &str = include_str!("relay.pl");
 /// The minimum interval between attempts to start the relay process.

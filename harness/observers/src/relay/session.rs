@@ -19,7 +19,8 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::health::{Health, lock};
+use super::health::Health;
+use crate::lock;
 
 /// Starts a task. The relay sends it back when the task is ready for data.
 const OPEN: u8 = b'+';
