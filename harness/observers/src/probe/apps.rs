@@ -6,7 +6,6 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex};
 
 use futures::FutureExt;
-use futures::future::BoxFuture;
 use quorate_connector::{Connector, ReusedConnection};
 use quorate_model::event::EventKind;
 use quorate_model::problem::Problem;
@@ -20,7 +19,6 @@ use tokio_util::task::AbortOnDropHandle;
 use super::answer::{NoAnswer, answer_within};
 use super::certificates::ServerCertificates;
 use super::holder::HolderFinder;
-use super::http_client::HttpClient;
 use super::node_ports::HealthyNodes;
 use super::request::Request;
 use super::reused::PinnedConnection;
@@ -79,16 +77,12 @@ impl AppClients {
         }
         let probe = with_addresses(&probe, &app.host(), cluster);
         let sampler = Sampler {
-            relay: self.relay(app, &self.fleet),
+            relay: self.relay(app),
             ..Sampler::new(app, probe, &self.context)
         };
-        let client = match app {
-            ClientId::ApiFromWorker(_) => {
-                let request = Request::to_api(self.api_connector(&sampler, cluster));
-                sampler.sample(request).boxed()
-            }
+        let task = match app {
             ClientId::ReusedApi(_, master) => {
-                let connector = self.api_connector(&sampler, cluster);
+                let connector = self.api_connector(&sampler);
                 let pinned = PinnedConnection {
                     connection: Arc::new(ReusedConnection::new(connector.clone())),
                     master: master.clone(),
@@ -97,17 +91,19 @@ impl AppClients {
                     certificates: self.certificates.clone(),
                 };
                 let request = Request::Reused(Arc::clone(&pinned.connection));
-                Box::pin(async move {
+                tokio::spawn(async move {
                     tokio::select! {
                         () = sampler.sample(request) => {}
                         () = pinned.maintain() => {}
                     }
                 })
             }
-            _ => self.probe(sampler, cluster)?,
+            _ => {
+                let request = self.request(&sampler)?;
+                tokio::spawn(sampler.sample(request))
+            }
         };
-        let task = AbortOnDropHandle::new(tokio::spawn(client));
-        lock(&self.tasks).insert(app.clone(), task);
+        lock(&self.tasks).insert(app.clone(), AbortOnDropHandle::new(task));
         Ok(())
     }
 
@@ -134,15 +130,12 @@ impl AppClients {
             usual_status,
             ..Sampler::new(&client, probe.clone(), &self.context)
         };
-        let sample = match self.site_request(probe, site)? {
-            Request::Http(http) if probe.is_reused => sampler.sample_in_turn(*http).boxed(),
-            request => sampler.sample(request).boxed(),
-        };
+        let request = self.site_request(probe, site)?;
         self.context.recorder.record(EventKind::Site {
             client: client.clone(),
             site: site.clone(),
         });
-        let task = AbortOnDropHandle::new(tokio::spawn(sample));
+        let task = AbortOnDropHandle::new(tokio::spawn(sampler.sample(request)));
         lock(&self.tasks).insert(client, task);
         Ok(())
     }
@@ -190,17 +183,17 @@ impl AppClients {
     }
 
     /// The relay that carries a client's requests, or `None` if the client runs on the host.
-    fn relay(&self, client: &ClientId, fleet: &Arc<Fleet>) -> Option<Relay> {
+    fn relay(&self, client: &ClientId) -> Option<Relay> {
         if let ClientId::ReusedApi(route, _) = client {
-            return self.relay(route, fleet);
+            return self.relay(route);
         }
         let machine = client.machine()?;
         let mut relays = lock(&self.relays);
         let relay = relays.entry(client.clone()).or_insert_with(|| {
             if client.is_in_pod() {
-                Relay::in_observer_pod(fleet, machine)
+                Relay::in_observer_pod(&self.fleet, machine)
             } else {
-                Relay::on_machine(fleet, machine, "")
+                Relay::on_machine(&self.fleet, machine, "")
             }
         });
         Some(relay.clone())
@@ -208,39 +201,31 @@ impl AppClients {
 
     /// Returns an API connector for the client's location: the host, a pod, or a worker with a
     /// local load balancer.
-    fn api_connector(&self, sampler: &Sampler, cluster: &Cluster) -> Connector {
+    fn api_connector(&self, sampler: &Sampler) -> Connector {
         match &sampler.relay {
             None => self.connector.clone(),
             Some(relay) if sampler.probe.from.is_some() => {
                 pod::in_cluster(&self.connector, relay.clone())
             }
             Some(relay) => {
-                let local_balancer = (Ipv4Addr::LOCALHOST, cluster.api_port);
+                let local_balancer = (Ipv4Addr::LOCALHOST, self.fleet.cluster().api_port);
                 relay.wrap_connector(&self.connector.at(local_balancer.into()))
             }
         }
     }
 
-    /// Builds the future that sends a probe's requests.
-    fn probe(
-        &self,
-        sampler: Sampler,
-        cluster: &Cluster,
-    ) -> Result<BoxFuture<'static, ()>, AccessError> {
-        let Sampler { probe, relay, .. } = &sampler;
-        let request = match (probe.to.clone(), relay.clone(), probe.is_reused) {
-            (Destination::Api, None, false) => Request::to_api(self.connector.clone()),
-            (Destination::Api, _, true) => {
-                let connector = self.api_connector(&sampler, cluster);
-                Request::Reused(Arc::new(ReusedConnection::new(connector)))
+    /// Builds the request that a client repeats.
+    fn request(&self, sampler: &Sampler) -> Result<Request, AccessError> {
+        let probe = &sampler.probe;
+        Ok(match probe.to {
+            Destination::Api if probe.is_reused => {
+                Request::Reused(Arc::new(ReusedConnection::new(self.api_connector(sampler))))
             }
-            (Destination::Http(url), relay, true) => {
-                let client = HttpClient::new(&url, probe, relay.as_ref())?;
-                return Ok(sampler.sample_in_turn(client).boxed());
+            Destination::Api if probe.from.is_none() => {
+                Request::to_api(self.api_connector(sampler))
             }
-            _ => Request::new(probe, relay.as_ref())?,
-        };
-        Ok(sampler.sample(request).boxed())
+            _ => Request::new(probe, sampler.relay.as_ref())?,
+        })
     }
 
     /// Waits until all clients have ended. Fails if one has panicked.

@@ -49,7 +49,7 @@ impl Request {
         }
     }
 
-    /// Builds a probe's request, which uses a new connection each time.
+    /// Builds a probe's request.
     ///
     /// # Panics
     /// If the probe targets a site by name, or the API without a relay. Use [`super::site::request`]

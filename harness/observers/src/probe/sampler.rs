@@ -48,8 +48,14 @@ impl Sampler {
         }
     }
 
-    /// Sends requests until canceled. Requests may overlap, so a slow one does not delay the next.
+    /// Sends requests until canceled. Except on a reused HTTP connection, requests may overlap, so
+    /// a slow one does not delay the next.
     pub(super) async fn sample(self, request: Request) {
+        if self.probe.is_reused
+            && let Request::Http(client) = request
+        {
+            return self.sample_in_turn(*client).await;
+        }
         let mut ticks = self.context.ticks(self.probe.interval());
         let mut requests = JoinSet::new();
         let sampler = Arc::new(self);
@@ -68,7 +74,7 @@ impl Sampler {
 
     /// Sends requests sequentially over one HTTP connection, until canceled. While the connection
     /// hangs, a failure is recorded for each request that was due.
-    pub(super) async fn sample_in_turn(self, mut client: HttpClient) {
+    async fn sample_in_turn(self, mut client: HttpClient) {
         let timeout = ANSWER_TIMEOUT * timeout_multiplier();
         let interval = self.probe.interval() * timeout_multiplier();
         let mut ticks = self.context.ticks(self.probe.interval());
