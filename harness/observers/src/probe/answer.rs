@@ -55,7 +55,7 @@ impl NoAnswer {
         }
     }
 
-    /// Describes a response that arrived, but is unusable.
+    /// Describes a failure that has no underlying error, such as an unusable response.
     pub(super) fn other(reason: &str) -> Self {
         Self {
             reason: reason.to_owned(),

@@ -67,9 +67,7 @@ async fn list(client: Client) -> Result<FoundWrites, kube::Error> {
                     .and_then(|data| data.get(KEY)?.parse().ok());
                 found.register = write.unwrap_or_default();
             } else {
-                found
-                    .objects
-                    .insert(name, revision(object).unwrap_or_default());
+                found.objects.insert(name, revision(object));
             }
         }
         match list.metadata.continue_.filter(|token| !token.is_empty()) {

@@ -293,7 +293,7 @@ async fn read_revision<K: Watchable>(api: &Api<K>) -> Result<u64, NoAnswer> {
 }
 
 /// The `resourceVersion` of a built-in kind is an etcd revision.
-fn parse_revision(version: Option<String>) -> u64 {
+pub(super) fn parse_revision(version: Option<String>) -> u64 {
     version.and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 

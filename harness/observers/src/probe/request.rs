@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use quorate_connector::{Connector, RequestError, ReusedConnection};
+use quorate_model::snapshot::host_and_port;
 use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Destination, Probe, Unknown};
 use quorate_remote::access::AccessError;
@@ -86,6 +87,7 @@ impl Request {
             Self::Tcp(address, None) => TcpStream::connect(address).await.map(drop),
             Self::Tcp(address, Some(relay)) => {
                 let (host, port) = host_and_port(address);
+                let port = port.unwrap_or_default();
                 relay.connect(host, port).await.map(drop)
             }
             Self::NodePort(nodes, port) => nodes.connect(*port).await.map(drop),
@@ -99,11 +101,6 @@ impl Request {
 /// Whether an HTTP status counts as success. Redirects count for applications, but not for the API.
 pub(super) fn is_success(to: &Destination, status: u16) -> bool {
     status < if *to == Destination::Api { 300 } else { 400 }
-}
-
-fn host_and_port(address: &str) -> (&str, u16) {
-    let (host, port) = address.rsplit_once(':').unwrap_or_default();
-    (host, port.parse().unwrap_or_default())
 }
 
 /// Sends `count` requests concurrently, and returns the errors of those that failed. For an

@@ -10,7 +10,7 @@ use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{ClientId, Probe};
 use tokio::task::JoinSet;
 
-use super::answer::{NoAnswer, NoAnswerCause, answer_within};
+use super::answer::{NoAnswer, answer_within};
 use super::http_client::HttpClient;
 use super::request::{Request, is_success};
 use super::{ANSWER_TIMEOUT, ObserverContext};
@@ -90,7 +90,7 @@ impl Sampler {
                             .await
                         {
                             Ok(answer) => break answer,
-                            Err(_) => self.record(started, None, Err(no_answer(HANGS))),
+                            Err(_) => self.record(started, None, Err(NoAnswer::other(HANGS))),
                         }
                         // The next request has been queued behind this one.
                         started += interval;
@@ -130,7 +130,7 @@ impl Sampler {
         let answer = match self.context.cancel.run_until_cancelled(attempt).await {
             Some(answer) => answer,
             None if started.elapsed() < OVERDUE * timeout_multiplier() => return,
-            None => Err(no_answer("no answer before the observers stopped")),
+            None => Err(NoAnswer::other("no answer before the observers stopped")),
         };
         self.record(started, server, answer);
     }
@@ -181,12 +181,5 @@ impl Sampler {
                 error,
             }
         });
-    }
-}
-
-fn no_answer(reason: &str) -> NoAnswer {
-    NoAnswer {
-        reason: reason.to_owned(),
-        cause: NoAnswerCause::Server,
     }
 }

@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::ObserverContext;
 use super::answer::{chain, within};
+use super::informer::parse_revision;
 use super::writer::{NAMESPACE, Write, Writes, revision};
 
 /// How often the watch is checked for missing writes.
@@ -30,9 +31,6 @@ const STALL: Duration = Duration::from_secs(1);
 /// How long the watch may take to catch up after the last write. Detecting an unresponsive server
 /// alone takes 15 s.
 const DRAIN: Duration = Duration::from_secs(25);
-
-/// The HTTP status of a watch that resumes from an expired revision.
-const GONE: u16 = 410;
 
 /// Compares what the watch delivers with the acknowledged writes.
 #[derive(Debug, Default)]
@@ -154,12 +152,8 @@ impl LongWatch {
             )
             .await;
             let list = list.map_err(|error| error.reason)?;
-            let revision = list
-                .metadata
-                .resource_version
-                .and_then(|revision| revision.parse().ok());
-            self.delivery
-                .list(revision.unwrap_or_default(), &self.writes.lock());
+            let revision = parse_revision(list.metadata.resource_version);
+            self.delivery.list(revision, &self.writes.lock());
         }
         let from = self.delivery.latest.to_string();
         let params = WatchParams::default();
@@ -191,8 +185,7 @@ impl LongWatch {
             WatchEvent::Added(object)
             | WatchEvent::Modified(object)
             | WatchEvent::Deleted(object) => {
-                self.delivery
-                    .change(revision(object).unwrap_or_default(), &self.writes.lock());
+                self.delivery.change(revision(object), &self.writes.lock());
             }
             WatchEvent::Bookmark(mark) => {
                 let revision = mark.metadata.resource_version.parse().unwrap_or_default();
@@ -209,7 +202,7 @@ impl LongWatch {
     /// with a new list.
     fn handle_error(&mut self, error: &kube::Error) -> String {
         if let kube::Error::Api(status) = error
-            && status.code == GONE
+            && status.code == http::StatusCode::GONE
         {
             self.delivery.listed = 0;
             self.delivery.relisted += 1;

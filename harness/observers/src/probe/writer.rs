@@ -18,6 +18,7 @@ use quorate_model::{ClientId, milliseconds};
 use tokio_util::sync::CancellationToken;
 
 use super::answer::{NoAnswer, NoAnswerCause, within};
+use super::informer::parse_revision;
 use super::{ANSWER_TIMEOUT, ObserverContext};
 use crate::lock;
 
@@ -192,7 +193,7 @@ impl Writer {
         } else {
             objects.create(&PostParams::default(), &new).await?
         };
-        Ok(revision(&stored).unwrap_or_default())
+        Ok(revision(&stored))
     }
 
     /// Creates the namespace and the register, unless they exist.
@@ -236,6 +237,6 @@ pub(super) fn created<T>(result: Result<T, kube::Error>) -> Result<(), kube::Err
 }
 
 /// The revision of an object in etcd.
-pub(super) fn revision(object: &impl ResourceExt) -> Option<u64> {
-    object.resource_version()?.parse().ok()
+pub(super) fn revision(object: &impl ResourceExt) -> u64 {
+    parse_revision(object.resource_version())
 }
