@@ -259,7 +259,6 @@ impl Scenario {
     /// Returns the targets that the observers must watch for this scenario.
     pub fn subjects(&self) -> ObserverTargets<'_> {
         ObserverTargets {
-            cluster: &self.cluster,
             required_clients: self.clients_with_thresholds().collect(),
             leases: self.has_unknown_steps()
                 || self

@@ -49,9 +49,7 @@ use kube::Client;
 use quorate_model::event::{EventKind, WritesAudit};
 use quorate_model::record::Recorder;
 use quorate_model::timeouts::timeout_multiplier;
-use quorate_model::{
-    ClientId, Cluster, Destination, MachineName, NodeMapping, Probe, Role, Unknown,
-};
+use quorate_model::{ClientId, Destination, MachineName, NodeMapping, Probe, Role, Unknown};
 use quorate_remote::access::{Access, AccessError};
 use quorate_remote::fleet::Fleet;
 use readyz::ApiServer;
@@ -173,8 +171,6 @@ struct Writing {
 
 /// Selects what the observers watch.
 pub struct ObserverTargets<'a> {
-    /// The cluster.
-    pub cluster: &'a Cluster,
     /// The applications to send requests to.
     pub required_clients: BTreeSet<&'a ClientId>,
     /// Whether to watch the Leases of applications.
@@ -195,12 +191,12 @@ impl Observers {
         recorder: &Recorder,
         fleet: &Arc<Fleet>,
     ) -> Result<Self, AccessError> {
-        let cluster = targets.cluster;
+        let cluster = fleet.cluster();
         let (refresh, refreshed) = tokio::sync::watch::channel(Refreshes::default());
         let cancel = CancellationToken::new();
         let context = ObserverContext {
             recorder: recorder.clone(),
-            nodes: fleet.cluster().node_mapping(),
+            nodes: cluster.node_mapping(),
             refresh: refreshed,
             in_flight: Default::default(),
             cancel,
@@ -257,7 +253,6 @@ impl Observers {
         if targets.restarts {
             for machine in cluster.masters().chain(cluster.of_role(Role::Etcd)) {
                 tasks.spawn(restarts::watch(
-                    cluster.layout,
                     machine.name.clone(),
                     Arc::clone(fleet),
                     context.clone(),

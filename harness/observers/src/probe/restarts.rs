@@ -16,15 +16,10 @@ use super::ObserverContext;
 use crate::lock;
 
 /// Records each restart on a machine until canceled.
-pub(super) async fn watch(
-    layout: &Layout,
-    machine: MachineName,
-    fleet: Arc<Fleet>,
-    context: ObserverContext,
-) {
+pub(super) async fn watch(machine: MachineName, fleet: Arc<Fleet>, context: ObserverContext) {
     let services: HashMap<String, Service> = Service::all()
         .into_iter()
-        .filter_map(|service| Some((file(layout, service)?, service)))
+        .filter_map(|service| Some((file(fleet.cluster().layout, service)?, service)))
         .collect();
     let files: Vec<String> = services.keys().cloned().collect();
     let name = machine.to_string();
