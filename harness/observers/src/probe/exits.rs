@@ -160,11 +160,8 @@ fn is_init_container(pod: &Pod, container: &ContainerStatus) -> bool {
 
 /// Whether a pod is neither done nor being deleted.
 fn is_live(pod: &Pod) -> bool {
-    let phase = pod
-        .status
-        .as_ref()
-        .and_then(|status| status.phase.as_deref());
-    matches!(phase, Some("Pending" | "Running")) && pod.metadata.deletion_timestamp.is_none()
+    matches!(watch::phase(pod), Some("Pending" | "Running"))
+        && pod.metadata.deletion_timestamp.is_none()
 }
 
 /// Whether a container has exited and kubelet will restart it.

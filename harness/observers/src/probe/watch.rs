@@ -242,6 +242,11 @@ pub fn containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
     lists.flatten().flatten()
 }
 
+/// The pod's phase, such as `Running`.
+pub fn phase(pod: &Pod) -> Option<&str> {
+    pod.status.as_ref()?.phase.as_deref()
+}
+
 /// When each of the pod's running containers started.
 pub fn starts(pod: &Pod) -> impl Iterator<Item = jiff::Timestamp> {
     let running =
@@ -320,11 +325,7 @@ pub(super) fn pod(pod: &Pod, deleted: bool, nodes: &NodeMapping) -> Option<Event
 fn pod_event(pod: &Pod, deleted: bool, nodes: &NodeMapping) -> Option<event::Pod> {
     let owner = owner(pod)?;
     let status = pod.status.as_ref();
-    let phase = if deleted {
-        Some("absent".to_owned())
-    } else {
-        status.and_then(|status| status.phase.clone())
-    };
+    let phase = if deleted { Some("absent") } else { phase(pod) };
     let conditions = status.and_then(|status| status.conditions.as_ref());
     let ready = conditions.is_some_and(|all| {
         all.iter()
@@ -339,7 +340,7 @@ fn pod_event(pod: &Pod, deleted: bool, nodes: &NodeMapping) -> Option<event::Pod
             .as_ref()
             .and_then(|spec| spec.node_name.as_deref())
             .map(|name| nodes.machine_of(NodeName(name)).0),
-        phase: phase.unwrap_or_else(|| "Unknown".to_owned()),
+        phase: phase.unwrap_or("Unknown").to_owned(),
         ready,
         terminating: pod.metadata.deletion_timestamp.is_some(),
         address: status.and_then(|status| status.pod_ip.clone()),

@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::{Event, Pod};
 use kube::api::{ListParams, LogParams};
 use kube::{Api, Client, ResourceExt};
 use quorate_model::{Mismatch, Object, Subject, Symptom, WorkloadSource};
+use quorate_observers::probe::watch;
 use serde_json::Value as Json;
 
 use super::objects;
@@ -194,23 +195,15 @@ fn belongs_to(pod: &Pod, object: &Object) -> bool {
 
 /// Returns whether a pod has failed or is terminating, and so will never run again.
 fn has_ended(pod: &Pod) -> bool {
-    let phase = pod
-        .status
-        .as_ref()
-        .and_then(|status| status.phase.as_deref());
-    phase == Some("Failed") || pod.metadata.deletion_timestamp.is_some()
+    watch::phase(pod) == Some("Failed") || pod.metadata.deletion_timestamp.is_some()
 }
 
 /// Returns whether a pod is long-running and freely scheduled. Excludes Job pods, and static and
 /// DaemonSet pods, which come and go with their nodes.
 pub(super) fn is_permanent(pod: &Pod) -> bool {
-    let phase = pod
-        .status
-        .as_ref()
-        .and_then(|status| status.phase.as_deref());
     let kind = objects::controller(pod).map(|controller| controller.kind);
     !has_ended(pod)
-        && phase != Some("Succeeded")
+        && watch::phase(pod) != Some("Succeeded")
         && !matches!(kind.as_deref(), Some("Node" | "DaemonSet" | "Job"))
 }
 
@@ -241,11 +234,9 @@ fn failure_in(events: Vec<Event>) -> Option<String> {
 
 /// Returns the last log lines of the pod's first unready container.
 async fn last_log_lines(client: &Client, pod: &Pod) -> Option<String> {
-    let status = pod.status.as_ref()?;
-    let init = status.init_container_statuses.iter().flatten();
-    let mut containers = init.chain(status.container_statuses.iter().flatten());
+    let unready = watch::containers(pod).find(|container| !container.ready)?;
     let parameters = LogParams {
-        container: Some(containers.find(|container| !container.ready)?.name.clone()),
+        container: Some(unready.name.clone()),
         tail_lines: Some(LAST_LINES),
         ..LogParams::default()
     };

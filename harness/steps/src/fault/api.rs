@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{ListParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
 use quorate_model::{Obstacle, Unknown};
-use quorate_observers::probe::{NoAnswer, answer_within};
+use quorate_observers::probe::{NoAnswer, answer_within, watch};
 use tokio::time::Instant;
 
 use super::error::{FaultError, Result};
@@ -127,11 +127,7 @@ pub(super) fn uid_precondition(pod: &Pod) -> Preconditions {
 
 /// Whether the pod is in a terminal phase. Such a pod stays in the API until it is deleted.
 pub(super) fn has_ended(pod: &Pod) -> bool {
-    let phase = pod
-        .status
-        .as_ref()
-        .and_then(|status| status.phase.as_deref());
-    matches!(phase, Some("Succeeded" | "Failed"))
+    matches!(watch::phase(pod), Some("Succeeded" | "Failed"))
 }
 
 /// Whether the pod is the mirror of a static pod.
