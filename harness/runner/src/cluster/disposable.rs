@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{LocalBoxFuture, try_join, try_join_all};
-use quorate_engine::failure::{Failure, Result, end_span, run_error, with_timeout};
+use quorate_engine::failure::{Failure, Result, run_error};
 use quorate_model::event::{FileRole, Phase};
 use quorate_providers::machine::built::BuiltMachines;
 use quorate_providers::machine::providers;
@@ -167,10 +167,7 @@ impl<'a> DisposableCluster<'a> {
             };
             try_join(machines, objects).await.map(drop)
         };
-        end_span(
-            &span,
-            with_timeout(fleet.timeout(timeout), &span, &testbed.cancel, work).await,
-        )
+        testbed.finish_span(&span, timeout, work).await
     }
 }
 

@@ -11,7 +11,7 @@ use futures::future::select_all;
 use k8s_openapi::api::core::v1::{Secret, Service};
 use kube::api::ListParams;
 use kube::{Api, Client};
-use quorate_engine::failure::{Result, end_span, run_error, with_timeout};
+use quorate_engine::failure::{Result, end_span, run_error};
 use quorate_model::DNS_LABEL;
 use quorate_model::event::Phase;
 use quorate_model::problem::Problem;
@@ -87,14 +87,8 @@ pub(super) async fn start(testbed: &Testbed, api: &Client, started: &Application
         }
         Ok(())
     };
-    let ended = with_timeout(
-        testbed.fleet.timeout(START_TIMEOUT),
-        &span,
-        &testbed.cancel,
-        work,
-    )
-    .await;
-    end_span(&span, ended).map_err(|failure| {
+    let ended = testbed.finish_span(&span, START_TIMEOUT, work).await;
+    ended.map_err(|failure| {
         failure.map_reason(|reason| format!("cannot start the clients: {reason}"))
     })
 }

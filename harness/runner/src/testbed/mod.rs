@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use kube::api::Resource;
 use quorate_engine::Monitor;
-use quorate_engine::failure::{Failure, Result, end_span};
+use quorate_engine::failure::{Failure, Result, end_span, with_timeout};
 use quorate_engine::scenario::Scenario;
 use quorate_inspect::ApiServers;
 use quorate_model::event::Phase;
 use quorate_model::problem::Error;
-use quorate_model::record::Recorder;
+use quorate_model::record::{Recorder, Span};
 use quorate_model::{ErrorKind, MachineName, Object};
 use quorate_observers::client::Driver;
 use quorate_remote::access::{Access, Recipient};
@@ -95,6 +95,19 @@ impl Testbed {
             Some(persistent) => Some(&persistent.directory),
             None => (!self.fleet.cluster().disposable).then_some(&self.directory),
         }
+    }
+
+    /// Awaits `work`, and ends `span` with the result. Fails if the run is canceled, or if `limit`,
+    /// scaled by the timeout multiplier, elapses.
+    pub(crate) async fn finish_span(
+        &self,
+        span: &Span,
+        limit: Duration,
+        work: impl Future<Output = Result<()>>,
+    ) -> Result<()> {
+        let limit = self.fleet.timeout(limit);
+        let ended = with_timeout(limit, span, &self.cancel, Box::pin(work)).await;
+        end_span(span, ended)
     }
 
     /// Returns clients for every master, followed by the load balancer, which may be the only

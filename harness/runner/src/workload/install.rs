@@ -88,11 +88,9 @@ impl<'a> Installer<'a> {
         limit: Duration,
         work: impl Future<Output = Result<()>>,
     ) -> Result<()> {
-        let Testbed { fleet, cancel, .. } = self.testbed;
         let span = self.testbed.recorder.span(Phase::BringUp, title);
-        let done = with_timeout(fleet.timeout(limit), &span, cancel, work).await;
-        end_span(&span, done)
-            .map_err(|failure| failure.map_reason(|reason| format!("cannot {title}: {reason}")))
+        let done = self.testbed.finish_span(&span, limit, work).await;
+        done.map_err(|failure| failure.map_reason(|reason| format!("cannot {title}: {reason}")))
     }
 
     /// Installs a part and waits until it is ready. Command output is saved to `logs/NAME.log`.

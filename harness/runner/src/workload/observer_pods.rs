@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use minijinja::context;
-use quorate_engine::failure::{Failure, Result, end_span, run_error, with_timeout};
+use quorate_engine::failure::{Failure, Result, run_error};
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Phase;
 use quorate_model::problem::{Error, Problem};
@@ -112,15 +112,8 @@ async fn retry(
         }
         Ok(())
     };
-    let done = with_timeout(
-        testbed.fleet.timeout(CHANGE_TIMEOUT),
-        &span,
-        &testbed.cancel,
-        work,
-    )
-    .await;
-    end_span(&span, done)
-        .map_err(|failure| failure.map_reason(|reason| format!("cannot {title}: {reason}")))
+    let done = testbed.finish_span(&span, CHANGE_TIMEOUT, work).await;
+    done.map_err(|failure| failure.map_reason(|reason| format!("cannot {title}: {reason}")))
 }
 
 fn namespace(testbed: &Testbed) -> &'static str {

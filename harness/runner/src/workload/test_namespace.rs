@@ -35,11 +35,7 @@ pub(crate) async fn create(testbed: &Testbed, api: &Client) -> Result<String> {
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
     };
-    let limit = testbed.fleet.timeout(TIMEOUT);
-    end_span(
-        &span,
-        with_timeout(limit, &span, &testbed.cancel, prepare).await,
-    )?;
+    testbed.finish_span(&span, TIMEOUT, prepare).await?;
     Ok(namespace)
 }
 

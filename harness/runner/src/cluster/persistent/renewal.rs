@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::Preconditions;
 use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
-use quorate_engine::failure::{Result, end_span, run_error, with_timeout};
+use quorate_engine::failure::{Result, run_error};
 use quorate_model::ImageName;
 use quorate_model::event::Phase;
 use quorate_model::problem::Error;
@@ -30,11 +30,8 @@ pub(super) async fn renew_images(
         let title = format!("replace the pods that use {name}");
         let span = testbed.recorder.span(Phase::BringUp, title);
         let work = Box::pin(async { renew(testbed, name).await.map_err(run_error) });
-        let limit = testbed.fleet.timeout(owned::REMOVAL_TIMEOUT);
-        end_span(
-            &span,
-            with_timeout(limit, &span, &testbed.cancel, work).await,
-        )?;
+        let limit = owned::REMOVAL_TIMEOUT;
+        testbed.finish_span(&span, limit, work).await?;
         images.discard(&used[name]);
     }
     images::save(images, directory).map_err(run_error)
