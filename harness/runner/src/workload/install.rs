@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Namespace;
-use kube::api::{ObjectMeta, PostParams};
-use kube::{Api, Client};
+use kube::Client;
 use quorate_engine::failure::{Failure, Result, end_span, run_error, stopped, with_timeout};
 use quorate_model::event::{FileRole, Phase};
 use quorate_model::record::Span;
@@ -18,6 +16,7 @@ use quorate_remote::proxy;
 use quorate_syntax::workload::manifest;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::objects::create_namespace;
 use super::ready::Pods;
 use super::{CHANGE_TIMEOUT, POLL_INTERVAL, ready};
 use crate::render;
@@ -137,7 +136,7 @@ impl<'a> Installer<'a> {
     async fn create(&self, name: &str, rendered: &RenderedPart, span: &Span) -> Result<()> {
         let part = &rendered.part;
         for namespace in missing_namespaces(rendered) {
-            while let Err(error) = self.create_namespace(namespace).await {
+            while let Err(error) = create_namespace(&self.client, namespace, None).await {
                 span.progress(format!("cannot create the namespace {namespace}: {error}"));
                 sleep(POLL_INTERVAL).await;
             }
@@ -195,22 +194,6 @@ impl<'a> Installer<'a> {
         Ok(output
             .map_err(|error| stopped(&explain(error), cancel))?
             .stdout)
-    }
-
-    async fn create_namespace(&self, name: &str) -> kube::Result<()> {
-        let namespaces: Api<Namespace> = Api::all(self.client.clone());
-        if namespaces.get_opt(name).await?.is_some() {
-            return Ok(());
-        }
-        let namespace = Namespace {
-            metadata: ObjectMeta {
-                name: Some(name.to_owned()),
-                ..ObjectMeta::default()
-            },
-            ..Namespace::default()
-        };
-        let created = namespaces.create(&PostParams::default(), &namespace).await;
-        created.map(drop)
     }
 
     /// Applies a manifest, retrying transient errors. The caller must set a timeout.

@@ -1,6 +1,9 @@
-//! Helpers for fetching and identifying API objects of any kind.
+//! Helpers for fetching, creating and identifying API objects of any kind.
 
-use k8s_openapi::api::core::v1::Pod;
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::{Namespace, Pod};
+use kube::api::PostParams;
 use kube::core::{DynamicObject, GroupVersionKind};
 use kube::discovery::Scope;
 use kube::{Api, Client, Error, ResourceExt, discovery};
@@ -32,6 +35,22 @@ pub(crate) async fn get(client: &Client, object: &Object) -> kube::Result<Option
         Some(api) => api.get_opt(&object.name).await,
         None => Ok(None),
     }
+}
+
+/// Creates a namespace, unless it exists.
+pub(super) async fn create_namespace(
+    client: &Client,
+    name: &str,
+    labels: Option<BTreeMap<String, String>>,
+) -> kube::Result<()> {
+    let api: Api<Namespace> = Api::all(client.clone());
+    if api.get_opt(name).await?.is_none() {
+        let mut namespace = Namespace::default();
+        namespace.metadata.name = Some(name.to_owned());
+        namespace.metadata.labels = labels;
+        api.create(&PostParams::default(), &namespace).await?;
+    }
+    Ok(())
 }
 
 /// Returns a reference to `pod`.

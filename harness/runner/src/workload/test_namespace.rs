@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Namespace, Pod, ServiceAccount};
-use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
+use kube::api::{DeleteParams, ListParams};
 use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, end_span, run_error, with_timeout};
 use quorate_engine::scenario::StepSource;
 use quorate_model::event::Phase;
 use tokio_util::sync::CancellationToken;
 
+use super::objects;
 use crate::testbed::Testbed;
 
 /// The label key and name prefix of test namespaces.
@@ -41,21 +42,8 @@ pub(crate) async fn create(testbed: &Testbed, api: &Client) -> Result<String> {
 
 /// Creates a namespace if necessary. Fails until pods can be created in it.
 async fn prepare(api: &Client, name: &str) -> kube::Result<()> {
-    let namespaces: Api<Namespace> = Api::all(api.clone());
-    if namespaces.get_opt(name).await?.is_none() {
-        let metadata = ObjectMeta {
-            name: Some(name.to_owned()),
-            labels: Some([(LABEL.to_owned(), "true".to_owned())].into()),
-            ..ObjectMeta::default()
-        };
-        let namespace = Namespace {
-            metadata,
-            ..Namespace::default()
-        };
-        namespaces
-            .create(&PostParams::default(), &namespace)
-            .await?;
-    }
+    let labels = [(LABEL.to_owned(), "true".to_owned())];
+    objects::create_namespace(api, name, Some(labels.into())).await?;
     // The API rejects pods until a controller has created the default ServiceAccount.
     Api::<ServiceAccount>::namespaced(api.clone(), name)
         .get("default")
