@@ -147,35 +147,24 @@ impl Definition for ApiIs {
         history: &History,
         since: Moment,
     ) -> Result<Evaluation, Unknown> {
+        let from_host =
+            |evaluate: Evaluator| evaluate(BALANCER, history.clients.api_reads(), history, since);
         match self {
             Self::Reachable if cluster.has_local_balancers() => {
                 let workers = from_workers(cluster, history, since, evaluate_reachable);
-                Ok(Evaluation::all(workers.chain([evaluate_reachable(
-                    BALANCER,
-                    history.clients.api_reads(),
-                    history,
-                    since,
-                )?])))
+                let host = from_host(evaluate_reachable)?;
+                Ok(Evaluation::all(workers.chain([host])))
             }
             Self::Unreachable if cluster.has_local_balancers() => {
                 let workers: Vec<_> =
                     from_workers(cluster, history, since, evaluate_unreachable).collect();
                 if workers.is_empty() {
-                    return evaluate_unreachable(
-                        BALANCER,
-                        history.clients.api_reads(),
-                        history,
-                        since,
-                    );
+                    return from_host(evaluate_unreachable);
                 }
                 Ok(Evaluation::all(workers))
             }
-            Self::Reachable => {
-                evaluate_reachable(BALANCER, history.clients.api_reads(), history, since)
-            }
-            Self::Unreachable => {
-                evaluate_unreachable(BALANCER, history.clients.api_reads(), history, since)
-            }
+            Self::Reachable => from_host(evaluate_reachable),
+            Self::Unreachable => from_host(evaluate_unreachable),
             Self::Balanced { on } => evaluate_balanced(
                 &target_machines(Some(on), cluster, history),
                 cluster,
