@@ -28,20 +28,22 @@ pub(super) static KEY: Key = Key::machines(
 
 /// Finds another machine whose etcd member is available to process membership changes.
 fn find_healthy_peer<'a>(tools: &FaultTools<'a>, machine: &MachineName) -> Result<&'a MachineName> {
-    let others = tools.fleet.members().filter(|other| other.name != *machine);
-    others
-        .map(|other| &other.name)
-        .find(|other| !tools.active.is_etcd_unavailable(other))
-        .ok_or_else(|| {
-            let reason = "every other machine with an etcd member has an active fault";
-            FaultError::Other(format!("`wipe` on {machine} cannot be reverted: {reason}"))
-        })
+    let mut healthy = etcd::unaffected_members(tools).into_iter();
+    healthy.find(|other| *other != machine).ok_or_else(|| {
+        let reason = "every other machine with an etcd member has an active fault";
+        FaultError::Other(format!("`wipe` on {machine} cannot be reverted: {reason}"))
+    })
 }
 
 async fn list_members(tools: &FaultTools<'_>, peer: &MachineName) -> Result<Vec<ListedMember>> {
     let mut answer = etcd::post(tools, peer, "cluster/member/list", json!({})).await?;
     let members = serde_json::from_value(answer["members"].take());
     members.map_err(|error| FaultError::Other(format!("cannot parse etcd's member list: {error}")))
+}
+
+async fn remove_member(tools: &FaultTools<'_>, peer: &MachineName, id: &str) -> Result<()> {
+    etcd::post(tools, peer, "cluster/member/remove", json!({ "ID": id })).await?;
+    Ok(())
 }
 
 /// Replaces the machine's dead member, and returns the new value for `--initial-cluster`. Retries,
@@ -57,13 +59,7 @@ async fn replace(
         let members = list_members(tools, peer).await?;
         match members.iter().find(|member| member.urls.contains(&url)) {
             Some(dead) if !dead.name.is_empty() => {
-                etcd::post(
-                    tools,
-                    peer,
-                    "cluster/member/remove",
-                    json!({ "ID": dead.id }),
-                )
-                .await?;
+                remove_member(tools, peer, &dead.id).await?;
                 Ok(None)
             }
             None => {
@@ -222,13 +218,7 @@ async fn remove_other_wiped(
             let Some(dead) = members.iter().find(|member| member.urls.contains(&url)) else {
                 return Ok(Some(()));
             };
-            etcd::post(
-                tools,
-                peer,
-                "cluster/member/remove",
-                json!({ "ID": dead.id }),
-            )
-            .await?;
+            remove_member(tools, peer, &dead.id).await?;
             Ok(None)
         };
         etcd::retry(tools, remove).await?;
