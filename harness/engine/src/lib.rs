@@ -491,7 +491,8 @@ impl<'a> Engine<'a> {
 
     /// Returns how long it can take until the outcome of the next write is recorded.
     fn pending_write_timeout(&self) -> Duration {
-        PENDING_REQUESTS_TIMEOUT + self.scenario.next_write_timeout()
+        // A client's in-flight write and its next one may both time out.
+        PENDING_REQUESTS_TIMEOUT + 2 * self.scenario.write_timeout()
     }
 
     /// Returns how long the result of a `hold` or `always` check may remain unknown.

@@ -187,14 +187,9 @@ impl Engine<'_> {
             always.invariant.allowed_time() + plus.unwrap_or_default()
         });
         // A hung write is not recorded until its client times out.
-        let write_timeout = self
-            .scenario
-            .clients
-            .iter()
-            .map(|client| client.timeout)
-            .max();
+        let write_timeout = self.scenario.write_timeout();
         allowed_times.max().unwrap_or_default()
-            + (EVIDENCE_TIMEOUT + write_timeout.unwrap_or_default()) * timeout_multiplier()
+            + (EVIDENCE_TIMEOUT + write_timeout) * timeout_multiplier()
     }
 
     /// Returns why an invariant still lacks a final observation, or `None` if it needs no more.

@@ -237,14 +237,10 @@ impl Scenario {
             .flat_map(|always| always.invariant.required_clients())
     }
 
-    /// Returns the time for an application client's in-flight write and its next one to time out.
-    pub(crate) fn next_write_timeout(&self) -> Duration {
-        2 * self
-            .clients
-            .iter()
-            .map(|client| client.timeout)
-            .max()
-            .unwrap_or_default()
+    /// Returns the longest write timeout of the application clients, or zero if there are none.
+    pub(crate) fn write_timeout(&self) -> Duration {
+        let timeouts = self.clients.iter().map(|client| client.timeout);
+        timeouts.max().unwrap_or_default()
     }
 
     /// Returns true if any step may run a user's command or upgrade Kubernetes.
