@@ -174,8 +174,8 @@ pub(crate) fn discover(snapshot: &Snapshot) -> Vec<(Probe, Site)> {
             wanted.is_discovered = true;
         }
         let has_other_hosts = sites.iter().filter(|it| it.entry == site.entry).count() > 1;
-        if has_other_hosts && let Some(host) = &site.host {
-            probe.set_header("Host", &site.authority(&host.replace('*', "www")));
+        if has_other_hosts && let Some(host) = site.host_header() {
+            probe.set_header("Host", &host);
         }
         let mut site = site.clone();
         if !is_http {

@@ -163,7 +163,7 @@ pub(super) enum Concern {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Target {
-    /// An Ingress, an HTTPRoute or an exposed Service.
+    /// An exposed Service, or the rules of an Ingress or HTTPRoute that have the same backends.
     Site {
         /// The name by which users know the site, such as `shop.example.com`.
         name: String,
@@ -172,6 +172,10 @@ pub enum Target {
         /// The protocol: `https`, `http`, `tcp` or `other`.
         #[schemars(with = "String")]
         scheme: Scheme,
+        /// The `Host` header that selects the site. Null for the entry point's first host name.
+        host: Option<String>,
+        /// The path that selects the site, such as `/` or `/api`.
+        path: String,
     },
     /// The Kubernetes API.
     Api,

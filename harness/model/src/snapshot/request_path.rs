@@ -175,6 +175,11 @@ impl Site {
         }
     }
 
+    /// Returns a `Host` header that selects the site, with `www` in place of a wildcard.
+    pub fn host_header(&self) -> Option<String> {
+        Some(self.authority(&self.host.as_ref()?.replace('*', "www")))
+    }
+
     /// Returns whether the site receives requests with this `Host` header and path.
     pub fn serves(&self, host: Option<&str>, path: &str) -> bool {
         let host = host.map(|host| host_and_port(host).0);

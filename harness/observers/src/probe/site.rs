@@ -33,8 +33,8 @@ pub(super) fn request(
     };
 
     let mut probe = probe.clone();
-    if let (None, Some(host)) = (probe.host_header(), &site.host) {
-        probe.set_header("Host", &site.authority(&host.replace('*', "www")));
+    if let (None, Some(host)) = (probe.host_header(), site.host_header()) {
+        probe.set_header("Host", &host);
     }
     let scheme = if site.scheme == Scheme::Https {
         "https"

@@ -75,7 +75,14 @@ impl Scenario {
 
 /// Returns an invariant that sends requests to a site or to cluster DNS.
 fn probe(target: &Target, threshold: &str) -> Option<String> {
-    let Target::Site { entry, scheme, .. } = target else {
+    let Target::Site {
+        entry,
+        scheme,
+        host,
+        path,
+        ..
+    } = target
+    else {
         let lookup = "lookup: { name: kubernetes.default.svc, from: nodes, outage-below: 10s }";
         return (*target == Target::Dns).then(|| lookup.to_owned());
     };
@@ -86,7 +93,13 @@ fn probe(target: &Target, threshold: &str) -> Option<String> {
         Scheme::Tcp => ("tcp", ""),
         Scheme::Other => return None,
     };
-    let site = format!("{}: {}", entry.kind, entry.name);
+    let mut site = format!("{}: {}", entry.kind, entry.name);
+    if let Some(host) = host {
+        site += &format!(", headers: {{ Host: {host} }}");
+    }
+    if path != "/" {
+        site += &format!(", path: {path:?}");
+    }
     Some(format!("{protocol}: {{ {site}{options}, {threshold} }}"))
 }
 

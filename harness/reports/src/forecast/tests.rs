@@ -90,6 +90,30 @@ fn scenario_fails_the_node_of_the_worst_remaining_finding() {
 }
 
 #[test]
+fn scenario_probes_the_route_that_fails() {
+    let mut snapshot = cluster(2, "z");
+    snapshot.services.clear();
+    let route = |host: &str, path: &str, backend: &str| {
+        json!({
+            "entry": { "kind": "ingress", "name": "z/all" },
+            "addresses": ["192.0.2.1"],
+            "scheme": "http",
+            "host": host,
+            "path": path,
+            "backends": [backend],
+        })
+    };
+    let routes = json!([
+        route("example.com", "/", "z/elsewhere"),
+        route("zoo.example.com", "/api", "z/zoo")
+    ]);
+    snapshot.routes = serde_json::from_value(routes).unwrap();
+    let yaml = report(&snapshot).scenario.unwrap().yaml;
+    let probe = r#"ingress: z/all, headers: { Host: zoo.example.com }, path: "/api""#;
+    assert!(yaml.contains(probe), "{yaml}");
+}
+
+#[test]
 fn html_has_a_cell_for_each_node_and_target_and_escapes_names() {
     let html = report(&cluster(3, "<b>")).html().unwrap();
     assert_eq!(html.matches(r#"<td class="stops">"#).count(), 1);

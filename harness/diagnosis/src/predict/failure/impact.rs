@@ -81,7 +81,7 @@ pub(super) fn of(loss: &Loss<'_>) -> Vec<Impact> {
     impacts
 }
 
-/// Returns the disruption of a site's worst route.
+/// Returns the disruption of the dependent's worst path.
 pub(super) fn of_dependent(loss: &Loss<'_>, dependent: &Dependent) -> Option<Disruption> {
     let disruptions = dependent.paths.iter().filter_map(|it| of_path(loss, it));
     disruptions.max_by_key(Disruption::severity)

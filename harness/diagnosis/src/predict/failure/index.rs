@@ -31,7 +31,7 @@ impl Workload<'_> {
 /// A site or cluster service, with the Services that it needs.
 pub(super) struct Dependent {
     pub(super) target: Target,
-    /// One path for each route of a site.
+    /// All of these must work. A site has one path, and pod creation has one for each webhook.
     pub(super) paths: Vec<Path>,
     /// Whether the site is only a node port. Those often expose dashboards to administrators.
     pub(super) is_node_port: bool,
@@ -127,8 +127,13 @@ impl<'a> Index<'a> {
     fn add_dependents(&mut self) {
         let snapshot = self.snapshot;
         let sites = snapshot.user_sites();
-        let routes = sites.chunk_by(|one, other| one.entry == other.entry);
-        self.dependents = routes.map(Self::site).collect();
+        for routes in sites.chunk_by(|one, other| one.entry == other.entry) {
+            // Routes to the same backends fail together, so the first one represents them all.
+            let mut seen = BTreeSet::new();
+            for route in routes.iter().filter(|route| seen.insert(&route.backends)) {
+                self.dependents.push(Self::site(route, &routes[0]));
+            }
+        }
 
         let dns = self.endpoints.keys().filter(|service| is_dns(service));
         // Monitoring adds Services with similar names, which have no cluster IP.
@@ -165,26 +170,24 @@ impl<'a> Index<'a> {
         }
     }
 
-    /// `routes` are the sites of one entry point.
-    fn site(routes: &[Site]) -> Dependent {
-        let is_external = |site: &Site| matches!(site.address, SiteAddress::External(_));
-        let path = |site: &Site| {
-            let controller = site.controller.iter().map(|name| vec![name.clone()]);
-            let front = site.front().filter(|_| is_external(site) && site.is_local);
-            Path {
-                hops: controller.chain([site.backends.clone()]).collect(),
-                local_front: front.map(str::to_owned),
-            }
-        };
-        let first = &routes[0];
+    /// `first` is the first route of the site's entry point, which probes use by default.
+    fn site(site: &Site, first: &Site) -> Dependent {
+        let is_external = matches!(site.address, SiteAddress::External(_));
+        let controller = site.controller.iter().map(|name| vec![name.clone()]);
+        let front = site.front().filter(|_| is_external && site.is_local);
         Dependent {
             target: Target::Site {
-                name: first.to_string(),
-                entry: first.entry.clone(),
-                scheme: first.scheme,
+                name: site.to_string(),
+                entry: site.entry.clone(),
+                scheme: site.scheme,
+                host: site.host_header().filter(|_| site.host != first.host),
+                path: site.path.clone(),
             },
-            paths: routes.iter().map(path).collect(),
-            is_node_port: first.entry.kind == EntryKind::Service && !is_external(first),
+            paths: vec![Path {
+                hops: controller.chain([site.backends.clone()]).collect(),
+                local_front: front.map(str::to_owned),
+            }],
+            is_node_port: site.entry.kind == EntryKind::Service && !is_external,
         }
     }
 

@@ -110,6 +110,33 @@ fn only_ingress_pod_takes_the_site_down() {
 }
 
 #[test]
+fn only_routes_whose_backend_is_lost_are_down() {
+    let mut snapshot = with_site(&["master2", "master3"], &["worker1"]);
+    let admin = pod("deployment/shop/admin", "shop/admin", "worker2");
+    snapshot.pods.push(admin);
+    for (host, path, backend) in [
+        ("www.example.com", "/", "shop/web"),
+        ("admin.example.com", "/login", "shop/admin"),
+    ] {
+        snapshot.routes.push(Route {
+            host: Some(host.to_owned()),
+            path: path.to_owned(),
+            backends: vec![backend.to_owned()],
+            ..snapshot.routes[0].clone()
+        });
+    }
+    let failures = predict(&snapshot).failures;
+    let affected = |node: &str| {
+        let failure = failures.iter().find(|it| it.domain.name == node).unwrap();
+        let targets = failure.impacts.iter().map(|impact| &impact.target);
+        let sites = targets.filter(|target| matches!(target, Target::Site { .. }));
+        Vec::from_iter(sites.map(Target::name))
+    };
+    assert_eq!(affected("worker1"), ["shop.example.com"]);
+    assert_eq!(affected("worker2"), ["admin.example.com/login"]);
+}
+
+#[test]
 fn local_traffic_policy_is_suggested_only_if_it_is_not_set() {
     let mut snapshot = with_site(&WORKERS, &WORKERS);
     for is_local in [false, true] {
