@@ -132,9 +132,11 @@ impl CheckReport {
 
     fn not_checked_line(&self) -> Vec<String> {
         let first = self.not_checked.first().map(|Unknown { what, reason }| {
-            let others = self.not_checked.len() - 1;
             let reason = reason.lines().next().unwrap_or_default();
-            format!("Not checked: {what} ({reason}), and {others} more")
+            match self.not_checked.len() - 1 {
+                0 => format!("Not checked: {what} ({reason})"),
+                others => format!("Not checked: {what} ({reason}), and {others} more"),
+            }
         });
         Vec::from_iter(first)
     }
@@ -156,6 +158,7 @@ impl CheckReport {
         totals += &match (hidden, minor) {
             (0, 0) => ".".to_owned(),
             (0, _) => format!(". `--all` adds {}.", format_count(minor, "minor note")),
+            (_, 0) => format!(". `--all` adds the {hidden} not shown."),
             _ => format!(
                 ". `--all` adds the {hidden} not shown, and {}.",
                 format_count(minor, "minor note")
