@@ -10,7 +10,7 @@ use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, run_error};
 use quorate_model::problem::Problem;
 use quorate_model::{DEFAULT_NAMESPACE, Manifest, Object, WorkloadPart, WorkloadSource};
-use quorate_observers::probe::{ANSWER_TIMEOUT, within};
+use quorate_observers::probe::{ANSWER_TIMEOUT, answer_within};
 use quorate_syntax::workload::manifest;
 
 use super::foreign::{RunOwnership, kept_note};
@@ -155,7 +155,7 @@ async fn fetch_uids(client: &Client, owned: &mut OwnedObjects) {
         .iter()
         .filter(|object| !owned.uids.contains_key(&object.to_string()));
     let each = unknown.map(async |object| {
-        let found = within(ANSWER_TIMEOUT, "answer", objects::get(client, object)).await;
+        let found = answer_within(ANSWER_TIMEOUT, objects::get(client, object)).await;
         Some((object.to_string(), found.ok()??.uid()?))
     });
     let found: Vec<_> = stream::iter(each).buffered(PARALLEL).collect().await;

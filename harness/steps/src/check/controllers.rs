@@ -10,7 +10,7 @@ use kube::{Api, ResourceExt};
 use quorate_model::history::History;
 use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Evaluation, Service, SymptomKind};
-use quorate_observers::probe::{NAMESPACE, NoAnswer, within};
+use quorate_observers::probe::{NAMESPACE, NoAnswer, answer_within};
 use quorate_remote::access::decode_object;
 use quorate_syntax::table::{Field, Keywords};
 use serde_json::json;
@@ -88,13 +88,7 @@ async fn creates_endpoints(context: &ProbeContext<'_>) -> Result<bool, NoAnswer>
     let service = decode_object(&service).map_err(|error| NoAnswer::own(&error))?;
     let started = Instant::now();
     let name = loop {
-        match within(
-            TIMEOUT,
-            "answer",
-            services.create(&PostParams::default(), &service),
-        )
-        .await
-        {
+        match answer_within(TIMEOUT, services.create(&PostParams::default(), &service)).await {
             Ok(created) => break created.name_any(),
             Err(error) if started.elapsed() >= NAMESPACE_TIMEOUT => return Err(error),
             Err(_) => tokio::time::sleep(INTERVAL).await,
@@ -102,7 +96,7 @@ async fn creates_endpoints(context: &ProbeContext<'_>) -> Result<bool, NoAnswer>
     };
     let created = Instant::now();
     let has_reacted = loop {
-        match within(TIMEOUT, "answer", endpoints.get_opt(&name)).await {
+        match answer_within(TIMEOUT, endpoints.get_opt(&name)).await {
             Ok(Some(_)) => break Ok(true),
             last if created.elapsed() >= REACTION_TIMEOUT * timeout_multiplier() => {
                 break last.map(|_| false);
@@ -111,12 +105,7 @@ async fn creates_endpoints(context: &ProbeContext<'_>) -> Result<bool, NoAnswer>
         }
     };
     // If this fails, the Service stays until its namespace is deleted.
-    let _ = within(
-        TIMEOUT,
-        "answer",
-        services.delete(&name, &DeleteParams::default()),
-    )
-    .await;
+    let _ = answer_within(TIMEOUT, services.delete(&name, &DeleteParams::default())).await;
     has_reacted
 }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use lock::Lock;
-use quorate_engine::failure::{Result, end_span, run_error, stopped, with_timeout};
+use quorate_engine::failure::{Result, end_span, run_error, stopped};
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Phase;
 use quorate_model::problem::{Error, Problem};
@@ -173,10 +173,7 @@ async fn connect(testbed: &Testbed, attachment: &Attachment) -> Result<()> {
             })
             .map_err(run_error)
     };
-    end_span(
-        &span,
-        with_timeout(TIMEOUT, &span, &testbed.cancel, work).await,
-    )
+    testbed.finish_span(&span, TIMEOUT, work).await
 }
 
 /// Lists the objects and data that a run would create in an existing cluster, for `quorate plan`.
