@@ -87,7 +87,7 @@ impl Canary {
     }
 
     /// Succeeds once the pod is running and is an endpoint of its Service.
-    pub(super) async fn is_ready(&self) -> Result<(), Evaluation> {
+    pub(super) async fn is_ready(&self, mapping: &NodeMapping) -> Result<(), Evaluation> {
         let pod = json!(call_api(self.pods().get(&self.name)).await?);
         let why = |reason: &Value| {
             reason
@@ -105,10 +105,11 @@ impl Canary {
         };
         if status["phase"] != "Running" {
             let why = why(&status["containerStatuses"][0]["state"]["waiting"]["reason"]);
+            let machine = mapping.machine_of(NodeName(node));
             return Err(
-                Evaluation::fails(format!("a new pod has not started on {node}{why}"))
+                Evaluation::fails(format!("a new pod has not started on {machine}{why}"))
                     .with(SymptomKind::PodsNotReady)
-                    .with(Subject::machine(node)),
+                    .with(Subject::machine(machine.as_str())),
             );
         }
         let endpoints = Api::<Endpoints>::namespaced(self.client.clone(), NAMESPACE);

@@ -111,14 +111,9 @@ impl<'a> SmokeTest<'a> {
         self.pending.replace(
             Evaluation::fails("a new pod was not admitted in time").with(SymptomKind::NotAdmitted),
         );
-        let canary = Canary::create(
-            client,
-            &observers,
-            &self.survivors,
-            &self.context.cluster.node_mapping(),
-        )
-        .await?;
-        self.retry(async || canary.is_ready().await).await;
+        let mapping = self.context.cluster.node_mapping();
+        let canary = Canary::create(client, &observers, &self.survivors, &mapping).await?;
+        self.retry(async || canary.is_ready(&mapping).await).await;
         self.connect_to(&canary.address, SymptomKind::RequestsFailed)
             .await;
         if self.has_dns().await? {
