@@ -527,7 +527,7 @@ fn attach_by_ssh(tutorial: &Tutorial, bench: &Bench) -> PathBuf {
         .map(|destination| destination.trim_start_matches("vagrant@"));
     std::fs::write(
         tutorial.path().join("known_hosts"),
-        host::output("ssh-keyscan", &addresses),
+        host::output("ssh-keyscan", &[&["-T", "60"], &addresses[..]].concat()),
     )
     .unwrap();
     let attached = attach();
