@@ -17,6 +17,7 @@ use crate::capability::Capability;
 use crate::clock::Clock;
 use crate::error::{MachineError, cannot, interruptible};
 use crate::power::{Link, Power, PowerCutBarrier, PowerReport};
+use crate::process::ProcessError;
 use crate::ssh::{HostKeys, Ssh, UNKNOWN_HOST_KEY};
 
 /// The timeout for a running machine to accept SSH connections.
@@ -143,18 +144,7 @@ impl Fleet {
                 .map_err(cannot(format!("write the ssh configuration of {name}")))?;
             ssh.wait(self.timeout(limit), cancel)
                 .await
-                .map_err(|error| {
-                    if host_keys == HostKeys::Configured && error.mentions(UNKNOWN_HOST_KEY) {
-                        let problem = format!(
-                            "cannot log in to {name}: its host key is unknown or has changed"
-                        );
-                        return MachineError::new(
-                            problem,
-                            "log in once with `ssh` to verify and accept the host key",
-                        );
-                    }
-                    cannot(format!("log in to {name}"))(error)
-                })?;
+                .map_err(|error| login_error(name, host_keys, &error))?;
         }
         self.connections().insert(name.clone(), ssh.clone());
         Ok(ssh)
@@ -372,5 +362,39 @@ impl Fleet {
         self.connections
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Explains a failed login. Only the logins that the user has configured get a fix.
+fn login_error(name: &MachineName, host_keys: HostKeys, error: &ProcessError) -> MachineError {
+    match (host_keys, error) {
+        (HostKeys::Configured, _) if error.mentions(UNKNOWN_HOST_KEY) => MachineError::new(
+            format!("cannot log in to {name}: its host key is unknown or has changed"),
+            "log in once with `ssh` to verify and accept the host key",
+        ),
+        (HostKeys::Configured, ProcessError::Deadline { deadline, .. }) => MachineError::new(
+            format!("cannot log in to {name}: `ssh` and `sudo` took more than {deadline:?}"),
+            "log in and time `sudo true`, which is slow if the machine cannot resolve its own name",
+        ),
+        _ => cannot(format!("log in to {name}"))(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_login_suggests_a_fix_only_for_the_users_machines() {
+        let error = ProcessError::Deadline {
+            command: "ssh master1".to_owned(),
+            deadline: Duration::from_secs(10),
+            tail: Vec::new(),
+            log: None,
+        };
+        let name = MachineName("master1".to_owned());
+        let has_fix = |host_keys| login_error(&name, host_keys, &error).0.contains("fix:");
+        assert!(has_fix(HostKeys::Configured));
+        assert!(!has_fix(HostKeys::FirstSeen));
     }
 }

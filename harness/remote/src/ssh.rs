@@ -172,7 +172,7 @@ impl Ssh {
             let attempt = self
                 .command(["true"])
                 .label(format!("ssh {}", self.machine))
-                .timeout(Duration::from_secs(10));
+                .timeout(Duration::from_secs(10) * timeout_multiplier());
             let attempt = attempt.run_async(cancel).await;
             match attempt {
                 Err(error) if error.mentions(UNKNOWN_HOST_KEY) => return Err(error),
