@@ -71,7 +71,8 @@ pub(crate) async fn run(args: Args) -> Exit {
         output::stdout(),
         "{text}\nwrote {path}. Next steps:\n  1. Review the file. Set `allow-disruption: true` only if you can \
          afford to lose the cluster.\n  \
-         2. quorate run SCENARIO --cluster {path}\n"
+         2. quorate check --cluster {path}\n  \
+         3. quorate run SCENARIO --cluster {path}\n"
     );
     Ok(ExitCode::SUCCESS)
 }
