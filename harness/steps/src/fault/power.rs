@@ -241,18 +241,14 @@ async fn set_power(
     if let Some(observed) = observed
         .as_ref()
         .ok()
-        .filter(|observed| **observed != before)
+        .filter(|observed| restarts || **observed != before)
     {
         tools.fleet.record_state(machine, observed.clone());
     }
     let power_cut_details = outcome?;
     let observed = observed?;
-    // The report changes with every boot, so it also reveals a reboot that did not happen.
-    if observed.state != to || observed == before {
-        return Err(FaultError::Other(format!(
-            "`{operation}` had no effect on {machine}: {}",
-            observed.proof
-        )));
+    if observed.state != to {
+        return Err(FaultError::Other(no_effect(operation, machine, &observed)));
     }
     let proof = power_cut_details
         .into_iter()
@@ -280,10 +276,13 @@ async fn apply_power_action(
         Operation::Resume => fleet.resume(machine, cancel).await?,
         _ => {}
     }
-    // Checks need to know that the machine is off while the step is still in progress.
-    if matches!(operation, Operation::Reboot | Operation::Crash)
-        && let Ok(report) = fleet.state(machine, cancel).await
-    {
+    if matches!(operation, Operation::Reboot | Operation::Crash) {
+        // This is the evidence of the restart: a `state` command prints the same before and after.
+        let report = wait_for_state(tools, machine, State::Stopped, cancel).await?;
+        if report.state != State::Stopped {
+            return Err(MachineError(no_effect(operation, machine, &report)));
+        }
+        // Checks need to know that the machine is off while the step is still in progress.
         fleet.record_state(machine, report);
     }
     if matches!(
@@ -293,6 +292,10 @@ async fn apply_power_action(
         fleet.start(machine, cancel).await?;
     }
     Ok(details)
+}
+
+fn no_effect(operation: Operation, machine: &MachineName, report: &PowerReport) -> String {
+    format!("`{operation}` had no effect on {machine}: {}", report.proof)
 }
 
 /// Reads the machine's power state. An earlier Quorate process may have died during a shutdown,
