@@ -13,12 +13,12 @@ always:
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }
-  - expect: { daemonset: sh-cgi, pods: one-per-master, within: 2m }
+  - expect: { daemonset: sh-cgi, pods: one-per-node, within: 2m }
   - kill: master2
   - expect: { node: master2, is: not-ready, within: 90s }
   - expect: { cluster: working, within: 90s }
   - start: master2
   - expect: { nodes: ready, within: 3m }
   - expect: { etcd: healthy, members: 3, within: 1m }
-  - expect: { daemonset: sh-cgi, pods: one-per-master, within: 2m }
+  - expect: { daemonset: sh-cgi, pods: one-per-node, within: 2m }
   - expect: { api: balanced, within: 30s }

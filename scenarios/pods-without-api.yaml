@@ -10,7 +10,7 @@ always:
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }
-  - expect: { daemonset: sh-cgi, pods: one-per-master, within: 2m }
+  - expect: { daemonset: sh-cgi, pods: one-per-node, within: 2m }
   - expect: { pods: connected, of: sh-cgi, within: 1m }
   - stop-service: { service: etcd, on: masters }
   - expect: { api: unreachable, within: 1m }

@@ -71,6 +71,21 @@ fn shipped_files_are_valid_and_reference_their_schema() {
     }
 }
 
+/// Most existing clusters have workers, which also run a pod of each DaemonSet.
+#[test]
+fn suite_scenarios_accept_a_cluster_with_workers() {
+    let options = LoadOptions {
+        topology: Some("stacked-3-workers".into()),
+        ..LoadOptions::default()
+    };
+    for name in ["kill-master2", "pods-without-api"] {
+        let file = format!("../../scenarios/{name}.yaml");
+        if let Err(problems) = load(Path::new(&file), &options) {
+            panic!("{}", problems.render(Rendering::Plain));
+        }
+    }
+}
+
 #[test]
 fn network_option_moves_every_machine() {
     let options = LoadOptions {
