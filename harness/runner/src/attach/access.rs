@@ -7,7 +7,7 @@ use quorate_model::{Attachment, Cluster, Layout, MachineName};
 use quorate_remote::access::{Access, only_certificates};
 use quorate_remote::fleet::Fleet;
 
-use super::balancer;
+use super::balancer::{self, SeparatedMasters};
 
 /// Copies the admin kubeconfig and the etcd client certificates from the machines into `access`.
 pub(crate) async fn credentials(
@@ -15,6 +15,7 @@ pub(crate) async fn credentials(
     access: &Access,
     cluster: &Cluster,
     attachment: &Attachment,
+    separated: &SeparatedMasters,
 ) -> Result<(), Error> {
     let master = cluster.masters().next();
     let member = cluster.members().next();
@@ -25,7 +26,7 @@ pub(crate) async fn credentials(
         Some(path) => path.clone(),
         None => kubeconfig(fleet, access, &master.name, cluster.layout).await?,
     };
-    access.use_kubeconfig(&kubeconfig, &api(cluster, attachment).await?)?;
+    access.use_kubeconfig(&kubeconfig, &api(cluster, attachment, separated).await?)?;
     std::fs::create_dir_all(access.etcd(""))?;
     let (directory, files) = cluster.layout.etcd;
     for (path, file) in files
@@ -70,7 +71,11 @@ pub(crate) async fn read(
 
 /// Returns the API URL for clients. If the cluster file sets none, starts a local load balancer in
 /// front of the masters.
-pub(crate) async fn api(cluster: &Cluster, attachment: &Attachment) -> std::io::Result<String> {
+pub(crate) async fn api(
+    cluster: &Cluster,
+    attachment: &Attachment,
+    separated: &SeparatedMasters,
+) -> std::io::Result<String> {
     match &attachment.api {
         Some(address) => Ok(address.clone()),
         None => {
@@ -79,7 +84,7 @@ pub(crate) async fn api(cluster: &Cluster, attachment: &Attachment) -> std::io::
                 .map(|master| (master.ip, cluster.api_port).into());
             Ok(format!(
                 "https://{}",
-                balancer::start(servers.collect()).await?
+                balancer::start(servers.collect(), separated).await?
             ))
         }
     }

@@ -73,7 +73,7 @@ pub(crate) async fn unmet_requirements(
                     .await?;
             }
             let access = Access::new(temp.path().to_owned(), cluster.api_port);
-            credentials(&fleet, &access, cluster, attachment).await?;
+            credentials(&fleet, &access, cluster, attachment, &Default::default()).await?;
             let client = access.through_balancer().await?;
             for (kind, name) in needs.workloads {
                 let (namespace, short) = name.split_once('/').unwrap_or(("default", &name));

@@ -35,7 +35,9 @@ pub(super) async fn start_host_balancer(testbed: &Testbed) -> Result<()> {
     let Some(servers) = servers(testbed) else {
         return Ok(());
     };
-    let address = attach::balancer::start(servers).await.map_err(run_error)?;
+    let address = attach::balancer::start(servers, &testbed.separated)
+        .await
+        .map_err(run_error)?;
     testbed.access.use_server(address).map_err(run_error)
 }
 

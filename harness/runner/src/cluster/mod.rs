@@ -209,6 +209,7 @@ impl RunContext {
             directory: self.own_cluster.directory.clone(),
             access: Access::new(owner.credentials(), cluster.api_port),
             active,
+            separated: Default::default(),
             fleet: Arc::new(fleet),
             provider,
             recorder: self.recorder.clone(),

@@ -108,7 +108,9 @@ impl ClusterBackend for RealBackend<'_> {
             snapshot::record_first(self.testbed).await;
         }
         let inject = async { faults.inject(action, on).await.map_err(failure_of) };
-        pod_network::verify(self.testbed, action, on, inject).await
+        let injected = pod_network::verify(self.testbed, action, on, inject).await;
+        self.testbed.update_separated();
+        injected
     }
 
     async fn restore(
@@ -119,14 +121,19 @@ impl ClusterBackend for RealBackend<'_> {
         spared: &[FaultAction],
     ) -> Result<()> {
         let faults = self.testbed.faults(Some(step), &self.testbed.cancel);
-        faults.restore(on, only, spared).await.map_err(failure_of)
+        let restored = faults.restore(on, only, spared).await;
+        self.testbed.update_separated();
+        restored.map_err(failure_of)
     }
 
     async fn revert(&self, on: &[MachineName], spared: &[FaultAction]) -> RevertedFaults {
-        self.testbed
+        let reverted = self
+            .testbed
             .faults(None, &self.testbed.cancel)
             .end_all(|machine, fault| on.contains(machine) && !spared.contains(fault))
-            .await
+            .await;
+        self.testbed.update_separated();
+        reverted
     }
 
     async fn wind_down(&self, ended: &Result<()>) {

@@ -27,6 +27,7 @@ use quorate_syntax::command::{quote, variable};
 use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
 
+use crate::attach::balancer::SeparatedMasters;
 use crate::render::{HELM_OVERRIDES, Workloads};
 use crate::state::{OwnedObjects, RunDirectory};
 
@@ -49,6 +50,7 @@ pub(crate) struct Testbed {
     pub(crate) monitor: Monitor,
     pub(crate) cancel: CancellationToken,
     pub(crate) active: FaultTracker,
+    pub(crate) separated: SeparatedMasters,
     pub(crate) seed: u64,
     pub(crate) pauses_on_failure: bool,
     pub(crate) drivers: &'static [Driver],
@@ -108,6 +110,13 @@ impl Testbed {
         let limit = self.fleet.timeout(limit);
         let ended = with_timeout(limit, span, &self.cancel, Box::pin(work)).await;
         end_span(span, ended)
+    }
+
+    /// Tells the load balancer on this host, if there is one, that the faults have changed.
+    pub(crate) fn update_separated(&self) {
+        let history = self.monitor.history();
+        let now = self.recorder.now();
+        self.separated.update(&self.scenario.cluster, &history, now);
     }
 
     /// Returns clients for every master, followed by the load balancer, which may be the only

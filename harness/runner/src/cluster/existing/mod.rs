@@ -155,7 +155,8 @@ async fn connect(testbed: &Testbed, attachment: &Attachment) -> Result<()> {
                 "all requests go to {name}, because `api` in the cluster file is its address"
             ));
         }
-        credentials(&testbed.fleet, &testbed.access, cluster, attachment)
+        let Testbed { fleet, access, .. } = testbed;
+        credentials(fleet, access, cluster, attachment, &testbed.separated)
             .await
             .map_err(run_error)?;
         let client = testbed.access.through_balancer().await.map_err(run_error)?;

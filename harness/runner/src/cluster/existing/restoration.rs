@@ -255,7 +255,7 @@ impl<'a> Restoration<'a> {
         let user_kubeconfig = self.attachment.kubeconfig.clone();
         let user_kubeconfig = user_kubeconfig.filter(|path| self.access.has_same_authority(path));
         let kubeconfig = user_kubeconfig.unwrap_or_else(|| self.access.identity());
-        let server = api(&self.cluster, &self.attachment).await?;
+        let server = api(&self.cluster, &self.attachment, &Default::default()).await?;
         self.access.use_kubeconfig(&kubeconfig, &server)?;
         Ok(self.access.through_balancer().await?)
     }
