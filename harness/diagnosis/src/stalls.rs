@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::history::{History, Outage, between};
+use quorate_model::snapshot::host_and_port;
 use quorate_model::text::whole_seconds;
 use quorate_model::{ClientId, Moment};
 
@@ -19,9 +20,13 @@ pub(crate) fn behind_violation(case: &Case<'_>) -> Option<Finding> {
 
 /// Explains the longest avoidable stall before `until` that lasted at least `shortest`.
 pub(crate) fn longest(history: &History, until: Moment, shortest: Duration) -> Option<Finding> {
+    // With `api: masters`, the load balancer on this host is Quorate's own.
+    let is_built_in = host_and_port(&history.first_snapshot.api).0 == "127.0.0.1";
     let mut stalls = Vec::new();
     for (client, requests) in history.clients.logs() {
-        if let ClientId::ReusedApi(_, master) = client {
+        if let ClientId::ReusedApi(route, master) = client
+            && (route.machine().is_some() || !is_built_in)
+        {
             let outages = Outage::among(requests, Moment::START, until);
             stalls.extend(outages.into_iter().map(|outage| (master.as_str(), outage)));
         }

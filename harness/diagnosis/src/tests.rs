@@ -521,6 +521,25 @@ fn stalled_connection_is_a_weakness_only_if_new_connections_work() {
 }
 
 #[test]
+fn stalled_connection_is_not_blamed_on_the_built_in_load_balancer() {
+    for (api, is_reported) in [
+        ("https://192.0.2.9:6443", true),
+        ("https://127.0.0.1:40000", false),
+    ] {
+        let mut run = run_with_stall(99);
+        run.add(40.0, json!({ "kind": "first-snapshot", "api": api }));
+        let history = History::from_events(&run.0);
+        let findings = weaknesses(&run.0, &history, &[], history.now);
+        let mut kinds = findings.iter().map(|finding| finding.kind);
+        assert_eq!(
+            kinds.any(|kind| kind == FindingKind::StalledConnection),
+            is_reported,
+            "{api}"
+        );
+    }
+}
+
+#[test]
 fn stalled_connection_explains_only_its_own_violation() {
     let reused = ClientId::ReusedApi(Box::new(ClientId::API), MachineName("master1".to_owned()));
     for (client, is_reported) in [(reused, true), (ClientId::API, false)] {
