@@ -568,11 +568,12 @@ fn ssh_logins_and_power_commands_work_without_vagrant(bench: Bench) {
         .env("SSH_AUTH_SOCK", &agent.socket)
         .env("PATH", path_with_own_known_hosts(&tutorial));
     let by_ssh = attach_by_ssh(&tutorial, &bench);
-    bench
-        .run_on(&fixture("portable-kill.yaml"), &by_ssh)
-        .finish()
-        .assert(Verdict::Passed)
-        .assert_clean(&bench);
+    for scenario in ["portable-kill.yaml", "separated-master.yaml"] {
+        let run = bench.run_on(&fixture(scenario), &by_ssh).finish();
+        run.assert(Verdict::Passed).assert_clean(&bench);
+        let is_blamed = run.output.contains("does not close connections");
+        assert!(!is_blamed, "{}", run.details());
+    }
 
     // Without `power` commands, only faults after which a machine reboots by itself are possible. A
     // Docker restart policy makes the containers reboot like real machines.
