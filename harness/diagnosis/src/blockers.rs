@@ -182,7 +182,7 @@ fn latest_warning<'a>(
 }
 
 /// Whether Kubernetes reported that another node still had one of the pod's volumes.
-pub(crate) fn awaits_volume(history: &History, pod: &Pod) -> bool {
+fn awaits_volume(history: &History, pod: &Pod) -> bool {
     latest_warning(history, pod, |warning| {
         warning.message.starts_with("Multi-Attach")
     })

@@ -92,12 +92,16 @@ pub enum Wait {
     Toleration,
     /// The failed node had to return, because its pod is never replaced.
     NodeReturn,
+    /// A step had to tell Kubernetes that the pod on a failed node was gone.
+    Intervention,
     /// A controller had to create a pod.
     Creation,
     /// A new pod had to be scheduled.
     Scheduling,
-    /// A volume had to be detached from another node, and attached to that of the new pod.
-    VolumeMove,
+    /// A volume had to be detached from another node.
+    VolumeDetach,
+    /// A volume had to be attached to the node of the new pod, and mounted there.
+    VolumeAttach,
     /// A pod had to become ready.
     Readiness,
     /// A pod without a readiness probe had to start listening.

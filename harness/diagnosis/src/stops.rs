@@ -229,7 +229,10 @@ impl ObservedRun<'_> {
                 stop.machine = Some((*machine).to_owned());
                 let mut faults = self.history.injected_faults();
                 let remedy = faults.find(|fault| {
-                    fault.machine == *machine && gap.start < fault.begun && fault.begun < gap.end
+                    fault.action.frees_pods()
+                        && fault.machine == *machine
+                        && gap.start < fault.begun
+                        && fault.begun < gap.end
                 });
                 if let (Some(fault), Recovery::Automatic) = (remedy, stop.recovery) {
                     stop.recovery = Recovery::AfterStep;

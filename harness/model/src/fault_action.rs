@@ -116,6 +116,8 @@ pub enum Effect {
     EtcdDataLost,
     /// The node has the taint that lets Kubernetes move its pods and detach its volumes.
     OutOfService,
+    /// Pods were removed from the API without waiting for their node.
+    PodsForgotten,
 }
 
 impl Effect {
@@ -162,6 +164,11 @@ impl FaultAction {
     /// Returns true if the fault declares `effect`.
     pub fn has(&self, effect: &Effect) -> bool {
         self.effects.contains(effect)
+    }
+
+    /// Returns true if the action lets Kubernetes replace the pods of a failed node.
+    pub fn frees_pods(&self) -> bool {
+        self.has(&Effect::OutOfService) || self.has(&Effect::PodsForgotten)
     }
 
     /// Returns true if the fault stays active until a step reverts it.

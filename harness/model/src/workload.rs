@@ -14,11 +14,17 @@ use crate::{DEFAULT_NAMESPACE, Owner, OwnerKind, qualified_name};
 /// The workload that a topology gets if it specifies none.
 pub const DEFAULT_WORKLOAD: &str = "sh-cgi";
 
+/// The only built-in workload that has a volume.
+pub const DATABASE_WORKLOAD: &str = "redis";
+
 /// The label of the cluster DNS pods, which is the same across Kubernetes distributions.
 pub const DNS_LABEL: &str = "k8s-app=kube-dns";
 
 /// The default StorageClass in clusters that Quorate builds.
 pub const STORAGE_CLASS: &str = "standard";
+
+/// The StorageClass whose volumes move between nodes, in clusters that Quorate builds.
+pub const MOVABLE_STORAGE_CLASS: &str = "movable";
 
 /// The applications that a topology or a scenario installs.
 #[derive(Debug, Clone, Default)]

@@ -155,7 +155,7 @@ impl RequestPath<'_> {
         let phases = stretches.iter().map(|stretch| DisruptionPhase {
             wait: stretch.state.wait,
             duration: stretch.time.end - stretch.time.start,
-            description: self.describe(&stretch.state),
+            description: self.describe(&stretch.state, stretch.time.start),
         });
         let disruption = Disruption {
             start: period.start,

@@ -8,6 +8,7 @@ use quorate_model::event::Pod;
 use quorate_model::{Moment, SiteAddress};
 
 use super::state::Break;
+use super::volumes::remedy_for;
 use super::{Hop, RequestPath, objects};
 use crate::blockers::Blocker;
 use crate::case::{node_of, settings};
@@ -22,8 +23,10 @@ const LOOKBACK_SECONDS: u64 = 15;
 
 impl RequestPath<'_> {
     /// Describes a phase, with the setting that determines its length.
-    pub(super) fn describe(&self, state: &Break<'_>) -> String {
+    pub(super) fn describe(&self, state: &Break<'_>, at: Moment) -> String {
         let machine = state.machine;
+        let remedy =
+            remedy_for(self.history, machine, at).map(|step| step.action.describe(&machine));
         let awaited = match state.wait {
             Wait::AddressMove if self.has_fixed_node() => format!("{machine} to return"),
             Wait::AddressMove => {
@@ -50,7 +53,14 @@ impl RequestPath<'_> {
             }
             Wait::NodeReturn => format!("{machine} to return, because its pod is not replaced"),
             Wait::Creation => "a new pod to be created".to_owned(),
-            Wait::VolumeMove => "the volume to move to the new pod's node".to_owned(),
+            Wait::Intervention => format!("the step `{}`", remedy.unwrap_or_default()),
+            Wait::VolumeDetach => {
+                let after = remedy
+                    .map(|step| format!(" (after `{step}`)"))
+                    .unwrap_or_default();
+                format!("the volume to be detached from {machine}{after}")
+            }
+            Wait::VolumeAttach => format!("{machine} to attach the volume and set up the pod"),
             Wait::Scheduling => "a node that can run the new pod".to_owned(),
             Wait::Readiness => "a pod to start and become ready (`readinessProbe`)".to_owned(),
             Wait::Listening => "a new pod to listen (no `readinessProbe`)".to_owned(),

@@ -11,6 +11,7 @@ mod fit;
 mod phases;
 mod stale;
 mod state;
+mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

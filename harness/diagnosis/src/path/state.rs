@@ -7,8 +7,9 @@ use quorate_model::event::{Pod, Ready};
 use quorate_model::history::FaultRecord;
 use quorate_model::{Effect, Moment};
 
+use super::volumes::{has_predecessor, remedy_for, wait_for_volume};
 use super::{Hop, RequestPath};
-use crate::blockers;
+
 use crate::case::{is_not_ready, settings};
 use crate::case::{lost, node_of};
 use crate::disruption::Wait;
@@ -127,6 +128,10 @@ impl RequestPath<'_> {
                 Wait::AddressMove => self.has_fixed_node(),
                 Wait::ControlPlane => true,
                 Wait::NodeReturn | Wait::Scheduling => broken.is_total,
+                Wait::VolumeDetach => broken.pod.is_some_and(|pod| {
+                    self.is_lost(broken.machine, at)
+                        && has_predecessor(self.history, pod, broken.machine, at)
+                }),
                 // Its replacement would have no other node.
                 Wait::Toleration => broken
                     .pod
@@ -258,20 +263,28 @@ impl RequestPath<'_> {
     }
 
     fn without_pods<'a>(
-        &self,
+        &'a self,
         index: usize,
         hop: &Hop<'a>,
         effect: graph::Effect,
         at: Moment,
     ) -> Break<'a> {
         let waits = hop.pods(at).map(|pod| {
-            let wait = match self.wait_for_replacement(pod, at) {
-                _ if effect == graph::Effect::Failover => Wait::Promotion,
-                _ if pod.ready && pod.is_live() => self.wait_for_removal(hop, pod, at),
-                _ if hop.is_frozen(at) => Wait::ControlPlane,
-                wait => wait,
-            };
-            Break::of_pod(wait, index, pod)
+            let volume = wait_for_volume(self.history, pod, at);
+            let wait =
+                match volume.map_or_else(|| self.wait_for_replacement(pod, at), |(wait, _)| wait) {
+                    _ if effect == graph::Effect::Failover => Wait::Promotion,
+                    _ if pod.ready && pod.is_live() => self.wait_for_removal(hop, pod, at),
+                    _ if hop.is_frozen(at) => Wait::ControlPlane,
+                    wait => wait,
+                };
+            let machine = volume
+                .filter(|(step, _)| *step == wait)
+                .map_or(node_of(pod), |(_, machine)| machine);
+            Break {
+                machine,
+                ..Break::of_pod(wait, index, pod)
+            }
         });
         // The variants are in the order of a recovery, so this is the pod that is furthest along.
         let furthest = waits.max_by_key(|it| (it.pod.is_some_and(Pod::is_live), it.wait));
@@ -292,15 +305,13 @@ impl RequestPath<'_> {
         };
         let is_stranded = is_not_ready(self.history, node, at);
         let is_replaceable = pod.owner.kind.is_stateless();
+        let remedy = remedy_for(self.history, node, at);
         match (is_stranded, pod.terminating) {
-            (false, false)
-                if pod.address.is_none() && blockers::awaits_volume(self.history, pod) =>
-            {
-                Wait::VolumeMove
-            }
             (false, false) => Wait::Readiness,
+            (true, _) if remedy.is_some_and(|step| step.begun <= at) => Wait::Creation,
             (true, false) if is_replaceable && self.toleration(pod).is_some() => Wait::Toleration,
             (true, true) if is_replaceable => Wait::Creation,
+            (true, _) if remedy.is_some() => Wait::Intervention,
             (true, _) => Wait::NodeReturn,
             (false, true) => Wait::Creation,
         }

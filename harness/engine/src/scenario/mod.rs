@@ -23,6 +23,7 @@ pub use file::{
     LoadedScenario, SCENARIO, decode_scenario, is_topology, load, load_text, load_topology, schema,
     validate,
 };
+use quorate_model::DATABASE_WORKLOAD;
 use quorate_model::event::names::OTHER_LEASES;
 use quorate_model::gap::Accepted;
 use quorate_model::problem::Problem;
@@ -288,11 +289,11 @@ impl Scenario {
         self.steps.iter().filter_map(Step::fault).any(needs_disk)
     }
 
-    /// Returns true if the run may include user commands or workloads, which can claim volumes and
-    /// scale applications.
-    pub fn runs_user_code(&self) -> bool {
+    /// Returns true if the run may include commands or workloads that claim volumes.
+    pub fn may_claim_volumes(&self) -> bool {
         let mut parts = self.workload_parts();
-        self.has_procedure() || parts.any(|part| !part.is_shipped())
+        self.has_procedure()
+            || parts.any(|part| !part.is_shipped() || part.name == DATABASE_WORKLOAD)
     }
 }
 

@@ -97,6 +97,11 @@ pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
             )
             .in_suite(),
             scenario!(
+                3,
+                "database-node-lost",
+                "How long is my database down when its node dies?"
+            ),
+            scenario!(
                 7,
                 "kill-each-node",
                 "Do my sites survive the loss of any one node?"

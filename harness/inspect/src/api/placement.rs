@@ -79,7 +79,10 @@ impl<'a> Placement<'a> {
             zone,
         });
         summary.tie = tie(&pod.scheduling, &volumes);
-        for (_, volume) in &volumes {
+        for (claim, volume) in &volumes {
+            if let Some(name) = self.exclusive_attachment(volume) {
+                summary.attachments.insert((*claim).to_owned(), name);
+            }
             if let (Some(directory), None) = (&volume.host_path, volume_affinity(volume)) {
                 summary.host_path = Some(directory.path.clone());
             }
@@ -93,8 +96,8 @@ impl<'a> Placement<'a> {
         summary.eligible_nodes = Some(self.node_set(&pod.scheduling, &selectors, node_sets));
 
         let mut obstacles = Vec::new();
-        if let Some((claim, _)) = volumes.iter().find(|(_, it)| self.is_exclusive(it)) {
-            obstacles.push(Obstacle::AttachedVolume((*claim).to_owned()));
+        if let Some(claim) = summary.attachments.keys().next() {
+            obstacles.push(Obstacle::AttachedVolume(claim.clone()));
         }
         for image in &pod.local_images {
             let nodes = self.objects.nodes.iter();
@@ -130,17 +133,28 @@ impl<'a> Placement<'a> {
         key.clone()
     }
 
-    /// Returns whether a volume is attached, and only one node can attach it at a time.
-    fn is_exclusive(&self, volume: &PersistentVolumeSpec) -> bool {
-        let is_attached = match &volume.csi {
-            Some(csi) => self.attached.contains(
-                format!("kubernetes.io/csi/{}^{}", csi.driver, csi.volume_handle).as_str(),
-            ),
-            // The in-tree plugins for these always attach.
-            None => volume.fc.is_some() || volume.iscsi.is_some(),
+    /// Returns a volume's name in the status of nodes, if only one node can attach it at a time.
+    fn exclusive_attachment(&self, volume: &PersistentVolumeSpec) -> Option<String> {
+        let name = if let Some(csi) = &volume.csi {
+            // Some drivers mount volumes without attaching them.
+            let name = format!("kubernetes.io/csi/{}^{}", csi.driver, csi.volume_handle);
+            self.attached.contains(name.as_str()).then_some(name)?
+        } else if let Some(iscsi) = &volume.iscsi {
+            format!(
+                "kubernetes.io/iscsi/{}:{}:{}",
+                iscsi.target_portal, iscsi.iqn, iscsi.lun
+            )
+        } else {
+            let fc = volume.fc.as_ref()?;
+            match (&fc.target_wwns, fc.lun) {
+                (Some(names), Some(lun)) => format!("kubernetes.io/fc/[{}]:{lun}", names.join(" ")),
+                _ => format!("kubernetes.io/fc/[{}]", fc.wwids.as_ref()?.join(" ")),
+            }
         };
         let mut modes = volume.access_modes.iter().flatten();
-        is_attached && modes.all(|mode| mode.starts_with("ReadWriteOnce"))
+        modes
+            .all(|mode| mode.starts_with("ReadWriteOnce"))
+            .then_some(name)
     }
 }
 

@@ -757,6 +757,13 @@ pub enum EventKind {
         /// The roles in the node's labels, such as `control-plane`.
         roles: Vec<String>,
     },
+    /// The volumes that Kubernetes has attached to a node changed.
+    Attachments {
+        /// The name of the node.
+        node: String,
+        /// The names in the node's `status.volumesAttached`.
+        volumes: BTreeSet<String>,
+    },
     /// A kubelet renewed its node Lease.
     NodeLease {
         /// The name of the node.

@@ -206,6 +206,35 @@ impl Outage {
         outages.retain(|outage| outage.duration() >= MIN_OUTAGE);
         outages
     }
+
+    /// Like [`across`](Self::across), but only a success ends an outage. Reports use this, so that a
+    /// stall of Quorate's own host does not split an outage. Thresholds count only observed time.
+    pub fn until_success(
+        off: &Periods,
+        requests: &[Request],
+        from: Moment,
+        to: Moment,
+    ) -> Vec<Self> {
+        let successes = success_times(requests, from, to);
+        let mut joined: Vec<Self> = Vec::new();
+        for outage in Self::across(off, requests, from, to) {
+            let is_same = |last: &&mut Self| {
+                first_after(&successes, last.start) == first_after(&successes, outage.start)
+            };
+            match joined.last_mut().filter(is_same) {
+                Some(last) => {
+                    *last = Self {
+                        start: last.start,
+                        failed: last.failed + outage.failed,
+                        off: off.duration_within(last.start..outage.end),
+                        ..outage
+                    };
+                }
+                None => joined.push(outage),
+            }
+        }
+        joined
+    }
 }
 
 /// Returns the periods within `from..to`, longer than [`MIN_OUTAGE`], with no request in flight.

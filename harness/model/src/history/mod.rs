@@ -8,6 +8,7 @@
 //! [`crate::event`] for the difference.
 
 mod api;
+mod attachments;
 mod clients;
 mod deliveries;
 mod etcd;
@@ -27,6 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use api::{MIN_OUTAGE, Outage, Request, between, idle, longest_break, percentile};
+pub use attachments::{AttachmentHistory, Holders};
 pub use clients::ClientHistory;
 pub use deliveries::WatchDeliveries;
 pub use etcd::{Election, EtcdHistory};
@@ -64,6 +66,8 @@ pub struct History {
     pub etcd: EtcdHistory,
     /// Pods and their controllers.
     pub pods: PodHistory,
+    /// The nodes to which volumes were attached.
+    pub attachments: AttachmentHistory,
     /// The holders of leader election Leases.
     pub leases: LeaseHistory,
     /// The requests of Quorate's clients.
@@ -317,6 +321,7 @@ impl History {
                 reason,
                 ..
             } => self.record_node(at, node, *ready, reason),
+            EventKind::Attachments { node, volumes } => self.attachments.record(at, node, volumes),
             EventKind::NodeLease { node, renewed } => self.record_renewal(event, node, *renewed),
             EventKind::Runtime { machine, responds } => self.record_runtime(at, machine, *responds),
             EventKind::VirtualIp { machine, held } => self.record_virtual_ip(at, machine, *held),

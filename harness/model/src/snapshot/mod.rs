@@ -201,6 +201,9 @@ pub struct PodSnapshot {
     pub budgets: Vec<String>,
     /// The claim that the pod mounts. Of several, one that cannot leave its zone is preferred.
     pub volume: Option<Volume>,
+    /// The claims that only one node can attach at a time, each with its name in a node's status.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub attachments: BTreeMap<String, String>,
     /// The resources that the pod requests.
     pub requests: Resources,
     /// The scheduling priority.

@@ -1,6 +1,8 @@
 //! Watches nodes, Leases, pods and their controllers through the load balancer, and records their
 //! changes as events.
 
+use std::collections::BTreeSet;
+
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ContainerStatus, Node, Pod};
@@ -47,7 +49,12 @@ pub(super) async fn start(
         }
         events
     };
-    watches.add(NODES, Api::all, node).await?;
+    let mut with_volumes = BTreeSet::new();
+    let node_and_volumes = move |object: &Node, deleted, nodes: &NodeMapping| {
+        let volumes = attachments(object, deleted, nodes, &mut with_volumes);
+        node(object, deleted, nodes).into_iter().chain(volumes)
+    };
+    watches.add(NODES, Api::all, node_and_volumes).await?;
     watches.add(LEASES, node_leases, lease).await?;
     watches
         .add(COMPONENT_LEASES, system_leases, component_lease)
@@ -125,6 +132,25 @@ fn node(node: &Node, deleted: bool, nodes: &NodeMapping) -> Option<EventKind> {
         reason,
         roles,
     })
+}
+
+/// Skips a node that has never had a volume. The others are in `with_volumes`.
+fn attachments(
+    node: &Node,
+    deleted: bool,
+    nodes: &NodeMapping,
+    with_volumes: &mut BTreeSet<String>,
+) -> Option<EventKind> {
+    let status = node.status.iter().filter(|_| !deleted);
+    let attached = status.flat_map(|status| &status.volumes_attached).flatten();
+    let volumes: BTreeSet<String> = attached.map(|volume| volume.name.clone()).collect();
+    let node = nodes.machine_of(NodeName(&node.name_any())).0;
+    if !volumes.is_empty() {
+        with_volumes.insert(node.clone());
+    }
+    with_volumes
+        .contains(&node)
+        .then_some(EventKind::Attachments { node, volumes })
 }
 
 fn lease(lease: &Lease, deleted: bool, nodes: &NodeMapping) -> Option<EventKind> {

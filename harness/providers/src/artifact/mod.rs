@@ -51,6 +51,9 @@ pub use self::source::SoftwareSource;
 use self::source::obtain;
 pub use self::upgrade::Upgrade;
 
+/// The image of the built-in workload `redis`, which Quorate builds from Debian's package.
+const DATABASE_IMAGE: &str = "localhost/redis:debian";
+
 /// The default source order when a Kubernetes version is specified.
 const KUBERNETES_SOURCES: &[SoftwareSource] = &[
     SoftwareSource::Cache,
@@ -229,7 +232,8 @@ impl Software {
                 |(name, version)| format!("{name}:{version}"),
             ))
         };
-        self.kubernetes.images.iter().filter_map(tagged).collect()
+        let images = self.kubernetes.images.iter().filter_map(tagged);
+        images.chain([DATABASE_IMAGE.to_owned()]).collect()
     }
 }
 

@@ -22,7 +22,8 @@ use super::firewall::Destination;
 use super::provider::{Provider, Switch};
 use super::site::MachineSite;
 use super::vagrant::{self, Vagrant};
-use super::{docker, vm};
+use super::volume::{self, MovableVolume};
+use super::{disk, docker, vm};
 use crate::artifact::cache;
 
 /// Timeout for a machine to become reachable on the private network once ssh is up.
@@ -133,6 +134,34 @@ impl BuiltMachines {
             docker::firewall::load(&self.site).await?;
         }
         Ok(())
+    }
+
+    /// Fails if this host has no support or no room for a movable volume of `bytes`.
+    pub async fn admit_volume(&self, bytes: u64) -> Result<(), MachineError> {
+        if let Some(problem) = self.provider.why_unsupported(Capability::Volumes).await {
+            return Err(MachineError(problem.into()));
+        }
+        match self
+            .provider
+            .volumes()
+            .directory()
+            .or(self.provider.storage().await)
+        {
+            Some(directory) => volume::require_space(&directory, bytes),
+            None => Ok(()),
+        }
+    }
+
+    /// Creates a blank movable volume.
+    pub async fn create_volume(
+        &self,
+        volume: &MovableVolume,
+        bytes: u64,
+    ) -> Result<(), MachineError> {
+        self.provider
+            .volumes()
+            .create(&self.site, volume, disk::rounded_size(bytes))
+            .await
     }
 
     /// Returns the provider's ID for a machine.

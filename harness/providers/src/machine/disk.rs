@@ -37,10 +37,9 @@ impl Disk {
         }
     }
 
-    /// Returns an idempotent command that creates and mounts the disk. `bytes` is rounded up to a
-    /// whole number of MiB, with a minimum of 16 MiB.
+    /// Returns an idempotent command that creates and mounts the disk.
     pub fn add(&self, machine: &Ssh, bytes: u64) -> Command {
-        let bytes = bytes.max(MIN_SIZE).next_multiple_of(1 << 20).to_string();
+        let bytes = rounded_size(bytes).to_string();
         machine.command([
             PROGRAM,
             "add",
@@ -55,6 +54,11 @@ impl Disk {
     pub fn remove(&self, machine: &Ssh) -> Command {
         machine.command([PROGRAM, "remove", &self.name, &self.directory])
     }
+}
+
+/// Rounds a size in bytes up to a whole number of MiB, with a minimum of 16 MiB.
+pub(super) fn rounded_size(bytes: u64) -> u64 {
+    bytes.max(MIN_SIZE).next_multiple_of(1 << 20)
 }
 
 /// Returns a command that releases unused disk blocks to the host. Without trimming, disk images

@@ -7,6 +7,7 @@ mod host_settings;
 mod kernel;
 mod network;
 mod power_cut;
+mod volumes;
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -29,9 +30,10 @@ use super::host::Host;
 use super::provider::{Provider, ResourceKind, Switch};
 use super::site::MachineSite;
 use super::vagrant::Vagrant;
+use super::volume::VolumeStore;
 use crate::artifact::ImageFormat;
 
-/// The label on every container and network of a run, with the run's prefix as its value. Must
+/// The label on every container, volume and network of a run, with the run's prefix as its value. Must
 /// match `containers.rb.tmpl`.
 const LABEL: &str = "quorate.run";
 
@@ -172,13 +174,18 @@ impl Provider for Docker {
             .find(|path| path.exists())
     }
 
+    fn volumes(&self) -> &dyn VolumeStore {
+        &volumes::SharedFiles
+    }
+
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError> {
         ResourceKind::list(&resource_kinds(), prefix).await
     }
 
     async fn remove(&self, prefix: &str) -> Result<(), MachineError> {
-        let [containers, networks] = resource_kinds();
+        let [containers, volumes, networks] = resource_kinds();
         containers.remove(prefix).await?;
+        volumes.remove(prefix).await?;
         remove_unstarted_helpers().await;
         // Lock before removing the networks. Otherwise, `quorate runs --machines` could report
         // settings as unrestored just before they are restored.
@@ -235,7 +242,7 @@ fn power_report(inspected: &str) -> PowerReport {
 }
 
 /// Returns the kinds of Docker resources that a run creates, in removal order.
-fn resource_kinds() -> [ResourceKind; 2] {
+fn resource_kinds() -> [ResourceKind; 3] {
     let list = |args: &[&str], format| {
         let filter = format!("label={LABEL}");
         let list = Command::new("docker")
@@ -248,6 +255,11 @@ fn resource_kinds() -> [ResourceKind; 2] {
             what: "container",
             list: list(&["ps", "--all"], "{{.Names}}"),
             remove: |containers| vec![docker(["rm", "--force", "--volumes"]).args(containers)],
+        },
+        ResourceKind {
+            what: "volume",
+            list: list(&["volume", "ls"], "{{.Name}}"),
+            remove: |volumes| vec![docker(["volume", "rm"]).args(volumes)],
         },
         ResourceKind {
             what: "network",

@@ -1,6 +1,7 @@
 //! The `libvirt` provider: KVM virtual machines, managed with virsh and vagrant-libvirt.
 
 pub(super) mod findings;
+mod volumes;
 
 use async_trait::async_trait;
 use quorate_model::Cluster;

@@ -25,6 +25,7 @@ mod tools;
 pub mod vagrant;
 mod virtualbox;
 mod vm;
+pub mod volume;
 
 use std::path::Path;
 

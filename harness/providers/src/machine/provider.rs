@@ -16,6 +16,7 @@ use super::finding::HostCheck;
 use super::host::Host;
 use super::site::MachineSite;
 use super::vagrant::Vagrant;
+use super::volume::VolumeStore;
 use crate::artifact::ImageFormat;
 
 /// Manages machines on one virtualization backend. Vagrant creates the machines; a provider covers
@@ -107,6 +108,9 @@ pub trait Provider: std::fmt::Debug + Send + Sync {
 
     /// Returns the host directory that stores machine disks, if it can be determined.
     async fn storage(&self) -> Option<PathBuf>;
+
+    /// Returns the store for volumes that move between machines.
+    fn volumes(&self) -> &dyn VolumeStore;
 
     /// Lists the resources whose names start with `prefix`, each as `KIND NAME`.
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError>;

@@ -2,6 +2,7 @@
 
 pub(super) mod findings;
 mod networks;
+mod volumes;
 
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
@@ -93,15 +94,18 @@ impl Hypervisor for VirtualBox {
     }
 
     fn resource_kinds(&self) -> Vec<ResourceKind> {
-        vec![ResourceKind {
-            what: "VM",
-            list: manage(["list", "vms"]),
-            remove: |vms| {
-                vms.iter()
-                    .map(|vm| manage(["unregistervm", vm, "--delete"]))
-                    .collect()
+        vec![
+            ResourceKind {
+                what: "VM",
+                list: manage(["list", "vms"]),
+                remove: |vms| {
+                    vms.iter()
+                        .map(|vm| manage(["unregistervm", vm, "--delete"]))
+                        .collect()
+                },
             },
-        }]
+            volumes::resource_kind(),
+        ]
     }
 
     fn host_interface(&self, stdout: &str) -> Option<(String, Command)> {
@@ -146,7 +150,7 @@ mod tests {
     #[test]
     fn commands_match_the_documented_syntax() {
         let vm = VirtualBox;
-        let [vms] = &vm.resource_kinds()[..] else {
+        let [vms, _volumes] = &vm.resource_kinds()[..] else {
             panic!("add the commands for the new resource kind to this test")
         };
         let calls = [

@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
 use jiff::Timestamp;
-use quorate_model::{Cluster, Machine, State};
+use quorate_model::{Cluster, Machine, MachineName, State};
 use quorate_remote::error::MachineError;
 use quorate_remote::power::{Link, PowerReport};
 use quorate_remote::process::{Command, Output, ProcessError};
@@ -19,13 +19,14 @@ use super::host::Host;
 use super::provider::{Provider, ResourceKind, Switch};
 use super::site::{MachineSite, VmBox};
 use super::vagrant::Vagrant;
+use super::volume::VolumeStore;
 use super::{network, tools, vagrant};
 use crate::artifact::ImageFormat;
 use crate::artifact::tools::BOX;
 
 /// Builds commands for a hypervisor's command-line tool, and parses their output.
 #[async_trait]
-pub(super) trait Hypervisor: std::fmt::Debug + Send + Sync {
+pub(super) trait Hypervisor: VolumeStore + std::fmt::Debug {
     /// Vagrant's name for the hypervisor.
     const NAME: &'static str;
 
@@ -106,7 +107,7 @@ pub(super) struct Vms<H>(pub(super) H);
 #[async_trait]
 impl<H: Hypervisor> Provider for Vms<H> {
     async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {
-        self.run(&self.0.switch(id, to)).await?;
+        run_when_idle(&self.0.switch(id, to)).await?;
         Ok(())
     }
 
@@ -127,7 +128,7 @@ impl<H: Hypervisor> Provider for Vms<H> {
     }
 
     async fn state(&self, id: &str) -> Result<PowerReport, MachineError> {
-        let output = match self.run(&self.0.state(id)).await {
+        let output = match run_when_idle(&self.0.state(id)).await {
             Ok(output) => output,
             Err(error) => match error.tail().iter().find(|line| contains_any(line, &ABSENT)) {
                 Some(line) => return Ok(PowerReport::new(State::Absent, line.clone())),
@@ -181,8 +182,12 @@ impl<H: Hypervisor> Provider for Vms<H> {
     }
 
     async fn storage(&self) -> Option<PathBuf> {
-        let stdout = self.run(&self.0.storage()).await.ok()?.stdout;
+        let stdout = run_when_idle(&self.0.storage()).await.ok()?.stdout;
         self.0.read_storage(&stdout).map(PathBuf::from)
+    }
+
+    fn volumes(&self) -> &dyn VolumeStore {
+        &self.0
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError> {
@@ -197,7 +202,7 @@ impl<H: Hypervisor> Provider for Vms<H> {
             let _ = self.0.switch(&vm, Switch::Off).output().await;
             interfaces.extend(
                 self.0
-                    .host_interface(&self.run(&self.0.state(&vm)).await?.stdout),
+                    .host_interface(&run_when_idle(&self.0.state(&vm)).await?.stdout),
             );
         }
         for remove in interfaces.into_values() {
@@ -235,26 +240,37 @@ fn no_interface(id: &str) -> MachineError {
     MachineError::new(problem, "check the run's Vagrantfile")
 }
 
-impl<H: Hypervisor> Vms<H> {
-    /// Runs a command, retrying for about 10 seconds while the VM is busy.
-    async fn run(&self, command: &Command) -> Result<Output, ProcessError> {
-        let mut tries = 20;
-        loop {
-            match command.clone().output().await {
-                Err(error)
-                    if tries > 0 && error.tail().iter().any(|line| contains_any(line, &BUSY)) =>
-                {
-                    tries -= 1;
-                }
-                ended => return ended,
+/// Runs a command, retrying for about 10 seconds while the VM is busy.
+pub(super) async fn run_when_idle(command: &Command) -> Result<Output, ProcessError> {
+    let mut tries = 20;
+    loop {
+        match command.clone().output().await {
+            Err(error)
+                if tries > 0 && error.tail().iter().any(|line| contains_any(line, &BUSY)) =>
+            {
+                tries -= 1;
             }
-            tokio::time::sleep(Duration::from_millis(500)).await;
+            ended => return ended,
         }
+        tokio::time::sleep(Duration::from_millis(500)).await;
     }
+}
 
+/// Returns the names of a run's VMs, without that of `excluded`.
+pub(super) async fn other_vms(
+    hypervisor: &impl Hypervisor,
+    site: &MachineSite,
+    excluded: Option<&MachineName>,
+) -> Result<Vec<String>, MachineError> {
+    let mut vms = hypervisor.resource_kinds()[0].names(&site.prefix()).await?;
+    vms.retain(|vm| excluded.is_none_or(|machine| *vm != site.name(machine)));
+    Ok(vms)
+}
+
+impl<H: Hypervisor> Vms<H> {
     /// Finds the VM's interface on the private network.
     async fn interface(&self, id: &str) -> Result<String, MachineError> {
-        let output = self.run(&self.0.interfaces(id)).await?;
+        let output = run_when_idle(&self.0.interfaces(id)).await?;
         self.0
             .read_interface(&output.stdout)
             .ok_or_else(|| no_interface(id))

@@ -229,6 +229,9 @@ impl Describer {
                 Ready::Absent => format!("node {node} does not exist"),
                 Ready::False | Ready::Unknown => format!("node {node} is NotReady ({reason})"),
             },
+            EventKind::Attachments { node, volumes } => {
+                format!("volumes attached to {node}: {}", volumes.len())
+            }
             EventKind::DaemonSet {
                 name,
                 exists: false,

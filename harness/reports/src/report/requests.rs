@@ -132,7 +132,7 @@ impl Requests {
         for server in failures.iter().filter_map(|request| request.server.clone()) {
             *failed_by_server.entry(server).or_default() += 1;
         }
-        let outages = Outage::across(off, requests, from, to);
+        let outages = Outage::until_success(off, requests, from, to);
         Some(Self {
             samples,
             failed: failures.len(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_diagnosis::predict::abbreviated;
 use quorate_diagnosis::{Finding, RequestPath, explain_outage};
-use quorate_model::history::{FaultRecord, History, Outage, Request};
+use quorate_model::history::{FaultRecord, History, Outage};
 use quorate_model::text::time;
 use quorate_model::{ClientId, Moment, Owner};
 use schemars::JsonSchema;
@@ -132,9 +132,7 @@ fn effect(
         window.end,
     );
     let outages = requests.iter().flat_map(|requests| &requests.outages);
-    let longest = joined(outages, all)
-        .into_iter()
-        .max_by_key(Outage::duration);
+    let longest = outages.copied().max_by_key(Outage::duration);
     let reverted = fault.period().end;
     let audit = match client {
         ClientId::Writer(application, _) => history.clients.audit(Some(application)),
@@ -164,32 +162,6 @@ fn effect(
         lost_writes: losses.map(|loss| loss.writes).sum(),
         cause: path.and_then(|path| explain_outage(path, all, window)),
     }
-}
-
-/// Joins outages without a success between them. A stall of Quorate's own host splits an outage.
-fn joined<'a>(outages: impl Iterator<Item = &'a Outage>, requests: &[Request]) -> Vec<Outage> {
-    let mut joined: Vec<Outage> = Vec::new();
-    for outage in outages {
-        let succeeded_since = |from: Moment| {
-            let later = &requests[requests.partition_point(|request| request.done < from)..];
-            later
-                .iter()
-                .take_while(|request| request.done <= outage.start)
-                .any(|request| request.ok)
-        };
-        match joined.last_mut().filter(|last| !succeeded_since(last.end)) {
-            Some(last) => {
-                *last = Outage {
-                    start: last.start,
-                    failed: last.failed + outage.failed,
-                    off: last.off + outage.off,
-                    ..*outage
-                };
-            }
-            None => joined.push(*outage),
-        }
-    }
-    joined
 }
 
 /// Returns the table of a run with several rounds.

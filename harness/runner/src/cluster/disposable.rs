@@ -78,8 +78,13 @@ impl<'a> DisposableCluster<'a> {
         let testbed = &self.testbed;
         let registry = images::serve(&self.context.images, testbed, self.owner);
         let masters = testbed.scenario.cluster.masters().map(|master| master.ip);
-        let volumes = Volumes::new(self.owner, &testbed.access, masters.collect());
-        let needs_volumes = testbed.persistent.is_some() || testbed.scenario.runs_user_code();
+        let volumes = Volumes::new(
+            self.owner,
+            &self.machines,
+            &testbed.access,
+            masters.collect(),
+        );
+        let needs_volumes = testbed.persistent.is_some() || testbed.scenario.may_claim_volumes();
 
         let execution = Execution::new(testbed);
         let work = async {

@@ -32,6 +32,7 @@ pub(super) fn serve(images: &Images, testbed: &Testbed, directory: &RunDirectory
 /// described by `problem`. The cluster is not at fault in that case.
 pub(super) fn attribute_failure(ended: Result<()>, problem: Option<String>) -> Result<()> {
     match (ended, problem) {
+        (Err(failure), Some(problem)) if failure.reason().contains(&problem) => Err(failure),
         (Err(failure @ (Failure::Step(_) | Failure::Invariant(_))), Some(problem)) => {
             Err(run_error(format!("{}\n{problem}", failure.reason())))
         }

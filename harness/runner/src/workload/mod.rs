@@ -14,7 +14,7 @@ pub(crate) mod objects;
 pub(crate) mod observer_pods;
 pub(crate) mod owned;
 mod ready;
-mod storage;
+pub(crate) mod storage;
 pub(crate) mod test_namespace;
 pub(crate) mod versions;
 

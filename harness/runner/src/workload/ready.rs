@@ -11,7 +11,7 @@ use quorate_model::{Mismatch, Object, Subject, Symptom, WorkloadSource};
 use quorate_observers::probe::watch;
 use serde_json::Value as Json;
 
-use super::objects;
+use super::{objects, storage};
 use crate::render::RenderedPart;
 use crate::testbed::Testbed;
 
@@ -109,7 +109,11 @@ pub(super) async fn not_ready_reason(
             None => Some("does not exist".to_owned()),
         };
         let Some(problem) = problem else { continue };
-        let pod_problems: String = unhealthy(pods_of(client, &[object]).await?)
+        let own_pods = pods_of(client, &[object]).await?;
+        if let Some(reason) = without_volume(client, &own_pods).await? {
+            return Ok(Some(reason));
+        }
+        let pod_problems: String = unhealthy(own_pods)
             .map(|(_, why)| format!("; {why}"))
             .collect();
         let has_failed = found.is_none_or(|live| has_condition(&live.data["status"], "Failed"));
@@ -121,11 +125,27 @@ pub(super) async fn not_ready_reason(
     }
     let mut pods = pods.list(client, rendered).await?;
     pods.retain(|pod| !has_ended(pod));
+    if let Some(reason) = without_volume(client, &pods).await? {
+        return Ok(Some(reason));
+    }
     Ok(unhealthy(pods).next().map(|(pod, why)| NotReadyReason {
         mismatch: Mismatch::new(format!("the pod {why}"))
             .with(subject(&objects::pod_reference(&pod))),
         is_final: false,
     }))
+}
+
+/// Finds a pod that waits for a claim that can never be bound.
+async fn without_volume(client: &Client, pods: &[Pod]) -> kube::Result<Option<NotReadyReason>> {
+    for pod in pods {
+        if let Some(reason) = storage::hopeless_claim(client, pod).await? {
+            return Ok(Some(NotReadyReason {
+                mismatch: Mismatch::new(reason),
+                is_final: true,
+            }));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns the warning events and last log lines of a part's unready pods as indented lines, and a

@@ -1,8 +1,10 @@
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:
-  name: standard
+  name: {{ name }}
+{%- if is_default %}
   annotations:
     storageclass.kubernetes.io/is-default-class: "true"
-provisioner: quorate/disk
+{%- endif %}
+provisioner: {{ provisioner }}
 volumeBindingMode: WaitForFirstConsumer

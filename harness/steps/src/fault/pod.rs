@@ -104,6 +104,7 @@ pub(super) static DELETE: Key = Key {
     }),
     spec: |fault| {
         Some(FaultSpec {
+            effects: Vec::from_iter(is_forced(fault).then_some(Effect::PodsForgotten)),
             power: if is_forced(fault) {
                 Power::Any
             } else {

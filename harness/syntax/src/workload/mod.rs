@@ -31,6 +31,7 @@ static WORKLOADS: Catalog = Catalog {
     directory: "workloads",
     max_bytes: MAX_MANIFEST_BYTES,
     shipped: &[
+        ("redis", include_str!("../../workloads/redis.yaml")),
         ("sh-cgi", include_str!("../../workloads/sh-cgi.yaml")),
         ("web", include_str!("../../workloads/web.yaml")),
     ],

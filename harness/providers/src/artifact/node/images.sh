@@ -118,6 +118,15 @@ workload() {
     '. + {Cmd: ["httpd", "-f", "-p", "8080", "-h", "/www"], ExposedPorts: {"8080/tcp": {}}}')"
 }
 
+# The database of the built-in scenarios. Debian's `redis-server` is a link to this program.
+database() {
+  local root=$out/redis.root
+  skeleton "$root"
+  copy_with_libraries "$root" /usr/bin/redis-check-rdb
+  mv "$root/usr/bin/redis-check-rdb" "$root/usr/bin/redis-server"
+  pack "$1" "$root" "$(environment | jq --compact-output '. + {Entrypoint: ["redis-server"]}')"
+}
+
 # Makes the binaries visible inside the tree, where their shared libraries can be resolved.
 mount --bind "$kubernetes" "$tree/usr/local/bin"
 if [ -n "$etcd" ]; then mount --bind "$etcd" "$tree/usr/local/sbin"; fi
@@ -137,6 +146,7 @@ for name in "$@"; do
     etcd) etcd "$name" ;;
     pause) pause "$name" ;;
     sh-cgi) workload "$name" ;;
+    redis) database "$name" ;;
     *) echo "cannot build unknown image $name" >&2; exit 1 ;;
   esac
 done

@@ -172,7 +172,7 @@ fn with_modules(script: &str) -> Command {
 
 /// Whether changes are still recorded even though no run has any machines or networks.
 async fn is_restore_due() -> bool {
-    let [_, networks] = resource_kinds();
+    let [.., networks] = resource_kinds();
     // An unresponsive Docker daemon may still have running containers, so only trust an empty list.
     path().exists() && matches!(networks.names(&site::prefix("")).await.as_deref(), Ok([]))
 }

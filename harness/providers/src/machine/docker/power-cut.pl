@@ -24,15 +24,15 @@ use constant {
 # descriptor, even the host's, so verify that the descriptor is on a loop device backed by this
 # machine's image.
 sub open_disk {
-    my ($link) = @_;
-    my $refusal = 'refusing to stop ' . readlink($link) . ": it is not on this machine's disk $link.img\n";
+    my ($link, $image) = @_;
+    my $refusal = "refusing to stop $link: it is not on this machine's disk $image\n";
     sysopen(my $directory, $link, O_RDONLY | O_DIRECTORY) or die $refusal;
     my $number = (stat $directory)[0];
     die $refusal if ($number >> 8 & 0xfff) != LOOP_MAJOR;
     my ($path) = grep { -b $_ && (stat _)[6] == $number } glob '/dev/loop*';
     open(my $device, '<', $path // die $refusal) or die $refusal;
     ioctl($device, LOOP_GET_STATUS64, my $status = "\0" x 232) or die $refusal;
-    die $refusal if join(' ', unpack 'QQ', $status) ne join(' ', (stat "$link.img")[0, 1]);
+    die $refusal if join(' ', unpack 'QQ', $status) ne join(' ', (stat $image)[0, 1]);
     return $directory;
 }
 
@@ -54,8 +54,13 @@ sub take_down {
 }
 
 -e '/run/boot-id' or die "refusing to run outside a Quorate machine\n";
-my %disks = map { $_ => open_disk($_) } grep { -l } glob '/disks/*';
-my @directories = sort map { readlink } keys %disks;
+my %disks = map { readlink() => open_disk($_, "$_.img") } grep { -l } glob '/disks/*';
+# Skip a movable volume that is not mounted, or has been fenced.
+for my $id (map {m{/scsi-(\w+)$}} glob '/dev/disk/by-id/scsi-*') {
+    my $mounted = "/var/lib/kubelet/plugins/kubernetes.io/fc/$id";
+    $disks{$mounted} = $_ for eval { open_disk($mounted, "/disks/.volumes/$id.img") };
+}
+my @directories = sort keys %disks;
 # Leave the login interface up: it only carries Quorate's own ssh connections.
 my @interfaces = uniq map { (split)[1] } `ip -oneline -4 address show to $ARGV[0]`;
 # A custom fault may have removed the address.

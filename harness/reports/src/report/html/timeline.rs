@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_diagnosis::RequestPath;
 use quorate_model::event::{Event, EventKind, Pod, Ready, Silence};
-use quorate_model::history::{History, Outage, Periods, between, idle, longest_break};
+use quorate_model::history::{History, Holders, Outage, Periods, between, idle, longest_break};
 use quorate_model::text::time;
 use quorate_model::{ClientId, Effect, Moment, Owner, SiteAddress, State};
 use serde::Serialize;
@@ -115,6 +115,7 @@ pub(super) fn clients(summary: &Summary, history: &History, axis: &Range<Moment>
             rows.extend(new);
         }
     }
+    rows.extend(volume_rows(history, axis));
     let others = summary.applications.iter().flat_map(application_rows);
     rows.extend(others.map(|row| Row {
         bars: clipped(row.bars, axis),
@@ -171,6 +172,44 @@ fn path_rows(path: &RequestPath<'_>, history: &History, axis: &Range<Moment>) ->
         ));
     }
     rows
+}
+
+/// Returns a row for the holder of each volume that changed nodes, or was on one that failed.
+fn volume_rows(history: &History, axis: &Range<Moment>) -> Vec<Row> {
+    let pods = history
+        .first_snapshot
+        .pods
+        .iter()
+        .chain(&history.latest_snapshot.pods);
+    let claims: BTreeMap<&String, &String> = pods
+        .flat_map(|pod| &pod.attachments)
+        .map(|(claim, volume)| (volume, claim))
+        .collect();
+    let is_affected = |changes: &[Holders]| {
+        let mut nodes = changes.iter().flat_map(|(_, nodes)| nodes);
+        changes.len() > 1 || nodes.any(|node| history.machine_level_faults(node).next().is_some())
+    };
+    let rows = claims.into_iter().filter_map(|(volume, claim)| {
+        let changes = history.attachments.changes(volume);
+        let states = changes.iter().map(|(since, nodes)| {
+            let holders = Vec::from_iter(nodes.iter().map(String::as_str)).join(" and ");
+            let state = match nodes.len() {
+                0 => bar(
+                    "down",
+                    "detached",
+                    format!("no node has the volume {claim}"),
+                ),
+                _ => bar(
+                    "up leads",
+                    &holders,
+                    format!("the volume {claim} is attached to {holders}"),
+                ),
+            };
+            (*since, state)
+        });
+        is_affected(changes).then(|| state_row(format!("holder of volume {claim}"), states, axis))
+    });
+    rows.collect()
 }
 
 /// Builds a row from states that each last until the next one begins.

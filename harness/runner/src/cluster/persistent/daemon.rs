@@ -69,6 +69,7 @@ impl PersistentCluster {
         );
         let volumes = Volumes::new(
             directory,
+            &record.machines(directory)?,
             &ClusterRecord::access(directory),
             cluster.masters().map(|master| master.ip).collect(),
         );

@@ -15,9 +15,13 @@ spec:
     namespace: "{{ claim.metadata.namespace }}"
     name: "{{ claim.metadata.name }}"
     uid: "{{ claim.metadata.uid }}"
+{%- if wwid %}
+  fc: {wwids: [{{ wwid }}], fsType: ext4}
+{%- else %}
   local: {path: {{ directory }}}
   nodeAffinity:
     required:
       nodeSelectorTerms:
       - matchExpressions:
         - {key: kubernetes.io/hostname, operator: In, values: ["{{ node }}"]}
+{%- endif %}
