@@ -139,7 +139,10 @@ impl ObservedRun<'_> {
         let gaps = Periods::always().without(working);
         let gaps = gaps
             .iter()
-            .filter(|gap| self.time.contains(&gap.start))
+            .filter(|gap| {
+                self.time.contains(&gap.start)
+                    && !self.history.return_periods().overlaps(gap.start, gap.start)
+            })
             .map(|gap| gap.start..gap.end.min(self.time.end));
         gaps.filter(|gap| gap.end - gap.start >= MIN_DURATION)
             .collect()

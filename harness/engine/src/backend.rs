@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use async_trait::async_trait;
 use quorate_model::history::History;
 use quorate_model::{
-    ClientId, EntryPoint, FaultAction, MachineName, PodSelector, SymptomKind, Unknown,
+    ClientId, EntryPoint, FaultAction, MachineName, Moment, PodSelector, SymptomKind, Unknown,
 };
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_steps::check::{Check, ProbeOutcome};
@@ -53,6 +53,10 @@ pub trait ClusterBackend {
 
     /// Records the snapshot that precedes the first fault, unless it exists.
     async fn take_first_snapshot(&self) {}
+
+    /// Moves the pods back to the nodes that they had when the steps began at `began`, as far as
+    /// possible.
+    async fn return_pods(&self, _began: Moment) {}
 
     /// Runs the `finally` steps now, instead of at the end.
     async fn run_finally(&self) {}

@@ -296,6 +296,11 @@ impl<'a> Engine<'a> {
     /// Runs the scenario's steps in order.
     pub async fn run_planned_steps(&self) -> Result<()> {
         for (index, step) in self.scenario.planned_steps().iter().enumerate() {
+            if self.scenario.returns_pods_before(index) && self.active_faults().is_empty() {
+                self.backend
+                    .return_pods(self.steps_began.get().unwrap_or_default())
+                    .await;
+            }
             let label = StepLabel {
                 index,
                 line: step.line(),

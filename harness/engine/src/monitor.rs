@@ -92,7 +92,7 @@ impl Monitor {
 
     /// Calls `find` after each update until it returns a value. Requires
     /// [`Monitor::process_events_during`].
-    pub(super) async fn wait_for<T>(&self, mut find: impl FnMut(&History) -> Option<T>) -> T {
+    pub async fn wait_for<T>(&self, mut find: impl FnMut(&History) -> Option<T>) -> T {
         self.update(None);
         loop {
             if let Some(found) = find(&self.history.borrow()) {

@@ -307,6 +307,7 @@ pub fn decode_scenario(
         finally: finally.unwrap_or_default(),
         accepted,
         keeps_going: keeps_going.unwrap_or_default(),
+        rounds: rounds.unwrap_or(1),
         steps_from,
         written: node.clone(),
         scope,

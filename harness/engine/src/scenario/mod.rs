@@ -71,6 +71,8 @@ pub struct Scenario {
     pub accepted: Accepted,
     /// Whether the steps go on after an application's threshold is exceeded.
     pub keeps_going: bool,
+    /// How many times `steps` repeats the written steps.
+    pub rounds: usize,
     /// The source of the steps to run.
     pub steps_from: StepSource,
     /// The parsed YAML.
@@ -91,6 +93,19 @@ pub enum StepSource {
 }
 
 impl Scenario {
+    /// Returns true if `step` begins a later round that starts from the pods' first placement. A check
+    /// under `always` could not tell that move from a failure.
+    pub fn returns_pods_before(&self, step: usize) -> bool {
+        let begins_round = step > 0 && step.is_multiple_of(self.steps.len() / self.rounds);
+        begins_round
+            && self.keeps_going
+            && self.cluster.disposable
+            && self
+                .always
+                .iter()
+                .all(|always| always.invariant.check().is_none())
+    }
+
     /// Returns the steps that are known before the run starts. Empty unless they come from a file.
     pub fn planned_steps(&self) -> &[Step] {
         match self.steps_from {

@@ -757,6 +757,11 @@ pub enum EventKind {
         /// The roles in the node's labels, such as `control-plane`.
         roles: Vec<String>,
     },
+    /// Between two rounds, Quorate began or finished moving pods back to their first nodes.
+    PodsReturning {
+        /// Whether the move has just begun.
+        ongoing: bool,
+    },
     /// The volumes that Kubernetes has attached to a node changed.
     Attachments {
         /// The name of the node.

@@ -62,6 +62,9 @@ pub struct History {
     /// The periods in which Quorate itself was suspended, as (start, end).
     stalls: Vec<(Moment, Moment)>,
 
+    /// The periods in which Quorate moved pods back between rounds.
+    returns: Vec<Range<Moment>>,
+
     /// The etcd members and their elections.
     pub etcd: EtcdHistory,
     /// Pods and their controllers.
@@ -263,12 +266,23 @@ impl History {
             .filter(|state| *state != State::Running)
     }
 
-    /// Returns the periods in which the client's machine was [off](Self::off_periods).
+    /// Returns the periods in which the client's machine was [off](Self::off_periods), or in which
+    /// Quorate [moved its application](Self::return_periods).
     pub fn client_off_periods(&self, client: &ClientId) -> Periods {
-        client
+        let off = client
             .machine()
             .map(|machine| self.off_periods(machine.as_str()))
-            .unwrap_or_default()
+            .unwrap_or_default();
+        if client.is_api() {
+            return off;
+        }
+        off.iter().chain(self.returns.iter().cloned()).collect()
+    }
+
+    /// Returns the periods in which Quorate moved pods back to their first nodes. Requests that fail
+    /// then say nothing about a fault.
+    pub fn return_periods(&self) -> Periods {
+        self.returns.iter().cloned().collect()
     }
 
     /// Returns the periods in which Quorate itself was suspended.
@@ -418,6 +432,12 @@ impl History {
                 });
             }
             EventKind::InjectionEnded => self.injection = None,
+            EventKind::PodsReturning { ongoing: true } => self.returns.push(at..Moment::NEVER),
+            EventKind::PodsReturning { ongoing: false } => {
+                if let Some(last) = self.returns.last_mut() {
+                    last.end = at;
+                }
+            }
             EventKind::Fault { machine, .. } => {
                 faults::apply(&mut self.faults, event);
                 self.clients

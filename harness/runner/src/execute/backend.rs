@@ -12,7 +12,8 @@ use quorate_engine::{ClusterBackend, Inspection};
 use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_model::{
-    ClientId, EntryPoint, ErrorKind, FaultAction, MachineName, Obstacle, PodSelector, Unknown,
+    ClientId, EntryPoint, ErrorKind, FaultAction, MachineName, Moment, Obstacle, PodSelector,
+    Unknown,
 };
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_observers::probe::{Observers, locate};
@@ -23,7 +24,7 @@ use quorate_steps::procedure::{Procedure, Snapshot};
 use tokio_util::sync::CancellationToken;
 
 use super::clients::Applications;
-use super::{admission, health, pause, pod_network};
+use super::{admission, health, pause, placement, pod_network};
 use crate::artifacts::{diagnosis, snapshot};
 use crate::support;
 use crate::testbed::{ClusterCondition, Testbed, procedure};
@@ -143,6 +144,15 @@ impl ClusterBackend for RealBackend<'_> {
         if self.testbed.monitor.history().faults.is_empty() {
             snapshot::record_first(self.testbed).await;
         }
+    }
+
+    async fn return_pods(&self, began: Moment) {
+        Box::pin(placement::restore(
+            self.testbed,
+            self.observers.balancer(),
+            began,
+        ))
+        .await;
     }
 
     async fn run_finally(&self) {

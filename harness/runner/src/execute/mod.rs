@@ -9,6 +9,7 @@ mod clients;
 mod finally;
 mod health;
 mod pause;
+mod placement;
 mod pod_network;
 mod rust_test;
 mod watchdog;

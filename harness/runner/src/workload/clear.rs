@@ -12,7 +12,7 @@ use quorate_model::problem::{Error, Problem};
 use quorate_observers::probe::{CANARY, NAMESPACE};
 use serde::de::DeserializeOwned;
 
-use super::test_namespace;
+use super::{cordons, test_namespace};
 
 /// The delay before retrying a failed request.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -62,6 +62,10 @@ pub(crate) async fn clear_until_done(
 async fn clear(client: &Client, scope: ClearScope) -> Result<(), Error> {
     for name in test_namespace::leftover_namespaces(client).await? {
         test_namespace::clear(client, &name).await?;
+    }
+    // Only a cluster that Quorate built keeps the namespace, and only there does it move pods.
+    if scope == ClearScope::Writes {
+        cordons::lift(client).await?;
     }
     clear_writes(client.clone(), scope).await
 }

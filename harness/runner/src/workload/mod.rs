@@ -6,6 +6,7 @@
 //! topology's workload.
 
 pub(crate) mod clear;
+pub(crate) mod cordons;
 pub(crate) mod foreign;
 mod install;
 mod inventory;

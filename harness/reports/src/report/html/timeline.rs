@@ -252,7 +252,12 @@ fn client_row(name: &str, client: &ClientId, history: &History, axis: &Range<Mom
         .collect();
     let failed = between(requests, axis.start, axis.end)
         .filter(|request| !request.ok && !down.overlaps(request.sent, request.sent));
-    let states: [(&str, &str, Periods); 5] = [
+    let states: [(&str, &str, Periods); 6] = [
+        (
+            "unmeasured",
+            "pods moving back",
+            client_downtime.intersection(&history.return_periods()),
+        ),
         ("unmeasured", "machine off", client_downtime.clone()),
         ("down", "down", down.clone()),
         ("unmeasured", "not measured", unmeasured.collect()),

@@ -69,8 +69,15 @@ impl<'a> ThresholdEvaluator<'a> {
         let downtime = self
             .history
             .client_off_periods(client)
-            .without(&self.all_clients_offline());
+            .without(&self.all_clients_offline())
+            .without(&self.history.return_periods());
         reasons.push(("while it was off".to_owned(), downtime));
+        if !client.is_api() {
+            reasons.push((
+                "while pods moved back between rounds".to_owned(),
+                self.history.return_periods(),
+            ));
+        }
         reasons
     }
 
