@@ -5,14 +5,10 @@ description: |
   the runbook: once the node is NotReady and known to be off, it marks the node as out of service.
 
   A failure means that the database stayed down for too long, or lost a write that it had acknowledged.
-topology:
-  extends: single
-  machines:
-    worker1: { role: worker, memory: 1GiB, cpus: 1 }
-    worker2: { role: worker, memory: 1GiB, cpus: 1 }
+topology: { extends: single, machines: { worker1: { role: worker, memory: 1GiB }, worker2: { role: worker, memory: 1GiB } } }
 workload: redis
 clients:
-  db: { redis: "redis://redis.default.svc", from: master1 }
+  db: { redis: "redis://redis.default.svc", from: masters }
 always:
   - writes: { of: db, none-lost: true, outage-below: 2m }
 steps:

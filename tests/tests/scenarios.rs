@@ -98,5 +98,5 @@ fn shared_cluster(file: &Path) -> Option<Cluster> {
     let (cluster, _) = examples
         .into_iter()
         .find(|(_, example)| can_share_cluster(&scenario, &read(&workspace().join(example))))?;
-    (!scenario.runs_user_code()).then_some(cluster)
+    (!scenario.may_claim_volumes()).then_some(cluster)
 }

@@ -100,15 +100,18 @@ impl Weakness {
     }
 
     fn add(&mut self, finding: &Finding, run: &Summary) {
-        let is_new = finding.cause != self.title || finding.evidence.is_empty();
-        let parts = is_new
-            .then_some(&finding.cause)
-            .into_iter()
-            .chain(&finding.evidence);
+        let mut parts =
+            Vec::from_iter((finding.cause != self.title).then(|| finding.cause.clone()));
+        parts.extend(finding.disruption.iter().map(ToString::to_string));
+        parts.extend(finding.evidence.iter().cloned());
         self.evidence.push(Evidence {
             run: run.run.id.clone(),
             scenario: run.run.scenario.clone(),
-            text: Vec::from_iter(parts.map(String::as_str)).join("; "),
+            text: if parts.is_empty() {
+                finding.cause.clone()
+            } else {
+                parts.join("; ")
+            },
         });
     }
 

@@ -9,9 +9,9 @@ use quorate_model::history::{History, PodWarning};
 use quorate_model::snapshot::PodSnapshot;
 use quorate_model::{Moment, Owner, OwnerKind};
 
-use crate::case::{is_not_ready, lost, node_of, settings};
 use crate::finding::{FindingKind, REMOVE_CAUSE};
 use crate::logs::condense;
+use crate::observed::{is_not_ready, lost, node_of, settings};
 use crate::remedy::OUT_OF_SERVICE;
 
 /// A pod that has been starting for this long is stuck, even if nothing has failed.

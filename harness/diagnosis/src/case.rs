@@ -3,22 +3,17 @@
 //! The rules in `confirmed`, `platform` and `workloads` query a [`Case`] for facts such as which
 //! machines were down and which objects the failed check refers to.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_model::NodeName;
-use quorate_model::Owner;
-use quorate_model::event::{Etcd, Pod, Ready};
-use quorate_model::history::{FaultRecord, History, Periods};
-use quorate_model::snapshot::{
-    MachineSnapshot, PodSnapshot, ServiceSnapshot, Snapshot, host_and_port,
-};
-use quorate_model::{
-    ClientId, Destination, Direction, Effect, Moment, Peers, Subject, Symptom, SymptomKind,
-};
+use quorate_model::event::Etcd;
+use quorate_model::history::{FaultRecord, History};
+use quorate_model::snapshot::{MachineSnapshot, Snapshot, host_and_port};
+use quorate_model::{ClientId, Moment, Subject, Symptom, SymptomKind};
 
-use crate::graph::is_dns;
+use crate::observed;
+
 use crate::predict::{Prediction, predict};
 
 /// Requests that ended up to this long before the failure count as recent.
@@ -38,6 +33,8 @@ pub(crate) struct Case<'a> {
     symptom: Option<&'a Symptom>,
     /// The names of the objects that the symptom refers to.
     names: BTreeSet<String>,
+    /// The Services on the paths of the clients whose requests failed.
+    pub(crate) needed_services: BTreeSet<String>,
 }
 
 impl<'a> Case<'a> {
@@ -56,6 +53,7 @@ impl<'a> Case<'a> {
             before,
             symptom,
             names: symptom.map(Symptom::names).unwrap_or_default(),
+            needed_services: BTreeSet::new(),
         }
     }
 
@@ -120,47 +118,13 @@ impl<'a> Case<'a> {
         self.symptom.into_iter().flat_map(Symptom::clients)
     }
 
-    /// Whether the symptom refers to the named Service, or to a client that depends on it.
+    /// Whether the symptom refers to the named Service, or to a client that needs it.
     pub(crate) fn involves_service(&self, name: &str) -> bool {
-        self.symptom_mentions(name)
-            || self.before.service(name).is_some_and(|service| {
-                self.clients()
-                    .any(|client| self.depends_on_service(client, service))
-            })
+        self.symptom_mentions(name) || self.needed_services.contains(name)
     }
 
-    fn depends_on_service(&self, client: &ClientId, service: &ServiceSnapshot) -> bool {
-        match client.probe().map(|probe| probe.to) {
-            None | Some(Destination::AllSites) => false,
-            Some(Destination::Site(_)) => {
-                let site = self.history.sites.of(client);
-                site.is_some_and(|site| site.hops().any(|hop| hop == service.name))
-            }
-            Some(Destination::Api) => client.is_in_pod() && service.name == "default/kubernetes",
-            Some(Destination::Lookup(_)) => is_dns(&service.name),
-            Some(Destination::Http(_) | Destination::Tcp(_)) => {
-                let host = client.host();
-                let is_address = host.parse::<IpAddr>().is_ok() || self.machine_at(&host).is_some();
-                host == service.address
-                    || client
-                        .port()
-                        .is_some_and(|port| service.node_ports.contains(&port))
-                    || is_dns(&service.name) && client.is_in_pod() && !is_address
-            }
-        }
-    }
-
-    /// Whether a machine is [`lost`], or is partitioned and NotReady.
     pub(crate) fn is_lost(&self, machine: &str) -> bool {
-        let mut partitions = self
-            .history
-            .injected_faults()
-            .filter(|fault| fault.action.partitioned_from().is_some());
-        let is_partitioned = partitions
-            .any(|fault| fault.machine == machine && fault.period().contains(&self.at))
-            && self.history.nodes.contains_key(machine)
-            && !self.is_ready(machine);
-        is_partitioned || lost(self.history, machine).overlaps(self.at, self.at)
+        observed::is_lost(self.history, machine, self.at)
     }
 
     pub(crate) fn has_booted(&self, machine: &str) -> bool {
@@ -178,15 +142,7 @@ impl<'a> Case<'a> {
 
     /// Whether the API reported the node as Ready when the failure was detected.
     pub(crate) fn is_ready(&self, node: &str) -> bool {
-        let mut transitions = self
-            .history
-            .nodes
-            .get(node)
-            .into_iter()
-            .flat_map(|node| &node.transitions);
-        transitions
-            .rfind(|(at, _)| *at <= self.at)
-            .is_some_and(|(_, ready)| *ready == Ready::True)
+        observed::is_ready(self.history, node, self.at)
     }
 
     /// Returns the machines that have no active fault.
@@ -259,28 +215,13 @@ fn state_at(history: &History, at: Moment) -> Snapshot {
     if first.machines.is_empty() && first.pods.is_empty() {
         return latest.clone();
     }
-    let known_pods = || latest.pods.iter().chain(&first.pods);
-    let by_name = BTreeMap::from_iter(known_pods().map(|pod| (&pod.name, pod)));
-    let by_owner: BTreeMap<_, _> = known_pods()
-        .filter_map(|pod| Some((pod.owner.as_ref()?, pod)))
-        .collect();
-    let pods = history.pods.live_at(at).filter_map(|pod| {
-        Some(PodSnapshot {
-            name: pod.pod.clone(),
-            node: pod.node.clone().unwrap_or_default(),
-            address: pod.address.clone().unwrap_or_default(),
-            ready: pod.ready,
-            terminating: false,
-            ..PodSnapshot::clone(by_name.get(&pod.pod).or(by_owner.get(&pod.owner))?)
-        })
-    });
     let objects = if latest.services.is_empty() {
         first
     } else {
         latest
     };
     Snapshot {
-        pods: pods.collect(),
+        pods: observed::with_settings(history, history.pods.live_at(at)),
         api: objects.api.clone(),
         addresses: objects.addresses.clone(),
         services: objects.services.clone(),
@@ -288,43 +229,4 @@ fn state_at(history: &History, at: Moment) -> Snapshot {
         kube_proxy_server: objects.kube_proxy_server.clone(),
         ..first.clone()
     }
-}
-
-pub(crate) fn node_of(pod: &Pod) -> &str {
-    pod.node.as_deref().unwrap_or_default()
-}
-
-/// Returns what a snapshot of the run says about a pod of `owner`. Replicas have the same settings.
-pub(crate) fn settings<'a>(history: &'a History, owner: &Owner) -> Option<&'a PodSnapshot> {
-    let mut known = history
-        .first_snapshot
-        .pods
-        .iter()
-        .chain(&history.latest_snapshot.pods);
-    known.find(|pod| pod.owner.as_ref() == Some(owner))
-}
-
-/// Whether Kubernetes had marked the node as NotReady at `at`.
-pub(crate) fn is_not_ready(history: &History, node: &str, at: Moment) -> bool {
-    let mut transitions = history
-        .nodes
-        .get(node)
-        .into_iter()
-        .flat_map(|node| &node.transitions);
-    transitions
-        .rfind(|(since, _)| *since <= at)
-        .is_some_and(|(_, ready)| *ready != Ready::True)
-}
-
-/// Returns the periods in which a machine was off, unplugged, or partitioned from all others.
-pub(crate) fn lost(history: &History, machine: &str) -> Periods {
-    let others = history.first_snapshot.addresses.len().saturating_sub(1);
-    let partitions = history.machine_level_faults(machine).filter(|fault| {
-        fault.action.has(&Effect::Partitioned(Direction::Both))
-            && matches!(&fault.action.from, Some(Peers::Machines(peers)) if peers.len() == others)
-    });
-    partitions
-        .map(|fault| fault.period())
-        .chain(history.lost_periods(machine).iter())
-        .collect()
 }

@@ -7,7 +7,8 @@ use quorate_model::history::{FaultRecord, History};
 use quorate_model::text::whole_seconds;
 use quorate_model::{Moment, Owner};
 
-use crate::case::{Case, node_of, settings};
+use crate::case::Case;
+use crate::observed::{node_of, settings};
 use crate::text::application;
 use crate::{Finding, FindingKind};
 

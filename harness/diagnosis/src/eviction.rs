@@ -2,7 +2,8 @@
 
 use quorate_model::Owner;
 
-use crate::case::{Case, node_of, settings};
+use crate::case::Case;
+use crate::observed::{node_of, settings};
 use crate::text::{application, list};
 use crate::{Finding, FindingKind, blockers};
 

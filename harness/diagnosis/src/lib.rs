@@ -21,6 +21,7 @@ mod eviction;
 mod finding;
 mod graph;
 pub mod logs;
+mod observed;
 mod path;
 mod platform;
 pub mod predict;
@@ -104,7 +105,8 @@ pub fn diagnose(
     symptom: Option<&Symptom>,
     at: Moment,
 ) -> Diagnosis {
-    let case = Case::new(history, symptom, at);
+    let mut case = Case::new(history, symptom, at);
+    case.needed_services = path::needed_services(&case);
     let mut diagnosis = Diagnosis {
         findings: causes(&case, measured),
         ..Diagnosis::default()

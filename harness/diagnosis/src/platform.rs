@@ -8,13 +8,14 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use ipnet::Ipv4Net;
-use quorate_model::SymptomKind::{ApiUnavailable, EtcdUnhealthy, LossUnnoticed, RequestsFailed};
+use quorate_model::SymptomKind::{ApiUnavailable, EtcdUnhealthy, LossUnnoticed};
 use quorate_model::event::Silence;
 use quorate_model::snapshot::{MachineSnapshot, host_and_port};
 
-use crate::case::{Case, lost};
+use crate::case::Case;
 use crate::finding::REMOVE_CAUSE;
 use crate::logs::{condense, is_connection_error};
+use crate::observed::lost;
 use crate::predict::{Component, component};
 use crate::rule::Rule;
 use crate::text::{describe, list};
@@ -23,7 +24,7 @@ use crate::{Cause, Finding, FindingKind, MAX_FINDINGS, stalls};
 /// With default timers, Kubernetes marks a failed node as NotReady within this time, even if the
 /// node ran the leading controller manager.
 const DEFAULT_DETECTION_TIME: Duration = Duration::from_secs(80);
-pub(crate) const FASTER_DETECTION_FIX: &str = "lower the controller manager's `--node-monitor-grace-period` (default 50s, or 40s before Kubernetes 1.32)";
+const FASTER_DETECTION_FIX: &str = "lower the controller manager's `--node-monitor-grace-period` (default 50s, or 40s before Kubernetes 1.32)";
 /// The etcd client, etcd peer and API server ports.
 const PORTS: [u16; 3] = [2379, 2380, 6443];
 
@@ -188,29 +189,17 @@ fn failed_backend(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> Opt
     })
 }
 
-/// Returns the failed nodes that are still reported as Ready and could explain the failure.
+/// Returns the failed nodes that are still reported as Ready and could explain the failure. Failed
+/// requests to their pods are explained by the request path.
 pub(crate) fn undetected_node_failures<'a>(case: &'a Case<'_>) -> impl Iterator<Item = &'a String> {
     case.history.nodes.keys().filter(move |node| {
-        let is_here = |address: &String| {
-            case.before
-                .pods
-                .iter()
-                .any(|pod| pod.address == *address && pod.node == **node)
-        };
-        // Faster detection helps only if the Service has pods on other nodes.
-        let gets_requests = case.before.services.iter().any(|service| {
-            case.involves_service(&service.name)
-                && service.endpoints.iter().any(is_here)
-                && !service.endpoints.iter().all(is_here)
-        });
-        let matters = case.symptom_is(&[LossUnnoticed])
-            || case.symptom_is(&[RequestsFailed]) && gets_requests;
         let outage = lost(case.history, node)
             .iter()
             .find(|outage| outage.contains(&case.at));
         case.is_ready(node)
             && outage.is_some_and(|outage| {
-                matters || !case.has_symptom() && case.at - outage.start > DEFAULT_DETECTION_TIME
+                case.symptom_is(&[LossUnnoticed])
+                    || !case.has_symptom() && case.at - outage.start > DEFAULT_DETECTION_TIME
             })
     })
 }

@@ -13,10 +13,14 @@ pub(crate) fn has_data(pod: &PodSnapshot) -> bool {
         || matches!(pod.tie, Some(NodeConstraint::Claim(_)))
 }
 
-pub(crate) fn replicate_data(places: &str) -> String {
-    format!(
+pub(crate) fn replicate_data(pod: &PodSnapshot, places: &str) -> String {
+    let replicate = format!(
         "keep the data on several {places} with the application's own replication; do not just raise `replicas`"
-    )
+    );
+    if pod.attachments.is_empty() {
+        return replicate;
+    }
+    format!("{replicate}. Until then, on-call must {OUT_OF_SERVICE}")
 }
 
 /// Returns how the workload of `pod`, whose `replicas` fail together, can survive that. `places` is
@@ -35,7 +39,7 @@ pub(crate) fn redundancy(
         return format!("spread the pods across {places} (`topologySpreadConstraints`)");
     }
     if has_data(pod) {
-        return replicate_data(places);
+        return replicate_data(pod, places);
     }
     let reason = match owner.and_then(|owner| snapshot.singletons.get(owner)) {
         None => {

@@ -7,7 +7,8 @@ use quorate_model::snapshot::host_and_port;
 use quorate_model::text::whole_seconds;
 use quorate_model::{ClientId, Moment};
 
-use crate::case::{Case, lost};
+use crate::case::Case;
+use crate::observed::lost;
 use crate::requests::{WINDOW, is_degraded};
 use crate::{Finding, FindingKind};
 

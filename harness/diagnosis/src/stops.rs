@@ -8,14 +8,14 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use quorate_model::event::{Event, EventKind, Pod, Ready};
+use quorate_model::event::{Pod, Ready};
 use quorate_model::history::{History, Periods};
 use quorate_model::text::whole_seconds;
 use quorate_model::{Moment, Owner, OwnerKind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::case::{lost, node_of};
+use crate::observed::{dead_periods, is_lost, node_of, node_periods, remedy_for};
 use crate::text::application;
 
 /// Shorter outages are ignored, because pod status updates lag by about this much.
@@ -94,20 +94,15 @@ impl fmt::Display for Stop {
 }
 
 /// Returns the outages that began within `time`, longest first.
-pub fn stops(events: &[Event], history: &History, time: Range<Moment>) -> Vec<Stop> {
-    let mut by_owner: BTreeMap<&Owner, PodReports<'_>> = BTreeMap::new();
-    for event in events {
-        if let EventKind::Pod(pod) = &event.kind
-            && !pod.is_expected_to_exit()
+pub fn stops(history: &History, time: Range<Moment>) -> Vec<Stop> {
+    let mut by_owner: BTreeMap<&Owner, Vec<&PodReports>> = BTreeMap::new();
+    for reports in history.pods.reports() {
+        let (_, pod) = &reports[0];
+        if !pod.is_expected_to_exit()
             && pod.owner.kind != OwnerKind::StaticPod
             && !pod.owner.name.starts_with("quorate-")
         {
-            by_owner
-                .entry(&pod.owner)
-                .or_default()
-                .entry(&pod.pod)
-                .or_default()
-                .push((event.at, pod));
+            by_owner.entry(&pod.owner).or_default().push(reports);
         }
     }
     let run = ObservedRun { history, time };
@@ -125,8 +120,8 @@ pub fn stops(events: &[Event], history: &History, time: Range<Moment>) -> Vec<St
     stops
 }
 
-/// The timestamped status updates of an application's pods, keyed by pod name.
-type PodReports<'a> = BTreeMap<&'a str, Vec<(Moment, &'a Pod)>>;
+/// The timestamped status updates of the pods with one name.
+type PodReports = [(Moment, Pod)];
 
 struct ObservedRun<'a> {
     history: &'a History,
@@ -173,25 +168,6 @@ impl ObservedRun<'_> {
         }
     }
 
-    fn ready_times(&self, node: &str) -> Periods {
-        let transitions = self
-            .history
-            .nodes
-            .get(node)
-            .map_or(&[][..], |status| &status.transitions);
-        let ends = transitions
-            .iter()
-            .skip(1)
-            .map(|(at, _)| *at)
-            .chain([Moment::NEVER]);
-        transitions
-            .iter()
-            .zip(ends)
-            .filter(|((_, ready), _)| *ready == Ready::True)
-            .map(|((start, _), end)| *start..end)
-            .collect()
-    }
-
     fn of_node(&self, node: &str) -> Vec<Stop> {
         let node_faults = self.history.machine_level_faults(node);
         // A fault no longer explains NotReady once the node has renewed its Lease twice after it.
@@ -207,7 +183,9 @@ impl ObservedRun<'_> {
                     .unwrap_or(end + RECOVERY_ALLOWANCE)
         }));
         let gaps = self
-            .gaps(&self.ready_times(node))
+            .gaps(&node_periods(self.history, node, |ready| {
+                ready == Ready::True
+            }))
             .into_iter()
             .filter(|gap| !explained.overlaps(gap.start, gap.start));
         let node_stops = gaps.map(|gap| Stop {
@@ -217,26 +195,21 @@ impl ObservedRun<'_> {
         node_stops.collect()
     }
 
-    fn of_application(&self, owner: &Owner, reports: &PodReports<'_>) -> Vec<Stop> {
+    fn of_application(&self, owner: &Owner, reports: &[&PodReports]) -> Vec<Stop> {
         let served: Vec<_> = reports
-            .values()
+            .iter()
             .flat_map(|updates| self.times_served(updates))
             .collect();
         let gaps = self.gaps(&served.iter().map(|(_, time)| time.clone()).collect());
         let workload_stops = gaps.iter().map(|gap| {
             let mut stop = self.stop(&owner.to_string(), gap);
             let last = served.iter().find(|(node, time)| {
-                time.end == gap.start && lost(self.history, node).overlaps(gap.start, gap.start)
+                time.end == gap.start && is_lost(self.history, node, gap.start)
             });
             if let Some((machine, _)) = last {
                 stop.machine = Some((*machine).to_owned());
-                let mut faults = self.history.injected_faults();
-                let remedy = faults.find(|fault| {
-                    fault.action.frees_pods()
-                        && fault.machine == *machine
-                        && gap.start < fault.begun
-                        && fault.begun < gap.end
-                });
+                let remedy = remedy_for(self.history, machine, gap.start)
+                    .filter(|step| step.begun < gap.end);
                 if let (Some(fault), Recovery::Automatic) = (remedy, stop.recovery) {
                     stop.recovery = Recovery::AfterStep;
                     stop.step = Some(fault.action.describe(machine));
@@ -247,8 +220,8 @@ impl ObservedRun<'_> {
         workload_stops.collect()
     }
 
-    /// Returns the periods in which a pod was ready on a reachable node, each with the node's name.
-    fn times_served<'a>(&self, reports: &[(Moment, &'a Pod)]) -> Vec<(&'a str, Range<Moment>)> {
+    /// Returns the periods in which a pod was ready and alive, each with the node's name.
+    fn times_served<'a>(&self, reports: &'a PodReports) -> Vec<(&'a str, Range<Moment>)> {
         let ends = reports
             .iter()
             .skip(1)
@@ -260,22 +233,8 @@ impl ObservedRun<'_> {
             .zip(ends)
             .filter(|((_, report), _)| report.ready && !report.is_gone())
         {
-            let node = node_of(pod);
-            // After a power cut, the API keeps reporting the old containers as ready.
-            let first_seen = reports
-                .iter()
-                .find(|(_, report)| report.started == pod.started)
-                .map_or(*at, |(at, _)| *at);
-            let cuts = self.history.injected_faults().filter(|fault| {
-                fault.machine == node && fault.action.powers_off() && fault.begun > first_seen
-            });
-            let end = cuts.map(|fault| fault.begun).fold(end, Moment::min);
-            served.extend(
-                Periods::from(*at..end)
-                    .without(&lost(self.history, node))
-                    .iter()
-                    .map(|period| (node, period)),
-            );
+            let working = Periods::from(*at..end).without(&dead_periods(self.history, pod));
+            served.extend(working.iter().map(|period| (node_of(pod), period)));
         }
         served
     }

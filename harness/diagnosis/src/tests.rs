@@ -119,24 +119,36 @@ fn ready_lost_node_is_reported_only_if_late_or_relevant() {
 }
 
 #[test]
-fn slow_detection_applies_only_to_application_clients() {
-    for (to, findings) in [(json!({ "http": "http://shop" }), 1), (json!("api"), 0)] {
-        let client = json!({ "probe": { "to": to, "reused": true } });
-        let mut run = Run::new();
-        for at in 11..80 {
-            run.add(
-                at.into(),
-                json!({ "kind": "app-sample", "app": client, "ok": at > 55, "latency-ms": 1.0 }),
-            );
-            if at == 55 {
-                run.add(55.0, json!({ "kind": "node", "node": "master1", "ready": "Unknown", "reason": "", "roles": [] }));
-            }
+fn client_in_a_pod_has_a_path_to_the_service_in_its_url() {
+    for (url, findings) in [
+        ("http://web.default.svc/", vec![FindingKind::LossUnnoticed]),
+        ("http://other.default.svc/", vec![]),
+    ] {
+        let client =
+            json!({ "probe": { "to": { "http": url }, "from": "master2", "reused": true } });
+        let mut run = Run(Vec::new());
+        let pods = ["web-1", "web-2"]
+            .map(|name| json!({ "name": name, "owner": WEB, "services": ["default/web"] }));
+        run.add_pod(0.0, "web-1", "master1", "Running");
+        run.add_pod(0.0, "web-2", "master2", "Running");
+        run.add(0.0, json!({ "kind": "first-snapshot", "pods": pods, "services": [{ "name": "default/web" }] }));
+        run.0.extend(Run::new().0);
+        for at in 5..80 {
+            run.add(at.into(), json!({ "kind": "app-sample", "app": client, "ok": !(11..=55).contains(&at), "latency-ms": 1.0 }));
         }
+        run.add(55.0, json!({ "kind": "node", "node": "master1", "ready": "Unknown", "reason": "", "roles": [] }));
+        run.add_pod(55.0, "web-1", "master1", "Unknown");
+        run.add(
+            0.0,
+            json!({ "kind": "span-started", "span": 0, "phase": "scenario", "title": "", "step": 0 }),
+        );
+        run.0.sort_by(|one, other| one.at.total_cmp(&other.at));
         let history = History::from_events(&run.0);
+        let found = weaknesses(&run.0, &history, &[], history.now);
         assert_eq!(
-            weaknesses(&run.0, &history, &[], history.now).len(),
+            Vec::from_iter(found.iter().map(|finding| finding.kind)),
             findings,
-            "{client}"
+            "{url}"
         );
     }
 }
@@ -484,7 +496,6 @@ fn stops_reports_a_node_that_came_back_only_after_the_revert() {
     let mut run = run.with_start();
     run.add(25.0, node("True"));
     let stops = stops(
-        &run.0,
         &History::from_events(&run.0),
         Moment::from_secs(5.0)..Moment::from_secs(40.0),
     );

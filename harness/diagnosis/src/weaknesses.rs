@@ -5,24 +5,21 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use quorate_model::event::{Event, EventKind, ProbeResult, Ready};
+use quorate_model::event::{Event, EventKind, ProbeResult};
 use quorate_model::history::{FaultRecord, History};
 use quorate_model::text::whole_seconds;
 use quorate_model::{Evaluation, Moment, Owner, Service, SymptomKind};
 
-use crate::blockers;
 use crate::case::Case;
 use crate::path::RequestPath;
 use crate::predict::Component;
-use crate::requests::{WINDOW, is_degraded, loses_requests};
-use crate::{Finding, FindingKind, Stop, Wait, confirmed, path, platform, stalls, workloads};
+use crate::requests::loses_requests;
+use crate::{Finding, FindingKind, Stop, confirmed, path, stalls, workloads};
 
 /// A well-configured load balancer stops routing to a failed master within this time.
 const BACKEND_REMOVAL_TIME: Duration = Duration::from_secs(15);
 /// A load balancer that closes connections to failed masters ends a stall within this time.
 const CONNECTION_CLOSE_TIME: Duration = Duration::from_secs(20);
-/// With default timers, Kubernetes takes at least this long to detect a failed node.
-const MIN_DETECTION_TIME: Duration = Duration::from_secs(35);
 
 /// Returns the causes of the disruption that clients and applications experienced during each
 /// fault. `history` must be built from `events`, and `ended` is the end of the last step.
@@ -34,9 +31,7 @@ pub fn weaknesses(
 ) -> Vec<Finding> {
     let window = history.clock.first_step().unwrap_or(ended)..ended;
     let mut findings = path::warnings(history, &window);
-    let disruptions = findings.iter().flat_map(|it| &it.disruption);
-    let mut phases = disruptions.flat_map(|it| &it.phases);
-    let is_detection_explained = phases.any(|it| it.wait == Wait::NodeDetection);
+
     let paths = RequestPath::of_clients(history);
     for fault in history
         .injected_faults()
@@ -63,9 +58,6 @@ pub fn weaknesses(
             findings.extend(causes.into_iter().map(|(_, finding)| finding));
         }
         findings.extend(stale_dns(fault, &time, events));
-        if !is_detection_explained {
-            findings.extend(slow_detection(&fault.machine, &time, history));
-        }
     }
     findings.extend(stalls::longest(history, ended, CONNECTION_CLOSE_TIME));
     findings
@@ -107,23 +99,15 @@ fn stranded_by(
         return Vec::new();
     }
     stranded.sort_by_key(|(_, stop)| stop.duration);
-    let findings = stranded.into_iter().map(|(owner, stop)| {
+    let findings = stranded.into_iter().filter_map(|(owner, stop)| {
         let end = (stop.start + stop.duration)
             .min(fault.period().end)
             .just_before();
-        let pods: Vec<_> = history
-            .pods
-            .live_at(fault.begun)
-            .filter(|pod| pod.owner == owner)
-            .collect();
-        let blocker =
-            blockers::of_start_during(history, &owner, &(stop.start..end)).or_else(|| {
-                let mut stranded = pods.iter().filter_map(|pod| history.pods.at(&pod.pod, end));
-                stranded.find_map(|pod| blockers::of_stranded(history, pod, end))
-            });
-        workloads::on_one_machine(history, &owner, &fault.machine, pods.len(), blocker).evidence([
-            format!("no pod was ready for {}", whole_seconds(stop.duration)),
-        ])
+        let finding = workloads::outage(history, &owner, &(stop.start..end))?;
+        Some(finding.evidence([format!(
+            "no pod was ready for {}",
+            whole_seconds(stop.duration)
+        )]))
     });
     findings.collect()
 }
@@ -157,34 +141,4 @@ fn stale_dns(fault: &FaultRecord, time: &Range<Moment>, events: &[Event]) -> Opt
         "stop a master's API server before its etcd member. An API server without etcd keeps its \
          watches open, but sends no updates",
     ))
-}
-
-/// Reports an application whose requests failed until the faulted node became NotReady.
-fn slow_detection(node: &str, time: &Range<Moment>, history: &History) -> Option<Finding> {
-    let mut transitions = history.nodes.get(node)?.transitions.iter();
-    let (noticed, _) =
-        transitions.find(|(at, ready)| time.contains(at) && *ready != Ready::True)?;
-    // The fault must still be active, or the recovery could be due to the revert.
-    let later = Some(*noticed + 2 * WINDOW).filter(|at| time.contains(at))?;
-    // API requests do not depend on node status.
-    let mut applications = history
-        .clients
-        .logs()
-        .iter()
-        .filter(|(client, _)| !client.is_api());
-    let (application, _) = applications.find(|(_, requests)| {
-        is_degraded(requests, *noticed) == Some(true) && is_degraded(requests, later) == Some(false)
-    })?;
-    let took = *noticed - time.start;
-    (took >= MIN_DETECTION_TIME).then(|| {
-        Finding::new(
-            FindingKind::LossUnnoticed,
-            format!("requests to {application} failed until Kubernetes marked {node} as NotReady"),
-        )
-        .evidence([format!(
-            "detecting the failure took {}",
-            whole_seconds(took)
-        )])
-        .fix(platform::FASTER_DETECTION_FIX)
-    })
 }

@@ -3,6 +3,7 @@
 //! These rules run only if no platform component explains the failure.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use quorate_model::OwnerKind;
 use quorate_model::SymptomKind::{
@@ -13,8 +14,10 @@ use quorate_model::snapshot::PodSnapshot;
 use quorate_model::{Moment, Owner, Subject};
 
 use crate::blockers::{self, Blocker};
-use crate::case::{Case, node_of, settings};
+use crate::case::Case;
 use crate::finding::REMOVE_CAUSE;
+use crate::observed::{is_dead, is_lost, is_not_ready};
+use crate::observed::{node_of, settings};
 use crate::text::{application, list};
 use crate::{Finding, FindingKind, data, eviction, remedy};
 use quorate_model::history::History;
@@ -77,60 +80,69 @@ fn pods_of<'a>(case: &Case<'a>, owner: &'a Owner) -> impl Iterator<Item = &'a Po
     pods.filter(move |pod| pod.owner == *owner && !pod.has_ended())
 }
 
-/// Splits a workload's pods into those on failed nodes and the others.
-fn stranded_and_other_pods<'a>(case: &Case<'a>, owner: &'a Owner) -> (Vec<&'a Pod>, Vec<&'a Pod>) {
-    pods_of(case, owner).partition(|pod| {
-        let node = node_of(pod);
-        case.is_lost(node) || case.has_fault(node) && !case.is_ready(node)
+fn without_pods(case: &Case<'_>, owner: &Owner) -> Option<Finding> {
+    let history = case.history;
+    let time = case.fault_began..Moment::NEVER;
+    if pods_of(case, owner).any(|pod| pod.ready && pod.is_live() && !is_dead(history, pod, case.at))
+    {
+        // The workload is still serving, so only a check on its pods can have failed.
+        let blocker = blocker(history, owner, &time)
+            .filter(|_| case.symptom_is(&[PodsMissing, PodsNotReady]));
+        return blocker.map(|blocker| not_replaced(owner, blocker));
+    }
+    outage(history, owner, &time)
+}
+
+/// Explains why a workload had no working pod during `time`, which begins with a fault.
+pub(crate) fn outage(history: &History, owner: &Owner, time: &Range<Moment>) -> Option<Finding> {
+    let mut pods: Vec<&Pod> = history.pods.live_at(time.start).collect();
+    pods.retain(|pod| pod.owner == *owner && pod.ready);
+    let nodes: BTreeSet<&str> = pods.iter().map(|pod| node_of(pod)).collect();
+    let is_hit = |node: &&str| {
+        history
+            .injected_faults()
+            .any(|fault| fault.machine == *node && time.contains(&fault.begun))
+    };
+    let end = time.end.min(history.now);
+    let is_down = |node: &&str| is_lost(history, node, end) || is_not_ready(history, node, end);
+    let is_all_hit = !nodes.is_empty() && nodes.iter().all(is_hit);
+    match blocker(history, owner, time) {
+        Some(blocker) if !is_all_hit || !nodes.iter().all(is_down) => {
+            Some(not_replaced(owner, blocker))
+        }
+        blocker => {
+            is_all_hit.then(|| on_one_machine(history, owner, &list(&nodes), pods.len(), blocker))
+        }
+    }
+}
+
+/// Returns what kept the pods of `owner` from being replaced at the end of `time`.
+fn blocker(history: &History, owner: &Owner, time: &Range<Moment>) -> Option<Blocker> {
+    let end = time.end.min(history.now);
+    blockers::of_start_during(history, owner, time).or_else(|| {
+        let pods = history
+            .pods
+            .reports()
+            .filter_map(|reports| history.pods.at(&reports[0].1.pod, end));
+        let mut own = pods.filter(|pod| pod.owner == *owner && !pod.is_gone() && !pod.has_ended());
+        own.find_map(|pod| blockers::of_stranded(history, pod, end))
     })
 }
 
-fn without_pods(case: &Case<'_>, owner: &Owner) -> Option<Finding> {
-    let history = case.history;
-    let (stranded, others) = stranded_and_other_pods(case, owner);
-    let of_start = blockers::of_start(history, owner);
-    let of_stranded = || {
-        stranded
-            .iter()
-            .find_map(|pod| blockers::of_stranded(history, pod, case.at))
-    };
-    let not_replaced = |blocker: Blocker| {
-        let cause = format!(
-            "{} cannot replace its missing pods: {}",
-            application(owner),
-            blocker.reason
-        );
-        Finding {
-            fix: blocker.fix,
-            ..Finding::new(blocker.kind, cause)
-        }
-    };
-    if others.iter().any(|pod| pod.ready && pod.is_live()) {
-        // The workload is still serving, so only a check on its pods can have failed.
-        let is_relevant = case.symptom_is(&[PodsMissing, PodsNotReady]);
-        return of_start
-            .or_else(of_stranded)
-            .filter(|_| is_relevant)
-            .map(not_replaced);
+fn not_replaced(owner: &Owner, blocker: Blocker) -> Finding {
+    let cause = format!(
+        "{} cannot replace its missing pods: {}",
+        application(owner),
+        blocker.reason
+    );
+    Finding {
+        fix: blocker.fix,
+        ..Finding::new(blocker.kind, cause)
     }
-    // Unready pods on healthy nodes indicate a different problem.
-    if !stranded.is_empty() && (others.is_empty() || stranded.iter().all(|pod| pod.terminating)) {
-        let nodes: BTreeSet<_> = stranded.iter().map(|pod| node_of(pod)).collect();
-        return Some(on_one_machine(
-            history,
-            owner,
-            &list(nodes),
-            stranded.len(),
-            of_start.or_else(of_stranded),
-        ));
-    }
-    of_start
-        .map(not_replaced)
-        .or_else(|| single_replica(case, owner))
 }
 
 /// Builds the finding for a workload whose `replicas` were all on the failed `machines`.
-pub(crate) fn on_one_machine(
+fn on_one_machine(
     history: &History,
     owner: &Owner,
     machines: &str,
@@ -166,33 +178,6 @@ pub(crate) fn redundancy(history: &History, owner: &Owner, replicas: usize) -> S
     };
     let pod = settings(history, owner).unwrap_or(&unknown);
     remedy::redundancy(&history.first_snapshot, pod, replicas, "nodes")
-}
-
-/// Returns the workload's pod if it had exactly one before the fault.
-fn only_pod<'a>(case: &Case<'a>, owner: &Owner) -> Option<&'a Pod> {
-    let mut pods = case
-        .history
-        .pods
-        .live_at(case.fault_began)
-        .filter(|pod| pod.owner == *owner);
-    match (pods.next(), pods.next()) {
-        (Some(only), None) => Some(only),
-        _ => None,
-    }
-}
-
-fn single_replica(case: &Case<'_>, owner: &Owner) -> Option<Finding> {
-    let node = node_of(only_pod(case, owner).filter(|pod| pod.ready)?);
-    let fault = case
-        .history
-        .injected_faults()
-        .find(|fault| fault.machine == node && fault.begun >= case.fault_began)?;
-    let cause = format!(
-        "{} has only one replica, and `{}` took it down before a replacement was ready",
-        application(owner),
-        fault.action.describe(&node)
-    );
-    Some(Finding::new(FindingKind::SingleInstance, cause).fix(redundancy(case.history, owner, 1)))
 }
 
 fn out_of_memory(case: &Case<'_>, owner: &Owner) -> Option<Finding> {

@@ -15,6 +15,7 @@ use quorate_providers::machine::host::Host;
 use quorate_providers::machine::provider::{Provider, Switch};
 use quorate_providers::machine::site::MachineSite;
 use quorate_providers::machine::vagrant::Vagrant;
+use quorate_providers::machine::volume::VolumeStore;
 use quorate_remote::capability::Capability;
 use quorate_remote::error::MachineError;
 use quorate_remote::power::{Link, PowerCutBarrier, PowerReport};
@@ -339,6 +340,10 @@ impl Provider for FaultyProvider {
 
     async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<HostCheck> {
         self.inner.findings(host, cluster).await
+    }
+
+    fn volumes(&self) -> &dyn VolumeStore {
+        self.inner.volumes()
     }
 
     async fn storage(&self) -> Option<std::path::PathBuf> {

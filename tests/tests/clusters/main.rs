@@ -32,6 +32,7 @@ mod sandbox;
 mod secrets;
 mod sites;
 mod tampering;
+mod volumes;
 mod workload;
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");

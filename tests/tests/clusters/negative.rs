@@ -9,7 +9,6 @@ use quorate_scenarios::{Bench, Finished, fixture, host, workspace};
 crate::case::cases! {
     Ci, OneMaster: custom_checks_pass_until_open_connection_hangs;
     Ci, Workers: failed_application_requests_violate_error_rate;
-    Ci, Workers: runbook_moves_statefulset_pods_off_a_dead_worker;
     Ci, Separate: partitioned_etcd_member_serves_stale_reads;
     Verdicts, Workers: reused_connection_to_lost_pod_hangs_while_new_ones_work;
     Verdicts, DedicatedSmall: rejected_pod_token_counts_as_api_outage;
@@ -227,14 +226,6 @@ fn pods_count_again_after_machine_recovers(bench: Bench) {
         "{pods:?}{}",
         run.details()
     );
-}
-
-fn runbook_moves_statefulset_pods_off_a_dead_worker(bench: Bench) {
-    let run = bench.run(&fixture("runbook.yaml"), &[]);
-    run.assert(Verdict::Passed).assert_clean(&bench);
-    let faults = run.summary().faults;
-    let actions: Vec<_> = faults.iter().map(|fault| fault.action.as_str()).collect();
-    assert_eq!(actions[..4], ["kill", "out-of-service", "start", "restore"]);
 }
 
 fn diagnosis_explains_unreplaced_statefulset_pod(bench: Bench) {

@@ -1,12 +1,15 @@
 //! Turns the disruptions of a site into findings: the broken hop, the phases, and a fix.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::ops::Range;
+use std::time::Duration;
 
 use quorate_model::event::Pod;
 use quorate_model::history::{History, Request};
 use quorate_model::{Moment, SymptomKind};
 
+use super::clients::{resolves_names, service_of};
 use super::findings::RECENT;
 use super::phases::Stretch;
 use super::phases::{disruptions, sent_during, stretches};
@@ -16,10 +19,13 @@ use crate::Finding;
 use crate::blockers;
 use crate::case::Case;
 use crate::disruption::{Disruption, DisruptionPhase, Wait};
+use crate::graph::is_dns;
 use crate::text::list;
 
 /// A passing run warns about a disruption with at least this many failed requests.
 const MIN_FAILURES: usize = 4;
+/// A client that waits for each answer fails rarely, so this long a disruption also counts.
+const MIN_DURATION: Duration = Duration::from_secs(10);
 
 /// Explains the failed requests of the clients that the failure refers to.
 pub(crate) fn causes(case: &Case<'_>, measured: &History) -> Vec<Finding> {
@@ -65,6 +71,41 @@ pub(crate) fn pods_on_path<'a>(case: &Case<'a>) -> Option<Vec<&'a Pod>> {
     (!pods.is_empty()).then_some(pods)
 }
 
+/// Returns the Services that the clients in the symptom need.
+pub(crate) fn needed_services(case: &Case<'_>) -> BTreeSet<String> {
+    let mut paths = RequestPath::of_clients(case.history);
+    paths.retain(|(client, _)| case.clients().any(|failed| failed == *client));
+    let hops = paths.into_iter().flat_map(|(_, path)| path.hops);
+    let mut services: BTreeSet<String> = hops.map(|hop| hop.service).collect();
+    // The probes of a check have no request log, and therefore no path.
+    let snapshot = objects(case.history);
+    if case
+        .clients()
+        .any(|client| resolves_names(client, snapshot))
+    {
+        services.extend(
+            snapshot
+                .services
+                .iter()
+                .map(|service| service.name.clone())
+                .filter(|name| is_dns(name)),
+        );
+    }
+    services.extend(
+        case.clients()
+            .filter_map(|client| service_of(client, case.history))
+            .cloned(),
+    );
+    // This Service has addresses, but no pods.
+    if case
+        .clients()
+        .any(|client| client.is_api() && client.is_in_pod())
+    {
+        services.insert("default/kubernetes".to_owned());
+    }
+    services
+}
+
 fn failed_paths<'a>(
     case: &Case<'_>,
     history: &'a History,
@@ -82,7 +123,14 @@ pub(crate) fn without_client(case: &Case<'_>) -> Option<Finding> {
     if !case.has_symptom() || !["http", "https"].iter().any(|it| case.symptom_mentions(it)) {
         return None;
     }
-    let paths = RequestPath::to_sites(case.history, objects(case.history).user_sites());
+    let paths = RequestPath::to_sites(
+        case.history,
+        objects(case.history)
+            .user_sites()
+            .into_iter()
+            .map(|site| (site, false))
+            .collect(),
+    );
     paths.iter().find_map(|path| {
         let (state, _) = *path.breaks(case.at).first()?;
         let is_down = state.hop.is_none() || state.is_total && !path.is_behind(&state);
@@ -125,7 +173,13 @@ pub(crate) fn warnings(history: &History, window: &Range<Moment>) -> Vec<Finding
         findings.extend(periods.filter_map(|period| path.explain(requests, &period)));
     }
     let failed = |finding: &Finding| finding.disruption.as_ref().map_or(0, |it| it.failed);
-    findings.retain(|finding| failed(finding) >= MIN_FAILURES);
+    findings.retain(|finding| {
+        failed(finding) >= MIN_FAILURES
+            || finding
+                .disruption
+                .as_ref()
+                .is_some_and(|it| it.duration() >= MIN_DURATION)
+    });
     findings.sort_by_key(|finding| Reverse(failed(finding)));
     findings
 }
@@ -159,7 +213,10 @@ impl RequestPath<'_> {
         });
         let disruption = Disruption {
             start: period.start,
-            requests: sent_during(requests, period).count(),
+            // The success that ends an outage is not part of it.
+            requests: sent_during(requests, period)
+                .filter(|request| !request.ok || request.done < period.end)
+                .count(),
             failed: failed(period),
             is_ongoing,
             phases: phases.collect(),

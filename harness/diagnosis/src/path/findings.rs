@@ -8,11 +8,11 @@ use quorate_model::event::Pod;
 use quorate_model::{Moment, SiteAddress};
 
 use super::state::Break;
-use super::volumes::remedy_for;
 use super::{Hop, RequestPath, objects};
 use crate::blockers::Blocker;
-use crate::case::{node_of, settings};
 use crate::disruption::Wait;
+use crate::observed::remedy_for;
+use crate::observed::{node_of, settings};
 use crate::text::{application, list};
 use crate::{Finding, FindingKind, remedy, workloads};
 

@@ -5,6 +5,7 @@
 //! requests. `phases` splits each period of failures by those breaks, and `explain` picks the cause,
 //! which `findings` words. If most failures have no break, there is no cause.
 
+mod clients;
 mod explain;
 mod findings;
 mod fit;
@@ -13,21 +14,26 @@ mod stale;
 mod state;
 mod volumes;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
 use quorate_model::event::Pod;
 use quorate_model::history::{History, Outage, Periods};
-use quorate_model::snapshot::{Dependency, PodSnapshot};
-use quorate_model::snapshot::{Snapshot, host_and_port};
-use quorate_model::{ClientId, Destination, EntryKind, Moment, Site, SiteAddress};
-use quorate_model::{EntryPoint, Scheme};
+use quorate_model::snapshot::Dependency;
+use quorate_model::snapshot::Snapshot;
+use quorate_model::{ClientId, Moment, Site};
 
-use crate::graph::{Graph, Id, Thing};
+use self::clients::{
+    holders, machine_at, resolves_names, service_of, site_at_url, site_of_service,
+};
+use crate::component::Component;
+use crate::graph::{Graph, Id, Need, Thing};
+use crate::observed::{self, objects};
 
 pub use self::explain::explain_outage;
-pub(crate) use self::explain::{causes, clue, pods_on_path, warnings, without_client};
+pub(crate) use self::explain::{
+    causes, clue, needed_services, pods_on_path, warnings, without_client,
+};
 
 /// A controller manager survives shorter API outages without losing its Lease.
 const MIN_CONTROL_PLANE_OUTAGE: Duration = Duration::from_secs(10);
@@ -71,10 +77,9 @@ impl<'a> RequestPath<'a> {
         let clients = history.clients.logs().keys().filter_map(|client| {
             let site = history.sites.of(client).cloned();
             let site = site.or_else(|| site_at_url(client, &sites, snapshot));
-            Some((
-                client,
-                site.or_else(|| site_of_application(client, history))?,
-            ))
+            let site = site
+                .or_else(|| service_of(client, history).map(|service| site_of_service(service)))?;
+            Some((client, (site, resolves_names(client, snapshot))))
         });
         let (clients, sites): (Vec<_>, Vec<_>) = clients.unzip();
         let mut paths: Vec<_> = clients
@@ -90,7 +95,8 @@ impl<'a> RequestPath<'a> {
         paths
     }
 
-    fn to_sites(history: &'a History, sites: Vec<Site>) -> Vec<Self> {
+    /// Each site comes with whether its client looks up a name in the cluster's DNS.
+    fn to_sites(history: &'a History, sites: Vec<(Site, bool)>) -> Vec<Self> {
         if sites.is_empty() {
             return Vec::new();
         }
@@ -98,11 +104,21 @@ impl<'a> RequestPath<'a> {
         let mut graph = Graph::of(&snapshot);
         let ids: Vec<Id> = sites
             .iter()
-            .map(|site| graph.add_site(objects(history), site))
+            .map(|(site, uses_dns)| {
+                let id = graph.add_site(objects(history), site);
+                if *uses_dns {
+                    graph.require(
+                        graph.thing(id).clone(),
+                        Need::All,
+                        [Thing::Component(Component::Dns)],
+                    );
+                }
+                id
+            })
             .collect();
         let graph = Rc::new(graph);
         let frozen = control_plane_outages(history);
-        let paths = sites.into_iter().zip(ids).map(|(site, id)| {
+        let paths = sites.into_iter().zip(ids).map(|((site, _), id)| {
             let hops = graph.below(id).into_iter().filter_map(|(id, calls)| {
                 let Thing::Service(service) = graph.thing(id) else {
                     return None;
@@ -180,36 +196,11 @@ impl<'a> Hop<'a> {
 fn whole_run(history: &History) -> Snapshot {
     let first = &history.first_snapshot;
     let latest = &history.latest_snapshot;
-    let mut by_name = BTreeMap::new();
-    let mut by_owner: BTreeMap<_, BTreeSet<&String>> = BTreeMap::new();
-    for pod in first.pods.iter().chain(&latest.pods) {
-        by_name.entry(&pod.name).or_insert(&pod.services);
-        by_owner
-            .entry(pod.owner.as_ref())
-            .or_default()
-            .extend(&pod.services);
+    let mut pods =
+        observed::with_settings(history, history.pods.reports().map(|reports| &reports[0].1));
+    for pod in &mut pods {
+        pod.ready = true;
     }
-    let pods = history.pods.reports().map(|reports| {
-        let (_, pod) = &reports[0];
-        // Events do not record labels, so a pod that no snapshot lists is selected if its siblings are.
-        let of_siblings = || {
-            by_owner
-                .get(&Some(&pod.owner))
-                .into_iter()
-                .flatten()
-                .map(|name| (*name).clone())
-                .collect()
-        };
-        PodSnapshot {
-            name: pod.pod.clone(),
-            owner: Some(pod.owner.clone()),
-            ready: true,
-            services: by_name
-                .get(&pod.pod)
-                .map_or_else(of_siblings, |services| (*services).clone()),
-            ..PodSnapshot::default()
-        }
-    });
     let mut dependencies = [&first.dependencies[..], &latest.dependencies].concat();
     dependencies.sort();
     dependencies.dedup_by(|weaker, call| {
@@ -217,32 +208,12 @@ fn whole_run(history: &History) -> Snapshot {
     });
     let objects = objects(history);
     Snapshot {
-        pods: pods.collect(),
+        pods,
         dependencies,
         services: objects.services.clone(),
         routes: objects.routes.clone(),
         ..Snapshot::default()
     }
-}
-
-/// Returns the Service that an application's client uses, as a site without an outside address.
-fn site_of_application(client: &ClientId, history: &History) -> Option<Site> {
-    let (ClientId::Writer(name, _) | ClientId::Reader(name, _)) = client else {
-        return None;
-    };
-    let service = history.sites.service_of(name)?;
-    Some(Site {
-        entry: EntryPoint::new(EntryKind::Service, service),
-        scheme: Scheme::Tcp,
-        address: SiteAddress::Unassigned,
-        port: 0,
-        host: None,
-        path: "/".to_owned(),
-        controller: None,
-        backends: vec![service.clone()],
-        weights: Vec::new(),
-        is_local: false,
-    })
 }
 
 /// Returns the periods from a long failure of API writes until a controller manager led again.
@@ -261,72 +232,4 @@ fn control_plane_outages(history: &History) -> Periods {
         outage.start..elected.copied().unwrap_or(outage.end)
     });
     periods.collect()
-}
-
-/// Returns the snapshot to read Services and routes from. The first one is preferred, because an
-/// address can disappear from an object's status during an outage.
-fn objects(history: &History) -> &Snapshot {
-    if history.first_snapshot.services.is_empty() {
-        &history.latest_snapshot
-    } else {
-        &history.first_snapshot
-    }
-}
-
-fn machine_at<'a>(snapshot: &'a Snapshot, host: &str) -> Option<&'a str> {
-    let mut machines = snapshot.addresses.iter();
-    let (name, _) = machines.find(|(name, address)| *name == host || *address == host)?;
-    Some(name)
-}
-
-/// Finds the site that serves the URL or address of a client on the host.
-fn site_at_url(client: &ClientId, sites: &[Site], snapshot: &Snapshot) -> Option<Site> {
-    let probe = client.probe().filter(|probe| probe.from.is_none())?;
-    let (port, path) = match &probe.to {
-        Destination::Tcp(_) => (client.port()?, None),
-        Destination::Http(url) => {
-            let (scheme, rest) = url.split_once("://")?;
-            let default_port = if scheme == "https" { 443 } else { 80 };
-            let path = rest.find('/').map_or("/", |start| &rest[start..]);
-            (client.port().unwrap_or(default_port), Some(path))
-        }
-        _ => return None,
-    };
-    let host = client.host();
-    let is_node = host == "one-master" || machine_at(snapshot, &host).is_some();
-    let mut services = sites
-        .iter()
-        .filter(|it| it.entry.kind == EntryKind::Service);
-    let front = services.find(|site| {
-        let has_node_port = (snapshot.service(&site.backends[0]))
-            .is_some_and(|service| service.node_ports.contains(&port));
-        is_node && has_node_port
-            || site.port == port && site.address == SiteAddress::External(host.clone())
-    })?;
-    let routes = sites.iter().filter(|site| {
-        site.controller.as_deref() == front.front()
-            && path.is_some_and(|path| site.serves(probe.host_header(), path))
-    });
-    let route = routes.max_by_key(|site| (site.host.is_some(), site.path.len()));
-    let mut site = route.unwrap_or(front).clone();
-    if is_node {
-        site.address = SiteAddress::Nodes;
-    }
-    Some(site)
-}
-
-fn holders(history: &History, site: &Site) -> Vec<(Moment, Option<String>)> {
-    let SiteAddress::External(address) = &site.address else {
-        return Vec::new();
-    };
-    let snapshot = objects(history);
-    let observed = history.sites.holders(address);
-    if let Some(machine) = machine_at(snapshot, address) {
-        vec![(Moment::START, Some(machine.to_owned()))]
-    } else if observed.is_empty() && host_and_port(&snapshot.api).0 == address {
-        let moves = history.virtual_ip_moves.iter().cloned();
-        moves.map(|(at, machine)| (at, Some(machine))).collect()
-    } else {
-        observed.to_vec()
-    }
 }

@@ -127,7 +127,7 @@ impl RequestPath<'_> {
             "{caller} keeps connecting to {address}, the former address of pod {}",
             former.pod
         );
-        let mut services = crate::case::settings(history, &former.owner)
+        let mut services = crate::observed::settings(history, &former.owner)
             .into_iter()
             .flat_map(|pod| &pod.services);
         let has_cluster_ip = services.any(|name| {

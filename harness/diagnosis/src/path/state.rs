@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use quorate_model::Moment;
 use quorate_model::event::{Pod, Ready};
-use quorate_model::history::FaultRecord;
-use quorate_model::{Effect, Moment};
 
-use super::volumes::{has_predecessor, remedy_for, wait_for_volume};
+use super::volumes::{has_predecessor, wait_for_volume};
 use super::{Hop, RequestPath};
+use crate::observed::{self, remedy_for};
 
-use crate::case::{is_not_ready, settings};
-use crate::case::{lost, node_of};
 use crate::disruption::Wait;
 use crate::graph::{self, Outcome, Thing};
+use crate::observed::{is_not_ready, settings};
+use crate::observed::{lost, node_of};
 
 /// How far apart a change to a pod and its report may be, including the delay of proxies.
 const PROPAGATION: Duration = Duration::from_secs(3);
@@ -129,7 +129,7 @@ impl RequestPath<'_> {
                 Wait::ControlPlane => true,
                 Wait::NodeReturn | Wait::Scheduling => broken.is_total,
                 Wait::VolumeDetach => broken.pod.is_some_and(|pod| {
-                    self.is_lost(broken.machine, at)
+                    observed::is_lost(self.history, broken.machine, at)
                         && has_predecessor(self.history, pod, broken.machine, at)
                 }),
                 // Its replacement would have no other node.
@@ -206,7 +206,7 @@ impl RequestPath<'_> {
         if self.history.lost_periods(holder).overlaps(at, at) {
             return Some(broken(Wait::AddressMove, holder));
         }
-        if self.is_lost(holder, at) {
+        if observed::is_lost(self.history, holder, at) {
             return Some(broken(Wait::Partition, holder));
         }
         let front = self.hops.first().filter(|hop| self.is_local(hop))?;
@@ -325,24 +325,6 @@ impl RequestPath<'_> {
 
     /// Whether a fault kept the pod from serving at `at`, whatever the API reported.
     pub fn is_dead(&self, pod: &Pod, at: Moment) -> bool {
-        let has_not_restarted = |fault: &FaultRecord| {
-            let before = self.history.pods.at(&pod.pod, fault.begun);
-            before.is_some_and(|old| old.uid == pod.uid && old.started == pod.started)
-        };
-        let faults = self.history.injected_faults();
-        let mut faults = faults.filter(|fault| fault.machine == node_of(pod) && fault.begun <= at);
-        self.is_lost(node_of(pod), at)
-            || faults.any(|fault| {
-                let is_hit = fault.pods.contains_key(&pod.pod);
-                if fault.action.powers_off() || is_hit && fault.action.has(&Effect::PodsKilled) {
-                    has_not_restarted(fault)
-                } else {
-                    is_hit && fault.period().contains(&at)
-                }
-            })
-    }
-
-    fn is_lost(&self, machine: &str, at: Moment) -> bool {
-        lost(self.history, machine).overlaps(at, at)
+        observed::is_dead(self.history, pod, at)
     }
 }

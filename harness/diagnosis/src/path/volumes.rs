@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use quorate_model::event::Pod;
-use quorate_model::history::{FaultRecord, History};
+use quorate_model::history::History;
 use quorate_model::{Moment, OwnerKind};
 
-use crate::case::node_of;
 use crate::disruption::Wait;
+use crate::observed::node_of;
 
 /// Returns the claims of `pod` that one node attaches at a time, each with its name in a node's
 /// status. Unlike other replicas, those of a StatefulSet do not share their claims.
@@ -62,20 +62,4 @@ pub(super) fn has_predecessor(history: &History, pod: &Pod, holder: &str, at: Mo
         .reports()
         .filter_map(|reports| history.pods.at(&reports[0].1.pod, at));
     pods.any(|other| other.owner == pod.owner && node_of(other) == holder && !other.is_gone())
-}
-
-/// Returns the step that acted on `machine` after it had failed, as `out-of-service` does.
-pub(super) fn remedy_for<'a>(
-    history: &'a History,
-    machine: &str,
-    at: Moment,
-) -> Option<&'a FaultRecord> {
-    let losses = history.lost_periods(machine);
-    let loss = losses.iter().find(|loss| loss.contains(&at))?;
-    history.injected_faults().find(|fault| {
-        fault.machine == machine
-            && loss.start < fault.begun
-            && fault.begun < loss.end
-            && fault.action.frees_pods()
-    })
 }

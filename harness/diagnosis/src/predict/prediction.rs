@@ -193,7 +193,7 @@ pub(super) fn outage_summary(names: &[String], seconds: Option<u64>, is_possible
     let names = abbreviated(names);
     match seconds {
         Some(seconds) => format!("{names} {verb} down for {}", about(seconds)),
-        None => format!("{names} may stay down"),
+        None => format!("{names} {verb} down until someone acts"),
     }
 }
 

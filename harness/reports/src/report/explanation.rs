@@ -310,7 +310,7 @@ mod tests {
 
     #[test]
     fn details_omit_warnings_shown_under_the_verdict() {
-        let mut summary = Summary::of(&testing::recorded("worker-lost"));
+        let mut summary = Summary::of(&testing::recorded("one-pod"));
         summary.stops.clear();
         summary.weaknesses = vec![summary.weaknesses[0].clone(); MAX_WARNINGS + 1];
         let details = format!("{:?}", details(&summary));

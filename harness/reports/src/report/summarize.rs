@@ -49,7 +49,7 @@ impl Summary {
         summary.apps = apps(&history, from, to);
         summary.applications = applications(&history, from, to, summary.steps_ended());
         summary.observed = observed(&history, from, to, summary.steps_ended());
-        summary.stops = quorate_diagnosis::stops(events, &history, from..summary.steps_ended());
+        summary.stops = quorate_diagnosis::stops(&history, from..summary.steps_ended());
         summary.weaknesses =
             quorate_diagnosis::weaknesses(events, &history, &summary.stops, summary.steps_ended());
         summary.rounds = rounds(&history, to);

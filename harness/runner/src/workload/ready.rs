@@ -11,7 +11,7 @@ use quorate_model::{Mismatch, Object, Subject, Symptom, WorkloadSource};
 use quorate_observers::probe::watch;
 use serde_json::Value as Json;
 
-use super::{objects, storage};
+use super::{claims, objects};
 use crate::render::RenderedPart;
 use crate::testbed::Testbed;
 
@@ -138,7 +138,7 @@ pub(super) async fn not_ready_reason(
 /// Finds a pod that waits for a claim that can never be bound.
 async fn without_volume(client: &Client, pods: &[Pod]) -> kube::Result<Option<NotReadyReason>> {
     for pod in pods {
-        if let Some(reason) = storage::hopeless_claim(client, pod).await? {
+        if let Some(reason) = claims::hopeless_claim(client, pod).await? {
             return Ok(Some(NotReadyReason {
                 mismatch: Mismatch::new(reason),
                 is_final: true,

@@ -46,13 +46,40 @@ fn first(snapshot: &Snapshot) -> Prediction {
 }
 
 #[test]
+fn volume_that_can_move_gets_an_estimate_for_each_response() {
+    for (attachments, has_estimate) in [
+        (vec![("data".to_owned(), "fc".to_owned())], true),
+        (vec![], false),
+    ] {
+        let mut snapshot = with_dependency(Evidence::Declared, true);
+        snapshot.pods.last_mut().unwrap().attachments = attachments.into_iter().collect();
+        let finding = first(&snapshot);
+        assert_eq!(
+            finding.summary,
+            "shop.example.com is down until someone acts"
+        );
+        let mut evidence = finding.evidence.iter();
+        assert_eq!(
+            evidence.any(
+                |line| line.contains("about 65 s with the `out-of-service` taint, about 7 min")
+            ),
+            has_estimate
+        );
+        assert_eq!(
+            finding.fix.contains("power the failed node off"),
+            has_estimate
+        );
+    }
+}
+
+#[test]
 fn call_is_critical_if_it_is_declared_or_goes_to_data() {
     for (evidence, has_data, severity, summary) in [
         (
             Evidence::Arguments,
             true,
             Severity::Critical,
-            "may stay down",
+            "may be down until someone acts",
         ),
         (
             Evidence::Connections,

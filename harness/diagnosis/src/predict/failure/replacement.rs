@@ -7,10 +7,15 @@ use super::loss::{Loss, Shortage};
 use crate::graph::{Effect, Id, Thing};
 use crate::predict::Component;
 use crate::remedy::OUT_OF_SERVICE;
+use crate::text::about;
 
 /// The assumed time from scheduling until a pod is ready. Pod conditions cannot provide the real
 /// time, because a kubelet restart resets them.
 const STARTUP_SECONDS: u64 = 5;
+/// The average wait for the pod garbage collector, or for kubelet to report an unmounted volume.
+const RELEASE_SECONDS: u64 = 10;
+/// The controller manager's wait before it detaches a volume that a failed node has not released.
+const FORCED_DETACH_SECONDS: u64 = 360;
 /// The controller manager's `--unhealthy-zone-threshold`, as a percentage.
 const UNHEALTHY_ZONE_PERCENT: usize = 55;
 /// The controller manager's `--large-cluster-size-threshold`.
@@ -115,6 +120,38 @@ impl<'a> Loss<'a> {
             (STARTUP_SECONDS, "startup"),
         ]);
         Some(phases)
+    }
+
+    /// Describes how long `pod` is down if its volume can move, and someone acts as soon as the node
+    /// is NotReady.
+    pub(super) fn with_runbook(&self, pod: &'a PodSnapshot) -> Option<String> {
+        if pod.attachments.is_empty()
+            || self.stopped.is_some()
+            || self.placement_blocker(pod).is_some()
+        {
+            return None;
+        }
+        let detection = self.detection_seconds()?;
+        let move_time = RELEASE_SECONDS + STARTUP_SECONDS;
+        Some(format!(
+            "its volume can move: {} with the `out-of-service` taint, {} with a forced deletion, and {} in a drain",
+            about(detection + move_time),
+            about(detection + FORCED_DETACH_SECONDS + STARTUP_SECONDS),
+            about(move_time)
+        ))
+    }
+
+    /// Whether an operator or the scheduler may replace `pod` after all.
+    pub(super) fn may_replace(&self, pod: &PodSnapshot) -> bool {
+        let has_operator = pod
+            .owner
+            .as_ref()
+            .is_some_and(|owner| matches!(owner.kind, OwnerKind::Other(_)));
+        has_operator
+            || self
+                .pending
+                .get(pod.name.as_str())
+                .is_some_and(|(_, shortage)| *shortage == Shortage::Resources)
     }
 
     /// Returns the reasons why a lost pod is not replaced, most specific first.

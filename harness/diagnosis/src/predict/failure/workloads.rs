@@ -193,6 +193,7 @@ impl<'a> Outage<'a> {
         .evidence(self.calls.iter().map(|call| describe_call(call)))
         .evidence(workload.unready.first().map(|pod| describe_unready(pod)))
         .evidence(blockers.into_iter().map(|blocker| blocker.reason))
+        .evidence(loss.with_runbook(self.pod))
         .evidence(self.served_apis())
         .fix(fix);
         finding.phases = phases;
@@ -201,10 +202,7 @@ impl<'a> Outage<'a> {
             .iter()
             .filter_map(|name| loss.index.callers.get(name));
         finding.rank.callers = Reverse(callers.flatten().count());
-        finding.rank.is_possible = self
-            .calls
-            .iter()
-            .any(|call| call.evidence != Evidence::Declared);
+        finding.rank.is_possible = self.is_possible();
         Some(match seconds {
             Some(seconds) => finding.downtime(seconds),
             None => finding,
@@ -309,11 +307,15 @@ impl<'a> Outage<'a> {
         if !self.is_critical && self.calls.is_empty() {
             names = vec![application(self.workload.owner)];
         }
-        let is_possible = self
-            .calls
+        outage_summary(&names, seconds, self.is_possible())
+    }
+
+    /// Whether the outage rests on a call that may be optional, or may end by itself.
+    fn is_possible(&self) -> bool {
+        self.calls
             .iter()
-            .any(|call| call.evidence != Evidence::Declared);
-        outage_summary(&names, seconds, is_possible)
+            .any(|call| call.evidence != Evidence::Declared)
+            || self.phases.is_none() && self.loss.may_replace(self.pod)
     }
 
     fn placement(&self) -> String {
@@ -381,7 +383,7 @@ impl<'a> Outage<'a> {
             (Rule::Unready, _) => "get the other pods ready".to_owned(),
             (Rule::NotSpread, _) if can_move => redundancy,
             _ if remedy::has_data(self.pod) && loss.contains(&self.pod.node) => {
-                remedy::replicate_data(places)
+                remedy::replicate_data(self.pod, places)
             }
             (_, Some(blocker)) if !is_stateless || !can_move => blocker.fix.to_owned(),
             // The control plane has its own finding.

@@ -459,7 +459,11 @@ mod tests {
         };
         assert_eq!(
             coredns(Version::new(1, 8, 4)).images(),
-            ["r/pause:3.2", "r/coredns/coredns:1.8.4"]
+            [
+                "r/pause:3.2",
+                "r/coredns/coredns:1.8.4",
+                "localhost/redis:debian"
+            ]
         );
         let others = [
             coredns(Version::new(1, 8, 4)),

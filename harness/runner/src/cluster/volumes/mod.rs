@@ -35,7 +35,8 @@ use tokio::time::{sleep, timeout};
 use self::attachments::Attachment;
 use self::claims::{WaitingClaim, movable_volume, released_volume_node, size};
 use crate::state::RunDirectory;
-use crate::workload::storage::{MOVABLE_PROVISIONER, REFUSAL_ANNOTATION};
+use crate::workload::claims::REFUSAL_ANNOTATION;
+use crate::workload::storage::MOVABLE_PROVISIONER;
 
 /// The polling interval for new claims.
 const CLAIM_INTERVAL: Duration = Duration::from_secs(1);

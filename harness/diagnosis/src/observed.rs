@@ -1,0 +1,174 @@
+//! Reads from a run's history what had failed, and when. These are the inputs of the graph in a run,
+//! as a failure domain is in a prediction.
+
+use std::collections::BTreeMap;
+
+use quorate_model::event::{Pod, Ready};
+use quorate_model::history::{FaultRecord, History, Periods};
+use quorate_model::snapshot::{PodSnapshot, Snapshot};
+use quorate_model::{Direction, Effect, Moment, Owner, Peers};
+
+pub(crate) fn node_of(pod: &Pod) -> &str {
+    pod.node.as_deref().unwrap_or_default()
+}
+
+/// Returns the periods in which Kubernetes reported the node with a status that `matches`.
+pub(crate) fn node_periods(
+    history: &History,
+    node: &str,
+    matches: impl Fn(Ready) -> bool,
+) -> Periods {
+    let transitions = history
+        .nodes
+        .get(node)
+        .map_or(&[][..], |status| &status.transitions);
+    let ends = transitions
+        .iter()
+        .skip(1)
+        .map(|(at, _)| *at)
+        .chain([Moment::NEVER]);
+    let periods = transitions.iter().zip(ends);
+    periods
+        .filter(|((_, ready), _)| matches(*ready))
+        .map(|((start, _), end)| *start..end)
+        .collect()
+}
+
+/// Returns the node's Ready condition at `at`, or `None` if it had not been reported.
+fn status(history: &History, node: &str, at: Moment) -> Option<Ready> {
+    let (_, ready) = history
+        .nodes
+        .get(node)?
+        .transitions
+        .iter()
+        .rfind(|(since, _)| *since <= at)?;
+    Some(*ready)
+}
+
+pub(crate) fn is_ready(history: &History, node: &str, at: Moment) -> bool {
+    status(history, node, at) == Some(Ready::True)
+}
+
+pub(crate) fn is_not_ready(history: &History, node: &str, at: Moment) -> bool {
+    status(history, node, at).is_some_and(|ready| ready != Ready::True)
+}
+
+/// Returns the periods in which a machine was lost to the cluster: off, unplugged, partitioned from
+/// all others, or NotReady during any partition.
+pub(crate) fn lost(history: &History, machine: &str) -> Periods {
+    let others = history.first_snapshot.addresses.len().saturating_sub(1);
+    let mut periods = Vec::from_iter(history.lost_periods(machine).iter());
+    for fault in history.machine_level_faults(machine) {
+        let is_from_all =
+            matches!(&fault.action.from, Some(Peers::Machines(peers)) if peers.len() == others);
+        if is_from_all && fault.action.has(&Effect::Partitioned(Direction::Both)) {
+            periods.push(fault.period());
+        } else if fault.action.partitioned_from().is_some() {
+            let not_ready = node_periods(history, machine, |ready| ready != Ready::True);
+            periods.extend(not_ready.intersection(&fault.period().into()).iter());
+        }
+    }
+    periods.into_iter().collect()
+}
+
+pub(crate) fn is_lost(history: &History, machine: &str, at: Moment) -> bool {
+    lost(history, machine).overlaps(at, at)
+}
+
+/// Returns the periods in which a fault kept the containers of `pod` from serving, whatever the API
+/// reported.
+pub(crate) fn dead_periods(history: &History, pod: &Pod) -> Periods {
+    let node = node_of(pod);
+    let has_same_containers = |fault: &FaultRecord| {
+        let before = history.pods.at(&pod.pod, fault.begun);
+        before.is_some_and(|old| old.uid == pod.uid && old.started == pod.started)
+    };
+    let faults = history
+        .injected_faults()
+        .filter(|fault| fault.machine == node);
+    let hits = faults.filter_map(|fault| {
+        let is_hit = fault.pods.contains_key(&pod.pod);
+        if fault.action.powers_off() || is_hit && fault.action.has(&Effect::PodsKilled) {
+            has_same_containers(fault).then_some(fault.begun..Moment::NEVER)
+        } else {
+            is_hit.then(|| fault.period())
+        }
+    });
+    hits.chain(lost(history, node).iter()).collect()
+}
+
+pub(crate) fn is_dead(history: &History, pod: &Pod, at: Moment) -> bool {
+    dead_periods(history, pod).overlaps(at, at)
+}
+
+/// Returns the step that let Kubernetes replace the pods of `machine`, if it was lost at `at`.
+pub(crate) fn remedy_for<'a>(
+    history: &'a History,
+    machine: &str,
+    at: Moment,
+) -> Option<&'a FaultRecord> {
+    let loss = lost(history, machine)
+        .iter()
+        .find(|loss| loss.contains(&at))?;
+    history.injected_faults().find(|fault| {
+        fault.machine == machine && fault.action.frees_pods() && loss.contains(&fault.begun)
+    })
+}
+
+fn listed_pods(history: &History) -> impl Iterator<Item = &PodSnapshot> + Clone {
+    history
+        .first_snapshot
+        .pods
+        .iter()
+        .chain(&history.latest_snapshot.pods)
+}
+
+/// Returns what a snapshot of the run says about a pod of `owner`. Replicas have the same settings.
+pub(crate) fn settings<'a>(history: &'a History, owner: &Owner) -> Option<&'a PodSnapshot> {
+    listed_pods(history).find(|pod| pod.owner.as_ref() == Some(owner))
+}
+
+/// Combines the reported state of each of `pods` with its settings, which only snapshots have. A pod
+/// that no snapshot lists was created from the same template as its siblings.
+pub(crate) fn with_settings<'a>(
+    history: &History,
+    pods: impl Iterator<Item = &'a Pod>,
+) -> Vec<PodSnapshot> {
+    let mut by_name = BTreeMap::new();
+    let mut by_owner: BTreeMap<_, PodSnapshot> = BTreeMap::new();
+    for listed in listed_pods(history) {
+        by_name.entry(&listed.name).or_insert(listed);
+        let template = by_owner
+            .entry(listed.owner.as_ref())
+            .or_insert_with(|| listed.clone());
+        template.services.extend(listed.services.iter().cloned());
+        template.services.sort();
+        template.services.dedup();
+    }
+    let combined = pods.map(|pod| {
+        let listed = by_name
+            .get(&pod.pod)
+            .copied()
+            .or(by_owner.get(&Some(&pod.owner)));
+        PodSnapshot {
+            name: pod.pod.clone(),
+            owner: Some(pod.owner.clone()),
+            node: node_of(pod).to_owned(),
+            address: pod.address.clone().unwrap_or_default(),
+            ready: pod.ready,
+            terminating: false,
+            ..listed.cloned().unwrap_or_default()
+        }
+    });
+    combined.collect()
+}
+
+/// Returns the snapshot to read Services and routes from. The first one is preferred, because an
+/// address can disappear from an object's status during an outage.
+pub(crate) fn objects(history: &History) -> &Snapshot {
+    if history.first_snapshot.services.is_empty() {
+        &history.latest_snapshot
+    } else {
+        &history.first_snapshot
+    }
+}
