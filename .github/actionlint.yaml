@@ -1,2 +1,2 @@
 self-hosted-runner:
-  labels: [virtualbox]
+  labels: [quorate-1]

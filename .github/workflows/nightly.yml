@@ -14,8 +14,28 @@ permissions:
   contents: read
 
 jobs:
-  suite:
+  # Builds the tests once, so that the other hosts need only cargo-nextest.
+  build:
     if: vars.QUORATE_NIGHTLY == 'true'
+    runs-on: [self-hosted, linux, quorate-1]
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          clean: false
+          persist-credentials: false
+      - run: cargo build --locked --package quorate-cli
+      - run: cargo nextest archive --locked --workspace --test suite --test failover --archive-file target/debug/tests.tar.zst
+      - uses: actions/upload-artifact@v7
+        with:
+          name: tests
+          path: |
+            target/debug/quorate
+            target/debug/tests.tar.zst
+          retention-days: 1
+
+  suite:
+    needs: build
     strategy:
       fail-fast: false
       matrix:
@@ -33,9 +53,14 @@ jobs:
         with:
           clean: false
           persist-credentials: false
-      - run: cargo build --locked --package quorate-cli
-      - run: target/debug/quorate clean --all && rm -rf quorate-state
-      - run: QUORATE_BASELINES=~/baselines cargo nextest run --locked --workspace --profile nightly --partition "hash:$PART"
+      - uses: actions/download-artifact@v8
+        with:
+          name: tests
+          path: built
+      - run: chmod +x built/quorate && built/quorate clean --all && rm -rf quorate-state
+      - run: >-
+          QUORATE_BASELINES=~/baselines cargo-nextest nextest run --archive-file built/tests.tar.zst --workspace-remap .
+          --profile nightly --partition "hash:$PART"
       - uses: actions/upload-artifact@v7
         if: always()
         with:
@@ -47,8 +72,8 @@ jobs:
             !quorate-state/runs/*/ssh
 
   report:
-    needs: suite
-    if: always() && needs.suite.result != 'skipped'
+    needs: [build, suite]
+    if: always() && needs.build.result != 'skipped'
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:

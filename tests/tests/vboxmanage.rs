@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use libtest_mimic::{Arguments, Failed};
-use quorate_model::State;
+use quorate_model::{MachineName, State};
 use quorate_providers::machine::provider::{Provider, Switch};
 use quorate_providers::machine::providers;
 use quorate_providers::machine::site::{MachineSite, VmBox};
+use quorate_providers::machine::volume::MovableVolume;
 use quorate_remote::error::MachineError;
 use quorate_scenarios::needs::Need;
 use quorate_scenarios::{block_on, host, trials};
@@ -81,6 +82,7 @@ async fn test() -> Result<(), Failed> {
     let vm = Vm::create();
     test_state_and_cable(provider.as_ref(), &vm).await?;
     test_calls_for_running_machines(provider.as_ref(), &vm).await?;
+    test_volume(provider.as_ref(), &vm).await?;
     let storage = provider
         .storage()
         .await
@@ -131,6 +133,36 @@ async fn test_state_and_cable(provider: &dyn Provider, vm: &Vm) -> Result<(), Fa
         listed == [format!("VM {}", vm.name)],
         &format!("the machine must be listed: {listed:?}"),
     )
+}
+
+async fn test_volume(provider: &dyn Provider, vm: &Vm) -> Result<(), Failed> {
+    host::output(
+        TOOL,
+        &["storagectl", &vm.name, "--name", "SATA", "--add", "sata"],
+    );
+    let (store, site) = (provider.volumes(), &vm.site);
+    let volume = MovableVolume::of_claim("0b3ed0c4");
+    let machine = MachineName("master1".to_owned());
+    let is_plugged =
+        || host::output(TOOL, &["showvminfo", &vm.name, "--machinereadable"]).contains(volume.id());
+    store.create(site, &volume, 16 << 20).await?;
+    let disk = store.connect(site, &volume, &machine).await?;
+    check(
+        disk == store.connect(site, &volume, &machine).await?,
+        "connecting must be idempotent",
+    )?;
+    store.fence(site, &volume, Some(&machine)).await?;
+    check(is_plugged(), "the keeper must keep the volume")?;
+    store.fence(site, &volume, None).await?;
+    check(!is_plugged(), "a fenced machine must lose the volume")?;
+    store.delete(site, &volume).await?;
+    let listed = provider.list(&site.prefix()).await?;
+    check(
+        listed.len() == 1,
+        &format!("the volume must be gone: {listed:?}"),
+    )?;
+    // The removal of the run must delete this one.
+    Ok(store.create(site, &volume, 16 << 20).await?)
 }
 
 /// Tests the commands that require a running VM. `VBoxManage` reports that the VM is off before it

@@ -53,7 +53,8 @@ impl Source {
         let text = text
             .strip_prefix('\u{feff}')
             .unwrap_or(text)
-            .replace("\r\n", "\n");
+            .replace("\r\n", "\n")
+            .replace('\r', "\n");
         secret::learn(&text);
         let line_starts = iter::once(0)
             .chain(text.match_indices('\n').map(|(at, _)| at + 1))
@@ -341,5 +342,7 @@ mod tests {
         assert_eq!((place.text(), place.line(), place.column()), ("b", 1, 4));
         let place = Place::new(&source, 6, 7);
         assert_eq!((place.text(), place.line(), place.column()), ("c", 2, 1));
+        let old_mac = Source::new(Path::new("x.yaml"), "ä: b\rc: d\r");
+        assert_eq!(old_mac.text, source.text);
     }
 }

@@ -439,4 +439,30 @@ mod tests {
         );
         assert_eq!(outages[0].duration(), Duration::from_secs(7));
     }
+
+    #[test]
+    fn only_a_success_ends_an_outage_in_a_report() {
+        let lengths = |all: &[(f64, f64, bool)]| {
+            let outages = Outage::until_success(
+                &Periods::default(),
+                &requests(all),
+                Moment::START,
+                Moment::NEVER,
+            );
+            Vec::from_iter(outages.iter().map(|outage| outage.duration().as_secs()))
+        };
+        assert_eq!(
+            lengths(&[(1.0, 2.0, false), (7.0, 8.0, false), (8.0, 9.0, true)]),
+            [8]
+        );
+        assert_eq!(
+            lengths(&[
+                (1.0, 2.0, false),
+                (2.0, 3.0, true),
+                (7.0, 8.0, false),
+                (8.0, 9.0, true)
+            ]),
+            [2, 2]
+        );
+    }
 }

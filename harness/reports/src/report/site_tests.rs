@@ -30,6 +30,34 @@ fn waits(finding: &Finding) -> Vec<Wait> {
 }
 
 #[test]
+fn volume_move_has_phases_that_add_up_and_a_row_on_the_timeline() {
+    let events = recording("forced-deletion");
+    let summary = Summary::of(&events);
+    assert_eq!(summary.weaknesses.len(), 2);
+    for (finding, application) in summary.weaknesses.iter().zip(&summary.applications) {
+        assert_eq!(
+            waits(finding)[..3],
+            [Wait::NodeDetection, Wait::VolumeDetach, Wait::VolumeAttach]
+        );
+        let outage = finding.disruption.as_ref().unwrap();
+        assert_eq!(outage.phases[1].duration.as_secs_f64().round(), 360.0);
+        assert!(
+            outage.phases[1].description.contains("by force"),
+            "{outage}"
+        );
+        let measured = application.clients[0].requests.longest_outage;
+        assert!(
+            outage.duration().abs_diff(measured) < measured / 10,
+            "{outage}"
+        );
+    }
+    let page = html::html(&Log { events }).unwrap();
+    for holder in ["worker1", "worker2"] {
+        assert!(page.contains(&format!("the volume data-pg-0 is attached to {holder}")));
+    }
+}
+
+#[test]
 fn recorded_failures_get_their_cause_and_phases() {
     use Wait::*;
     let mut lines = Vec::new();
