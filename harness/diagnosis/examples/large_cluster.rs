@@ -51,7 +51,7 @@ fn snapshot() -> Snapshot {
         let name = format!("shop/app{index}");
         snapshot.pods.push(PodSnapshot {
             owner: Some(format!("deployment/{name}").into()),
-            node: format!("node{}", index % NODES),
+            node: Some(format!("node{}", index % NODES)),
             ready: true,
             toleration_seconds: Some(300),
             services: vec![name.clone()],

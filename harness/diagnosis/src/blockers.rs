@@ -49,8 +49,10 @@ pub(crate) struct Blocker {
 
 impl Blocker {
     /// Adds what the pod logged last or keeps logging, if the reason comes without a fix.
-    fn with_log(mut self, history: &History, pod: &str, node: &str) -> Self {
-        let logged = last_words(history, pod, node).or_else(|| logged_by(history, pod).cloned());
+    fn with_log(mut self, history: &History, pod: &str, node: Option<&str>) -> Self {
+        let logged = node
+            .and_then(|node| last_words(history, pod, node))
+            .or_else(|| logged_by(history, pod).cloned());
         if let (None, Some(error)) = (&self.fix, logged) {
             self.reason += &format!("; it logged `{error}`");
         }
@@ -105,17 +107,19 @@ pub(crate) fn of_start_during(
         at == history.now
             && pod.owner.as_ref() == Some(owner)
             && !pod.terminating
-            && !is_stranded(&pod.node)
+            && !pod.node.as_deref().is_some_and(is_stranded)
     });
     let reported = pods.iter().find_map(|pod| failed_step(history, pod));
     reported
         .or_else(|| {
-            listed.find_map(|pod| Some(waiting(pod)?.with_log(history, &pod.name, &pod.node)))
+            listed.find_map(|pod| {
+                Some(waiting(pod)?.with_log(history, &pod.name, pod.node.as_deref()))
+            })
         })
         .or_else(|| pods.iter().find_map(|pod| waited(history, pod)))
         .or_else(|| {
             pods.iter().find_map(|pod| {
-                Some(slow_start(history, pod)?.with_log(history, &pod.pod, node_of(pod)))
+                Some(slow_start(history, pod)?.with_log(history, &pod.pod, pod.node.as_deref()))
             })
         })
 }
@@ -263,7 +267,7 @@ fn unready_reports<'a>(history: &'a History, pod: &Pod) -> &'a [(Moment, Pod)] {
 /// Returns the reason in the conditions or container states of a pod.
 fn waiting(pod: &PodSnapshot) -> Option<Blocker> {
     let trouble = pod.trouble.as_ref()?;
-    if pod.node.is_empty() {
+    let Some(node) = &pod.node else {
         let known = SCHEDULING_FIXES
             .iter()
             .find(|(words, _)| trouble.contains(words));
@@ -274,7 +278,7 @@ fn waiting(pod: &PodSnapshot) -> Option<Blocker> {
             format!("{} is not scheduled: {trouble}", pod.name),
             Some(fix),
         ));
-    }
+    };
     let fix = match trouble.split(' ').next()? {
         // Every new pod is in these states for a while.
         "ContainerCreating" | "PodInitializing" => return None,
@@ -283,16 +287,13 @@ fn waiting(pod: &PodSnapshot) -> Option<Blocker> {
         }
         "CreateContainerConfigError" => Some(REMOVE_CAUSE),
         "CrashLoopBackOff" => {
-            let reason = format!(
-                "{} on {} keeps exiting (CrashLoopBackOff)",
-                pod.name, pod.node
-            );
+            let reason = format!("{} on {node} keeps exiting (CrashLoopBackOff)", pod.name);
             return Some(Blocker::new(reason, None));
         }
         _ => None,
     };
     Some(Blocker::new(
-        format!("{} on {} does not start: {trouble}", pod.name, pod.node),
+        format!("{} on {node} does not start: {trouble}", pod.name),
         fix,
     ))
 }
@@ -307,7 +308,7 @@ fn waited(history: &History, pod: &Pod) -> Option<Blocker> {
     let message = warning.message.split(". ").next()?;
     waiting(&PodSnapshot {
         name: pod.pod.clone(),
-        node: node_of(pod).to_owned(),
+        node: pod.node.clone(),
         trouble: Some(if pod.node.is_none() {
             message.to_owned()
         } else {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use quorate_model::NodeName;
 use quorate_model::event::Etcd;
 use quorate_model::history::{FaultRecord, History};
-use quorate_model::snapshot::{MachineSnapshot, Snapshot, host_and_port};
+use quorate_model::snapshot::{MachineSnapshot, Snapshot};
 use quorate_model::{ClientId, Moment, Subject, Symptom, SymptomKind};
 
 use crate::observed;
@@ -118,6 +118,17 @@ impl<'a> Case<'a> {
         self.symptom.into_iter().flat_map(Symptom::clients)
     }
 
+    /// Whether the symptom refers to `client`. A check on writes names all writers of an application
+    /// at once.
+    pub(crate) fn has_failed(&self, client: &ClientId) -> bool {
+        self.clients().any(|failed| match (failed, client) {
+            (ClientId::Writer(failed, None), ClientId::Writer(application, _)) => {
+                failed == application
+            }
+            _ => failed == client,
+        })
+    }
+
     /// Whether the symptom refers to the named Service, or to a client that needs it.
     pub(crate) fn involves_service(&self, name: &str) -> bool {
         self.symptom_mentions(name) || self.needed_services.contains(name)
@@ -201,7 +212,11 @@ impl<'a> Case<'a> {
             Some(holds_virtual_ip) => **holds_virtual_ip,
             None => {
                 !self.history.nodes.contains_key(name)
-                    || self.machine_at(host_and_port(&self.before.api).0) == Some(name)
+                    || self
+                        .before
+                        .api_host()
+                        .and_then(|host| self.machine_at(host))
+                        == Some(name)
             }
         }
     }

@@ -111,6 +111,10 @@ pub fn diagnose(
         findings: causes(&case, measured),
         ..Diagnosis::default()
     };
+    // The clients of one application often share a cause.
+    diagnosis
+        .findings
+        .dedup_by(|later, earlier| later.cause == earlier.cause);
     diagnosis.findings.truncate(MAX_FINDINGS);
     if !diagnosis.has_remedy() {
         let differences = case.before.differences.iter().take(MAX_FINDINGS);

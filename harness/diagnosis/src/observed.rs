@@ -153,8 +153,8 @@ pub(crate) fn with_settings<'a>(
         PodSnapshot {
             name: pod.pod.clone(),
             owner: Some(pod.owner.clone()),
-            node: node_of(pod).to_owned(),
-            address: pod.address.clone().unwrap_or_default(),
+            node: pod.node.clone(),
+            address: pod.address.clone(),
             ready: pod.ready,
             terminating: false,
             ..listed.cloned().unwrap_or_default()

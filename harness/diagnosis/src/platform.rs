@@ -274,14 +274,15 @@ fn lost_routes(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> Option
     }
     let before = case.before.machines.get(name)?;
     let pods = case.history.latest_snapshot.pods.iter();
-    let remote = pods.filter(|pod| pod.ready && pod.node != name && !case.has_fault(&pod.node));
+    let remote = pods.filter(|pod| pod.ready && !pod.is_on(name));
     let lost = remote.filter_map(|pod| {
-        let address = pod.address.parse().ok()?;
+        let node = pod.node.as_ref().filter(|node| !case.has_fault(node))?;
+        let address = pod.address.as_ref()?.parse().ok()?;
         if route_to(address, machine).is_some() {
             return None;
         }
         let route = route_to(address, before)?;
-        Some((&pod.node, format!("`{route}`")))
+        Some((node, format!("`{route}`")))
     });
     let (nodes, routes): (BTreeSet<_>, BTreeSet<_>) = lost.unzip();
     (!nodes.is_empty()).then(|| {

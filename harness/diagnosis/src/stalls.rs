@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use quorate_model::history::{History, Outage, between};
-use quorate_model::snapshot::host_and_port;
 use quorate_model::text::whole_seconds;
 use quorate_model::{ClientId, Moment};
 
@@ -22,7 +21,7 @@ pub(crate) fn behind_violation(case: &Case<'_>) -> Option<Finding> {
 /// Explains the longest avoidable stall before `until` that lasted at least `shortest`.
 pub(crate) fn longest(history: &History, until: Moment, shortest: Duration) -> Option<Finding> {
     // With `api: masters`, the load balancer on this host is Quorate's own.
-    let is_built_in = host_and_port(&history.first_snapshot.api).0 == "127.0.0.1";
+    let is_built_in = history.first_snapshot.api_host() == Some("127.0.0.1");
     let mut stalls = Vec::new();
     for (client, requests) in history.clients.logs() {
         if let ClientId::ReusedApi(route, master) = client

@@ -42,7 +42,12 @@ impl Dependencies {
         connections: &BTreeSet<Connection>,
     ) {
         let mut pods: HashMap<&str, &PodSnapshot> = HashMap::new();
-        pods.extend(snapshot.pods.iter().map(|pod| (pod.address.as_str(), pod)));
+        pods.extend(
+            snapshot
+                .pods
+                .iter()
+                .filter_map(|pod| Some((pod.address.as_deref()?, pod))),
+        );
         // Every process on a node shares the address of its pods on the host network.
         for address in snapshot.nodes.iter().flat_map(|node| &node.addresses) {
             pods.remove(address.as_str());
@@ -53,7 +58,7 @@ impl Dependencies {
             .filter(|service| !service.is_for_metrics);
         let by_address: HashMap<_, _> = services
             .clone()
-            .map(|service| (&service.address, service))
+            .filter_map(|service| Some((service.address.as_ref()?, service)))
             .collect();
         let by_name: HashMap<_, _> = services.map(|service| (&service.name, service)).collect();
         for (from, to) in connections {
@@ -68,7 +73,7 @@ impl Dependencies {
                 // that translates cluster IPs in the socket.
                 let candidates = server.services.iter().filter_map(|name| by_name.get(name));
                 candidates
-                    .min_by_key(|service| (!service.address.is_empty(), service.endpoints.len()))
+                    .min_by_key(|service| (service.address.is_some(), service.endpoints.len()))
             });
             if let Some(service) = called {
                 self.add(client, &service.name, &Evidence::Connections);

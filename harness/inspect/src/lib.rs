@@ -49,7 +49,7 @@ impl Inspection<'_> {
         let listed = self.machines.iter().flat_map(|machines| &machines.all);
         objects.machines = NodeMapping::new(listed.map(|(machine, _)| *machine));
         let mut snapshot = api::snapshot(&objects);
-        snapshot.api.clone_from(&self.url);
+        snapshot.api = Some(self.url.clone());
         let mut dependencies = api::applications::describe(&objects, &mut snapshot);
         if let Some((from_machines, connections)) = machines {
             dependencies.add_connections(&snapshot, &connections);

@@ -152,7 +152,7 @@ impl CheckReport {
         }
         Self {
             schema: SCHEMA,
-            api: snapshot.api.clone(),
+            api: snapshot.api.clone().unwrap_or_default(),
             nodes: snapshot.nodes.len(),
             pods: snapshot.pods.len(),
             machines: snapshot.machines.len(),

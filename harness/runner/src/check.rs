@@ -180,7 +180,7 @@ async fn read_fleet(
         read(config, Some((machines.collect(), fleet.cluster().layout))).await?;
     if !credentials.is_explicit() && attachment.api.is_none() {
         // Quorate picked this master, so its URL does not show which endpoint clients use.
-        snapshot.api.clear();
+        snapshot.api = None;
     }
     if let Some(reason) = first_error
         .as_deref()

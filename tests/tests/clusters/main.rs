@@ -66,6 +66,7 @@ fn main() {
         sites::cases(),
         batch::cases(),
         misconfigured::cases(),
+        volumes::cases(),
         workload::cases(),
     ];
     let mut trials = Vec::from_iter(modules.into_iter().flatten());

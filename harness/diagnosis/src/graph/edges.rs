@@ -75,7 +75,7 @@ fn pods(snapshot: &Snapshot, graph: &mut Graph) {
         graph.require(
             Thing::Pod(pod.name.clone()),
             Need::All,
-            [Thing::Machine(pod.node.clone())],
+            pod.node.clone().map(Thing::Machine),
         );
     }
 }
@@ -150,7 +150,7 @@ fn dns(snapshot: &Snapshot, graph: &mut Graph) {
     names.retain(|name| {
         snapshot
             .service(name)
-            .is_none_or(|service| !service.address.is_empty())
+            .is_none_or(|service| service.address.is_some())
     });
     let services = names.into_iter().cloned().map(Thing::Service);
     graph.require(Thing::Component(Component::Dns), Need::All, services);

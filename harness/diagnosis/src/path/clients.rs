@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use quorate_model::history::History;
-use quorate_model::snapshot::{Snapshot, host_and_port};
+use quorate_model::snapshot::Snapshot;
 use quorate_model::{
     ClientId, DEFAULT_NAMESPACE, Destination, EntryKind, EntryPoint, Moment, Scheme, Site,
     SiteAddress,
@@ -26,9 +26,9 @@ pub(super) fn service_of<'a>(client: &ClientId, history: &'a History) -> Option<
         .services
         .iter()
         .find(|service| match destination {
-            Destination::Lookup(_) => is_dns(&service.name) && !service.address.is_empty(),
+            Destination::Lookup(_) => is_dns(&service.name) && service.address.is_some(),
             Destination::Http(_) | Destination::Tcp(_) => {
-                service.name == named || service.address == host
+                service.name == named || service.address.as_ref() == Some(&host)
             }
             _ => false,
         });
@@ -115,7 +115,7 @@ pub(super) fn holders(history: &History, site: &Site) -> Vec<(Moment, Option<Str
     let observed = history.sites.holders(address);
     if let Some(machine) = machine_at(snapshot, address) {
         vec![(Moment::START, Some(machine.to_owned()))]
-    } else if observed.is_empty() && host_and_port(&snapshot.api).0 == address {
+    } else if observed.is_empty() && snapshot.api_host() == Some(address) {
         let moves = history.virtual_ip_moves.iter().cloned();
         moves.map(|(at, machine)| (at, Some(machine))).collect()
     } else {

@@ -74,7 +74,7 @@ pub(crate) fn pods_on_path<'a>(case: &Case<'a>) -> Option<Vec<&'a Pod>> {
 /// Returns the Services that the clients in the symptom need.
 pub(crate) fn needed_services(case: &Case<'_>) -> BTreeSet<String> {
     let mut paths = RequestPath::of_clients(case.history);
-    paths.retain(|(client, _)| case.clients().any(|failed| failed == *client));
+    paths.retain(|(client, _)| case.has_failed(client));
     let hops = paths.into_iter().flat_map(|(_, path)| path.hops);
     let mut services: BTreeSet<String> = hops.map(|hop| hop.service).collect();
     // The probes of a check have no request log, and therefore no path.
@@ -112,7 +112,7 @@ fn failed_paths<'a>(
 ) -> impl Iterator<Item = (&'a [Request], RequestPath<'a>)> {
     let mut paths = RequestPath::of_clients(history);
     paths.retain(|(client, _)| {
-        case.symptom_is(&[SymptomKind::RequestsFailed]) && case.clients().any(|it| it == *client)
+        case.symptom_is(&[SymptomKind::RequestsFailed]) && case.has_failed(client)
     });
     let logs = &history.clients;
     (paths.into_iter()).map(|(client, path)| (logs.requests_of(client), path))

@@ -104,7 +104,9 @@ impl RequestPath<'_> {
                 );
             }
             for call in &machine.calls {
-                let caller = callers.iter().find(|pod| pod.uid == call.pod);
+                let caller = callers
+                    .iter()
+                    .find(|pod| Some(&pod.uid) == call.pod.as_ref());
                 uses.extend(caller.map(|caller| (*caller, host_and_port(&call.to).0, None)));
             }
         }
@@ -133,7 +135,7 @@ impl RequestPath<'_> {
         let has_cluster_ip = services.any(|name| {
             objects(history)
                 .service(name)
-                .is_some_and(|service| !service.address.is_empty())
+                .is_some_and(|service| service.address.is_some())
         });
         let target = application(&former.owner);
         let fix = match has_cluster_ip {

@@ -51,7 +51,9 @@ fn clients<'a>(snapshot: &'a Snapshot, api_servers: &'a [Instance]) -> Vec<Clien
             });
         }
     };
-    add(ClientKind::User, "", "kubeconfig", &snapshot.api);
+    if let Some(api) = &snapshot.api {
+        add(ClientKind::User, "", "kubeconfig", api);
+    }
     if let Some(url) = &snapshot.kube_proxy_server {
         add(
             ClientKind::Program("kube-proxy"),

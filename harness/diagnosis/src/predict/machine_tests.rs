@@ -20,7 +20,7 @@ struct Cluster(Snapshot);
 impl Cluster {
     fn healthy() -> Self {
         let mut cluster = Self(Snapshot::default());
-        cluster.0.api = "https://192.0.2.200:6443".to_owned();
+        cluster.0.api = Some("https://192.0.2.200:6443".to_owned());
         for (number, name) in (1..).zip(["master1", "master2", "master3", "lb1", "lb2"]) {
             let address = format!("192.0.2.{number}");
             cluster.0.addresses.insert(name.to_owned(), address);
@@ -158,7 +158,7 @@ fn clients_reports_kubelet_pinned_to_another_master() {
 #[test]
 fn clients_reports_single_load_balancer() {
     let mut cluster = Cluster::healthy();
-    cluster.0.api = "https://192.0.2.4:6443".to_owned();
+    cluster.0.api = Some("https://192.0.2.4:6443".to_owned());
     cluster.expect(&[(Critical, Rule::SingleInstance, Trigger::Fails, "lb1")]);
 }
 
@@ -325,7 +325,7 @@ fn boot_changes_of_one_kind_form_one_finding() {
         let changes = ["a", "b"].map(|item| BootChange {
             kind,
             item: item.to_owned(),
-            file: String::new(),
+            file: None,
         });
         cluster.machine("master3").boot_changes = changes.to_vec();
         cluster.expect(&[(severity, Rule::Restart, Trigger::Reboots, "master3")]);

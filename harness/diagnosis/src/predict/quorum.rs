@@ -125,12 +125,11 @@ fn listed_members(snapshot: &Snapshot) -> BTreeMap<String, bool> {
     let reports = machines.flat_map(|machine| &machine.etcd_members);
     let mut members: BTreeMap<String, bool> = BTreeMap::new();
     for member in reports.filter(|member| !member.is_learner) {
-        let has_started = !member.name.is_empty();
-        let name = if has_started {
-            member.name.as_str()
-        } else {
-            "a member that never started"
-        };
+        let has_started = member.name.is_some();
+        let name = member
+            .name
+            .as_deref()
+            .unwrap_or("a member that never started");
         let runs = members.entry(format!("{name} at {}", member.address));
         *runs.or_default() |= member.is_local || member.is_connected.unwrap_or(has_started);
     }

@@ -196,9 +196,9 @@ fn edited_files(snapshot: &Snapshot, machine: &MachineSnapshot) -> Vec<Predictio
 fn boot_changes(machine: &MachineSnapshot) -> Vec<Prediction> {
     let mut by_kind: BTreeMap<BootChangeKind, Vec<String>> = BTreeMap::new();
     for change in &machine.boot_changes {
-        let evidence = match change.file.as_str() {
-            "" => change.item.clone(),
-            file => format!("{file}: {}", change.item),
+        let evidence = match &change.file {
+            None => change.item.clone(),
+            Some(file) => format!("{file}: {}", change.item),
         };
         by_kind.entry(change.kind).or_default().push(evidence);
     }

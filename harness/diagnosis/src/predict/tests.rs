@@ -39,7 +39,7 @@ pub(super) fn healthy() -> Snapshot {
         seconds: 15,
     };
     let mut snapshot = Snapshot {
-        api: LOAD_BALANCER.to_owned(),
+        api: Some(LOAD_BALANCER.to_owned()),
         kube_proxy_server: Some(LOAD_BALANCER.to_owned()),
         nodes: nodes.collect(),
         control_plane: instances.concat(),
@@ -72,7 +72,7 @@ pub(super) fn pod(owner: &str, service: &str, node: &str) -> PodSnapshot {
     PodSnapshot {
         name: format!("{owner}@{node}"),
         owner: Some(owner.into()),
-        node: node.to_owned(),
+        node: Some(node.to_owned()),
         ready: true,
         toleration_seconds: Some(300),
         services: vec![service.to_owned()],
@@ -175,7 +175,7 @@ fn quorum_counts_voting_members_that_never_started() {
         (true, &[][..]),
     ] {
         let mut etcd_members = Vec::from(MASTERS.map(|name| EtcdMember {
-            name: name.to_owned(),
+            name: Some(name.to_owned()),
             is_connected: Some(true),
             ..EtcdMember::default()
         }));
@@ -243,7 +243,7 @@ fn clients_of_one_master_are_reported() {
     let master2 = "https://192.0.2.2:6443";
     let mut snapshot = healthy();
     snapshot.kube_proxy_server = Some(master2.to_owned());
-    snapshot.api = "https://master3.example.com:6443".to_owned();
+    snapshot.api = Some("https://master3.example.com:6443".to_owned());
     snapshot.services[0].endpoints.truncate(1);
     assert_findings(
         &snapshot,
@@ -362,7 +362,7 @@ fn publish_not_ready_service_is_reported_unless_headless() {
         ..ServiceSnapshot::default()
     });
     assert_findings(&snapshot, &[]);
-    snapshot.services[1].address = "10.96.0.7".to_owned();
+    snapshot.services[1].address = Some("10.96.0.7".to_owned());
     assert_findings(&snapshot, &["Warning NoFailover Fails worker1 worker2"]);
 }
 
@@ -371,7 +371,7 @@ fn single_node_cluster_gets_one_finding_for_all_workloads() {
     let mut snapshot = with_web(&["worker1"]);
     snapshot.control_plane.clear();
     snapshot.nodes.retain(|node| node.name == "worker1");
-    snapshot.pods.retain(|pod| pod.node == "worker1");
+    snapshot.pods.retain(|pod| pod.is_on("worker1"));
     assert_findings(
         &snapshot,
         &["Critical SingleInstance Machine Fails worker1"],

@@ -82,7 +82,7 @@ fn add_pods(objects: &Objects, snapshot: &mut Snapshot) {
     for pod in &objects.pods {
         let name = pod.summary.name.rsplit('/').next();
         let mut summary = PodSnapshot {
-            node: objects.machine(&pod.summary.node),
+            node: pod.summary.node.as_ref().map(|node| objects.machine(node)),
             services: services.selecting(pod),
             budgets: budgets.selecting(pod),
             is_leader: name.is_some_and(|name| leaders.contains(name)),

@@ -101,7 +101,7 @@ impl<'a> Placement<'a> {
         }
         for image in &pod.local_images {
             let nodes = self.objects.nodes.iter();
-            let mut others = nodes.filter(|node| node.name_any() != pod.summary.node);
+            let mut others = nodes.filter(|node| !pod.summary.is_on(&node.name_any()));
             if !others.any(|node| may_have(node, image)) {
                 obstacles.push(Obstacle::LocalImage(image.clone()));
             }

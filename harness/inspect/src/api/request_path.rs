@@ -120,8 +120,7 @@ fn service(service: &Service, endpoints: Option<&Endpoints>) -> ServiceSnapshot 
         name: full_name(service),
         address: spec
             .cluster_ip
-            .filter(|address| address != "None")
-            .unwrap_or_default(),
+            .filter(|address| !["", "None"].contains(&address.as_str())),
         node_ports: ports.iter().filter_map(|port| port.node_port).collect(),
         ports,
         endpoints: subsets

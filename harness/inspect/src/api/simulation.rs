@@ -95,7 +95,12 @@ impl Round<'_> {
     async fn fail(&mut self, domain: &FailureDomain) -> kube::Result<()> {
         self.set_unreachable(domain, true).await?;
         let pods = &self.snapshot.pods;
-        let is_lost = |&index: &usize| domain.nodes.contains(&pods[index].node);
+        let is_lost = |&index: &usize| {
+            pods[index]
+                .node
+                .as_ref()
+                .is_some_and(|node| domain.nodes.contains(node))
+        };
         let mut lost = Vec::from_iter((0..pods.len()).filter(is_lost));
         lost.retain(|&index| pods[index].is_recreated());
         // In a real cluster, they all enter the scheduler's priority queue at once.

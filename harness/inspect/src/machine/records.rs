@@ -69,7 +69,7 @@ impl Reading {
                     machine.boot_changes.extend(kind.map(|kind| BootChange {
                         kind,
                         item: item.to_owned(),
-                        file: file.to_owned(),
+                        file: field(file),
                     }));
                 }
                 ["edited", program, path, _] => machine.edited.push(file(program, path)),
@@ -98,7 +98,7 @@ impl Reading {
                 }
                 ["call", program, pod, to] => machine.calls.push(UnansweredConnection {
                     program: program.to_owned(),
-                    pod: pod.to_owned(),
+                    pod: field(pod),
                     to: to.to_owned(),
                 }),
                 _ => {}
@@ -149,7 +149,7 @@ fn etcd_members(response: &Value, peers: &BTreeMap<&str, bool>) -> Vec<EtcdMembe
         let is_local = member["ID"] == response["header"]["member_id"];
         let url = member["peerURLs"][0].as_str().unwrap_or_default();
         EtcdMember {
-            name: member["name"].as_str().unwrap_or_default().to_owned(),
+            name: member["name"].as_str().and_then(field),
             address: host_and_port(url).0.to_owned(),
             is_learner: member["isLearner"] == true,
             is_local,
@@ -180,4 +180,9 @@ pub(super) fn errors(lines: &[String], age_of_fault: Duration) -> Vec<LoggedErro
     }
     // Add a margin, because some timestamps are truncated to whole seconds.
     new_errors(logs.into_iter(), age_of_fault + Duration::from_secs(2))
+}
+
+/// The scripts leave a field empty if it has no value.
+fn field(text: &str) -> Option<String> {
+    (!text.is_empty()).then(|| text.to_owned())
 }

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::migration::non_empty;
+
 /// A flag or setting that differs between machines. The values are omitted, as they may be secret.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
@@ -72,8 +74,9 @@ impl MachineSnapshot {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct EtcdMember {
-    /// The member's name. Empty if the member has never started.
-    pub name: String,
+    /// The member's name. `None` if the member has never started.
+    #[serde(deserialize_with = "non_empty")]
+    pub name: Option<String>,
     /// The host in the member's peer URL.
     pub address: String,
     /// Whether the member is a learner, which does not vote.
@@ -93,8 +96,9 @@ pub struct BootChange {
     pub kind: BootChangeKind,
     /// The affected item, such as a device or a route, depending on `kind`.
     pub item: String,
-    /// The file that causes the change. Empty if the cause is a missing setting.
-    pub file: String,
+    /// The file that causes the change. `None` if the cause is a missing setting.
+    #[serde(deserialize_with = "non_empty")]
+    pub file: Option<String>,
 }
 
 /// The kinds of [`BootChange`].
@@ -153,8 +157,9 @@ pub struct UnitSnapshot {
 pub struct UnansweredConnection {
     /// The name of the connecting process.
     pub program: String,
-    /// The UID of the process's pod. Empty for a process outside any pod.
-    pub pod: String,
+    /// The UID of the process's pod. `None` for a process outside any pod.
+    #[serde(deserialize_with = "non_empty")]
+    pub pod: Option<String>,
     /// The destination, as `ADDRESS:PORT`.
     pub to: String,
 }

@@ -1,5 +1,6 @@
 //! Converts snapshots from earlier releases, both in `check --save` files and in event logs.
 
+use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
 use super::Snapshot;
@@ -92,4 +93,11 @@ fn add_node_sets(snapshot: &mut Value) {
         pod["eligible-nodes"] = node.into();
     }
     snapshot["node-sets"] = node_sets;
+}
+
+/// Reads an optional text, which earlier releases wrote as `""` if it was absent.
+pub(super) fn non_empty<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<String>, D::Error> {
+    Ok(Option::<String>::deserialize(deserializer)?.filter(|text| !text.is_empty()))
 }

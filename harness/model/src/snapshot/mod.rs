@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::dependency::*;
 pub use self::machine::*;
+use self::migration::non_empty;
 use self::request_path::{ForeignRoute, Route, Scheme};
 pub use self::scheduling::*;
 use crate::Owner;
@@ -22,8 +23,9 @@ use crate::gap::Gap;
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct Snapshot {
-    /// The URL at which clients reach the API.
-    pub api: String,
+    /// The URL at which clients reach the API. `None` if it is unknown.
+    #[serde(deserialize_with = "non_empty")]
+    pub api: Option<String>,
     /// The address of each machine, by name.
     pub addresses: BTreeMap<String, String>,
     /// The state of each machine that responded, by name.
@@ -161,10 +163,12 @@ pub struct PodSnapshot {
     pub uid: String,
     /// The owning workload, or `None` for a static pod or one that runs to completion.
     pub owner: Option<Owner>,
-    /// The machine that runs the pod. Empty if the pod is not scheduled.
-    pub node: String,
-    /// The pod's IP address. Empty if none is assigned.
-    pub address: String,
+    /// The machine that runs the pod. `None` if the pod is not scheduled.
+    #[serde(deserialize_with = "non_empty")]
+    pub node: Option<String>,
+    /// The pod's IP address, once it is assigned.
+    #[serde(deserialize_with = "non_empty")]
+    pub address: Option<String>,
     /// Whether the Ready condition is True.
     pub ready: bool,
     /// Whether the pod is being deleted.
@@ -215,6 +219,13 @@ pub struct PodSnapshot {
     pub eligible_nodes: Option<String>,
 }
 
+impl Snapshot {
+    /// Returns the host at which clients reach the API.
+    pub fn api_host(&self) -> Option<&str> {
+        Some(host_and_port(self.api.as_ref()?).0)
+    }
+}
+
 /// The reason why a pod can run on only one node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -231,8 +242,9 @@ pub enum NodeConstraint {
 pub struct ServiceSnapshot {
     /// The name, as `NAMESPACE/NAME`.
     pub name: String,
-    /// The cluster IP.
-    pub address: String,
+    /// The cluster IP. `None` for a headless Service.
+    #[serde(deserialize_with = "non_empty")]
+    pub address: Option<String>,
     /// The node ports.
     pub node_ports: Vec<u16>,
     /// The addresses of the ready endpoints.

@@ -327,7 +327,9 @@ impl Snapshot {
             return Vec::new();
         }
         let listens = |pod: &&PodSnapshot| {
-            pod.ready && pod.host_ports.contains(&site.port) && nodes.contains(&pod.node)
+            pod.ready
+                && pod.host_ports.contains(&site.port)
+                && pod.node.as_ref().is_some_and(|node| nodes.contains(node))
         };
         self.pods.iter().filter(listens).collect()
     }
@@ -389,7 +391,7 @@ impl Snapshot {
 
 impl ServiceSnapshot {
     fn addresses(&self) -> impl Iterator<Item = &String> {
-        self.external_addresses.iter().chain([&self.address])
+        self.external_addresses.iter().chain(&self.address)
     }
 
     fn is_exposed(&self) -> bool {

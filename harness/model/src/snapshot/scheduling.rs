@@ -126,9 +126,9 @@ impl Snapshot {
     /// Returns each node, followed by each zone and rack with several nodes, but not all of them.
     pub fn failure_domains(&self) -> Vec<FailureDomain> {
         // The list of nodes may be a gap.
-        let of_pods = self.pods.iter().map(|pod| &pod.node);
+        let of_pods = self.pods.iter().flat_map(|pod| &pod.node);
         let names = self.nodes.iter().map(|node| &node.name).chain(of_pods);
-        let names = BTreeSet::from_iter(names.filter(|name| !name.is_empty()));
+        let names = BTreeSet::from_iter(names);
         let mut domains = Vec::from_iter(names.into_iter().map(|name| FailureDomain {
             label: None,
             name: name.clone(),
@@ -154,6 +154,11 @@ impl Snapshot {
 }
 
 impl PodSnapshot {
+    /// Whether the pod is scheduled on `machine`.
+    pub fn is_on(&self, machine: &str) -> bool {
+        self.node.as_deref() == Some(machine)
+    }
+
     /// Returns whether Kubernetes creates a replacement for this pod while its node is unreachable.
     pub fn is_recreated(&self) -> bool {
         let kind = self.owner.as_ref().map(|owner| &owner.kind);

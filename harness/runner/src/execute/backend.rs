@@ -173,7 +173,7 @@ impl ClusterBackend for RealBackend<'_> {
         cancel: &CancellationToken,
     ) -> Result<()> {
         // Explaining requests that fail during the command needs the request path.
-        let has_snapshot = !self.testbed.monitor.history().first_snapshot.api.is_empty();
+        let has_snapshot = self.testbed.monitor.history().first_snapshot.api.is_some();
         let mut clients = self.testbed.scenario.clients_with_thresholds();
         if !has_snapshot && clients.any(|client| !client.is_api()) {
             snapshot::record_first(self.testbed).await;

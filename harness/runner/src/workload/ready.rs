@@ -165,6 +165,10 @@ pub(super) async fn details(
     let mut details = String::new();
     let mut symptom = Symptom::default();
     for (pod, _) in unhealthy(all) {
+        // The reason names such a claim, and the scheduler's messages would only mislead.
+        if let Ok(Some(_)) = claims::hopeless_claim(client, &pod).await {
+            continue;
+        }
         symptom = symptom.with(Subject::Pod(objects::pod_reference(&pod).qualified_name()));
         let name = pod.name_any();
         for warning in warnings(client, &pod).await.unwrap_or_default() {

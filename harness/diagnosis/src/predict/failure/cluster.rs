@@ -285,7 +285,7 @@ fn blocked_drain(index: &Index<'_>, name: &str, budget: &Budget) -> Option<Predi
     } else {
         pods.retain(|pod| {
             let room = index.room(pod);
-            room.is_some_and(|all| all.iter().all(|it| it.node == pod.node))
+            room.is_some_and(|all| all.iter().all(|it| pod.is_on(it.node)))
         });
         let stuck = pods.clone();
         pods.retain(|pod| stuck.iter().filter(|it| it.node == pod.node).count() > allowed.max(1));
@@ -302,7 +302,7 @@ fn blocked_drain(index: &Index<'_>, name: &str, budget: &Budget) -> Option<Predi
     let summary = format!("{} blocks the drain {outcome}", application(owner));
     let subject = index.workloads[owner].subject(None);
     let finding = Prediction::new(severity, Rule::DrainBlocked, subject, summary)
-        .when(Trigger::Drained, pods.iter().map(|pod| &pod.node))
+        .when(Trigger::Drained, pods.iter().flat_map(|pod| &pod.node))
         .concern(Concern::Drain, Vec::new());
     Some(finding.evidence([reason]).fix(fix))
 }

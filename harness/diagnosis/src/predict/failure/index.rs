@@ -119,7 +119,9 @@ impl<'a> Index<'a> {
 
     fn add_pod(&mut self, pod: &'a PodSnapshot) {
         self.pods.insert(&pod.name, pod);
-        self.on_node.entry(&pod.node).or_default().push(pod);
+        if let Some(node) = &pod.node {
+            self.on_node.entry(node).or_default().push(pod);
+        }
         for budget in &pod.budgets {
             self.budgets.entry(budget).or_default().push(pod);
         }

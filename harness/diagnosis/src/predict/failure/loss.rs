@@ -158,6 +158,11 @@ impl<'a> Loss<'a> {
         self.domain.nodes.contains(node)
     }
 
+    /// Whether the pod's node is lost.
+    pub(super) fn hits(&self, pod: &PodSnapshot) -> bool {
+        pod.node.as_ref().is_some_and(|node| self.contains(node))
+    }
+
     pub(super) fn trigger(&self) -> Trigger {
         match self.domain.label {
             None => Trigger::Fails,

@@ -15,7 +15,8 @@ pub(super) fn problems(index: &Index<'_>) -> Vec<Prediction> {
     let mut findings = Vec::new();
     for workload in index.workloads.values() {
         let name = application(workload.owner);
-        let nodes = BTreeSet::from_iter(workload.ready.iter().map(|pod| pod.node.as_str()));
+        let nodes =
+            BTreeSet::from_iter(workload.ready.iter().filter_map(|pod| pod.node.as_deref()));
         let warning = |rule: Rule, concern: Concern, summary: String| {
             Prediction::new(Severity::Warning, rule, workload.subject(None), summary)
                 .when(Trigger::Fails, nodes.iter().copied())
@@ -57,7 +58,7 @@ pub(super) fn problems(index: &Index<'_>) -> Vec<Prediction> {
             .iter()
             .filter_map(|it| index.services.get(it))
         {
-            if service.publishes_not_ready && !service.address.is_empty() {
+            if service.publishes_not_ready && service.address.is_some() {
                 let name = &service.name;
                 let summary = format!("the Service {name} keeps sending requests to the lost pod");
                 findings.push(

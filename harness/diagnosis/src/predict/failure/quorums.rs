@@ -61,7 +61,7 @@ fn quorum<'a>(index: &Index<'a>, workload: &Workload<'a>) -> Option<(Pods<'a>, S
         let names = pod.services.iter();
         let shared = names.filter(|name| members.iter().all(|it| it.services.contains(name)));
         let mut services = shared.filter_map(|name| index.services.get(name.as_str()));
-        let headless = services.find(|it| it.address.is_empty() && !it.is_for_metrics)?;
+        let headless = services.find(|it| it.address.is_none() && !it.is_for_metrics)?;
         Some((
             members,
             format!("the pods find each other through {}", headless.name),
@@ -72,7 +72,7 @@ fn quorum<'a>(index: &Index<'a>, workload: &Workload<'a>) -> Option<(Pods<'a>, S
 fn lost_quorum(loss: &Loss<'_>, members: &[&PodSnapshot], evidence: &str) -> Option<Prediction> {
     let total = members.len();
     let ready = || members.iter().filter(|pod| pod.ready);
-    let lost = Vec::from_iter(ready().filter(|pod| loss.contains(&pod.node)));
+    let lost = Vec::from_iter(ready().filter(|pod| loss.hits(pod)));
     let remaining = ready().count() - lost.len();
     let is_on_one_node = lost.iter().all(|pod| pod.node == lost[0].node);
     let is_repeated = loss.domain.label.is_some() && is_on_one_node;

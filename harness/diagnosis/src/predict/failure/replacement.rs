@@ -181,7 +181,12 @@ impl<'a> Loss<'a> {
                 ));
             }
         }
-        if pod.is_recreated() && self.evictions_stopped.contains(pod.node.as_str()) {
+        if pod.is_recreated()
+            && pod
+                .node
+                .as_deref()
+                .is_some_and(|node| self.evictions_stopped.contains(node))
+        {
             blockers.push(Blocker::new(
                 "Kubernetes stops evicting pods when at least 3 nodes and 55% of a zone are unready, but not all of it",
                 "give each rack its own `topology.kubernetes.io/zone` label",
@@ -198,7 +203,7 @@ impl<'a> Loss<'a> {
     }
 
     fn placement_blocker(&self, pod: &'a PodSnapshot) -> Option<Blocker> {
-        let node = &pod.node;
+        let node = pod.node.as_ref()?;
         let room = self.index.room(pod);
         let has_no_node = room.is_some_and(|all| all.iter().all(|it| self.contains(it.node)));
         let zonal = pod

@@ -16,7 +16,7 @@ pub(super) const WORKERS: [&str; 2] = ["worker1", "worker2"];
 pub(super) fn service(name: &str, address: &str) -> ServiceSnapshot {
     ServiceSnapshot {
         name: name.to_owned(),
-        address: address.to_owned(),
+        address: (!address.is_empty()).then(|| address.to_owned()),
         ports: vec![ServicePort {
             is_database: false,
             port: 80,
@@ -201,7 +201,7 @@ fn node_port_is_critical_only_with_replicas() {
 #[test]
 fn dns_and_webhooks_for_pods_are_critical() {
     let mut snapshot = healthy();
-    snapshot.pods[1].node = "worker1".to_owned();
+    snapshot.pods[1].node = Some("worker1".to_owned());
     assert_findings(&snapshot, &["Critical NotSpread Dns Fails worker1 355"]);
 
     let mut snapshot = with_web(&["worker1"]);

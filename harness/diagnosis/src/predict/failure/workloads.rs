@@ -145,7 +145,7 @@ impl<'a> Outage<'a> {
         let is_repeated = loss.domain.label.is_some() && is_on_one_node && !is_zonal;
         let is_preempted = loss.by_owner[workload.owner]
             .iter()
-            .any(|pod| !loss.contains(&pod.node));
+            .any(|pod| !loss.hits(pod));
         // The finding about capacity names the workloads that are preempted.
         if is_preempted && !self.is_critical || !is_preempted && is_repeated {
             return None;
@@ -255,9 +255,7 @@ impl<'a> Outage<'a> {
     fn has_surviving_peer(&self) -> bool {
         let budgets = self.pod.budgets.iter();
         let mut peers = budgets.flat_map(|name| &self.loss.index.budgets[name.as_str()]);
-        peers.any(|peer| {
-            peer.ready && peer.owner != self.pod.owner && !self.loss.contains(&peer.node)
-        })
+        peers.any(|peer| peer.ready && peer.owner != self.pod.owner && !self.loss.hits(peer))
     }
 
     /// Whether a Service goes down that serves more than metrics, webhooks or peer discovery.
@@ -266,7 +264,7 @@ impl<'a> Outage<'a> {
         self.webhook().is_none()
             && self.services.iter().any(|name| {
                 let service = index.services.get(name);
-                service.is_none_or(|it| !it.is_for_metrics && !it.address.is_empty())
+                service.is_none_or(|it| !it.is_for_metrics && it.address.is_some())
             })
     }
 
@@ -348,7 +346,7 @@ impl<'a> Outage<'a> {
         } else {
             "on"
         };
-        if workload.ready.iter().all(|pod| loss.contains(&pod.node)) {
+        if workload.ready.iter().all(|pod| loss.hits(pod)) {
             format!("{pods}{owner} {verb} {place} {}", loss.domain)
         } else {
             format!("{pods}{owner} would be lost or preempted")
@@ -370,7 +368,7 @@ impl<'a> Outage<'a> {
             None => Rule::SingleInstance,
         };
         let can_move = self.pod.tie.is_none()
-            && loss.contains(&self.pod.node)
+            && loss.hits(self.pod)
             && loss
                 .index
                 .room(self.pod)
@@ -382,7 +380,7 @@ impl<'a> Outage<'a> {
             (_, Some(blocker)) if self.is_at_node_address => blocker.fix.to_owned(),
             (Rule::Unready, _) => "get the other pods ready".to_owned(),
             (Rule::NotSpread, _) if can_move => redundancy,
-            _ if remedy::has_data(self.pod) && loss.contains(&self.pod.node) => {
+            _ if remedy::has_data(self.pod) && loss.hits(self.pod) => {
                 remedy::replicate_data(self.pod, places)
             }
             (_, Some(blocker)) if !is_stateless || !can_move => blocker.fix.to_owned(),
