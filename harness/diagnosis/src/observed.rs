@@ -2,11 +2,15 @@
 //! as a failure domain is in a prediction.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use quorate_model::event::{Pod, Ready};
 use quorate_model::history::{FaultRecord, History, Periods};
 use quorate_model::snapshot::{PodSnapshot, Snapshot};
 use quorate_model::{Direction, Effect, Moment, Owner, Peers};
+
+/// The pod garbage collector, which acts on the `out-of-service` taint, runs every 20 s.
+const COLLECTION_TIME: Duration = Duration::from_secs(30);
 
 pub(crate) fn node_of(pod: &Pod) -> &str {
     pod.node.as_deref().unwrap_or_default()
@@ -101,17 +105,38 @@ pub(crate) fn is_dead(history: &History, pod: &Pod, at: Moment) -> bool {
     dead_periods(history, pod).overlaps(at, at)
 }
 
-/// Returns the step that let Kubernetes replace the pods of `machine`, if it was lost at `at`.
-pub(crate) fn remedy_for<'a>(
-    history: &'a History,
-    machine: &str,
-    at: Moment,
-) -> Option<&'a FaultRecord> {
+/// A step that let Kubernetes replace the pods of a lost machine.
+pub(crate) struct Remedy {
+    pub(crate) begun: Moment,
+    /// The step as a scenario writes it.
+    pub(crate) step: String,
+}
+
+/// Returns the remedy for `machine`, if it was lost at `at`. Kubernetes never removes a pod from a
+/// lost node by itself, so a user's command counts if a removal followed it.
+pub(crate) fn remedy_for(history: &History, machine: &str, at: Moment) -> Option<Remedy> {
     let loss = lost(history, machine)
         .iter()
         .find(|loss| loss.contains(&at))?;
-    history.injected_faults().find(|fault| {
+    let mut faults = history.injected_faults();
+    if let Some(fault) = faults.find(|fault| {
         fault.machine == machine && fault.action.frees_pods() && loss.contains(&fault.begun)
+    }) {
+        return Some(Remedy {
+            begun: fault.begun,
+            step: fault.action.describe(&machine),
+        });
+    }
+    let mut deletions = history.pods.deletions().iter();
+    let removal = deletions
+        .find(|deletion| node_of(&deletion.pod) == machine && loss.contains(&deletion.at))?;
+    let command = history.procedures.iter().rfind(|command| {
+        loss.contains(&command.start)
+            && (command.start..command.end + COLLECTION_TIME).contains(&removal.at)
+    })?;
+    Some(Remedy {
+        begun: command.start,
+        step: "run".to_owned(),
     })
 }
 

@@ -210,9 +210,9 @@ impl ObservedRun<'_> {
                 stop.machine = Some((*machine).to_owned());
                 let remedy = remedy_for(self.history, machine, gap.start)
                     .filter(|step| step.begun < gap.end);
-                if let (Some(fault), Recovery::Automatic) = (remedy, stop.recovery) {
+                if let (Some(remedy), Recovery::Automatic) = (remedy, stop.recovery) {
                     stop.recovery = Recovery::AfterStep;
-                    stop.step = Some(fault.action.describe(machine));
+                    stop.step = Some(remedy.step);
                 }
             }
             stop

@@ -167,10 +167,15 @@ pub(crate) fn warnings(history: &History, window: &Range<Moment>) -> Vec<Finding
         if explained.contains(&path.site) {
             continue;
         }
-        explained.push(path.site.clone());
         let requests = history.clients.requests_of(client);
         let periods = disruptions(requests, window).into_iter();
-        findings.extend(periods.filter_map(|period| path.explain(requests, &period)));
+        let own: Vec<Finding> = periods
+            .filter_map(|period| path.explain(requests, &period))
+            .collect();
+        if !own.is_empty() {
+            explained.push(path.site.clone());
+        }
+        findings.extend(own);
     }
     let failed = |finding: &Finding| finding.disruption.as_ref().map_or(0, |it| it.failed);
     findings.retain(|finding| {

@@ -25,8 +25,7 @@ impl RequestPath<'_> {
     /// Describes a phase, with the setting that determines its length.
     pub(super) fn describe(&self, state: &Break<'_>, at: Moment) -> String {
         let machine = state.machine;
-        let remedy =
-            remedy_for(self.history, machine, at).map(|step| step.action.describe(&machine));
+        let remedy = remedy_for(self.history, machine, at).map(|remedy| remedy.step);
         let awaited = match state.wait {
             Wait::AddressMove if self.has_fixed_node() => format!("{machine} to return"),
             Wait::AddressMove => {

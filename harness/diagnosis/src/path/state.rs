@@ -308,7 +308,7 @@ impl RequestPath<'_> {
         let remedy = remedy_for(self.history, node, at);
         match (is_stranded, pod.terminating) {
             (false, false) => Wait::Readiness,
-            (true, _) if remedy.is_some_and(|step| step.begun <= at) => Wait::Creation,
+            (true, _) if remedy.as_ref().is_some_and(|step| step.begun <= at) => Wait::Creation,
             (true, false) if is_replaceable && self.toleration(pod).is_some() => Wait::Toleration,
             (true, true) if is_replaceable => Wait::Creation,
             (true, _) if remedy.is_some() => Wait::Intervention,

@@ -110,6 +110,8 @@ pub struct History {
     pub last_fault: Option<LastFault>,
     /// The injection or revert in flight, if any.
     pub injection: Option<Injection>,
+    /// When each user command ran.
+    pub procedures: Vec<Range<Moment>>,
     /// When the last user command ended.
     pub last_procedure_ended_at: Option<Timestamp>,
     /// When a step last changed the cluster: a fault was verified, a revert began, or a user
@@ -451,6 +453,7 @@ impl History {
                 }
             }
             EventKind::Procedure { .. } => {
+                self.procedures.push(event.began()..at);
                 self.last_procedure_ended_at = Some(event.wall);
                 self.last_cluster_change_at = Some(event.wall);
             }

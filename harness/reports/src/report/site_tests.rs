@@ -6,7 +6,7 @@ use quorate_diagnosis::FindingKind::{
     AddressLost, EarlyShutdown, EndpointsFrozen, LossUnnoticed, NoLocalPod, NoReadinessProbe,
     NoReadyPod, SingleInstance,
 };
-use quorate_diagnosis::{Finding, FindingKind, Wait};
+use quorate_diagnosis::{Finding, FindingKind, Recovery, Wait};
 use quorate_model::event::{Event, EventKind};
 use quorate_model::history::Log;
 
@@ -55,6 +55,15 @@ fn volume_move_has_phases_that_add_up_and_a_row_on_the_timeline() {
     for holder in ["worker1", "worker2"] {
         assert!(page.contains(&format!("the volume data-pg-0 is attached to {holder}")));
     }
+}
+
+#[test]
+fn command_that_taints_the_node_gets_the_credit_for_the_recovery() {
+    let recovery = |events: &[Event]| Summary::of(events).stops[0].recovery;
+    let mut events = recording("tainted-by-command");
+    assert_eq!(recovery(&events), Recovery::AfterStep);
+    events.retain(|event| !matches!(event.kind, EventKind::Procedure { .. }));
+    assert_eq!(recovery(&events), Recovery::Automatic);
 }
 
 #[test]
