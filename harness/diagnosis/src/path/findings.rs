@@ -284,7 +284,11 @@ Wait::PublishedPod => (
     fn hop_down_finding(&self, hop: &Hop<'_>, wait: Wait, at: Moment) -> Finding {
         let site = &self.site;
         let earlier = (0..=LOOKBACK_SECONDS).map(|ago| at - Duration::from_secs(ago));
-        let pods = earlier.map(|at| hop.endpoints(at)).max_by_key(Vec::len);
+        // Of equal maxima, this keeps the latest, because the pods may have just moved.
+        let pods = earlier
+            .rev()
+            .map(|at| hop.endpoints(at))
+            .max_by_key(Vec::len);
         let pods = pods.unwrap_or_default();
         let Some(first) = pods.first() else {
             let cause = format!(

@@ -1,6 +1,6 @@
 //! Lists the API objects from which a snapshot is computed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::net::IpAddr;
 
 use k8s_openapi::api::admissionregistration::v1::{
@@ -126,9 +126,23 @@ impl Objects {
     /// Reads the names of the ConfigMaps, and the Services that they mention.
     pub(crate) async fn read_config_maps(&mut self, api: &ApiServers) {
         let names = ServiceNames::new(&self.services);
-        let listed = api
-            .list_reduced("", |map| settings::reduce_config_map(&map, &names))
-            .await;
+        let used: HashSet<(&str, &str)> = self
+            .pods
+            .iter()
+            .flat_map(|pod| {
+                pod.config_maps
+                    .iter()
+                    .map(|name| (pod.namespace.as_str(), name.as_str()))
+            })
+            .collect();
+        let reduce = |mut map: ConfigMap| {
+            // Most of the text, such as dashboards, belongs to no pod.
+            if !used.contains(&(&map.namespace().unwrap_or_default(), &map.name_any())) {
+                map.data = None;
+            }
+            settings::reduce_config_map(&map, &names)
+        };
+        let listed = api.list_reduced("", reduce).await;
         let is_complete = listed.is_ok();
         let listed = known_as::<ConfigMap, _>(listed, &mut self.gaps);
         self.config_maps = is_complete.then(|| listed.into_iter().collect());

@@ -229,6 +229,19 @@ fn each_fault_gets_a_row_with_its_own_outage_and_losses() {
 }
 
 #[test]
+fn faults_in_quick_succession_each_name_their_own_node() {
+    let rounds = Summary::of(&recording("quick-moves")).rounds;
+    assert_eq!(rounds.len(), 3);
+    for round in rounds {
+        let (_, node) = round.fault.split_once(' ').unwrap();
+        for effect in round.effects {
+            let cause = effect.cause.unwrap().cause;
+            assert!(cause.ends_with(node), "{}: {cause}", round.fault);
+        }
+    }
+}
+
+#[test]
 fn single_fault_gets_no_table() {
     assert_eq!(Summary::of(&recording("ingress-node-lost")).rounds, []);
 }
