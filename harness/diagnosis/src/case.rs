@@ -13,7 +13,6 @@ use quorate_model::snapshot::{MachineSnapshot, Snapshot};
 use quorate_model::{ClientId, Moment, Subject, Symptom, SymptomKind};
 
 use crate::observed;
-
 use crate::predict::{Prediction, predict};
 
 /// Requests that ended up to this long before the failure count as recent.

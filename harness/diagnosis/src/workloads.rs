@@ -10,6 +10,7 @@ use quorate_model::SymptomKind::{
     ContainerCrashed, DataLost, EvictionRefused, NotAdmitted, PodsMissing, PodsNotReady,
 };
 use quorate_model::event::Pod;
+use quorate_model::history::History;
 use quorate_model::snapshot::PodSnapshot;
 use quorate_model::{Moment, Owner, Subject};
 
@@ -20,7 +21,6 @@ use crate::observed::{is_dead, is_lost, is_not_ready};
 use crate::observed::{node_of, settings};
 use crate::text::{application, list};
 use crate::{Finding, FindingKind, data, eviction, remedy};
-use quorate_model::history::History;
 
 pub(crate) fn causes(case: &Case<'_>) -> Vec<Finding> {
     let pods = case

@@ -8,10 +8,9 @@ use quorate_model::event::{Pod, Ready};
 
 use super::volumes::{has_predecessor, wait_for_volume};
 use super::{Hop, RequestPath};
-use crate::observed::{self, remedy_for};
-
 use crate::disruption::Wait;
 use crate::graph::{self, Outcome, Thing};
+use crate::observed::{self, remedy_for};
 use crate::observed::{is_not_ready, settings};
 use crate::observed::{lost, node_of};
 

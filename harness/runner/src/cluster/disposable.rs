@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::{LocalBoxFuture, try_join, try_join_all};
+use futures::future::{LocalBoxFuture, try_join};
 use quorate_engine::failure::{Failure, Result, run_error};
 use quorate_model::event::{FileRole, Phase};
 use quorate_providers::machine::built::BuiltMachines;
@@ -12,7 +12,7 @@ use quorate_providers::machine::providers;
 use quorate_providers::machine::site::{MachineSite, VmBox};
 
 use super::volumes::Volumes;
-use super::{RunContext, RunOutcome, balancer, disk_space, images, refused};
+use super::{RunContext, RunOutcome, balancer, disk_space, images, refused, restarts};
 use crate::execute::Execution;
 use crate::state::RunDirectory;
 use crate::testbed::{ClusterCondition, PersistentClusterState, Testbed, secrets};
@@ -162,7 +162,7 @@ impl<'a> DisposableCluster<'a> {
                 )
                 .await
                 .map_err(run_error)?;
-                clear_restarts(testbed).await
+                restarts::forget(testbed).await
             };
             let objects = async {
                 let client = testbed.access.through_balancer().await.map_err(run_error)?;
@@ -174,16 +174,4 @@ impl<'a> DisposableCluster<'a> {
         };
         testbed.finish_span(&span, timeout, work).await
     }
-}
-
-/// Resets kubelet's restart backoff, so that containers restart as quickly as on a new cluster.
-async fn clear_restarts(Testbed { fleet, .. }: &Testbed) -> Result<()> {
-    let each = fleet.machines().map(async |machine| {
-        let ssh = fleet.ssh(&machine.name).map_err(run_error)?;
-        ssh.script(include_str!("forget-restarts.sh"), &[])
-            .output()
-            .await
-            .map_err(run_error)
-    });
-    try_join_all(each).await.map(drop)
 }

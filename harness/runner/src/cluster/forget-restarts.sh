@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Restarts kubelet to reset its restart backoff, if any container has restarted recently. Otherwise,
-# the container's next restart would take twice as long.
+# the container's next restart would take twice as long. Prints whether it did.
 set -euo pipefail
 shopt -s nullglob
 # The backoff resets after ten minutes. Each container attempt has a numbered log file.
@@ -9,8 +9,6 @@ since=$((EPOCHSECONDS - (age < 600 ? age : 600)))
 for log in /var/log/pods/*/*/[1-9]*.log; do
   if [ "$(stat --format %W "$log" || echo 0)" -ge "$since" ]; then
     systemctl restart kubelet
-    # A restarted kubelet reports its pods as not ready for up to one probe period. Wait, so that
-    # the health check runs afterwards.
-    exec sleep 10
+    exec echo restarted
   fi
 done

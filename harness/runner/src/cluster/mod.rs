@@ -20,6 +20,7 @@ pub mod persistent;
 mod prepare;
 mod refused;
 mod removal;
+mod restarts;
 mod reusable;
 mod reuse;
 mod settings;

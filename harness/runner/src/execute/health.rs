@@ -133,7 +133,6 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
         .unwrap_or_default();
     if ready != wanted {
         if testbed.scenario.cluster.disposable
-            && !testbed.was_healthy()
             && let Err(error) = speed_up_dns(api).await
         {
             tracing::debug!(%error, "failed to trigger the CoreDNS readiness probe");

@@ -26,7 +26,7 @@ use crate::testbed::Testbed;
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a new route gets to report its address. Some controllers update it once a minute.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(75);
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_millis(400);
 
 /// Starts the clients among `clients` that probe sites, and verifies that the sites which `steps`
 /// select machines by exist. Fails if a site is missing, has no address, or is not trusted.

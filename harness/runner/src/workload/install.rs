@@ -328,7 +328,7 @@ impl<'a> Installer<'a> {
                 }
                 Err(error) => span.progress(error.to_string()),
             }
-            sleep(2 * POLL_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

@@ -20,6 +20,8 @@ use crate::render::RenderedPart;
 use crate::state::{Entry, OwnedObjects};
 use crate::testbed::Testbed;
 
+/// The number of objects that are deleted at once.
+const PARALLEL_REMOVALS: usize = 16;
 /// The timeout for removing the workload. Databases can be slow to shut down.
 pub(crate) const REMOVAL_TIMEOUT: Duration = Duration::from_secs(360);
 /// How long after a run's last event an in-flight request may still create an object.
@@ -217,7 +219,8 @@ fn removal_priority(object: &Object) -> u8 {
     }
 }
 
-/// Deletes objects in reverse order and waits until they are gone. The caller must set a timeout.
+/// Deletes objects in reverse order, those of one priority together, and waits until they are gone.
+/// The caller must set a timeout.
 ///
 /// Keeps objects that may belong to someone else, such as those created after `ended`, the end of
 /// the run. Returns a note for each kept object.
@@ -231,20 +234,24 @@ pub(crate) async fn remove(
         owned,
         ended: ended.unwrap_or(Timestamp::MAX),
     };
-    let mut kept = Vec::new();
-    for object in owned.objects.iter().rev() {
-        loop {
-            match delete(client, object, &ownership).boxed_local().await {
-                Ok(Deletion::Done) => break,
-                Ok(Deletion::Refused(why)) => {
-                    kept.push(kept_note(object, &why));
-                    break;
-                }
-                Ok(Deletion::InProgress) => report(format!("{object} still exists")),
-                Err(error) => report(format!("cannot delete {object}: {error}")),
-            }
-            tokio::time::sleep(POLL_INTERVAL / 2).await;
+    let remove_one = async |object: &Object| loop {
+        match delete(client, object, &ownership).boxed_local().await {
+            Ok(Deletion::Done) => return None,
+            Ok(Deletion::Refused(why)) => return Some(kept_note(object, &why)),
+            Ok(Deletion::InProgress) => report(format!("{object} still exists")),
+            Err(error) => report(format!("cannot delete {object}: {error}")),
         }
+        tokio::time::sleep(POLL_INTERVAL / 2).await;
+    };
+    let mut kept = Vec::new();
+    let groups = owned
+        .objects
+        .chunk_by(|one, other| removal_priority(one) == removal_priority(other));
+    for group in groups.rev() {
+        let removed = stream::iter(group.iter().rev())
+            .map(&remove_one)
+            .buffered(PARALLEL_REMOVALS);
+        kept.extend(removed.collect::<Vec<_>>().await.into_iter().flatten());
     }
     kept
 }

@@ -2,7 +2,6 @@
 
 use minijinja::context;
 use quorate_engine::failure::{Result, run_error};
-
 use quorate_model::{MOVABLE_STORAGE_CLASS, STORAGE_CLASS};
 use quorate_remote::template::render;
 

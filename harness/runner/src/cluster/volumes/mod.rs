@@ -20,8 +20,6 @@ use minijinja::context;
 use minijinja::value::Serde;
 use quorate_model::NodeName;
 use quorate_model::problem::Error;
-use serde_json::json;
-
 use quorate_model::timeouts::timeout_multiplier;
 use quorate_providers::machine::built::BuiltMachines;
 use quorate_providers::machine::disk::Disk;
@@ -30,6 +28,7 @@ use quorate_remote::access::{Access, decode_object};
 use quorate_remote::process::{Command, ProcessError};
 use quorate_remote::ssh::Ssh;
 use quorate_remote::template::render;
+use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use self::attachments::Attachment;
@@ -60,7 +59,6 @@ pub(super) struct Volumes {
     masters: Vec<Ipv4Addr>,
     /// Provisioning errors on reachable nodes, keyed by claim as `NAMESPACE/NAME`.
     problems: RefCell<BTreeMap<String, String>>,
-
     /// The movable volumes, and where each is attached.
     attachments: RefCell<BTreeMap<MovableVolume, Attachment>>,
 }
