@@ -208,7 +208,9 @@ impl RequestPath<'_> {
             if finding.is_some() {
                 last.state.wait = Wait::Reconnection;
             }
-            finding = finding.or_else(|| self.blocked(&last.state));
+            finding = finding
+                .or_else(|| self.unready_without_dependency(&last.state, last.time.start))
+                .or_else(|| self.blocked(&last.state));
         }
         let finding = finding.or_else(|| self.main_cause(&stretches, failed, failed(period)))?;
         let phases = stretches.iter().map(|stretch| DisruptionPhase {
@@ -230,6 +232,35 @@ impl RequestPath<'_> {
             disruption: Some(disruption),
             ..finding
         })
+    }
+
+    /// Explains pods that turned unready at `at` without a fault, after a Service that they call had
+    /// failed. The site's requests did not need that Service, or its break would have been the state.
+    fn unready_without_dependency(&self, state: &Break<'_>, at: Moment) -> Option<Finding> {
+        let pod = state.pod.filter(|pod| {
+            state.is_total && state.wait == Wait::Readiness && self.has_served(pod, at)
+        })?;
+        let has_restarted = self
+            .history
+            .pods
+            .current()
+            .get(&pod.pod)
+            .is_none_or(|now| now.started != pod.started);
+        let is_called = |other: &Break<'_>| {
+            other.is_total
+                && other.hop.is_some_and(|hop| {
+                    self.hops[hop]
+                        .calls
+                        .last()
+                        .is_some_and(|call| call.workload == pod.owner)
+                })
+        };
+        let (called, _) = self
+            .breaks(at)
+            .into_iter()
+            .find(|(other, _)| is_called(other))
+            .filter(|_| !has_restarted)?;
+        Some(self.probe_finding(&self.hops[state.hop?], pod, &self.hops[called.hop?]))
     }
 
     /// Explains a hop without pods by what Kubernetes reports about their replacements.

@@ -111,6 +111,23 @@ impl RequestPath<'_> {
         }
     }
 
+    /// Explains a hop whose `pod` fails its readiness probe while the hop `called` is down.
+    pub(super) fn probe_finding(&self, hop: &Hop<'_>, pod: &Pod, called: &Hop<'_>) -> Finding {
+        let cause = format!(
+            "{}, whose pods all became unready after Service {} had lost its pods",
+            self.needs(hop, pod),
+            called.service
+        );
+        let fix = format!(
+            "if the `readinessProbe` checks Service {}, remove that check: the site worked without it",
+            called.service
+        );
+        Finding {
+            path: self.describe_path(called, &[]),
+            ..Finding::new(FindingKind::NoReadyPod, cause).fix(fix)
+        }
+    }
+
     pub(super) fn finding(&self, state: &Break<'_>, at: Moment) -> Finding {
         let Some(hop) = state.hop.map(|index| &self.hops[index]) else {
             return self.address_finding(state, at);

@@ -150,7 +150,7 @@ impl RequestPath<'_> {
     }
 
     /// Whether the pod was ready before `at`, and no fault has hit its node.
-    fn has_served(&self, pod: &Pod, at: Moment) -> bool {
+    pub(super) fn has_served(&self, pod: &Pod, at: Moment) -> bool {
         let mut reports = self.history.pods.reports_of(&pod.pod).iter();
         reports.any(|(since, report)| *since <= at && report.uid == pod.uid && report.ready)
             && self

@@ -8,6 +8,7 @@ mod foreign_routes;
 mod gateway_api;
 mod mentions;
 mod objects;
+mod outline;
 mod placement;
 mod pods;
 mod request_path;

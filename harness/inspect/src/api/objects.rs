@@ -14,6 +14,7 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::APIService;
 use kube::ResourceExt;
+use kube::api::ApiResource;
 use quorate_model::ForeignRoute;
 use quorate_model::Owner;
 use quorate_model::gap::Gap;
@@ -21,7 +22,9 @@ use quorate_model::snapshot::Singleton;
 use quorate_model::{NodeMapping, NodeName, Route};
 use serde_json::{Value, json};
 
+use super::full_name;
 use super::mentions::ServiceNames;
+use super::outline::Outline;
 use super::pods::{PodRecord, Reducer};
 use super::servers::{known, known_as};
 use super::settings::{self, ConfigMaps};
@@ -73,12 +76,15 @@ impl Objects {
         let services = api.list::<Service>("").await;
         let names = ServiceNames::new(services.as_deref().unwrap_or_default());
         let mut reducer = Reducer::new(visible, &names);
+        let deployment_kind = ApiResource::erase::<Deployment>(&());
         let unfinished = "status.phase!=Succeeded,status.phase!=Failed";
         let (nodes, namespaces, pods, deployments, endpoints, routes, volumes, budgets, others) = tokio::join!(
             api.list::<Node>(""),
             api.list::<Namespace>(""),
             api.list_reduced(unfinished, |pod| reducer.reduce(pod)),
-            api.list_reduced("", |deployment| settings::singleton(&deployment)),
+            api.list_kind(&deployment_kind, "", |deployment| settings::singleton(
+                &deployment
+            )),
             api.list::<Endpoints>(""),
             request_path::routes(api),
             api.list::<PersistentVolume>(""),
@@ -135,14 +141,16 @@ impl Objects {
                     .map(|name| (pod.namespace.as_str(), name.as_str()))
             })
             .collect();
-        let reduce = |mut map: ConfigMap| {
+        let reduce = |map: Outline| {
             // Most of the text, such as dashboards, belongs to no pod.
-            if !used.contains(&(&map.namespace().unwrap_or_default(), &map.name_any())) {
-                map.data = None;
+            if used.contains(&(&map.namespace().unwrap_or_default(), &map.name_any())) {
+                settings::reduce_config_map(&map, &names)
+            } else {
+                (full_name(&map), BTreeSet::new())
             }
-            settings::reduce_config_map(&map, &names)
         };
-        let listed = api.list_reduced("", reduce).await;
+        let kind = ApiResource::erase::<ConfigMap>(&());
+        let listed = api.list_kind(&kind, "", reduce).await;
         let is_complete = listed.is_ok();
         let listed = known_as::<ConfigMap, _>(listed, &mut self.gaps);
         self.config_maps = is_complete.then(|| listed.into_iter().collect());

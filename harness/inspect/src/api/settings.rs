@@ -3,9 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::apps::v1::DeploymentSpec;
-use k8s_openapi::api::core::v1::{ConfigMap, Pod, PodSpec};
+use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use kube::ResourceExt;
 use quorate_model::event::names::{DOES_NOT_NEED, NEEDS};
 use quorate_model::snapshot::{Evidence, Singleton};
@@ -13,6 +11,7 @@ use quorate_model::{Owner, OwnerKind};
 
 use super::full_name;
 use super::mentions::ServiceNames;
+use super::outline::Outline;
 
 /// Pods mount these directories to reach the node itself, not to store data.
 const SYSTEM_PATHS: [&str; 10] = [
@@ -94,12 +93,12 @@ impl Settings {
 pub(super) type ConfigMaps = BTreeMap<String, BTreeSet<String>>;
 
 pub(super) fn reduce_config_map(
-    map: &ConfigMap,
+    map: &Outline,
     services: &ServiceNames,
 ) -> (String, BTreeSet<String>) {
     let namespace = map.namespace().unwrap_or_default();
-    let entries = map.data.iter().flatten();
-    let mentioned = entries.flat_map(|(key, text)| {
+    let entries = map.entries();
+    let mentioned = entries.iter().flat_map(|(key, text)| {
         // The name of a file says nothing about its lines.
         let key = if text.trim_end().contains('\n') {
             ""
@@ -111,16 +110,10 @@ pub(super) fn reduce_config_map(
     (full_name(map), mentioned.collect())
 }
 
-pub(super) fn singleton(deployment: &Deployment) -> Option<(Owner, Singleton)> {
-    // `spec` is optional only in some versions of the API.
-    let spec = Option::<&DeploymentSpec>::from(&deployment.spec)?;
-    let strategy = spec
-        .strategy
-        .as_ref()
-        .and_then(|strategy| strategy.type_.as_deref());
+pub(super) fn singleton(deployment: &Outline) -> Option<(Owner, Singleton)> {
     let sign = match deployment.owner_references().first() {
         Some(manager) => Singleton::Managed(manager.kind.clone()),
-        None if strategy == Some("Recreate") => Singleton::Recreate,
+        None if deployment.strategy() == Some("Recreate") => Singleton::Recreate,
         None => return None,
     };
     let owner = Owner::new(

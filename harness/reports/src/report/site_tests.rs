@@ -185,6 +185,10 @@ fn failures_behind_a_site_get_their_root_cause() {
         ("liveness-kills-recovery", "livenessProbe"),
         ("regenerated-password", "WRONGPASS"),
         ("never-resubscribes", "is back"),
+        (
+            "unready-without-cache",
+            "after Service support/cache had lost",
+        ),
     ] {
         let summary = Summary::of(&recording(name));
         let finding = finding(&summary).unwrap_or_else(|| panic!("{name} has no finding"));

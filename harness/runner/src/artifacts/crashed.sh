@@ -22,7 +22,7 @@ errors() {
   text=$(grep --text '[^[:space:]]' | cut --characters -400 || true)
   grep -E '"level":"(fatal|panic)"' <<< "$text" | tail -n 1 ||
     grep -E '^(panic|fatal error): ' <<< "$text" | tail -n 1 ||
-    grep -v '"level":"info"' <<< "$text" |
+    grep -vE '"level":"info"|\bWARN(ING)?\b' <<< "$text" |
     grep -iE 'error|fail|fatal|panic|invalid|unknown|unable|cannot|not (defined|found)|no such|refused|denied' | tail -n 5 ||
     tail -n 5 <<< "$text"
 }

@@ -155,6 +155,19 @@ fn crashed_ignores_containers_that_cannot_be_inspected() {
 }
 
 #[test]
+fn crashed_does_not_take_a_warning_for_the_error() {
+    let mut containers = HEALTHY.to_vec();
+    containers[0] = ("etcd", "EXITED", 5);
+    let output = crashed(
+        &containers,
+        "# WARNING saving may fail\n# Bad file format\n",
+        "",
+        0,
+    );
+    assert!(output.trim_end().ends_with("# Bad file format"), "{output}");
+}
+
+#[test]
 fn crashed_omits_stack_traces() {
     let trace = "zap.(*Logger).Panicf()\n".repeat(6);
     let log = format!(
