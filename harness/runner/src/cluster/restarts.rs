@@ -2,69 +2,90 @@
 
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use kube::Api;
 use kube::api::ListParams;
+use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, run_error};
 use quorate_model::NodeName;
+use tokio::time::{sleep, timeout};
 
 use crate::testbed::Testbed;
+use crate::workload::{POLL_INTERVAL, probes};
 
 /// The default period of a probe, and the longest wait for one.
 const PROBE_PERIOD: Duration = Duration::from_secs(10);
 
-/// Restarts the kubelets that have a backoff. A restarted kubelet reports a pod as not ready until
-/// it has probed it, so this waits for that before the health check can begin.
+/// Restarts the kubelets that have a backoff.
 pub(super) async fn forget(testbed: &Testbed) -> Result<()> {
+    let client = testbed.access.through_balancer().await.map_err(run_error)?;
+    let before = probed_pods(&client).await;
     let each = testbed.fleet.machines().map(async |machine| {
         let ssh = testbed.fleet.ssh(&machine.name).map_err(run_error)?;
         let script = ssh.script(include_str!("forget-restarts.sh"), &[]);
-        if !script
-            .output()
-            .await
-            .map_err(run_error)?
-            .stdout
-            .trim()
-            .is_empty()
-        {
-            let pods = list_pods(testbed).await;
-            let period = pods.map_or(PROBE_PERIOD, |pods| {
-                longest_probe_period(&pods, machine.name.as_str())
-            });
-            tokio::time::sleep(period).await;
+        if !script.output().await.map_err(run_error)?.stdout.is_empty() {
+            let probed = await_probes(&client, before.as_deref(), machine.name.as_str());
+            // Newer kubelets keep their pods ready, so there may be nothing to see.
+            let _ = timeout(PROBE_PERIOD, probed).await;
         }
         Ok(())
     });
     try_join_all(each).await.map(drop)
 }
 
-async fn list_pods(testbed: &Testbed) -> Option<Vec<Pod>> {
-    let pods: Api<Pod> = Api::all(testbed.access.through_balancer().await.ok()?);
-    Some(pods.list(&ListParams::default()).await.ok()?.items)
+/// Waits until the machine's pods have become ready again. A restarted kubelet reports a pod as not
+/// ready until it has probed it, which must not happen after the health check.
+async fn await_probes(client: &Client, before: Option<&[Pod]>, machine: &str) {
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let (Some(before), Some(now)) = (before, probed_pods(client).await) else {
+            continue;
+        };
+        let waiting = not_yet_probed(before, &now, machine);
+        if waiting.is_empty() {
+            return;
+        }
+        join_all(waiting.into_iter().map(|pod| probes::trigger(client, pod))).await;
+    }
 }
 
-fn longest_probe_period(pods: &[Pod], machine: &str) -> Duration {
-    let specs = pods.iter().flat_map(|pod| &pod.spec);
-    let here = specs.filter(|spec| {
-        spec.node_name
-            .as_ref()
-            .is_some_and(|node| NodeName(node).short() == machine)
-    });
-    let containers = here.flat_map(|spec| {
-        spec.containers
-            .iter()
-            .chain(spec.init_containers.iter().flatten())
-    });
-    let probes = containers
-        .flat_map(|container| [&container.readiness_probe, &container.startup_probe])
-        .flatten();
-    let periods = probes.map(|probe| {
-        probe.period_seconds.map_or(PROBE_PERIOD, |seconds| {
-            Duration::from_secs(seconds.unsigned_abs().into())
+async fn probed_pods(client: &Client) -> Option<Vec<Pod>> {
+    let all: Api<Pod> = Api::all(client.clone());
+    let mut pods = all.list(&ListParams::default()).await.ok()?.items;
+    pods.retain(|pod| {
+        let mut containers = pod.spec.iter().flat_map(|spec| {
+            spec.containers
+                .iter()
+                .chain(spec.init_containers.iter().flatten())
+        });
+        containers.any(|container| {
+            container.readiness_probe.is_some() || container.startup_probe.is_some()
         })
     });
-    periods.max().unwrap_or_default().min(PROBE_PERIOD)
+    Some(pods)
+}
+
+fn not_yet_probed<'a>(before: &[Pod], now: &'a [Pod], machine: &str) -> Vec<&'a Pod> {
+    let is_here = |pod: &&Pod| {
+        let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
+        node.is_some_and(|node| NodeName(node).short() == machine)
+    };
+    let has_turned_ready = |pod: &Pod| {
+        let old = before.iter().find(|old| old.uid() == pod.uid());
+        ready_since(pod) > old.and_then(ready_since)
+    };
+    now.iter()
+        .filter(is_here)
+        .filter(|pod| !has_turned_ready(pod))
+        .collect()
+}
+
+fn ready_since(pod: &Pod) -> Option<Timestamp> {
+    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
+    let ready =
+        conditions.find(|condition| condition.type_ == "Ready" && condition.status == "True")?;
+    Some(ready.last_transition_time.as_ref()?.0)
 }
 
 #[cfg(test)]
@@ -74,13 +95,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn wait_covers_the_slowest_probe_on_the_machine() {
-        let pods = [("worker1", json!({ "periodSeconds": 2 })), ("worker2", json!({})), ("worker3", json!(null))].map(|(node, probe)| -> Pod {
-            let spec = json!({ "nodeName": node, "containers": [{ "name": "a", "readinessProbe": probe }] });
-            serde_json::from_value(json!({ "metadata": {}, "spec": spec })).unwrap()
-        });
-        let seconds = ["worker1", "worker2", "worker3"]
-            .map(|machine| longest_probe_period(&pods, machine).as_secs());
-        assert_eq!(seconds, [2, 10, 0]);
+    fn pod_counts_as_probed_once_it_has_turned_ready_again() {
+        let pod = |status: &str, second: u8| -> [Pod; 1] {
+            let ready = json!({ "type": "Ready", "status": status, "lastTransitionTime": format!("2027-01-01T00:00:0{second}Z") });
+            let pod = json!({ "metadata": {}, "spec": { "nodeName": "worker1", "containers": [] }, "status": { "conditions": [ready] } });
+            [serde_json::from_value(pod).unwrap()]
+        };
+        let before = pod("True", 1);
+        for (now, machine, waiting) in [
+            (pod("True", 1), "worker1", 1),
+            (pod("False", 5), "worker1", 1),
+            (pod("True", 6), "worker1", 0),
+            (pod("True", 1), "worker2", 0),
+        ] {
+            assert_eq!(
+                not_yet_probed(&before, &now, machine).len(),
+                waiting,
+                "{now:?}"
+            );
+        }
     }
 }

@@ -4,11 +4,10 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::{ListParams, Patch, PatchParams};
-use kube::{Api, Client, ResourceExt};
+use kube::api::ListParams;
+use kube::{Api, Client};
 use quorate_engine::failure::{Failure, Result, cluster_failure, run_error};
 use quorate_model::event::EventKind;
 use quorate_model::problem::Error;
@@ -18,10 +17,10 @@ use quorate_model::{
 use quorate_remote::clock::Clock;
 use quorate_remote::fleet::Fleet;
 use quorate_remote::process::ProcessError;
-use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use crate::testbed::Testbed;
+use crate::workload::probes;
 
 /// The timeout for one script. The scripts give up on their own after 100 s.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);
@@ -146,18 +145,14 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
     Ok(())
 }
 
-/// Annotates the CoreDNS pods, because any pod update makes kubelet probe immediately. The first
-/// probe usually comes too early, and the second would take another ten seconds.
+/// Triggers the probes of the CoreDNS pods, whose first probe usually comes too early.
 async fn speed_up_dns(api: &Client) -> kube::Result<()> {
     let pods: Api<Pod> = Api::namespaced(api.clone(), "kube-system");
     let running = ListParams::default()
         .labels(DNS_LABEL)
         .fields("status.phase=Running");
-    let annotations = json!({ "quorate/probe": Timestamp::now() });
-    let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
     for pod in pods.list(&running).await? {
-        pods.patch(&pod.name_any(), &PatchParams::default(), &patch)
-            .await?;
+        probes::trigger(api, &pod).await?;
     }
     Ok(())
 }

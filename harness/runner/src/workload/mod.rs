@@ -15,6 +15,7 @@ pub(crate) mod names;
 pub(crate) mod objects;
 pub(crate) mod observer_pods;
 pub(crate) mod owned;
+pub(crate) mod probes;
 mod ready;
 pub(crate) mod storage;
 pub(crate) mod test_namespace;
