@@ -30,6 +30,7 @@ pub(crate) fn run(args: &Args) -> Exit {
     crate::cluster::require_valid(args.cluster.as_deref())?;
     let options = LoadOptions {
         cluster: args.cluster.clone(),
+        default_topology: crate::cluster::persistent_topology(),
         ..LoadOptions::default()
     };
     let mut problems = Problems::default();

@@ -550,9 +550,7 @@ fn dump_gives_the_findings_of_the_live_cluster_and_names_missing_kinds() {
 fn every_finding_on_the_recorded_clusters_has_a_valid_scenario() {
     let api = FakeApi::start(Access::ReadOnly);
     let directory = api.directory.path();
-    // A command may install anything, so the objects that the scenarios name need no manifests.
-    let topology = "extends: stacked-3\nworkload: [{ command: ./install }]";
-    fs::write(directory.join("site.yaml"), topology).unwrap();
+
     let mut count = 0;
     for entry in fs::read_dir("../../tests/misconfigured/snapshots").unwrap() {
         let saved = duct::cmd!("zcat", entry.unwrap().path()).read().unwrap();
@@ -565,7 +563,7 @@ fn every_finding_on_the_recorded_clusters_has_a_valid_scenario() {
             .filter_map(|finding| finding["test"].as_str())
         {
             fs::write(directory.join("test.yaml"), test).unwrap();
-            let plan = command(["plan", "test.yaml", "--topology", "site.yaml"])
+            let plan = command(["plan", "test.yaml", "--topology", "stacked-3"])
                 .dir(directory)
                 .run()
                 .unwrap();

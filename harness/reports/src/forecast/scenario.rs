@@ -120,7 +120,13 @@ fn checks(Finding { prediction, .. }: &Finding) -> Option<Vec<String>> {
     if !is_countable || matches!(prediction.rule, Rule::Quorum | Rule::NoFailover) {
         return None;
     }
-    let workload = format!("{}: {}", owner.kind.as_str(), owner.qualified_name());
+    // With its namespace, the workload need not be in a manifest that Quorate knows.
+    let workload = format!(
+        "{}: {}/{}",
+        owner.kind.as_str(),
+        owner.namespace,
+        owner.name
+    );
     let check = format!("expect: {{ {workload}, pods: at-least 1, within: 10s }}");
     Some(vec!["hold: 90s".to_owned(), check])
 }

@@ -133,7 +133,8 @@ fn effect(
     );
     let outages = requests.iter().flat_map(|requests| &requests.outages);
     let longest = outages.copied().max_by_key(Outage::duration);
-    let reverted = fault.period().end;
+    // A database can be back before Quorate has finished verifying its node's start.
+    let reverted = fault.ended_at.unwrap_or(Moment::NEVER);
     let audit = match client {
         ClientId::Writer(application, _) => history.clients.audit(Some(application)),
         _ => None,

@@ -246,6 +246,18 @@ fn faults_in_quick_succession_each_name_their_own_node() {
 }
 
 #[test]
+fn rounds_start_from_the_first_placement_once_the_pods_are_back() {
+    let summary = Summary::of(&recording("each-node-fixed"));
+    assert_eq!(summary.rounds.len(), 5);
+    assert!(summary.rounds.iter().all(|round| round.moved.is_empty()));
+    let needed_revert = summary.rounds[1]
+        .effects
+        .iter()
+        .map(|effect| effect.needed_revert);
+    assert_eq!(Vec::from_iter(needed_revert), [false, true]);
+}
+
+#[test]
 fn single_fault_gets_no_table() {
     assert_eq!(Summary::of(&recording("ingress-node-lost")).rounds, []);
 }

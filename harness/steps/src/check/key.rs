@@ -68,8 +68,9 @@ impl<'a> CheckYaml<'a> {
     ) -> Option<String> {
         let node = self.get(key)?;
         let name = name::decode_object(node, kind, problems)?;
-        self.scope
-            .has_object(&[kind], &name, &node.place, problems)
+        // `default/NAME` names an object that was installed by other means, as any other namespace does.
+        let has_namespace = node.place.text().contains('/');
+        (has_namespace || self.scope.has_object(&[kind], &name, &node.place, problems))
             .then_some(name)
     }
 
