@@ -233,7 +233,7 @@ mod tests {
             .push(serde_json::from_value(db).unwrap());
         let metrics = of(&summary);
         assert_eq!(metrics["db.lost-writes"].samples.0, [Some(2.0)]);
-        let failed = &metrics["http://master1:30081/.failed-requests"];
+        let failed = &metrics["http://one-master:30081/.failed-requests"];
         assert!(failed.samples.0[0] > Some(5.0), "{failed:?}");
     }
 
