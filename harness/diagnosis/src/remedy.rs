@@ -1,7 +1,7 @@
 //! The fixes that both predictions and diagnoses suggest, checked against the workload.
 
 use quorate_model::OwnerKind;
-use quorate_model::snapshot::{NodeConstraint, PodSnapshot, Singleton, Snapshot};
+use quorate_model::snapshot::{Dependency, NodeConstraint, PodSnapshot, Singleton, Snapshot};
 
 /// The taint detaches volumes, so a node that is still writing to them would corrupt the data.
 pub(crate) const OUT_OF_SERVICE: &str =
@@ -11,6 +11,22 @@ pub(crate) fn has_data(pod: &PodSnapshot) -> bool {
     pod.volume.is_some()
         || pod.host_path.is_some()
         || matches!(pod.tie, Some(NodeConstraint::Claim(_)))
+}
+
+/// Whether `pod` serves a database's port. A proxy does too, but calls the database behind it.
+fn is_database(snapshot: &Snapshot, pod: &PodSnapshot) -> bool {
+    let has_port = |service: &String| {
+        let ports = snapshot.service(service).map(|service| &service.ports);
+        ports
+            .and_then(|all| all.first())
+            .is_some_and(|port| port.is_database)
+    };
+    let is_proxy_call = |call: &Dependency| {
+        pod.owner.as_ref() == Some(&call.workload)
+            && !pod.services.contains(&call.service)
+            && has_port(&call.service)
+    };
+    pod.services.iter().any(has_port) && !snapshot.dependencies.iter().any(is_proxy_call)
 }
 
 pub(crate) fn replicate_data(pod: &PodSnapshot, places: &str) -> String {
@@ -38,7 +54,7 @@ pub(crate) fn redundancy(
     if replicas > 1 {
         return format!("spread the pods across {places} (`topologySpreadConstraints`)");
     }
-    if has_data(pod) {
+    if has_data(pod) || is_database(snapshot, pod) {
         return replicate_data(pod, places);
     }
     let reason = match owner.and_then(|owner| snapshot.singletons.get(owner)) {

@@ -9,7 +9,7 @@ use quorate_model::snapshot::{
 };
 
 use super::index::Index;
-use super::tests::{WORKERS, site_impact, volume, with_site};
+use super::tests::{WORKERS, service, site_impact, volume, with_site};
 use crate::graph::Thing;
 use crate::predict::Effect::{Degraded, Down};
 use crate::predict::tests::{WEB, healthy, pod, web, with_web};
@@ -221,6 +221,23 @@ fn singleton_is_not_told_to_add_replicas() {
     for snapshot in [with_directory, with_id] {
         assert!(first(&snapshot).fix.contains("do not just raise"));
     }
+}
+
+#[test]
+fn database_without_a_volume_is_not_told_to_add_replicas_but_its_proxy_is() {
+    let mut snapshot = with_web(&["worker1"]);
+    snapshot.services = vec![
+        service("shop/web", "10.96.0.8"),
+        service("shop/db", "10.96.0.9"),
+    ];
+    for port in snapshot.services.iter_mut().flat_map(|it| &mut it.ports) {
+        port.is_database = true;
+    }
+    assert!(first(&snapshot).fix.contains("do not just raise"));
+    snapshot
+        .dependencies
+        .push(calls(WEB, "shop/db", Evidence::Arguments));
+    assert!(first(&snapshot).fix.contains("run two or more pods"));
 }
 
 #[test]
