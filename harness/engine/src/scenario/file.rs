@@ -75,7 +75,7 @@ pub static SCENARIO: Table = Table {
         ),
         Field::optional(
             "keep-going: true",
-            "Run the remaining steps after a threshold of a site or application is exceeded, and fail at the end. `next-node` and its kin then start with the machines that `quorate check` ranks worst. On a built cluster without checks under `always`, each round starts with the pods back on their first nodes. Default: false",
+            "Run the remaining steps after a threshold of a site or application is exceeded, and fail at the end. `next-node` and its kin then start with the machines that `quorate check` ranks worst. On a built cluster, pods return to their first nodes between rounds, if `always` has only thresholds. Default: false",
             boolean_schema,
         ),
         Field::optional(
