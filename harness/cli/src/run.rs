@@ -61,8 +61,8 @@ pub(crate) struct Args {
 
     /// Run each scenario N times
     ///
-    /// Without this option, a scenario runs once. With --baseline, it is repeated only if its first
-    /// run looks worse.
+    /// Without this option, a scenario runs once. With --baseline, it is repeated only while it
+    /// looks worse.
     #[arg(short = 'n', long, value_name = "N", value_parser = count, help_heading = BATCH)]
     count: Option<usize>,
     /// Run up to N scenarios in parallel, each on its own cluster

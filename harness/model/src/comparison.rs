@@ -24,7 +24,7 @@ pub struct Comparison {
     pub alpha: f64,
     /// The number of new runs required for statistical significance. Set only if there are too few.
     pub needed: Option<usize>,
-    /// Whether no metric is worse than its baseline by half its tolerance. One run is then enough.
+    /// Whether the runs are so close to the baseline that no more are needed.
     #[serde(default)]
     pub looks_normal: bool,
     /// The result for each metric.

@@ -188,7 +188,7 @@ impl Job {
         ended.and(removed)
     }
 
-    /// Runs the scenario once, and again if it looks worse than its baseline, appending to `runs`.
+    /// Runs the scenario once, and again while it looks worse than its baseline, appending to `runs`.
     async fn repeat(
         &mut self,
         runs: &mut Vec<Finished>,
@@ -226,7 +226,7 @@ impl Job {
                 cluster.leave().map_err(Error::run_error)?;
             }
             runs.push(run.map_err(Error::run_error)?);
-            if number == 1 && !comparisons.iter().any(Comparison::needs_more_runs) {
+            if !comparisons.iter().any(Comparison::needs_more_runs) {
                 break;
             }
         }

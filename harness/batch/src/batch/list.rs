@@ -61,7 +61,7 @@ impl Batch {
         }
         let mut queue = Queue {
             entries: Vec::new(),
-            first_run: None,
+            repetition: None,
             reuses_clusters: list.scenarios.len() > 1 && list.options.uses_persistent,
             is_repeated: count.is_some_and(|count| count > 1),
             has_baseline: saves_baseline || list.baseline.is_some(),
@@ -102,8 +102,8 @@ impl Batch {
 /// The runs that have not started yet.
 struct Queue {
     entries: Vec<Entry>,
-    /// The scenario that has just had its first run, and may need its repetitions.
-    first_run: Option<Entry>,
+    /// The scenario that has just run, and may need another run.
+    repetition: Option<Entry>,
     reuses_clusters: bool,
     is_repeated: bool,
     has_baseline: bool,
@@ -113,7 +113,7 @@ struct Entry {
     spec: RunSpec,
     /// The number of runs that have not started yet.
     remaining: usize,
-    /// The number of further runs if the first looks worse than the baseline.
+    /// The number of further runs, for as long as they look worse than the baseline.
     repetitions: usize,
 }
 
@@ -180,7 +180,7 @@ impl Strategy for Queue {
             .last()
             .map_or(&[][..], |done| &done.run.summary.comparisons);
         let suspect = self
-            .first_run
+            .repetition
             .take()
             .filter(|_| last.iter().any(Comparison::needs_more_runs));
         self.entries.splice(..0, suspect);
@@ -193,10 +193,10 @@ impl Strategy for Queue {
         entry.remaining -= 1;
         let mut spec = entry.spec.clone();
         let repetitions = std::mem::take(&mut entry.repetitions);
-        self.first_run = (repetitions > 0).then(|| Entry {
+        self.repetition = (repetitions > 0).then(|| Entry {
             spec: spec.clone(),
-            remaining: repetitions,
-            repetitions: 0,
+            remaining: 1,
+            repetitions: repetitions - 1,
         });
         self.entries.retain(|entry| entry.remaining > 0);
         if spec.options.ending == Ending::Remove && self.find_successor(&spec.scenario).is_some() {

@@ -110,7 +110,13 @@ fn is_normal(result: &MetricResult, entry: &BaselineEntry, earlier: usize) -> bo
     let Some(change) = result.change else {
         return result.before.is_none_or(|before| before.count < earlier);
     };
-    evaluate(entry.worse, change, REPEAT_SHARE * result.allowed, false) == Conclusion::Same
+    // With the fewest runs that can be significant, each must lie outside the baseline's range.
+    let is_apart = result
+        .before
+        .zip(result.after)
+        .is_some_and(|(before, after)| after.min > before.max || after.max < before.min);
+    !is_apart
+        || evaluate(entry.worse, change, REPEAT_SHARE * result.allowed, false) == Conclusion::Same
 }
 
 /// Returns the number of new runs needed to reach the significance level.

@@ -24,7 +24,7 @@ fn queue(scenarios: &[(&str, u32)]) -> Queue {
     };
     Queue {
         entries: scenarios.iter().map(entry).collect(),
-        first_run: None,
+        repetition: None,
         reuses_clusters: true,
         is_repeated: false,
         has_baseline: false,
@@ -155,36 +155,37 @@ fn scenario_keeps_its_part_with_a_baseline_whatever_else_runs() {
 }
 
 #[test]
-fn only_a_first_run_that_looks_worse_is_repeated() {
-    for (looks_normal, expected) in [(true, 0), (false, 2)] {
+fn scenario_is_repeated_only_while_it_looks_worse() {
+    for (worse_runs, expected) in [(0, 1), (1, 2), (2, 3), (9, 3)] {
         let mut queue = queue(&MIXED[..1]);
         queue.entries[0].repetitions = 2;
-        next(&mut queue, None).unwrap();
-        let side = |file| serde_json::json!({ "file": file, "runs": [] });
-        let comparison = serde_json::json!({
-            "scenario": "single-1", "before": side("a.yaml"), "after": side(""), "differences": [],
-            "alpha": 0.02, "needed": 3, "looks-normal": looks_normal, "findings": [],
-        });
-        let summary = quorate_reports::report::Summary {
-            comparisons: vec![serde_json::from_value(comparison).unwrap()],
-            ..Default::default()
-        };
-        let run = quorate_runner::results::Finished {
-            directory: PathBuf::new(),
-            summary,
-        };
-        let context = BatchState {
-            done: &[crate::plan::CompletedTask {
+        let mut done = Vec::new();
+        while queue
+            .next(&BatchState {
+                done: &done,
+                ..BatchState::default()
+            })
+            .unwrap()
+            .is_some()
+        {
+            let side = |file| serde_json::json!({ "file": file, "runs": [] });
+            let comparison = serde_json::json!({
+                "scenario": "single-1", "before": side("a.yaml"), "after": side(""), "differences": [],
+                "alpha": 0.02, "needed": 3, "looks-normal": done.len() >= worse_runs, "findings": [],
+            });
+            let summary = quorate_reports::report::Summary {
+                comparisons: vec![serde_json::from_value(comparison).unwrap()],
+                ..Default::default()
+            };
+            let run = quorate_runner::results::Finished {
+                directory: PathBuf::new(),
+                summary,
+            };
+            done.push(crate::plan::CompletedTask {
                 task: Task::Listed,
                 run,
-            }],
-            ..BatchState::default()
-        };
-        assert_eq!(
-            std::iter::from_fn(|| queue.next(&context).unwrap())
-                .take(5)
-                .count(),
-            expected
-        );
+            });
+        }
+        assert_eq!(done.len(), expected);
     }
 }
