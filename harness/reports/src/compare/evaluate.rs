@@ -11,8 +11,6 @@ use super::permutation::{lowest_p_value, p_values};
 
 /// The significance level: the accepted probability of reporting a change where there is none.
 pub(crate) const ALPHA: f64 = 0.02;
-/// A scenario is repeated if a metric is worse by more than this share of its tolerance.
-const REPEAT_SHARE: f64 = 0.5;
 /// The upper bound of the search in [`runs_needed`].
 const MAX_RUNS: usize = 1000;
 /// The maximum number of runs that Quorate starts for a comparison without an explicit `-n`.
@@ -40,9 +38,7 @@ pub fn compare(
         .zip(p_values)
         .map(|((id, entry), p)| evaluate_metric(id, entry, earlier, p));
     let findings: Vec<MetricResult> = findings.collect();
-    let mut results = findings.iter().zip(combined.metrics.values());
-    let looks_normal =
-        file.is_some() && results.all(|(result, entry)| is_normal(result, entry, earlier));
+    let looks_normal = file.is_some() && findings.iter().all(|result| is_normal(result, earlier));
     Ok(Comparison {
         scenario: before.scenario.clone(),
         before: Side {
@@ -106,17 +102,16 @@ pub fn require_enough(baseline: &Baseline, count: usize) -> Result<usize, Proble
 }
 
 /// Whether a metric is so close to its baseline that more runs are unlikely to show a regression.
-fn is_normal(result: &MetricResult, entry: &BaselineEntry, earlier: usize) -> bool {
-    let Some(change) = result.change else {
+fn is_normal(result: &MetricResult, earlier: usize) -> bool {
+    let (Some(before), Some(after)) = (result.before, result.after) else {
         return result.before.is_none_or(|before| before.count < earlier);
     };
-    // With the fewest runs that can be significant, each must lie outside the baseline's range.
-    let is_apart = result
-        .before
-        .zip(result.after)
-        .is_some_and(|(before, after)| after.min > before.max || after.max < before.min);
-    !is_apart
-        || evaluate(entry.worse, change, REPEAT_SHARE * result.allowed, false) == Conclusion::Same
+    let is_worse = matches!(
+        result.conclusion,
+        Conclusion::Unclear | Conclusion::Regressed
+    );
+    // The fewest runs that can be significant must all lie outside the baseline's range.
+    !is_worse || after.min <= before.max && after.max >= before.min
 }
 
 /// Returns the number of new runs needed to reach the significance level.

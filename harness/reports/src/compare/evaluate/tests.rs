@@ -239,3 +239,65 @@ fn mismatch_detects_moved_steps_and_disjoint_metrics() {
         assert_eq!(found.gaps().is_empty(), fits, "{ids:?}");
     }
 }
+
+/// Returns the baselines that e33b6284 recorded on a busy host, each of five runs.
+fn recorded() -> Vec<Baseline> {
+    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/src/compare/evaluate/recorded");
+    let files = std::fs::read_dir(directory).unwrap();
+    files
+        .map(|file| Baseline::read(&file.unwrap().path()).unwrap())
+        .collect()
+}
+
+/// Returns these runs of `baseline`, with the metric `slower` increased by half.
+fn replay(baseline: &Baseline, runs: &[usize], slower: Option<&str>) -> Baseline {
+    let mut replayed = baseline.clone();
+    replayed.runs = runs.iter().map(usize::to_string).collect();
+    for (id, entry) in &mut replayed.metrics {
+        let factor = if slower == Some(id) { 1.5 } else { 1.0 };
+        entry.samples.0 = runs
+            .iter()
+            .map(|run| Some(entry.samples.0[*run]? * factor))
+            .collect();
+    }
+    replayed
+}
+
+fn gate(before: &Baseline, after: &Baseline) -> Comparison {
+    compare(before, Some("baseline.yaml".to_owned()), after).unwrap()
+}
+
+#[test]
+fn stopping_early_catches_nearly_every_slowdown_that_three_runs_catch() {
+    let (mut always, mut early) = (0, 0);
+    for before in recorded() {
+        for id in before.metrics.keys() {
+            for first in 0..5 {
+                let runs = [first, (first + 1) % 5, (first + 3) % 5];
+                let after = |count| gate(&before, &replay(&before, &runs[..count], Some(id)));
+                if after(3).regressed() {
+                    always += 1;
+                    early += usize::from(after(1).needs_more_runs() && after(2).needs_more_runs());
+                }
+            }
+        }
+    }
+    assert!(
+        always > 80 && early * 100 >= always * 97,
+        "{early} of {always}"
+    );
+}
+
+#[test]
+fn most_healthy_runs_are_not_repeated() {
+    let mut repeated = 0;
+    for all in recorded() {
+        for run in 0..5 {
+            let others = Vec::from_iter((0..5).filter(|other| *other != run));
+            repeated += usize::from(
+                gate(&replay(&all, &others, None), &replay(&all, &[run], None)).needs_more_runs(),
+            );
+        }
+    }
+    assert!(repeated <= 9, "{repeated} of 25");
+}
