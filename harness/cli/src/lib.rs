@@ -21,7 +21,8 @@ use quorate_providers::machine::providers;
 use quorate_providers::machine::setup::enter_new_groups;
 use quorate_remote::error::MachineError;
 use quorate_syntax::{Problems, Rendering};
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::prelude::*;
 
 mod attach;
 mod baseline;
@@ -123,11 +124,9 @@ pub fn main() -> ExitCode {
     if is_up && !is_help && !std::io::stdout().is_terminal() {
         let _ = print_text("! true;\n");
     }
-    if let Ok(filter) = EnvFilter::try_from_env("QUORATE_LOG") {
-        tracing_subscriber::fmt()
-            .with_env_filter(filter)
-            .with_writer(output::stderr)
-            .init();
+    if let Ok(Ok(filter)) = std::env::var("QUORATE_LOG").map(|text| text.parse::<Targets>()) {
+        let log = tracing_subscriber::fmt::layer().with_writer(output::stderr);
+        tracing_subscriber::registry().with(filter).with(log).init();
     }
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
