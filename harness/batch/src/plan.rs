@@ -69,6 +69,20 @@ impl Plan {
         }
     }
 
+    /// Like [`Self::runs`], but includes the repetitions among the `started` scenarios.
+    pub(crate) fn runs_with<'a>(&self, started: impl Iterator<Item = &'a str>) -> Option<usize> {
+        let BatchKind::List(names) = &self.kind else {
+            return None;
+        };
+        let mut waiting = names.clone();
+        let started = started.inspect(|name| {
+            if let Some(index) = waiting.iter().position(|it| it == name) {
+                waiting.swap_remove(index);
+            }
+        });
+        Some(started.count() + waiting.len())
+    }
+
     /// Whether the batch has more than one run, counting all parts.
     pub(crate) fn has_several_runs(&self) -> bool {
         self.partition.of > 1 || self.runs() != Some(1)

@@ -161,7 +161,7 @@ impl Batch {
         };
         say(format!(
             "\nrun {number}{}: {title}",
-            self.progress_estimate()
+            self.progress_estimate(scenario)
         ));
         Ok((self.jobs > 1).then(|| format!("{number:>2} {scenario:<22} ")))
     }
@@ -193,11 +193,17 @@ impl Batch {
     }
 
     /// Formats the total number of runs and the estimated remaining time, where known.
-    fn progress_estimate(&self) -> String {
+    fn progress_estimate(&self, next: &str) -> String {
         let minutes = |time: Duration| (time.as_secs_f64() / 60.0).ceil();
         let done = self.results.done.len();
-        match (self.results.plan.runs(), self.time_limit) {
-            (Some(total), _) if done >= total => String::new(),
+        let finished = self
+            .results
+            .runs()
+            .map(|run| run.summary.run.scenario.as_str());
+        match (
+            self.results.plan.runs_with(finished.chain([next])),
+            self.time_limit,
+        ) {
             (Some(total), _) if done == 0 => format!(" of {total}"),
             (Some(total), _) => {
                 let ratio = total.saturating_sub(done) as f64 / (done * self.jobs) as f64;

@@ -189,3 +189,14 @@ fn scenario_is_repeated_only_while_it_looks_worse() {
         assert_eq!(done.len(), expected);
     }
 }
+
+#[test]
+fn repetitions_add_to_the_number_of_runs() {
+    use crate::plan::{BatchKind, Plan};
+
+    let plan = Plan::new(BatchKind::List(["a", "b"].map(String::from).into()));
+    let runs = |started: &[&str]| plan.runs_with(started.iter().copied());
+    assert_eq!(runs(&["a"]), Some(2));
+    assert_eq!(runs(&["a", "a"]), Some(3));
+    assert_eq!(runs(&["a", "a", "a", "b"]), Some(4));
+}
