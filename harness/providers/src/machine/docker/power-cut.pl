@@ -54,7 +54,7 @@ sub take_down {
 }
 
 -e '/run/boot-id' or die "refusing to run outside a Quorate machine\n";
-my %disks = map { readlink() => open_disk($_, "$_.img") } grep { -l } glob '/disks/*';
+my %disks = map { readlink() => open_disk(readlink(), "$_.img") } grep { -l } glob '/disks/*';
 # Skip a movable volume that is not mounted, or has been fenced.
 for my $id (map {m{/scsi-(\w+)$}} glob '/dev/disk/by-id/scsi-*') {
     my $mounted = "/var/lib/kubelet/plugins/kubernetes.io/fc/$id";
