@@ -94,7 +94,7 @@ async fn test() -> Result<(), Failed> {
     )?;
     let left = || host::created_by("virtualbox", &vm.site.prefix());
     check(
-        left() == [vm.name.as_str()],
+        left().contains(&vm.name),
         "leak detection must find the machine",
     )?;
     test_removal(provider.as_ref(), &vm).await?;

@@ -36,12 +36,13 @@ fn runbook_moves_a_database_off_a_dead_worker(bench: Bench) {
 fn impossible_claims_are_errors_before_any_fault(bench: Bench) {
     let manifest =
         std::fs::read_to_string(workspace().join("scenarios/workloads/redis.yaml")).unwrap();
-    let topology = fixture("shared/workers.yaml");
+    for name in ["one-master.yaml", "workers.yaml"] {
+        std::fs::copy(fixture("shared").join(name), bench.directory().join(name)).unwrap();
+    }
     let scenario = bench.directory().join("claim.yaml");
-    let text = format!(
-        "name: claim\ntopology: {}\nworkload: ./redis.yaml\nsteps: [kill: worker1]\n",
-        topology.display()
-    );
+    let text =
+        "name: claim\ntopology: ./workers.yaml\nworkload: ./redis.yaml\nsteps: [kill: worker1]\n";
+
     std::fs::write(&scenario, text).unwrap();
     for (valid, wrong, reason) in [
         (

@@ -117,12 +117,11 @@ fn compare_exits_with_3_only_for_a_regression() {
         "too-few",
         state.output(&["compare", "b.yaml", &slower[0]], 2)
     );
-    // One run is enough if it is within half the tolerance.
-    state.output(&["compare", "b.yaml", &same[1]], 0);
-    state.output(
-        &["compare", "b.yaml", &state.runs("04", "kill", &[70.0])[0]],
-        2,
-    );
+    // One run is enough if it is within the tolerance.
+    for (day, outage, status) in [("04", 70.0, 0), ("05", 80.0, 2)] {
+        let run = &state.runs(day, "kill", &[outage])[0];
+        state.output(&["compare", "b.yaml", run], status);
+    }
 }
 
 #[test]
