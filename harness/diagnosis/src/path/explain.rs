@@ -32,7 +32,7 @@ pub(crate) fn causes(case: &Case<'_>, measured: &History) -> Vec<Finding> {
     let window = measured.clock.first_step().unwrap_or_default()..measured.now;
     let explained = failed_paths(case, measured).filter_map(|(requests, path)| {
         // A threshold fails as soon as an outage is too long, but an error rate only at the end.
-        let periods = disruptions(requests, &window).into_iter();
+        let periods = disruptions(measured, requests, &window).into_iter();
         let period = periods.max_by_key(|period| {
             let failed = sent_during(requests, period).filter(|request| !request.ok);
             let is_current = period.start < case.at && case.at < period.end + RECENT;
@@ -152,7 +152,7 @@ pub fn explain_outage(
             .filter(|request| !request.ok)
             .count()
     };
-    let period = disruptions(requests, window)
+    let period = disruptions(path.history, requests, window)
         .into_iter()
         .max_by_key(failed)?;
     path.explain(requests, &period)
@@ -168,7 +168,7 @@ pub(crate) fn warnings(history: &History, window: &Range<Moment>) -> Vec<Finding
             continue;
         }
         let requests = history.clients.requests_of(client);
-        let periods = disruptions(requests, window).into_iter();
+        let periods = disruptions(history, requests, window).into_iter();
         let own: Vec<Finding> = periods
             .filter_map(|period| path.explain(requests, &period))
             .collect();

@@ -4,13 +4,13 @@ use std::ops::Range;
 use std::time::Duration;
 
 use quorate_model::Moment;
-use quorate_model::history::{Outage, Periods, Request, between};
+use quorate_model::history::{History, Outage, Periods, Request, between};
 
 use super::RequestPath;
 use super::state::Break;
 use crate::disruption::Wait;
 
-/// Failures that are closer than this belong to one disruption.
+/// Failures that are closer than this belong to one disruption, unless a new round lies between.
 const MAX_GAP: Duration = Duration::from_secs(10);
 /// The resolution of phases, which is also the default interval between requests.
 const TICK: Duration = Duration::from_millis(250);
@@ -28,24 +28,47 @@ pub(super) struct Stretch<'a> {
 }
 
 /// Returns the periods within `window` in which requests failed, after the first success.
-pub(super) fn disruptions(requests: &[Request], window: &Range<Moment>) -> Vec<Range<Moment>> {
+pub(super) fn disruptions(
+    history: &History,
+    requests: &[Request],
+    window: &Range<Moment>,
+) -> Vec<Range<Moment>> {
     let Some(first_success) = Request::first_answered(requests) else {
         return Vec::new();
     };
     let start = window.start.max(first_success);
     let failed = between(requests, start, window.end).filter(|request| !request.ok);
     let outages = Outage::among(requests, start, window.end).into_iter();
-    let padded = failed
+    let failures = failed
         .map(|request| request.sent..request.sent + TICK)
         .chain(
             outages
                 .filter(|it| it.failed > 0)
                 .map(|it| it.start..it.end),
-        )
-        .map(|period| period.start..period.end + MAX_GAP);
-    let merged = Periods::from_iter(padded);
-    let periods = merged.iter();
-    periods.map(|it| it.start..it.end - MAX_GAP).collect()
+        );
+    let rounds = round_starts(history);
+    let mut periods: Vec<Range<Moment>> = Periods::from_iter(failures).iter().collect();
+    periods.dedup_by(|later, earlier| {
+        // A fault can break a request that was sent just before it.
+        let gap = earlier.end..later.start + TICK;
+        let is_same =
+            later.start <= earlier.end + MAX_GAP && !rounds.iter().any(|at| gap.contains(at));
+        if is_same {
+            earlier.end = later.end;
+        }
+        is_same
+    });
+    periods
+}
+
+/// Returns the moments at which a fault began while no other was active.
+fn round_starts(history: &History) -> Vec<Moment> {
+    let is_alone = |at: &Moment| {
+        let mut faults = history.injected_faults();
+        !faults.any(|other| other.begun < *at && other.period().contains(at))
+    };
+    let starts = history.injected_faults().map(|fault| fault.begun);
+    starts.filter(is_alone).collect()
 }
 
 /// Returns the requests that were sent during `period`.

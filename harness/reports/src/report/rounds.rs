@@ -125,16 +125,13 @@ fn effect(
     window: &Range<Moment>,
 ) -> RoundEffect {
     let all = history.clients.requests_of(client);
-    let requests = Requests::across(
-        &history.client_off_periods(client),
-        all,
-        window.start,
-        window.end,
-    );
+    let off = history.client_off_periods(client);
+    let requests = Requests::across(&off, all, window.start, window.end);
     let outages = requests.iter().flat_map(|requests| &requests.outages);
     let longest = outages.copied().max_by_key(Outage::duration);
     // A database can be back before Quorate has finished verifying its node's start.
     let reverted = fault.ended_at.unwrap_or(Moment::NEVER);
+    let was_off = off.overlaps(fault.begun, fault.begun);
     let audit = match client {
         ClientId::Writer(application, _) => history.clients.audit(Some(application)),
         _ => None,
@@ -153,11 +150,12 @@ fn effect(
             .of(client)
             .map_or_else(|| client.to_string(), ToString::to_string),
         outage: longest.map(|outage| outage.duration()).unwrap_or_default(),
-        needed_revert: longest.is_some_and(|outage| {
-            outage.open
-                || fault.action.lasts()
-                    && (outage.start + MIN_OUTAGE..outage.end).contains(&reverted)
-        }),
+        needed_revert: !was_off
+            && longest.is_some_and(|outage| {
+                outage.open
+                    || fault.action.lasts()
+                        && (outage.start + MIN_OUTAGE..outage.end).contains(&reverted)
+            }),
         failed: requests.as_ref().map_or(0, |requests| requests.failed),
         requests: requests.as_ref().map_or(0, |requests| requests.samples),
         lost_writes: losses.map(|loss| loss.writes).sum(),

@@ -246,6 +246,18 @@ fn faults_in_quick_succession_each_name_their_own_node() {
 }
 
 #[test]
+fn outage_does_not_include_the_next_round() {
+    let summary = Summary::of(&recording("back-to-back"));
+    let outage = finding(&summary).unwrap().disruption.as_ref().unwrap();
+    assert_eq!(outage.duration().as_secs(), 83, "{outage}");
+    // The second client was off with worker1, and measured only the database's start.
+    let effects = summary.rounds[0].effects.iter();
+    let down = effects.filter(|effect| effect.outage.as_secs() > 3);
+    let down = down.map(|effect| (effect.outage.as_secs(), effect.needed_revert));
+    assert_eq!(Vec::from_iter(down), [(83, true), (10, false), (83, true)]);
+}
+
+#[test]
 fn rounds_start_from_the_first_placement_once_the_pods_are_back() {
     let summary = Summary::of(&recording("each-node-fixed"));
     assert_eq!(summary.rounds.len(), 5);
