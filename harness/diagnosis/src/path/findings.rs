@@ -145,6 +145,10 @@ impl RequestPath<'_> {
         };
         let workload = application(&pod.owner);
         let dead_pods = format!("requests to {site} kept going to dead pods");
+        let stopped_early = format!(
+            "a pod of {workload} stopped serving while requests to {site} still went to it"
+        );
+        let has_pre_stop = settings(self.history, &pod.owner).is_some_and(|pod| pod.has_pre_stop);
         let (kind, cause, fix) = match state.wait {
             Wait::ControlPlane => (
                 FindingKind::EndpointsFrozen,
@@ -157,16 +161,16 @@ impl RequestPath<'_> {
                 self.detection_fix(at),
             ),
             Wait::NodeRestart => (
-FindingKind::LossUnnoticed,
-format!("{dead_pods} until {} returned", state.machine),
-self.detection_fix(at),
-),
-Wait::Termination if settings(self.history, &pod.owner).is_some_and(|pod| pod.has_pre_stop) => (
-FindingKind::EarlyShutdown,
-format!("a pod of {workload} stopped serving while requests to {site} still went to it"),
-"let the `preStop` hook wait longer, and keep `terminationGracePeriodSeconds` above that time".to_owned(),
-),
-Wait::PublishedPod => (
+                FindingKind::LossUnnoticed,
+                format!("{dead_pods} until {} returned", state.machine),
+                self.detection_fix(at),
+            ),
+            Wait::Termination if has_pre_stop => (
+                FindingKind::EarlyShutdown,
+                stopped_early,
+                "let the `preStop` hook wait longer, and keep `terminationGracePeriodSeconds` above that time".to_owned(),
+            ),
+            Wait::PublishedPod => (
                 FindingKind::DeadEndpoint,
                 format!("{dead_pods}, because the Service {} has `publishNotReadyAddresses: true`", hop.service),
                 "remove that setting, or give clients a second Service without it".to_owned(),
@@ -178,7 +182,7 @@ Wait::PublishedPod => (
             ),
             Wait::Termination => (
                 FindingKind::EarlyShutdown,
-                format!("a pod of {workload} stopped serving while requests to {site} still went to it"),
+                stopped_early,
                 "keep serving for a few seconds after deletion, with `lifecycle: { preStop: { sleep: { seconds: 5 } } }` and a longer `terminationGracePeriodSeconds`".to_owned(),
             ),
             _ => (
@@ -308,6 +312,10 @@ Wait::PublishedPod => (
             .max_by_key(Vec::len);
         let pods = pods.unwrap_or_default();
         let Some(first) = pods.first() else {
+            // A client that was off notices the loss late.
+            if let Some(lost) = hop.emptied_before(at) {
+                return self.hop_down_finding(hop, wait, lost);
+            }
             let cause = format!(
                 "{site} needs the Service {}, which had no ready pod",
                 hop.service

@@ -177,6 +177,16 @@ impl<'a> Hop<'a> {
         self.pods(updated).filter(is_endpoint).collect()
     }
 
+    /// Returns when the Service lost its last endpoint, if that was before `at`.
+    fn emptied_before(&self, at: Moment) -> Option<Moment> {
+        let mut changes = self.changes();
+        changes.retain(|change| *change < at);
+        let last_served = changes
+            .iter()
+            .rposition(|change| !self.endpoints(*change).is_empty())?;
+        changes.get(last_served + 1).copied()
+    }
+
     fn is_frozen(&self, at: Moment) -> bool {
         self.frozen.overlaps(at, at)
     }

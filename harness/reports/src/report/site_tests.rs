@@ -258,6 +258,15 @@ fn outage_does_not_include_the_next_round() {
 }
 
 #[test]
+fn client_that_was_off_gets_the_cause_of_the_outage() {
+    let summary = Summary::of(&recording("back-to-back"));
+    let mut effects = summary.rounds[0].effects.iter();
+    let late = effects.find(|effect| effect.outage.as_secs() == 10);
+    let cause = &late.unwrap().cause.as_ref().unwrap().cause;
+    assert!(cause.ends_with("whose only pod was on worker1"), "{cause}");
+}
+
+#[test]
 fn rounds_start_from_the_first_placement_once_the_pods_are_back() {
     let summary = Summary::of(&recording("each-node-fixed"));
     assert_eq!(summary.rounds.len(), 5);
