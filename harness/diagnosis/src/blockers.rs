@@ -222,6 +222,13 @@ fn failed_step(history: &History, pod: &Pod) -> Option<Blocker> {
         .collect();
     let (since, _) = reports.first().filter(|_| starts.len() > 1)?;
     let has_startup_probe = settings(history, &pod.owner).is_some_and(|pod| pod.has_startup_probe);
+    let has_failed = |probe: &str| {
+        let message = format!("{probe} probe failed");
+        let warning = latest_warning(history, pod, |warning| {
+            warning.at >= *since && warning.message.starts_with(&message)
+        });
+        warning.is_some()
+    };
     let (probe, fix) = [
         ("Startup", "raise the `startupProbe`'s `failureThreshold`, so that it covers the slowest start"),
         ("Liveness", match has_startup_probe {
@@ -230,9 +237,7 @@ fn failed_step(history: &History, pod: &Pod) -> Option<Blocker> {
         }),
     ]
     .into_iter()
-    .find(|(probe, _)| {
-        latest_warning(history, pod, |warning| warning.at >= *since && warning.message.starts_with(&format!("{probe} probe failed"))).is_some()
-    })?;
+    .find(|(probe, _)| has_failed(probe))?;
     // A container that exits by itself fails its probes too. kubelet ends one with a signal.
     let exit = history
         .pods

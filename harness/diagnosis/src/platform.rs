@@ -118,9 +118,12 @@ pub(crate) fn etcd_split(case: &Case<'_>) -> Vec<Finding> {
     });
     let findings = alone.map(|(name, _)| {
         let setting = case.predictions.iter().find(|prediction| {
-            (prediction.rule, prediction.subject.component()) == (Rule::Restart, Some(Component::Etcd)) && prediction.machines.contains(name)
+            prediction.rule == Rule::Restart
+                && prediction.subject.component() == Some(Component::Etcd)
+                && prediction.machines.contains(name)
         });
-        Finding::new(FindingKind::EtcdSplit, format!("etcd on {name} has formed a separate cluster")).because(setting.and_then(|prediction| prediction.evidence.first()))
+        Finding::new(FindingKind::EtcdSplit, format!("etcd on {name} has formed a separate cluster"))
+            .because(setting.and_then(|prediction| prediction.evidence.first()))
             .evidence([format!("after the reboot, its member list has 1 entry instead of {}", members.len())])
             .fix("keep etcd's data directory across reboots, and do not run etcd with `--force-new-cluster`")
     });

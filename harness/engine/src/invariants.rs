@@ -54,13 +54,15 @@ impl<'a> WatchedInvariant<'a> {
 
     /// Returns true if the invariant is a threshold that is not about the API, and was exceeded.
     fn shows_application_outage(&self) -> bool {
+        let Some(Breach::False(violation)) = self.breach.get() else {
+            return false;
+        };
         let invariant = &self.declared.invariant;
+        let symptom = invariant.symptom();
+        let mut clients = violation.symptom.clients().chain(symptom.clients());
         invariant.check().is_none()
-            && !invariant
-                .symptom()
-                .kinds
-                .contains(&SymptomKind::ApiUnavailable)
-            && matches!(self.breach.get(), Some(Breach::False(violation)) if violation.symptom.clients().chain(invariant.symptom().clients()).any(|client| !client.is_api()))
+            && !symptom.kinds.contains(&SymptomKind::ApiUnavailable)
+            && clients.any(|client| !client.is_api())
     }
 
     /// Returns the first breach among the trackers. Always `None` for a threshold.

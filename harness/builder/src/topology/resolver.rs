@@ -36,7 +36,11 @@ impl Resolver for LoadOptions {
         if scenario.get("topology").is_none() && self.cluster.is_none() {
             options.topology = self.topology.clone().or(self.default_topology.clone());
             if options.topology.is_none() {
-                problems.error(&scenario.place, "missing key `topology`").fix("add `topology: stacked-3`, pass `--cluster FILE`, or create a persistent cluster with `quorate up`");
+                let fix = "add `topology: stacked-3`, pass `--cluster FILE`, \
+                    or create a persistent cluster with `quorate up`";
+                problems
+                    .error(&scenario.place, "missing key `topology`")
+                    .fix(fix);
             }
         }
         let mut cluster = options.declared_topology(scenario, scope, problems);
