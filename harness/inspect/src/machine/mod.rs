@@ -35,7 +35,7 @@ const LOGS_SCRIPT: &str = include_str!("logs.sh");
 const CONCURRENCY: usize = 32;
 /// How much log history to read from before the fault, to tell new errors from existing ones.
 const BEFORE_FAULT: Duration = Duration::from_secs(20);
-/// How many seconds to sample unanswered connections while a fault is active.
+/// How many seconds to sample unanswered connections, because clients pause between attempts.
 const WATCH_CALLS: &str = "6";
 
 /// The machines to inspect, and how to reach them.
@@ -58,8 +58,8 @@ pub struct Machines<'a> {
 pub struct Activity<'a> {
     /// The time since the most relevant fault began.
     pub age_of_fault: Duration,
-    /// Whether that fault is still active.
-    pub is_active: bool,
+    /// Whether there was a fault, and it has been reverted.
+    pub is_reverted: bool,
     /// Glob patterns for the namespaces whose pod logs may be read.
     pub namespaces: BTreeSet<&'a str>,
 }
@@ -162,7 +162,11 @@ async fn observe(
         .to_string();
     let mut log_args = vec![seconds.as_str()];
     log_args.extend(activity.namespaces.iter().copied());
-    let call_args = [if activity.is_active { WATCH_CALLS } else { "0" }];
+    let call_args = [if activity.is_reverted {
+        "0"
+    } else {
+        WATCH_CALLS
+    }];
     join(
         run(machines, ssh, CALLS_SCRIPT, &call_args),
         run(machines, ssh, LOGS_SCRIPT, &log_args),

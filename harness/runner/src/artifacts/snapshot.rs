@@ -37,7 +37,7 @@ pub(crate) async fn record(testbed: &Testbed, deadline: Instant) {
         let fault = active.or(history.injected_faults().last());
         Activity {
             age_of_fault: testbed.recorder.now() - fault.map_or(Moment::START, |fault| fault.begun),
-            is_active: active.is_some(),
+            is_reverted: fault.is_some_and(|fault| !fault.is_active()),
             namespaces: visible_namespaces(testbed),
         }
     };
