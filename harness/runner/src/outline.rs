@@ -6,6 +6,7 @@ use quorate_builder::balancer;
 use quorate_builder::recipe::{LoadBalancer, Recipe};
 use quorate_engine::scenario::{Action, Scenario, Step};
 use quorate_model::text::{format_duration, format_size};
+use quorate_observers::client::ClientSpec;
 use quorate_steps::fault;
 use quorate_steps::fault::Changes;
 
@@ -115,6 +116,18 @@ impl<'a> Outline<'a> {
     }
 }
 
+fn writer(client: &ClientSpec) -> String {
+    let from = match client.from.as_slice() {
+        [] => "this host".to_owned(),
+        nodes => Vec::from_iter(nodes.iter().map(ToString::to_string)).join(", "),
+    };
+    format!(
+        "{}: from {from} to {}",
+        client.name,
+        client.destination("RUN")
+    )
+}
+
 fn firewall(recipe: &Recipe) -> String {
     let allowed: Vec<_> = recipe
         .allowed_egress
@@ -157,13 +170,25 @@ impl fmt::Display for Outline<'_> {
             writeln!(f, "load: {load}")?;
         }
         write_section(f, "sites", &self.sites)?;
+        let clients = scenario.clients.iter().map(writer);
+        write_section(f, "clients", &Vec::from_iter(clients))?;
         write_section(f, "created in your cluster", &self.creates)?;
         let always = scenario.always.iter();
         let always = always.map(|always| format!("{always} (line {})", always.line));
         write_section(f, "always", &Vec::from_iter(always))?;
-        writeln!(f, "\nsteps")?;
-        for (number, step) in (1..).zip(&scenario.steps) {
-            self.write_step(f, number, step)?;
+        if scenario.keeps_going {
+            writeln!(
+                f,
+                "\nsteps (go on after a site or client exceeds a threshold)"
+            )?;
+        } else {
+            writeln!(f, "\nsteps")?;
+        }
+        for (index, step) in scenario.steps.iter().enumerate() {
+            if scenario.returns_pods_before(index) {
+                writeln!(f, "      pods return to their first nodes")?;
+            }
+            self.write_step(f, index + 1, step)?;
         }
         let finally = scenario.finally.iter();
         let finally = finally.map(|step| format!("{step} (line {})", step.line()));

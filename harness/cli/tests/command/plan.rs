@@ -48,6 +48,17 @@ fn plan_applies_run_options() {
 }
 
 #[test]
+fn plan_lists_clients_and_what_happens_between_rounds() {
+    let printed = |scenario| common::command(["plan", scenario]).read().unwrap();
+    let (once, rounds) = (printed("database-node-lost"), printed("kill-each-node"));
+    let client = "db: from master1 to the key `quorate_RUN_db` in database 0 at redis.default.svc";
+    assert!(once.contains(client), "{once}");
+    assert!(once.contains("\nsteps\n"), "{once}");
+    assert!(rounds.contains("\nsteps (go on after"), "{rounds}");
+    assert_eq!(rounds.matches("pods return").count(), 2, "{rounds}");
+}
+
+#[test]
 fn plan_runs_helm_only_when_asked() {
     let file = "../../tests/fixtures/workloads/works.yaml";
     let output = common::command_with_path("", ["plan", "--provider", "virtualbox", file])
