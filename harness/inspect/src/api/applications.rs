@@ -5,6 +5,7 @@ use quorate_model::gap::Gap;
 use quorate_model::snapshot::{Evidence, Singleton, Snapshot};
 
 use super::Objects;
+use super::pods::ConfigMapUse;
 use crate::dependencies::Dependencies;
 
 /// Returns the dependencies in the pods' settings, and adds the singletons to `snapshot`.
@@ -19,7 +20,7 @@ pub(crate) fn describe(objects: &Objects, snapshot: &mut Snapshot) -> Dependenci
         for (service, evidence) in &settings.calls {
             dependencies.add(pod, service, evidence);
         }
-        for name in &record.config_maps {
+        for ConfigMapUse { name, .. } in &record.config_maps {
             let mentioned = objects
                 .config_maps
                 .iter()

@@ -18,6 +18,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use super::pods::ConfigMapUse;
 use super::servers::known_as;
 use super::{ApiError, ApiServers, Objects, items, text, walk};
 
@@ -81,8 +82,8 @@ pub(super) fn add_missing_config_maps(
         let (Some(owner), true) = (&summary.owner, summary.ready) else {
             continue;
         };
-        for name in &pod.config_maps {
-            if !existing.contains(&format!("{}/{name}", pod.namespace)) {
+        for ConfigMapUse { name, is_required } in &pod.config_maps {
+            if *is_required && !existing.contains(&format!("{}/{name}", pod.namespace)) {
                 let obstacles = snapshot.obstacles.entry(owner.clone()).or_default();
                 obstacles.insert(Obstacle::MissingConfigMap(name.clone()));
             }

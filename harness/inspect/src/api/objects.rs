@@ -138,7 +138,7 @@ impl Objects {
             .flat_map(|pod| {
                 pod.config_maps
                     .iter()
-                    .map(|name| (pod.namespace.as_str(), name.as_str()))
+                    .map(|map| (pod.namespace.as_str(), map.name.as_str()))
             })
             .collect();
         let reduce = |map: Outline| {

@@ -28,13 +28,20 @@ pub(super) struct PodRecord {
     pub(super) scheduling: Arc<PodSpec>,
     /// The names of the PersistentVolumeClaims that the pod mounts.
     pub(super) claims: Vec<String>,
-    /// The names of the ConfigMaps without which the pod cannot start.
-    pub(super) config_maps: Vec<String>,
+    pub(super) config_maps: Vec<ConfigMapUse>,
     /// The images with `imagePullPolicy: Never`.
     pub(super) local_images: Vec<String>,
     pub(super) settings: Settings,
     /// The whole object, for static pods and in visible namespaces.
     pub(super) complete: Option<Box<Pod>>,
+}
+
+/// A ConfigMap that a pod mounts, or takes variables from.
+#[derive(Debug)]
+pub(super) struct ConfigMapUse {
+    pub(super) name: String,
+    /// Whether the pod cannot start without it.
+    pub(super) is_required: bool,
 }
 
 /// Converts pods to records.
@@ -81,7 +88,7 @@ impl<'a> Reducer<'a> {
             labels: pod.labels().clone(),
             scheduling: Arc::clone(scheduling),
             claims: claims.map(|claim| claim.claim_name.clone()).collect(),
-            config_maps: required_config_maps(spec),
+            config_maps: config_maps(spec),
             local_images: never_pulled.filter_map(|it| it.image.clone()).collect(),
             settings: Settings::of(&pod, spec, self.services),
             complete: (is_visible || is_static(&pod)).then(|| Box::new(pod)),
@@ -236,7 +243,7 @@ fn containers(spec: &PodSpec) -> impl Iterator<Item = &Container> {
     init_containers.chain(&spec.containers)
 }
 
-fn required_config_maps(spec: &PodSpec) -> Vec<String> {
+fn config_maps(spec: &PodSpec) -> Vec<ConfigMapUse> {
     let mut references = Vec::new();
     for volume in spec.volumes.iter().flatten() {
         references.extend(volume.config_map.iter().map(|it| (&it.name, it.optional)));
@@ -252,8 +259,11 @@ fn required_config_maps(spec: &PodSpec) -> Vec<String> {
         let keys = sources.flat_map(|source| &source.config_map_key_ref);
         references.extend(keys.map(|it| (&it.name, it.optional)));
     }
-    references.retain(|(_, optional)| *optional != Some(true));
-    references.iter().map(|&(name, _)| name.clone()).collect()
+    let uses = references.into_iter().map(|(name, optional)| ConfigMapUse {
+        name: name.clone(),
+        is_required: optional != Some(true),
+    });
+    uses.collect()
 }
 
 /// Converts the quantities of a node or container.

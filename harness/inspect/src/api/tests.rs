@@ -366,7 +366,7 @@ fn with_calls(annotations: &Value) -> (Snapshot, crate::dependencies::Dependenci
     let names = mentions::ServiceNames::new(&services);
     let mut pod = web(json!({
         "containers": [{ "name": "web", "env": [{ "name": "DSN", "value": "pg://u:hunter2@db/x" }] }],
-        "volumes": [{ "name": "one", "configMap": { "name": "web" } }],
+        "volumes": [{ "name": "one", "configMap": { "name": "web", "optional": true } }],
     }));
     pod["metadata"]["annotations"] = annotations.clone();
     pod["status"]["podIP"] = json!("10.244.0.9");
