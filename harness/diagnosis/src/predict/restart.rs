@@ -186,8 +186,8 @@ fn edited_files(snapshot: &Snapshot, machine: &MachineSnapshot) -> Vec<Predictio
         };
         let summary = format!("{program} {consequence}");
         boot_risk(severity, component(program), summary)
-            .evidence(paths)
             .evidence(error)
+            .evidence(paths)
             .fix(fix)
     });
     predictions.collect()
