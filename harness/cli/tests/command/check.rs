@@ -551,29 +551,50 @@ fn every_finding_on_the_recorded_clusters_has_a_valid_scenario() {
     let api = FakeApi::start(Access::ReadOnly);
     let directory = api.directory.path();
 
-    let mut count = 0;
-    for entry in fs::read_dir("../../tests/misconfigured/snapshots").unwrap() {
-        let saved = duct::cmd!("zcat", entry.unwrap().path()).read().unwrap();
+    let recordings = ["misconfigured/snapshots", "misconfigured/evidence", "sites"]
+        .into_iter()
+        .flat_map(|recordings| fs::read_dir(format!("../../tests/{recordings}")).unwrap())
+        .map(|entry| entry.unwrap().path())
+        .filter(|path| path.extension().is_some_and(|it| it == "gz"));
+
+    let mut tests = BTreeSet::new();
+    for path in recordings {
+        let recording = duct::cmd!("zcat", &path).read().unwrap();
+        let saved = if path.to_string_lossy().ends_with(".jsonl.gz") {
+            let mut events = recording.lines();
+            events.find(|event| event.contains(r#""kind":"first-snapshot""#))
+        } else {
+            Some(recording.as_str())
+        };
+        // A run on an unhealthy cluster ends before its first snapshot.
+        let Some(saved) = saved else { continue };
         fs::write(directory.join("saved.json"), saved).unwrap();
         let (_, report) = api.json(&["--load", "saved.json"]);
-        for test in report["findings"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .filter_map(|finding| finding["test"].as_str())
-        {
-            fs::write(directory.join("test.yaml"), test).unwrap();
-            let plan = command(["plan", "test.yaml", "--topology", "stacked-3"])
-                .dir(directory)
-                .run()
-                .unwrap();
-            assert!(
-                plan.status.success(),
-                "{test}: {}",
-                String::from_utf8_lossy(&plan.stderr)
-            );
-            count += 1;
-        }
+        let findings = report["findings"].as_array().unwrap().iter();
+        tests.extend(findings.filter_map(|finding| finding["test"].as_str().map(str::to_owned)));
     }
-    assert!(count > 5, "{count}");
+
+    assert!(tests.len() > 20, "{}", tests.len());
+    for test in tests {
+        fs::write(directory.join("test.yaml"), &test).unwrap();
+        // A scenario names the machines of its own cluster.
+        let base = if test.contains("balancer1") {
+            "stacked-3-vip"
+        } else {
+            "stacked-3"
+        };
+        let workers =
+            [1, 2, 3].map(|n| format!("worker{n}: {{ role: worker, ip: 172.27.11.4{n} }}"));
+        let topology = format!("extends: {base}\nmachines: {{ {} }}", workers.join(", "));
+        fs::write(directory.join("topology.yaml"), topology).unwrap();
+        let plan = command(["plan", "test.yaml", "--topology", "./topology.yaml"])
+            .dir(directory)
+            .run()
+            .unwrap();
+        assert!(
+            plan.status.success(),
+            "{test}: {}",
+            String::from_utf8_lossy(&plan.stderr)
+        );
+    }
 }

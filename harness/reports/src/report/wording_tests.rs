@@ -33,7 +33,12 @@ const NONSENSE: &str = "not crash stale lost stopped master3 web";
 fn scramble(value: &mut Value) {
     match value {
         Value::Object(fields) => {
+            let ends_run = fields.get("kind").is_some_and(|kind| kind == "run-ended");
             for (key, field) in fields {
+                // There, `error` is an `ErrorKind`.
+                if ends_run && key == "error" {
+                    continue;
+                }
                 if TEXT_FIELDS.contains(&key.as_str()) && field.is_string() {
                     *field = NONSENSE.into();
                 } else if key == "measurement" {
