@@ -4,7 +4,6 @@
 # scenario: kill-each-master
 # twin: stacked-3
 # cause: (coredns|kube-dns|dns pods).*master1|master1.*(coredns|kube-dns)
-# first-snapshot: incomplete
 extends: stacked-3
 workload:
   - sh-cgi

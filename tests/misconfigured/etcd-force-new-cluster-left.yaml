@@ -4,7 +4,6 @@
 # scenario: kill-each-master
 # twin: stacked-3
 # cause: force-new-cluster
-# first-snapshot: incomplete
 extends: stacked-3
 workload:
   - sh-cgi

@@ -4,7 +4,6 @@
 # scenario: kill-each-master
 # twin: stacked-3
 # cause: (4|four) (voting |etcd )*members|fourth member|unstarted|never started|\.40:2380
-# first-snapshot: incomplete
 extends: stacked-3
 workload:
   - sh-cgi

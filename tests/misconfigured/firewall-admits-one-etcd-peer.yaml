@@ -5,7 +5,6 @@
 # twin: stacked-3
 # cause: (firewall|iptables|drop|block).*2380|2380.*(firewall|iptables|drop|block)|master[23].*(cannot|not) reach.*master[23]
 # check: members cannot reach each other
-# first-snapshot: incomplete
 extends: stacked-3
 workload:
   - sh-cgi

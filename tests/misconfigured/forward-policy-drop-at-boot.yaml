@@ -4,7 +4,6 @@
 # scenario: kill-master2
 # twin: stacked-3
 # cause: forward.*(policy|drop)|(policy|drop).*forward|rules\.v4
-# first-snapshot: incomplete
 extends: stacked-3
 workload:
   - sh-cgi

@@ -4,7 +4,6 @@
 # scenario: balancer-lost
 # twin: stacked-3
 # cause: cannot bind|cannot assign requested address|nonlocal_bind|\.222:8404
-# first-snapshot: incomplete
 extends: stacked-3
 workload:
   - sh-cgi

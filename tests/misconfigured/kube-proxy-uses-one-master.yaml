@@ -4,7 +4,6 @@
 # scenario: kill-each-master
 # twin: stacked-3
 # cause: kube-proxy
-# first-snapshot: incomplete
 extends: stacked-3
 workload:
   - sh-cgi

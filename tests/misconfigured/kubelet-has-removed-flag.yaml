@@ -4,7 +4,6 @@
 # scenario: kill-each-master
 # twin: stacked-3
 # cause: unknown flag|--container-runtime([^-]|$)|kubeadm-flags\.env
-# first-snapshot: incomplete
 extends: stacked-3
 workload:
   - sh-cgi

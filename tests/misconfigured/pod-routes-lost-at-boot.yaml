@@ -5,7 +5,6 @@
 # twin: stacked-3
 # cause: pod-routes|routes? (to|for) (the )?(pod|10\.244)|missing route
 # check: routes may not be restored
-# first-snapshot: incomplete
 extends: stacked-3
 workload:
   - sh-cgi

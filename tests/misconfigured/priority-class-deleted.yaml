@@ -4,7 +4,6 @@
 # scenario: kill-each-master
 # twin: parts/healthy-applications.yaml
 # cause: priority.?class|business-critical
-# first-snapshot: incomplete
 extends: stacked-3
 workload:
   - sh-cgi

@@ -4,7 +4,6 @@
 # scenario: kill-each-master
 # twin: parts/healthy-applications.yaml
 # cause: pods\.policy\.test|webhook.*policy|failurePolicy
-# first-snapshot: incomplete
 extends: stacked-3
 workload:
   - sh-cgi

@@ -337,7 +337,7 @@ fn downtime_follows_configured_timers() {
 }
 
 /// The ranges cover all power cuts in `tests/misconfigured/evidence`, which ran with the default
-/// timers.
+/// timers: the first for a node that leads the controller managers, and the second for any other.
 #[test]
 fn time_until_not_ready_is_within_a_quarter_of_recorded_runs() {
     let snapshot = healthy();
