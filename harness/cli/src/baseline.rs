@@ -1,6 +1,7 @@
 //! `quorate compare --save`: saves the metrics of past runs as a baseline.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
@@ -16,7 +17,8 @@ use crate::{Exit, run_lookup};
 /// Writes a baseline to `path`. If `path` is a directory, writes one file per scenario.
 pub(crate) fn save(path: &Path, runs: &[String]) -> Exit {
     if !path.is_dir() && !path.to_string_lossy().ends_with('/') {
-        return save_file(path, runs);
+        save_file(path, runs)?;
+        return Ok(ExitCode::SUCCESS);
     }
     let mut by_scenario: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for run in runs {
@@ -35,7 +37,7 @@ pub(crate) fn save(path: &Path, runs: &[String]) -> Exit {
     Ok(ExitCode::SUCCESS)
 }
 
-fn save_file(file: &Path, runs: &[String]) -> Exit {
+fn save_file(file: &Path, runs: &[String]) -> Result<(), Box<dyn Error>> {
     if !file.exists() && run_lookup::find(&file.to_string_lossy()).is_ok() {
         let fix = "put the baseline file before the runs: `quorate compare --save FILE RUN…`";
         return Err(Problem::new(
@@ -46,5 +48,5 @@ fn save_file(file: &Path, runs: &[String]) -> Exit {
     }
     let (baseline, _) = run_lookup::baseline(runs.iter().map(String::as_str))?;
     writeln!(output::stdout(), "{}", baseline.save(file)?)?;
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }

@@ -183,7 +183,7 @@ fn print(
         software,
         ..
     }: &NodeImage,
-) -> Exit {
+) -> std::io::Result<()> {
     let line = |name: &str, binaries: &Binaries| {
         format!("  {name} {} from {}\n", binaries.version, binaries.source)
     };
@@ -209,5 +209,5 @@ fn print(
                 .map(|(name, sum)| format!("    {name} sha256:{sum}\n")),
         );
     }
-    crate::print_text(&text)
+    crate::write_text(&text)
 }

@@ -67,7 +67,7 @@ mod tests {
     fn write_manual_covers_all_commands_and_hidden_options() {
         let directory = tempfile::tempdir().unwrap();
         let pages = directory.path().join("man1");
-        write_manual(&pages).unwrap();
+        assert_eq!(write_manual(&pages).unwrap(), ExitCode::SUCCESS);
         let overview = std::fs::read_to_string(pages.join("quorate.1")).unwrap();
         assert!(overview.contains("survives failures"), "{overview}");
         for command in Cli::command()

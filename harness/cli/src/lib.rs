@@ -212,8 +212,13 @@ fn print_problems(problems: &Problems) {
     }
 }
 
+fn write_text(text: &str) -> std::io::Result<()> {
+    output::stdout().write_all(text.as_bytes())
+}
+
+/// Ends a subcommand successfully by printing its result.
 fn print_text(text: &str) -> Exit {
-    output::stdout().write_all(text.as_bytes())?;
+    write_text(text)?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -52,14 +52,14 @@ pub(crate) async fn run(Args { render, run: args }: Args) -> Exit {
         if disposable {
             versions.insert(outline.kubernetes_version());
         }
-        crate::print_text(&format!("{outline}\n"))?;
+        crate::write_text(&format!("{outline}\n"))?;
     }
     if let Some(estimate) = batch.baseline_estimate() {
-        crate::print_text(&format!("{estimate}\n"))?;
+        crate::write_text(&format!("{estimate}\n"))?;
     }
     // The provider and version do not apply to existing clusters.
     if !versions.is_empty() {
-        crate::print_text(&format_pins(provider.as_deref(), &versions))?;
+        crate::write_text(&format_pins(provider.as_deref(), &versions))?;
     }
     Ok(ExitCode::SUCCESS)
 }

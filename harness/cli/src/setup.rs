@@ -126,7 +126,7 @@ async fn report_readiness(provider: SetupProvider) -> Exit {
     if examination.takes.is_some() {
         return crate::print_text("this host is ready\n");
     }
-    crate::print_text(&examination.to_string())?;
+    crate::write_text(&examination.to_string())?;
     Ok(ExitCode::from(1))
 }
 

@@ -9,7 +9,7 @@ use quorate_model::{output, paths};
 use quorate_runner::cluster::persistent::PersistentCluster;
 
 use crate::cluster::ClusterArgs;
-use crate::{Exit, driver, print_text};
+use crate::{Exit, driver, write_text};
 
 /// Create a persistent cluster
 ///
@@ -57,7 +57,7 @@ pub(crate) async fn run(args: Args) -> Exit {
             )?;
             let exports = record.exports.join(";\n") + "\n";
             if code == ExitCode::SUCCESS {
-                print_text(&exports)?;
+                write_text(&exports)?;
             } else {
                 // Print to stderr, because `eval "$(quorate up)"` must fail.
                 write!(out, "{exports}")?;

@@ -36,12 +36,16 @@ use x509_cert::der::Decode;
 
 /// Installs ring as the rustls crypto provider, unless one is already installed. Without an
 /// explicit provider, rustls panics if another dependency also enables aws-lc.
-#[allow(
-    deprecated,
-    reason = "newer releases prefer aws-lc, which takes a minute to compile"
-)]
 pub fn choose_crypto_provider() {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = crypto_provider().install_default();
+}
+
+#[expect(
+    deprecated,
+    reason = "rustls prefers aws-lc, which takes a minute to compile"
+)]
+fn crypto_provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
 }
 
 /// A complete response body with its trailers.
@@ -221,7 +225,9 @@ impl Connector {
         Self::new(
             uri,
             server_name,
-            ClientConfig::builder()
+            ClientConfig::builder_with_provider(crypto_provider().into())
+                .with_safe_default_protocol_versions()
+                .expect("ring supports the default TLS versions")
                 .with_root_certificates(roots)
                 .with_no_client_auth(),
         )

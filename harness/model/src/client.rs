@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use http::Uri;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 
 use crate::{Cluster, EntryPoint, MachineName};
 
@@ -149,8 +148,7 @@ impl Probe {
         let fingerprint = if name.eq_ignore_ascii_case("host") {
             value.to_owned()
         } else {
-            let digest = Sha256::digest(value);
-            format!("#{:02x}{:02x}", digest[0], digest[1])
+            format!("#{:.4}", crate::sha256(value))
         };
         let value = value.to_owned();
         self.headers

@@ -117,12 +117,12 @@ fn is_listed(server: &Uri, no_proxy: &str) -> bool {
         hosts.push(entry.trim_start_matches('*').trim_end_matches(&port));
     }
     let matcher = Matcher::builder().https("proxy").no(hosts.join(","));
-    matcher.build().intercept(server).is_none()
+    matcher.build_lossy().intercept(server).is_none()
 }
 
 /// Creates an API client that connects through an HTTP, HTTPS or SOCKS5 proxy.
 pub(crate) fn client(config: &Config, url: &Uri) -> kube::Result<Client> {
-    let matcher = Matcher::builder().all(url.to_string()).build();
+    let matcher = Matcher::builder().all(url.to_string()).build_lossy();
     let Some(proxy) = matcher.intercept(&config.cluster_url) else {
         // Report only the scheme, because the URL may contain a password.
         let scheme = url.scheme_str().unwrap_or_default();

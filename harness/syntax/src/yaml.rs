@@ -364,25 +364,41 @@ impl Reader<'_> {
             let mut place = place(self.source, span);
             let mut is_plain = true;
             let (value, anchor) = match event {
-                Event::Scalar(text, style, anchor, tag) => {
+                Event::Scalar {
+                    value: text,
+                    style,
+                    anchor_id: anchor,
+                    tag,
+                    ..
+                } => {
                     self.check_tag(tag.as_deref(), &place);
                     self.size.bytes += text.len();
                     let value;
                     (value, is_plain) = self.scalar(&text, style, tag.as_deref());
                     (value, anchor)
                 }
-                Event::SequenceStart(_, anchor, tag) => {
+                Event::SequenceStart {
+                    anchor_id: anchor,
+                    tag,
+                    ..
+                } => {
                     self.check_tag(tag.as_deref(), &place);
                     (Value::List(self.values()?), anchor)
                 }
-                Event::MappingStart(_, anchor, tag) => {
+                Event::MappingStart {
+                    anchor_id: anchor,
+                    tag,
+                    ..
+                } => {
                     self.check_tag(tag.as_deref(), &place);
                     let entries = self.entries()?;
                     place = entries.first().map_or(place, |first| first.place.clone());
                     (Value::Map(entries), anchor)
                 }
-                Event::Alias(anchor) => return self.expand_alias(anchor, span).map(Some),
-                Event::SequenceEnd | Event::MappingEnd => return Ok(None),
+                Event::Alias { anchor_id, .. } => {
+                    return self.expand_alias(anchor_id, span).map(Some);
+                }
+                Event::SequenceEnd { .. } | Event::MappingEnd { .. } => return Ok(None),
                 _ => continue,
             };
             self.size.check(span, "the YAML is too large")?;
@@ -403,7 +419,7 @@ impl Reader<'_> {
     /// Returns the value of a scalar, and whether its spelling decides its type.
     fn scalar(&self, text: &str, style: ScalarStyle, tag: Option<&Tag>) -> (Value, bool) {
         let has_tag = |name: &&str| tag.is_some_and(|tag| tag.is_yaml_core_schema_tag(name));
-        let is_plain = style == ScalarStyle::Plain && tag.is_none()
+        let is_plain = matches!(style, ScalarStyle::Plain { .. }) && tag.is_none()
             || ["bool", "float", "int", "null"].iter().any(has_tag);
         let value = match self.dialect {
             _ if is_plain && ["", "~", "null", "Null", "NULL"].contains(&text) => Value::Null,

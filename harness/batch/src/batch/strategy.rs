@@ -28,7 +28,7 @@ pub(super) fn fingerprint<'a>(specs: impl IntoIterator<Item = &'a RunSpec>) -> S
             scenario.text, scenario.cluster, scenario.workload, options.as_written
         ));
     }
-    format!("{:.16x}", hash.finalize())
+    format!("{:.16}", hex::encode(hash.finalize()))
 }
 
 /// The information available to a strategy when it selects the next run.

@@ -6,9 +6,9 @@
 use std::fmt;
 
 use quorate_engine::scenario::Scenario;
+use quorate_model::sha256;
 use quorate_model::{Role, Service, Supervisor};
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 
 /// The seconds between a revert and the next fault. A load balancer needs four to use a master
 /// again.
@@ -373,11 +373,8 @@ impl Schedule {
         });
         let words = fault_names.collect::<Vec<_>>().join("-");
         let json = serde_json::to_vec(self).expect("a schedule contains only plain data");
-        let hash = Sha256::digest(json);
-        format!(
-            "{}-{hash:.4x}",
-            format!("{words:.56}").trim_end_matches('-')
-        )
+        let hash = sha256(json);
+        format!("{}-{hash:.4}", format!("{words:.56}").trim_end_matches('-'))
     }
 
     /// Renders the schedule as steps, each a single line of YAML.

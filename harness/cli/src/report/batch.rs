@@ -54,7 +54,7 @@ pub(super) fn show(
     if matches!(format, Format::Junit | Format::Html) {
         output::print_markup(&text)?;
     } else {
-        crate::print_text(&text)?;
+        crate::write_text(&text)?;
     }
     Ok(gap::verdict(Verdict::Passed, &report.gaps)
         .exit_code()

@@ -8,6 +8,7 @@ use kube::ResourceExt;
 use quorate_model::event::{EventKind, Exit, ForcedDeletion, RestartPolicy};
 use quorate_model::{NodeMapping, NodeName};
 
+use super::time::from_api;
 use super::watch::{self, containers, key, restart_policy};
 
 /// The exit code that kubelet reports for a container that the runtime has lost.
@@ -138,7 +139,7 @@ fn start_times(container: &ContainerStatus) -> impl Iterator<Item = Timestamp> {
 }
 
 fn finish_time(state: &ContainerState) -> Option<Timestamp> {
-    Some(state.terminated.as_ref()?.finished_at.as_ref()?.0)
+    Some(from_api(state.terminated.as_ref()?.finished_at.as_ref()?.0))
 }
 
 fn start(state: &ContainerState) -> Option<Timestamp> {
@@ -147,7 +148,7 @@ fn start(state: &ContainerState) -> Option<Timestamp> {
         .terminated
         .as_ref()
         .map(|terminated| &terminated.started_at);
-    Some(running.or(ended)?.as_ref()?.0)
+    Some(from_api(running.or(ended)?.as_ref()?.0))
 }
 
 /// Whether the container is a regular init container, as opposed to a native sidecar.

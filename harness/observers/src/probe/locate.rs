@@ -15,6 +15,7 @@ use quorate_model::event::RestartPolicy;
 use quorate_model::{Cluster, NodeMapping, NodeName, Obstacle, Owner, PodSelector, Unknown};
 
 use super::answer::ask;
+use super::time::from_api;
 use super::watch::{application, restart_policy, starts};
 
 const RUNNING: &str = "status.phase=Running";
@@ -259,7 +260,7 @@ pub async fn holder(client: &Client, lease: &str, cluster: &Cluster) -> Result<H
     Ok(Holder {
         identity,
         machine,
-        renewed: spec.renew_time.map(|time| time.0),
+        renewed: spec.renew_time.map(|time| from_api(time.0)),
     })
 }
 

@@ -30,6 +30,7 @@ mod route;
 mod sampler;
 mod site;
 mod stream;
+pub mod time;
 mod virtual_ip;
 pub mod watch;
 mod writer;

@@ -19,6 +19,7 @@ use tokio::task::JoinSet;
 
 pub use super::informer::key;
 use super::informer::{Informer, Watchable};
+use super::time::from_api;
 use super::{ObserverContext, ObserverTargets};
 
 /// The components whose Leases are covered by the `kube-system` watch.
@@ -154,7 +155,7 @@ fn attachments(
 }
 
 fn lease(lease: &Lease, deleted: bool, nodes: &NodeMapping) -> Option<EventKind> {
-    let renewed = lease.spec.as_ref()?.renew_time.as_ref()?.0;
+    let renewed = from_api(lease.spec.as_ref()?.renew_time.as_ref()?.0);
     (!deleted).then(|| EventKind::NodeLease {
         node: nodes.machine_of(NodeName(&lease.name_any())).0,
         renewed,
@@ -184,7 +185,7 @@ fn component_lease(lease: &Lease, deleted: bool, nodes: &NodeMapping) -> Option<
         machine: host.map(|name| nodes.machine_of(NodeName(name)).0),
         holder: holder.unwrap_or_default(),
         transitions: spec.lease_transitions.unwrap_or_default(),
-        acquired: spec.acquire_time.as_ref().map(|time| time.0),
+        acquired: spec.acquire_time.as_ref().map(|time| from_api(time.0)),
     })
 }
 
@@ -277,7 +278,7 @@ pub fn phase(pod: &Pod) -> Option<&str> {
 pub fn starts(pod: &Pod) -> impl Iterator<Item = jiff::Timestamp> {
     let running =
         containers(pod).filter_map(|container| container.state.as_ref()?.running.as_ref());
-    running.filter_map(|state| Some(state.started_at.as_ref()?.0))
+    running.filter_map(|state| Some(from_api(state.started_at.as_ref()?.0)))
 }
 
 /// The application that a pod belongs to. `None` for static pods and pods that are expected to

@@ -10,11 +10,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_model::paths;
+use quorate_model::sha256;
 use quorate_model::text::gib;
 use semver::Version;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
 use super::error::{ArtifactError, Result};
@@ -145,7 +145,7 @@ pub(super) fn create_directory(path: &Path) -> Result<()> {
 
 /// Returns the directory name prefix for releases downloaded from `url`.
 pub(super) fn site_name(url: &str) -> String {
-    format!("mirror-{:.8x}", Sha256::digest(url))
+    format!("mirror-{:.8}", sha256(url))
 }
 
 /// Lists the complete releases in `directory` whose names start with `origin`, oldest first.

@@ -41,7 +41,7 @@ async fn download_from(site: &str, context: &BuildContext) -> Result<PathBuf> {
 
 #[cfg(test)]
 mod tests {
-    use sha2::{Digest, Sha256};
+    use quorate_model::sha256;
 
     use super::*;
     use crate::artifact::download::testing::Site;
@@ -50,7 +50,7 @@ mod tests {
     async fn download_keeps_the_package_only_if_its_checksum_matches() {
         let name = format!("vagrant_{VERSION}-1_{}.deb", download::architecture());
         for (content, is_kept) in [("package", true), ("damaged", false)] {
-            let sums = format!("{:x}  {name}\n", Sha256::digest("package"));
+            let sums = format!("{}  {name}\n", sha256("package"));
             let mut site = Site::default();
             site.files.extend([
                 (format!("/{VERSION}/{name}"), content.into()),

@@ -228,8 +228,9 @@ impl Baseline {
     }
 
     fn parse(text: &str) -> Result<Self, String> {
-        let baseline: Self =
-            serde_saphyr::from_str(text).map_err(|error| error.without_snippet().to_string())?;
+        let options = serde_saphyr::options! { coerce_quoted_scalars: true };
+        let baseline: Self = serde_saphyr::from_str_with_options(text, options)
+            .map_err(|error| error.without_snippet().to_string())?;
         if baseline.quorate_baseline != FORMAT {
             return Err(format!(
                 "format {} is not supported (expected {FORMAT})",
@@ -276,6 +277,14 @@ mod tests {
         let text = baseline.text().unwrap();
         assert_eq!(Baseline::parse(&text).unwrap(), baseline);
         insta::assert_snapshot!(text);
+    }
+
+    #[test]
+    fn numbers_may_be_quoted() {
+        let text = baseline().text().unwrap();
+        let quoted = text.replacen("71.25", "\"71.25\"", 1);
+        assert_ne!(quoted, text);
+        assert_eq!(Baseline::parse(&quoted).unwrap(), baseline());
     }
 
     #[test]

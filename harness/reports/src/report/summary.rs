@@ -181,6 +181,7 @@ pub struct Run {
     /// The Quorate version.
     pub version: String,
     /// The start time according to the host's clock.
+    #[schemars(with = "String", extend("format" = "date-time"))]
     pub started: Timestamp,
     /// The time until the last event, in seconds.
     #[serde(rename = "seconds", with = "quorate_model::seconds")]

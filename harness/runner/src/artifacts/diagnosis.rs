@@ -11,6 +11,7 @@ use quorate_engine::failure::{Failure, Result};
 use quorate_model::event::{Crash, EventKind, Phase, Verdict};
 use quorate_model::problem::Error;
 use quorate_model::{MachineName, Moment, Object, State};
+use quorate_observers::probe::time::from_api;
 use tokio::time::timeout_at;
 use tokio_util::sync::CancellationToken;
 
@@ -125,10 +126,10 @@ fn warning(event: Event, pending: &[Pod], started: Timestamp) -> Option<EventKin
     } = event;
     let repeated = series
         .and_then(|series| series.last_observed_time)
-        .map(|time| time.0);
+        .map(|time| from_api(time.0));
     let since = repeated
-        .or(last_timestamp.map(|time| time.0))
-        .or(event_time.map(|time| time.0))?;
+        .or(last_timestamp.map(|time| from_api(time.0)))
+        .or(event_time.map(|time| from_api(time.0)))?;
     let reason = reason.unwrap_or_default();
     let pod = pending.iter().find(|pod| pod.metadata.uid == object.uid);
     let is_scheduled = |pod: &Pod| {

@@ -9,6 +9,7 @@ use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, run_error};
 use quorate_model::NodeName;
+use quorate_observers::probe::time::from_api;
 use tokio::time::{sleep, timeout};
 
 use crate::testbed::Testbed;
@@ -85,7 +86,7 @@ fn ready_since(pod: &Pod) -> Option<Timestamp> {
     let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
     let ready =
         conditions.find(|condition| condition.type_ == "Ready" && condition.status == "True")?;
-    Some(ready.last_transition_time.as_ref()?.0)
+    Some(from_api(ready.last_transition_time.as_ref()?.0))
 }
 
 #[cfg(test)]

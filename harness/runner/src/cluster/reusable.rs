@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use ipnet::Ipv4Net;
 use quorate_engine::scenario::Scenario;
+use quorate_model::sha256;
 use quorate_providers::machine::provider::Provider;
-use sha2::{Digest, Sha256};
 
 use crate::Options;
 use crate::render::Workloads;
@@ -112,7 +112,7 @@ pub(super) fn fingerprint(
         "{build} {image}  {workloads} {vm_box:?} {}",
         needs(scenario)
     );
-    format!("{} {:x}", provider.name(), Sha256::digest(parts))
+    format!("{} {}", provider.name(), sha256(parts))
 }
 
 /// Returns a comparable description of the cluster that a scenario needs, ignoring its network.

@@ -7,9 +7,9 @@ use quorate_builder::balancer;
 use quorate_builder::recipe::{Kubeadm, Kubernetes, Recipe};
 use quorate_engine::scenario::Scenario;
 use quorate_model::Machine;
+use quorate_model::sha256;
 use quorate_model::text::format_size;
 use serde_json::Value as Json;
-use sha2::{Digest, Sha256};
 
 /// Returns a scenario's settings on this host. Addresses are excluded, because they do not affect
 /// measurements.
@@ -156,7 +156,7 @@ fn flatten(path: &str, value: &Json, settings: &mut BTreeMap<String, String>) {
 
 /// Returns the first 16 hex digits of the SHA-256 hash of `text`.
 pub(super) fn digest(text: &str) -> String {
-    format!("{:.16x}", Sha256::digest(text))
+    format!("{:.16}", sha256(text))
 }
 
 #[cfg(test)]

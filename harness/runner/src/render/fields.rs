@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use quorate_model::sha256;
 use serde_json::Value;
-use sha2::{Digest, Sha256};
 
 use super::Workloads;
 
@@ -77,7 +77,7 @@ fn add(
             });
         }
         Value::String(text) if is_private || !PUBLIC.contains(&key) => {
-            format!("#{:.4x}", Sha256::digest(text))
+            format!("#{:.4}", sha256(text))
         }
         Value::String(text) => text.clone(),
         other => other.to_string(),

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use quorate_engine::scenario::Scenario;
 use quorate_model::problem::{Error, Problem};
+use quorate_model::sha256;
 use quorate_model::source;
 use quorate_model::source::{Placed, Source};
 use quorate_model::{Chart, ImageName, Manifest, Object, Workload, WorkloadPart, WorkloadSource};
@@ -130,7 +131,7 @@ fn digest(parts: &[RenderedPart]) -> String {
         .iter()
         .map(|rendered| rendered.identity.as_str())
         .collect();
-    format!("{:x}", Sha256::digest(identities))
+    sha256(identities)
 }
 
 struct Renderer<'a> {
@@ -227,7 +228,7 @@ impl Renderer<'_> {
             files = directory.path();
         }
         add_files(files, &mut hash)?;
-        Ok(format!("{:x}", hash.finalize()))
+        Ok(hex::encode(hash.finalize()))
     }
 
     async fn stdout_of(&self, command: Command) -> Result<String, Error> {

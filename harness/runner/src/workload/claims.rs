@@ -6,6 +6,7 @@ use k8s_openapi::api::storage::v1::StorageClass;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::problem::Problem;
+use quorate_observers::probe::time::from_api;
 
 /// The annotation in which the provisioner records why a claim gets no volume.
 pub(crate) const REFUSAL_ANNOTATION: &str = "quorate/refused";
@@ -43,7 +44,7 @@ async fn unknown_class(
 ) -> kube::Result<Option<String>> {
     let is_old = claim
         .creation_timestamp()
-        .is_some_and(|time| Timestamp::now().duration_since(time.0) > CLASS_DELAY);
+        .is_some_and(|time| Timestamp::now().duration_since(from_api(time.0)) > CLASS_DELAY);
     let spec = claim
         .spec
         .as_ref()

@@ -11,6 +11,7 @@ use kube::core::{ApiResource, DynamicObject};
 use kube::discovery::{Scope, verbs};
 use kube::{Api, Client, Discovery, ResourceExt};
 use quorate_model::Object;
+use quorate_observers::probe::time::from_api;
 use tokio::time::{Instant, sleep};
 
 use super::POLL_INTERVAL;
@@ -71,7 +72,7 @@ impl RunOwnership<'_> {
     /// Kubernetes before the run ended.
     fn includes(&self, object: &Object, metadata: &ObjectMeta) -> bool {
         let created = metadata.creation_timestamp.as_ref();
-        let predates_end = created.is_some_and(|created| created.0 <= self.ended);
+        let predates_end = created.is_some_and(|created| from_api(created.0) <= self.ended);
         metadata.deletion_timestamp.is_some() || predates_end && self.has_created(object, metadata)
     }
 

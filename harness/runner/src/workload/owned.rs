@@ -10,6 +10,7 @@ use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, run_error};
 use quorate_model::problem::Problem;
 use quorate_model::{DEFAULT_NAMESPACE, Manifest, Object, WorkloadPart, WorkloadSource};
+use quorate_observers::probe::time::from_api;
 use quorate_observers::probe::{ANSWER_TIMEOUT, answer_within};
 use quorate_syntax::workload::manifest;
 
@@ -331,7 +332,7 @@ fn is_newer_than_run(object: &impl ResourceExt, ownership: &RunOwnership<'_>) ->
     let latest = latest.unwrap_or(Timestamp::MAX);
     object
         .creation_timestamp()
-        .is_some_and(|created| created.0 > latest)
+        .is_some_and(|created| from_api(created.0) > latest)
 }
 
 /// Adds a UID precondition, so that a replacement with the same name is not deleted.

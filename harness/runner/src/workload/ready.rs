@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::{Event, Pod};
 use kube::api::{ListParams, LogParams};
 use kube::{Api, Client, ResourceExt};
 use quorate_model::{Mismatch, Object, Subject, Symptom, WorkloadSource};
+use quorate_observers::probe::time::from_api;
 use quorate_observers::probe::watch;
 use serde_json::Value as Json;
 
@@ -65,7 +66,10 @@ impl Pods {
                 let objects = rendered.manifest.objects.iter();
                 let owners = objects.filter(|object| object.has_pods() || object.is_custom());
                 pods = pods_near(client, owners).await?;
-                pods.retain(|pod| pod.creation_timestamp().is_some_and(|time| time.0 >= since));
+                pods.retain(|pod| {
+                    pod.creation_timestamp()
+                        .is_some_and(|time| from_api(time.0) >= since)
+                });
             }
         }
         Ok(pods)

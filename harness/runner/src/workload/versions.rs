@@ -15,9 +15,9 @@ use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, run_error};
 use quorate_model::event::EventKind;
+use quorate_model::sha256;
 use quorate_observers::probe;
 use serde_json::{Value as Json, json};
-use sha2::{Digest, Sha256};
 
 use super::{objects, read_with_retry, ready, test_namespace};
 use crate::testbed::Testbed;
@@ -234,7 +234,7 @@ impl Versions {
     fn add(&mut self, description: String, mut content: Json) {
         content.sort_all_objects();
         let digests = self.0.entry(description).or_default();
-        digests.push(format!("{:x}", Sha256::digest(content.to_string())));
+        digests.push(sha256(content.to_string()));
         digests.sort();
     }
 

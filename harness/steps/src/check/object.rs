@@ -17,6 +17,7 @@ use quorate_model::{
 };
 use quorate_observers::probe;
 use quorate_observers::probe::object::{Kind, ObjectSelector};
+use quorate_observers::probe::time::from_api;
 use quorate_remote::access::decode_object;
 use quorate_syntax::table::{Field, text_schema};
 use quorate_syntax::{Problems, name, selector};
@@ -290,7 +291,7 @@ fn last_status_update(pod: &Pod) -> Option<Timestamp> {
     pod.managed_fields()
         .iter()
         .filter(|entry| entry.manager.as_deref() == Some("kubelet"))
-        .filter_map(|entry| Some(entry.time.as_ref()?.0))
+        .filter_map(|entry| Some(from_api(entry.time.as_ref()?.0)))
         .max()
 }
 

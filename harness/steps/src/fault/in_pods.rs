@@ -4,10 +4,10 @@
 use futures::FutureExt;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
+use quorate_model::sha256;
 use quorate_model::{Effect, FaultAction, MachineName, Service};
 use quorate_remote::capability::Capability;
 use quorate_syntax::{Field, Problems, target, text_schema};
-use sha2::{Digest, Sha256};
 
 use super::api::is_static;
 use super::definition::{FaultSpec, Mechanism, Script, args};
@@ -67,8 +67,8 @@ pub(super) fn spec(
 ) -> FaultSpec {
     let name = fault.name.clone();
     let id = format!(
-        "{name}-{:.8x}",
-        Sha256::digest(format!("{fault} {:?}", fault.injected_by))
+        "{name}-{:.8}",
+        sha256(format!("{fault} {:?}", fault.injected_by))
     );
     FaultSpec {
         target_service: Some(Service::Kubelet),

@@ -8,6 +8,7 @@ use kube::{Api, Client, ResourceExt};
 use quorate_model::text::format_duration;
 use quorate_model::{Effect, FaultAction, MachineName, Service, SymptomKind};
 use quorate_observers::probe::locate;
+use quorate_observers::probe::time::from_api;
 use quorate_syntax::{Field, Keywords, Problems, target, text_schema};
 use quorate_syntax::{boolean, boolean_schema};
 use serde_json::{Value as Json, json};
@@ -257,7 +258,7 @@ async fn delete(
             let reason = format!("still terminating after {limit}: {}", names(&remaining));
             let is_overdue = |pod: &Pod| {
                 let due = pod.metadata.deletion_timestamp.as_ref();
-                due.is_some_and(|due| due.0 <= Timestamp::now())
+                due.is_some_and(|due| from_api(due.0) <= Timestamp::now())
             };
             // The cluster is not to blame for a long grace period.
             return Err(if remaining.iter().any(is_overdue) {

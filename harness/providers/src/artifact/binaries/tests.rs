@@ -2,8 +2,8 @@ use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use quorate_model::sha256;
 use quorate_remote::process::Command;
-use sha2::{Digest, Sha256};
 
 use super::*;
 use crate::artifact::cache::{Cache, create_directory};
@@ -52,9 +52,9 @@ fn site(version: &str, binaries: &[&str]) -> Site {
     let mut sums = Vec::new();
     writeln!(
         sums,
-        "{}  etcd-v{version}-darwin.zip\n{:x}  {name}",
+        "{}  etcd-v{version}-darwin.zip\n{}  {name}",
         "0".repeat(64),
-        Sha256::digest(&content)
+        sha256(&content)
     )
     .unwrap();
     let mut site = Site::default();
@@ -225,7 +225,7 @@ async fn cache_prefers_kubeadm_coredns_over_conda_forge() {
     let name = format!("coredns_1.12.1_linux_{}.tgz", architecture());
     let content = archive([("coredns".to_owned(), coredns_binary("1.12.1"))]);
     let mut site = Site::default();
-    let sum = format!("{:x}  {name}\n", Sha256::digest(&content));
+    let sum = format!("{}  {name}\n", sha256(&content));
     site.files
         .insert(format!("/v1.12.1/{name}.sha256"), sum.into_bytes());
     site.files.insert(format!("/v1.12.1/{name}"), content);
@@ -278,7 +278,7 @@ async fn coredns_is_optional_unless_required() {
 fn crictl_site(change: impl FnOnce(&mut Vec<u8>)) -> SoftwareSource {
     let program = "#!/bin/sh\necho crictl version v1.36.0\n".to_owned();
     let mut content = archive([("crictl".to_owned(), program)]);
-    let sum = format!("{:x}\n", Sha256::digest(&content));
+    let sum = format!("{}\n", sha256(&content));
     change(&mut content);
     let path = format!("/v1.36.0/crictl-v1.36.0-linux-{}.tar.gz", architecture());
     let mut site = Site::default();

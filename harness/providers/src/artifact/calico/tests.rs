@@ -1,7 +1,7 @@
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use quorate_model::ImageName;
-use sha2::{Digest, Sha256};
+use quorate_model::sha256;
 
 use super::*;
 use crate::artifact::cache::{Cache, create_directory};
@@ -65,7 +65,7 @@ fn site(images: &[&str]) -> (Site, String) {
     );
     let archive = archive.into_inner().unwrap().finish().unwrap();
     let name = archive_name(VERSION);
-    let sum = format!("{:x}", Sha256::digest(&archive));
+    let sum = sha256(&archive);
     let mut site = Site::default();
     site.files.insert(
         format!("/v{VERSION}/SHA256SUMS"),

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use quorate_model::problem::Problem;
+use quorate_model::sha256;
 use quorate_model::{ImageName, digits_of};
 use quorate_remote::process::{Command, ProcessError};
-use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
 use super::store::Entry;
@@ -208,7 +208,7 @@ fn skopeo(entry: &Entry) -> Command {
 
 fn digest_of(file: &Path) -> Result<String> {
     let content = std::fs::read(file).map_err(ArtifactError::file("read", file))?;
-    Ok(format!("sha256:{:x}", Sha256::digest(content)))
+    Ok(format!("sha256:{}", sha256(content)))
 }
 
 /// Extracts the message from skopeo's last log line, without the repeated image name.

@@ -9,7 +9,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use quorate_model::digits_of;
-use sha2::{Digest, Sha256};
+use quorate_model::sha256;
 use tokio_util::sync::CancellationToken;
 
 use crate::artifact::cache;
@@ -86,7 +86,7 @@ impl Store {
 
     /// Locks an image name, waiting for any other task or process that holds it.
     pub(super) async fn lock(&self, name: &str, cancel: &CancellationToken) -> Result<Entry> {
-        let file = format!("name-{:.32x}", Sha256::digest(name));
+        let file = format!("name-{:.32}", sha256(name));
         let path = self.cache.directory(IMAGES).join(file);
         let lock = cache::lock(&path.with_extension("lock"), cancel, || {}).await?;
         let work = path.with_extension("work");

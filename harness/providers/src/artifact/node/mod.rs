@@ -106,7 +106,7 @@ fn key<'a>(parts: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
         digest.update(name);
         digest.update(content);
     }
-    format!("{:.KEY_LENGTH$x}", digest.finalize())
+    format!("{:.KEY_LENGTH$}", hex::encode(digest.finalize()))
 }
 
 /// Returns the name of the Debian tree in the cache.

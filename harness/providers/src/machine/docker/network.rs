@@ -1,8 +1,8 @@
 //! Creates and names the two Docker networks of a run.
 
 use ipnet::Ipv4Net;
+use quorate_model::sha256;
 use quorate_remote::error::MachineError;
-use sha2::{Digest, Sha256};
 
 use super::{LABEL, docker};
 use crate::machine::site::MachineSite;
@@ -28,7 +28,7 @@ impl Network {
 
     /// Returns the name of the network's bridge interface on the host.
     pub(super) fn bridge(self, site: &MachineSite) -> String {
-        format!("br-{:.12x}", Sha256::digest(self.name(site)))
+        format!("br-{:.12}", sha256(self.name(site)))
     }
 
     pub(super) async fn create(

@@ -1,7 +1,7 @@
 use std::net::TcpListener;
 
 use quorate_model::KubernetesVersion;
-use sha2::{Digest, Sha256};
+use quorate_model::sha256;
 
 use super::*;
 use crate::artifact::cache::{Cache, site_name};
@@ -15,10 +15,8 @@ fn with_release(version: &str) -> Site {
     for name in BINARIES {
         let content = fake_binary(name, version).into_bytes();
         let path = format!("/release/v{version}/bin/linux/{}/{name}", architecture());
-        site.files.insert(
-            format!("{path}.sha256"),
-            format!("{:x}", Sha256::digest(&content)).into_bytes(),
-        );
+        site.files
+            .insert(format!("{path}.sha256"), sha256(&content).into_bytes());
         site.files.insert(path, content);
     }
     let minor = version.rsplit_once('.').unwrap().0;
@@ -117,7 +115,7 @@ async fn get_rejects_and_deletes_a_file_with_a_wrong_checksum() {
     let (url, _site) = site.serve();
     let (_temp, context) = cache();
     let error = get(&url, "1.31.2", &context).await.unwrap_err();
-    let found = format!("{:x}", Sha256::digest(b"tampered"));
+    let found = sha256(b"tampered");
     let expected = format!("{url}{path} ");
     assert!(is_wrong_checksum(&error), "{error}");
     assert!(
