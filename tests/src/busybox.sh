@@ -13,14 +13,16 @@ trap 'rm -rf "$work"' EXIT
 cd "$work"
 umask 022
 
-mkdir -p root/{bin,www}
+mkdir -p root/{bin,lib,www}
 install -d -m 1777 root/tmp
 for program in busybox=busybox "$@"; do
   cp "$(command -v "${program#*=}")" "root/bin/${program%%=*}"
-  # ldd fails for scripts and static binaries.
-  ldd "root/bin/${program%%=*}" 2> /dev/null | grep -o '/[^ ]*' | xargs --no-run-if-empty cp --parents --target-directory root || true
+  # Libraries go to /lib, because the image has no ld.so.cache to find them elsewhere. ldd fails for
+  # scripts and static binaries.
+  { ldd "root/bin/${program%%=*}" 2> /dev/null || true; } | awk '$2 == "=>" { print $3 }' |
+    xargs --no-run-if-empty cp --force --target-directory root/lib
 done
-# ldd does not list the loader of a program that needs no libraries. Bash has the same loader.
+# The loader keeps its path. ldd omits it for a program that needs no libraries, so take Bash's.
 cp --parents --target-directory root "$(ldd "$BASH" | grep -o '/[^ ]*/ld-[^ ]*' | head -n 1)"
 for program in $(busybox --list | grep -vx busybox); do ln -s busybox "root/bin/$program"; done
 echo "$page" > root/www/index.html
