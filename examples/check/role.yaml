@@ -19,7 +19,10 @@ rules:
     resources: [ingresses]
     verbs: [list]
   - apiGroups: [gateway.networking.k8s.io]
-    resources: [gateways, httproutes]
+    resources: [gateways, httproutes, listenersets]
+    verbs: [list]
+  - apiGroups: [gateway.networking.x-k8s.io]
+    resources: [xlistenersets]
     verbs: [list]
   # Quorate cannot follow these routes. It lists them to name the sites that it leaves out.
   - apiGroups:

@@ -18,7 +18,8 @@ use quorate_model::NodeMapping;
 use quorate_model::snapshot::Snapshot;
 
 pub use self::api::{
-    ApiError, ApiServers, Dump, Listed, Objects, planned_request_path, read_request_path, simulate,
+    ApiError, ApiServers, Dump, Listed, Objects, planned_request_path, read_proxies,
+    read_request_path, simulate,
 };
 pub use self::machine::{Activity, Machines};
 

@@ -220,7 +220,20 @@ fn site_gaps(snapshot: &Snapshot) -> Vec<(String, Gap)> {
         .map(|route| (route.namespace.clone(), route.gap()))
         .collect();
     let mut sites = snapshot.user_sites();
-    sites.dedup_by(|site, earlier| site.entry == earlier.entry);
+    for site in &sites {
+        if !site.rule.foreign_backends.is_empty() {
+            let gap = Gap::new(
+                site.route_gap_id(),
+                format!("{} behind {site}", site.rule.foreign_backends.join(" and ")),
+                "Quorate follows a route only to Services",
+                "test the site with `quorate run kill-each-node`, and accept this gap",
+            );
+            gaps.push((site.entry.namespace().to_owned(), gap));
+        }
+    }
+    sites.dedup_by(|site, earlier| {
+        (&site.entry, &site.address) == (&earlier.entry, &earlier.address)
+    });
     for site in sites.iter().filter(|site| site.front().is_none()) {
         // Any other address belongs to a load balancer outside the cluster, which does not apply.
         let reason = match &site.address {
@@ -244,6 +257,8 @@ fn site_gaps(snapshot: &Snapshot) -> Vec<(String, Gap)> {
         );
         gaps.push((site.entry.namespace().to_owned(), gap));
     }
+    let mut ids = BTreeSet::new();
+    gaps.retain(|(_, gap)| ids.insert(gap.id.clone()));
     gaps
 }
 

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use quorate_model::history::History;
 use quorate_model::snapshot::Snapshot;
 use quorate_model::{
-    ClientId, DEFAULT_NAMESPACE, Destination, EntryKind, EntryPoint, Moment, Scheme, Site,
-    SiteAddress,
+    ClientId, DEFAULT_NAMESPACE, Destination, EntryKind, EntryPoint, Moment, RouteRule, Scheme,
+    Site, SiteAddress,
 };
 
 use crate::graph::is_dns;
@@ -61,6 +61,7 @@ pub(super) fn site_of_service(service: &str) -> Site {
         backends: vec![service.to_owned()],
         weights: Vec::new(),
         is_local: false,
+        rule: RouteRule::default(),
     }
 }
 

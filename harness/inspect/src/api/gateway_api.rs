@@ -21,6 +21,7 @@ pub(super) struct Object<S> {
 }
 
 pub(super) type Gateway = Object<GatewaySpec>;
+pub(super) type ListenerSet = Object<ListenerSetSpec>;
 pub(super) type HttpRoute = Object<HttpRouteSpec>;
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -36,6 +37,14 @@ pub(super) struct TypedValue {
 
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct GatewaySpec {
+    pub(super) listeners: Vec<Listener>,
+}
+
+/// Listeners that are added to a Gateway by another object.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ListenerSetSpec {
+    pub(super) parent_ref: Reference,
     pub(super) listeners: Vec<Listener>,
 }
 
@@ -68,15 +77,30 @@ pub(super) struct Rule {
     pub(super) backend_refs: Vec<Reference>,
 }
 
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
 pub(super) struct Match {
-    pub(super) path: Option<TypedValue>,
+    pub(super) path: Comparison,
+    pub(super) method: Option<String>,
+    pub(super) headers: Vec<Comparison>,
+    pub(super) query_params: Vec<Comparison>,
+}
+
+/// The match of a path, a header or a query parameter. A path has no name.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Comparison {
+    #[serde(rename = "type")]
+    pub(super) kind: Option<String>,
+    pub(super) name: String,
+    pub(super) value: Option<String>,
 }
 
 /// A reference to a route's parent or backend.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Reference {
+    group: Option<String>,
     kind: Option<String>,
     namespace: Option<String>,
     name: String,
@@ -86,9 +110,16 @@ pub(super) struct Reference {
 }
 
 impl Reference {
-    /// Returns whether the reference has `kind`, which must be the default for its field.
-    pub(super) fn is(&self, kind: &str) -> bool {
-        self.kind.as_deref().is_none_or(|own| own == kind)
+    /// Returns the kind of a parent.
+    pub(super) fn parent_kind(&self) -> &str {
+        self.kind.as_deref().unwrap_or(GatewaySpec::KIND)
+    }
+
+    /// Returns the kind and name of a backend, unless it is an ordinary Service.
+    pub(super) fn foreign_backend(&self) -> Option<String> {
+        let kind = self.kind.as_deref().unwrap_or("Service");
+        let is_core = matches!(self.group.as_deref(), None | Some("" | "core"));
+        (kind != "Service" || !is_core).then(|| format!("{kind} {}", self.name))
     }
 
     /// Returns `NAMESPACE/NAME`, given the namespace of the route.
@@ -101,6 +132,11 @@ impl Reference {
 impl Spec for GatewaySpec {
     const KIND: &str = "Gateway";
     const PLURAL: &str = "gateways";
+}
+
+impl Spec for ListenerSetSpec {
+    const KIND: &str = "ListenerSet";
+    const PLURAL: &str = "listenersets";
 }
 
 impl Spec for HttpRouteSpec {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::select_ok;
 use kube::api::{ApiResource, DynamicObject};
-use kube::api::{ListMeta, ListParams, PostParams};
+use kube::api::{GetParams, ListMeta, ListParams, PostParams};
 use kube::core::Request;
 use kube::{Client, Resource};
 use quorate_diagnosis::predict::abbreviated;
@@ -204,19 +204,60 @@ impl ApiServers {
         }
     }
 
-    /// Like [`list_kind`](Self::list_kind), but returns no objects if the kind is not installed.
+    /// Like [`list_kind`](Self::list_kind), but tries the group's other versions if the cluster
+    /// does not serve the kind's own. Returns no objects if the kind is not installed.
     pub(super) async fn list_custom<K: Resource + DeserializeOwned>(
         &self,
         kind: &ApiResource,
     ) -> Result<Vec<K>, ApiError> {
+        if let Some(objects) = self.list_if_served(kind).await? {
+            return Ok(objects);
+        }
+        for version in self.versions(&kind.group).await? {
+            let other = ApiResource {
+                api_version: format!("{}/{version}", kind.group),
+                version,
+                ..kind.clone()
+            };
+            if other != *kind
+                && let Some(objects) = self.list_if_served(&other).await?
+            {
+                return Ok(objects);
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    async fn list_if_served<K: Resource + DeserializeOwned>(
+        &self,
+        kind: &ApiResource,
+    ) -> Result<Option<Vec<K>>, ApiError> {
         match self.list_kind(kind, "", |object| object).await {
-            Err(ApiError::Status { code: 404, .. }) => Ok(Vec::new()),
+            Err(ApiError::Status { code: 404, .. }) => Ok(None),
+            // A dump has the objects of every version.
             Err(ApiError::NotInDump) if self.dump.iter().all(|dump| !dump.serves(&kind.group)) => {
-                Ok(Vec::new())
+                Ok(Some(Vec::new()))
             }
             // The API checks permissions first, so it also forbids kinds that do not exist.
-            Err(ApiError::Status { code: 403, .. }) if self.lacks(kind).await => Ok(Vec::new()),
-            listed => listed,
+            Err(ApiError::Status { code: 403, .. }) if self.lacks(kind).await => Ok(None),
+            listed => listed.map(Some),
+        }
+    }
+
+    /// Returns the versions in which the cluster serves an API group.
+    async fn versions(&self, group: &str) -> Result<Vec<String>, ApiError> {
+        let request = |client: Client| async move {
+            let request = Request::new("/apis").get(group, &GetParams::default());
+            client
+                .request::<Value>(request.map_err(kube::Error::BuildRequest)?)
+                .await
+        };
+        match self.send(request).await {
+            Ok(group) => Ok(Vec::from_iter(
+                super::items(&group["versions"]).map(|it| super::text(&it["version"])),
+            )),
+            Err(ApiError::Status { code: 404, .. }) => Ok(Vec::new()),
+            Err(error) => Err(error),
         }
     }
 

@@ -255,6 +255,9 @@ pub struct ServiceSnapshot {
     pub ports: Vec<ServicePort>,
     /// Whether the type is `LoadBalancer`.
     pub is_load_balancer: bool,
+    /// Whether this is the manifest of a NodePort Service, whose node ports are not assigned yet.
+    #[serde(skip)]
+    pub awaits_node_ports: bool,
     /// The load balancer's addresses or DNS names, followed by the `externalIPs`.
     pub external_addresses: Vec<String>,
     /// Whether `externalTrafficPolicy` is `Local`, so that a node forwards only to its own pods.
@@ -267,6 +270,9 @@ pub struct ServiceSnapshot {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct ServicePort {
+    /// The name, by which an Ingress may refer to the port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// The port at the Service's own addresses.
     pub port: u16,
     /// The port at the nodes' addresses, if any.
@@ -276,4 +282,7 @@ pub struct ServicePort {
     /// Whether the port's number or name belongs to a database or a message broker.
     #[serde(default)]
     pub is_database: bool,
+    /// Whether that database is MySQL or MariaDB.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_mysql: bool,
 }

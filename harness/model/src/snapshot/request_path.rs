@@ -7,12 +7,16 @@
 //! A LoadBalancer or NodePort Service is a path without a controller or a route. Probes use a
 //! [`Site`] to connect, and the diagnosis and `quorate check` use it to find what requests need.
 
+mod rule;
+
 use std::collections::BTreeSet;
 use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use self::rule::is_default;
+pub use self::rule::{BackendPort, HeaderMatch, PathMatch, RouteRule};
 use super::PodSnapshot;
 use super::{ServicePort, ServiceSnapshot, Snapshot, host_and_port};
 use crate::gap::Gap;
@@ -130,6 +134,9 @@ pub struct Route {
     /// The weight of each backend. Empty if they share the requests evenly.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub weights: Vec<u32>,
+    /// What else selects the rule, and the details of its backends.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub rule: RouteRule,
 }
 
 /// An object that exposes an application, but whose kind Quorate cannot read.
@@ -141,6 +148,9 @@ pub struct ForeignRoute {
     pub namespace: String,
     /// The name, without the namespace.
     pub name: String,
+    /// The host names that the route mentions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hosts: Vec<String>,
 }
 
 impl ForeignRoute {
@@ -194,6 +204,9 @@ pub struct Site {
     /// Whether the node that receives a request forwards it only to its own pods
     /// (`externalTrafficPolicy: Local`).
     pub is_local: bool,
+    /// What else selects the site, and the details of its backends.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub rule: RouteRule,
 }
 
 impl Site {
@@ -238,9 +251,28 @@ impl Site {
             (Some(_), None) => false,
             (None, _) => true,
         };
-        // A prefix matches whole segments, so `/api` does not match `/apiary`.
-        let rest = path.strip_prefix(self.path.trim_end_matches('/'));
-        serves_host && rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '?']))
+        let path = path.split_once('?').map_or(path, |(path, _)| path);
+        serves_host && self.rule.path.matches(&self.path, path) != Some(false)
+    }
+
+    /// Returns false for a pattern such as `/v[0-9]+`, which does not match the text that it starts
+    /// with. A pattern such as `/api(/|$)(.*)` is only another way to write a prefix.
+    pub fn serves_own_path(&self) -> bool {
+        self.rule.path.matches(&self.path, &self.path) == Some(true)
+    }
+
+    /// Returns the path as the route spells it, which may be a pattern.
+    pub fn written_path(&self) -> &str {
+        match &self.rule.path {
+            PathMatch::Pattern(pattern) => pattern,
+            PathMatch::Prefix | PathMatch::Exact => &self.path,
+        }
+    }
+
+    /// Returns the ID of a gap that concerns this site of an Ingress or HTTPRoute.
+    pub fn route_gap_id(&self) -> String {
+        let host = self.host.as_deref().unwrap_or_default();
+        format!("site:{}:{host}{}", self.entry, self.path)
     }
 
     /// Returns the Services that requests pass through, starting with the one nearest to the user.
@@ -258,19 +290,30 @@ impl Site {
     }
 }
 
-/// The name by which users know the site: its host name and path, or else its entry point.
+/// The name by which users know the site: its host name and path, or else its entry point. The
+/// rule's other conditions follow in parentheses.
 impl fmt::Display for Site {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let path = if self.serves_own_path() {
+            self.path.trim_end_matches('/')
+        } else {
+            self.written_path()
+        };
         match &self.host {
-            Some(host) => write!(f, "{host}{}", self.path.trim_end_matches('/')),
-            None => write!(f, "{} {}", self.entry.kind.title(), self.entry.name),
+            Some(host) => write!(f, "{host}{path}")?,
+            None => write!(f, "{} {}", self.entry.kind.title(), self.entry.name)?,
         }
+        let conditions = self.rule.conditions();
+        if !conditions.is_empty() {
+            write!(f, " ({})", conditions.join(", "))?;
+        }
+        Ok(())
     }
 }
 
 impl Snapshot {
     /// Returns a site for each route, and for each port of a Service that is exposed. The sites of
-    /// one entry point are adjacent, with the shortest path first.
+    /// one entry point are adjacent, with the shortest path and the fewest conditions first.
     pub fn sites(&self) -> Vec<Site> {
         let exposed = self.services.iter().filter(|service| service.is_exposed());
         let of_services = exposed.flat_map(|service| {
@@ -289,7 +332,10 @@ impl Snapshot {
             .iter()
             .map(|route| self.route_site(route, &fronts));
         let mut sites = Vec::from_iter(of_routes.chain(of_services));
-        sites.sort_by_key(|site| (site.entry.clone(), site.path.len(), site.scheme));
+        sites.sort_by_cached_key(|site| {
+            let conditions = site.rule.conditions().len();
+            (site.entry.clone(), site.path.len(), conditions, site.scheme)
+        });
         sites
     }
 
@@ -361,6 +407,7 @@ impl Snapshot {
             backends: route.backends.clone(),
             weights: route.weights.clone(),
             is_local: controller.is_some_and(|(service, _)| service.is_local),
+            rule: route.rule.clone(),
         }
     }
 
@@ -395,7 +442,10 @@ impl ServiceSnapshot {
     }
 
     fn is_exposed(&self) -> bool {
-        self.is_load_balancer || !self.external_addresses.is_empty() || !self.node_ports.is_empty()
+        self.is_load_balancer
+            || self.awaits_node_ports
+            || !self.external_addresses.is_empty()
+            || !self.node_ports.is_empty()
     }
 
     fn outside_address(&self, port: &ServicePort) -> (SiteAddress, u16) {
@@ -434,5 +484,9 @@ fn service_site(service: &ServiceSnapshot, port: &ServicePort) -> Site {
         backends: vec![service.name.clone()],
         weights: Vec::new(),
         is_local: service.is_local,
+        rule: RouteRule {
+            ports: vec![Some(BackendPort::Number(port.port))],
+            ..RouteRule::default()
+        },
     }
 }

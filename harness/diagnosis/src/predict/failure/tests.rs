@@ -18,7 +18,9 @@ pub(super) fn service(name: &str, address: &str) -> ServiceSnapshot {
         name: name.to_owned(),
         address: (!address.is_empty()).then(|| address.to_owned()),
         ports: vec![ServicePort {
+            name: None,
             is_database: false,
+            is_mysql: false,
             port: 80,
             node_port: Some(30080),
             scheme: Scheme::Http,
@@ -45,6 +47,7 @@ pub(super) fn with_site(proxies: &[&str], backends: &[&str]) -> Snapshot {
         path: "/".to_owned(),
         backends: vec!["shop/web".to_owned()],
         weights: Vec::new(),
+        rule: Default::default(),
     });
     snapshot
 }

@@ -1,4 +1,4 @@
-use quorate_model::{Site, SiteAddress};
+use quorate_model::{PathMatch, Site, SiteAddress};
 use serde_json::json;
 
 use super::*;
@@ -83,14 +83,15 @@ fn pending_load_balancer_does_not_fall_back_to_its_node_port() {
 
 #[test]
 fn http_route_uses_the_listener_that_it_is_attached_to() {
-    let gateway: Gateway = parse(json!({
+    let parents = Parents::among(&[json!({
+        "kind": "Gateway",
         "metadata": { "namespace": "edge", "name": "public" },
         "spec": { "listeners": [
             { "name": "web", "port": 8000, "protocol": "HTTP" },
             { "name": "secure", "port": 8443, "protocol": "HTTPS", "hostname": "*.example.com" },
         ] },
         "status": { "addresses": [{ "value": "192.0.2.240" }] },
-    }));
+    })]);
     for (section, host, scheme, port) in [
         (None, "shop.example.com", Scheme::Https, 443),
         (None, "shop.example.org", Scheme::Http, 80),
@@ -104,7 +105,7 @@ fn http_route_uses_the_listener_that_it_is_attached_to() {
                 "rules": [{ "backendRefs": [{ "name": "web" }, { "name": "old", "weight": 0 }] }],
             },
         }));
-        let routes = of_http_route(&route, std::slice::from_ref(&gateway));
+        let routes = of_http_route(&route, &parents);
         let site = user_sites(controller("LoadBalancer", &["192.0.2.240"]), routes).remove(0);
         assert_eq!((site.scheme, site.port), (scheme, port));
         assert_eq!(Vec::from_iter(site.hops()), ["edge/proxy", "default/web"]);
@@ -113,11 +114,12 @@ fn http_route_uses_the_listener_that_it_is_attached_to() {
 
 #[test]
 fn wildcard_route_attaches_to_an_exact_listener_and_mesh_route_is_no_site() {
-    let gateway: Gateway = parse(json!({
+    let parents = Parents::among(&[json!({
+        "kind": "Gateway",
         "metadata": { "namespace": "default", "name": "public" },
         "spec": { "listeners": [{ "name": "web", "port": 80, "protocol": "HTTP", "hostname": "a.b.example.com" }] },
         "status": { "addresses": [{ "value": "192.0.2.240" }] },
-    }));
+    })]);
     let routes = |kind: &str| {
         let route = parse(json!({
             "metadata": { "namespace": "default", "name": "shop" },
@@ -127,7 +129,7 @@ fn wildcard_route_attaches_to_an_exact_listener_and_mesh_route_is_no_site() {
                 "rules": [{ "backendRefs": [{ "name": "web", "weight": 9 }, { "name": "new" }] }],
             },
         }));
-        of_http_route(&route, std::slice::from_ref(&gateway))
+        of_http_route(&route, &parents)
     };
     let route = routes("Gateway").remove(0);
     assert_eq!(
@@ -144,4 +146,109 @@ fn ingress_matches_whole_segments_and_one_label() {
     assert!(api.serves(Some("a.example.com"), "/api/x"));
     assert!(!api.serves(Some("a.example.com"), "/apiary"));
     assert!(!api.serves(Some("a.b.example.com"), "/api"));
+}
+
+fn gateway(name: &str, address: &str) -> Value {
+    json!({
+        "kind": "Gateway",
+        "metadata": { "namespace": "edge", "name": name },
+        "spec": { "listeners": [{ "name": "web", "port": 80, "protocol": "HTTP" }] },
+        "status": { "addresses": [{ "value": address }] },
+    })
+}
+
+fn http_route(parents: &Value, rules: &Value) -> Value {
+    json!({
+        "kind": "HTTPRoute",
+        "metadata": { "namespace": "edge", "name": "shop" },
+        "spec": { "parentRefs": parents, "hostnames": ["shop.example.com"], "rules": rules },
+    })
+}
+
+#[test]
+fn route_has_the_address_of_each_parent_and_survives_an_unknown_one() {
+    let rules = json!([{ "backendRefs": [{ "name": "web" }] }]);
+    for kind in ["ListenerSet", "XListenerSet"] {
+        let set = json!({
+            "kind": kind,
+            "metadata": { "namespace": "edge", "name": "team" },
+            "spec": {
+                "parentRef": { "name": "public" },
+                "listeners": [{ "name": "secure", "port": 443, "protocol": "HTTPS" }],
+            },
+        });
+        let urls = |parents: Value| {
+            let snapshot = planned_request_path(&[
+                gateway("public", "192.0.2.1"),
+                gateway("internal", "192.0.2.2"),
+                set.clone(),
+                http_route(&parents, &rules),
+            ]);
+            Vec::from_iter(snapshot.sites().iter().map(Site::url))
+        };
+        assert_eq!(
+            urls(json!([{ "kind": kind, "name": "team" }, { "name": "internal" }])),
+            [
+                "https://shop.example.com/ at 192.0.2.1",
+                "http://shop.example.com/ at 192.0.2.2"
+            ]
+        );
+        assert_eq!(
+            urls(json!([{ "kind": kind, "name": "missing" }])),
+            ["http://shop.example.com/ at ADDRESS"]
+        );
+    }
+}
+
+#[test]
+fn every_match_is_a_site_and_header_values_are_not_stored() {
+    let matches = json!([
+        { "path": { "value": "/orders" }, "method": "POST" },
+        { "path": { "type": "PathPrefix" }, "headers": [{ "name": "x-key", "value": "swordfish" }] },
+        { "path": { "type": "RegularExpression", "value": "/v[0-9]+/users" } },
+        { "path": { "type": "Exact", "value": "/a+b" }, "queryParams": [{ "name": "q", "value": "swordfish" }] },
+    ]);
+    let backends = json!([{ "name": "web" }, { "kind": "ServiceImport", "name": "remote" }]);
+    let rules = json!([{ "matches": matches, "backendRefs": backends }]);
+    let snapshot = planned_request_path(&[http_route(&json!([{ "name": "public" }]), &rules)]);
+    let sites = snapshot.sites();
+    assert_eq!(
+        Vec::from_iter(sites.iter().map(Site::to_string)),
+        [
+            "shop.example.com (header x-key)",
+            "shop.example.com/v[0-9]+/users",
+            "shop.example.com/a+b (parameter q)",
+            "shop.example.com/orders (POST)",
+        ]
+    );
+    assert_eq!(sites[2].rule.path, PathMatch::Exact);
+    assert_eq!(sites[0].rule.foreign_backends, ["ServiceImport remote"]);
+    assert!(sites[1].serves(Some("shop.example.com"), "/v2/users?all"));
+    assert!(!sites[1].serves(Some("shop.example.com"), "/v"));
+    assert!(!json!(snapshot).to_string().contains("swordfish"));
+}
+
+#[test]
+fn foreign_route_names_its_hosts() {
+    for (api_version, kind, spec) in [
+        (
+            "traefik.io/v1alpha1",
+            "IngressRoute",
+            json!({ "routes": [{ "match": "Host(`a.example.com`) && PathPrefix(`/b`)" }] }),
+        ),
+        (
+            "networking.istio.io/v1",
+            "VirtualService",
+            json!({ "hosts": ["a.example.com"], "gateways": ["edge"], "http": [{ "route": [{ "destination": { "host": "web" } }] }] }),
+        ),
+        (
+            "gateway.networking.k8s.io/v1",
+            "TLSRoute",
+            json!({ "hostnames": ["a.example.com"] }),
+        ),
+    ] {
+        let object = json!({ "apiVersion": api_version, "kind": kind, "spec": spec });
+        let routes = planned_request_path(&[object]).foreign_routes;
+        assert_eq!(routes[0].hosts, ["a.example.com"], "{kind}");
+    }
 }
