@@ -15,6 +15,8 @@ named! {
         SingleInstance = "single-instance",
         /// Traffic continues to go to a failed server.
         NoFailover = "no-failover",
+        /// A load balancer's health check fails although the servers work.
+        HealthCheck = "health-check",
         /// A timer delays the failover.
         SlowFailover = "slow-failover",
         /// A pod cannot be replaced on another node.

@@ -18,6 +18,7 @@
 pub mod comparison;
 pub mod event;
 pub mod gap;
+pub mod haproxy;
 pub mod history;
 mod namespace;
 mod node_name;

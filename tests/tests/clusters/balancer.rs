@@ -2,9 +2,11 @@
 
 use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, Finished, fixture, workspace};
+use serde_json::Value;
 
 crate::case::cases! {
     Ci, Company: haproxy_template_serves_api_on_custom_port;
+    Verdicts, DedicatedLarge: printed_health_check_passes_stop_etcd;
     Lifecycle, DedicatedLarge, KubeVip: kube_vip_holds_virtual_ip_of_stopped_api_server_until_lease_expires;
     Lifecycle, DedicatedSmall: nginx_and_keepalived_templates_fail_over;
     Ci, Separate: keepalived_without_track_script_is_diagnosed;
@@ -16,6 +18,42 @@ crate::case::cases! {
 fn haproxy_template_serves_api_on_custom_port(bench: Bench) {
     let run = bench.run(&fixture("haproxy-of-another-cluster.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
+}
+
+fn printed_health_check_passes_stop_etcd(bench: Bench) {
+    let topology = fixture("balancers/tcp-check.yaml");
+    bench.up(&topology);
+    let kubeconfig = bench.persistent_cluster().unwrap();
+    let kubeconfig = kubeconfig.join("credentials/identity");
+    let fix = |rule: &str| {
+        let kubeconfig = kubeconfig.to_str().unwrap();
+        let output = bench.quorate(&["check", "--format", "json", "--kubeconfig", kubeconfig]);
+        let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let mut findings = report["findings"].as_array().unwrap().iter();
+        let found =
+            findings.find(|it| it["rule"] == rule && it["subject"]["component"] == "load-balancer");
+        found.map(|finding| finding["fix"].as_str().unwrap().to_owned())
+    };
+    let on_balancer = |command: &str| bench.succeed(&["ssh", "balancer", "--", command]);
+    let edit = |script: &str| {
+        on_balancer(&format!("sudo sed -i '{script}' /etc/haproxy/haproxy.cfg"));
+    };
+
+    let printed = fix("no-failover").unwrap();
+    let quoted = Vec::from_iter(printed.split('`').skip(1).step_by(2));
+    let [old, new, options, _confirmation] = quoted[..] else {
+        panic!("{printed}");
+    };
+    edit(&format!("s|{old}|{new}|"));
+    assert!(fix("health-check").is_some(), "half of the fix is harmful");
+    edit(&format!("/^ *server /s|$| {options}|"));
+    assert_eq!([fix("no-failover"), fix("health-check")], [None, None]);
+
+    on_balancer("sudo systemctl restart haproxy");
+    let scenario = workspace().join("scenarios/stop-etcd.yaml");
+    let run = bench.run(&scenario, &["--topology", topology.to_str().unwrap()]);
+    run.assert(Verdict::Passed);
+    bench.down();
 }
 
 fn kube_vip_holds_virtual_ip_of_stopped_api_server_until_lease_expires(bench: Bench) {

@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use quorate_model::haproxy::{self, TLS_CHECK};
 use quorate_model::problem::Problem;
 use quorate_model::source::Source;
 use quorate_model::{API_PORT, Cluster};
@@ -128,6 +129,27 @@ pub(super) fn require_all_masters(
             return Err(file.error(previous_server, problem));
         };
         previous_server = index;
+    }
+    Ok(())
+}
+
+/// Rejects an HAProxy health check that speaks plain HTTP to the API servers.
+pub(super) fn require_tls_checks(file: &ConfigFile) -> Result<(), TemplateError> {
+    for backend in haproxy::backends(&Vec::from_iter(file.text.lines())) {
+        for &(index, line) in &backend.servers {
+            let server = haproxy::Server::new(&backend.settings, line);
+            if server.port == Some(API_PORT)
+                && server.has("check")
+                && server.is_checked_by_plain_http()
+            {
+                let problem = Problem::new(
+                    "the health check sends plain HTTP to the API server's TLS port, so HAProxy \
+                     would mark this master as down",
+                    format!("add `{TLS_CHECK}` to each `server` line of this backend"),
+                );
+                return Err(file.error(index, problem));
+            }
+        }
     }
     Ok(())
 }

@@ -97,6 +97,7 @@ impl Balancer {
                 let file = render_proxy(*process, template, &variables(usable_ports(cluster)[0]))?;
                 balancer.port = lint::api_port(&file, usable_ports(cluster))?;
                 lint::require_all_masters(&file, cluster)?;
+                lint::require_tls_checks(&file)?;
                 balancer.spreads_connections = !lines::prefers_one_server(&file.text);
                 files.push(file);
             }

@@ -320,3 +320,16 @@ fn settings_in_use_lists_only_variables_in_the_template() {
     let expected = BTreeMap::from([("fall".to_owned(), "3".to_owned())]);
     assert_eq!(settings_in_use(&custom), expected);
 }
+
+#[test]
+fn http_check_of_the_api_servers_must_use_tls() {
+    let plain = format!("{HAPROXY}  option httpchk GET /readyz\n");
+    assert_rejected("stacked-3", &[("haproxy.cfg", &plain)], 3, "plain HTTP");
+
+    let (_, _, fix) = &errors("stacked-3", &[("haproxy.cfg", &plain)])[0];
+    let options = fix.split('`').nth(1).unwrap();
+    let fixed = plain.replace(" check\n", &format!(" check {options}\n"));
+    let site =
+        "listen web\n  bind *:80\n  option httpchk\n  server a {{ masters[0].ip }}:30080 check\n";
+    render("stacked-3", &[("haproxy.cfg", &(fixed + site))]);
+}

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_model::gap::Gap;
+use quorate_model::haproxy::{self, TLS_CHECK};
 use quorate_model::snapshot::{MachineSnapshot, Snapshot, host_and_port};
 
 use super::inventory::{API_SERVER, has_static_pod, instances, lines, proxy, resolve};
@@ -29,6 +30,7 @@ struct Backend<'a> {
 
 struct Server<'a> {
     line: &'a str,
+    port: u16,
     /// `None` if the address belongs to no known machine.
     machine: Option<&'a str>,
 }
@@ -53,6 +55,9 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         }
         for backend in backends {
             if let Some(prediction) = backend.missing_servers(&masters) {
+                forecast.add(prediction);
+            }
+            if let Some(prediction) = backend.plain_http_check() {
                 forecast.add(prediction);
             }
             // With one server, there is nothing to fail over to.
@@ -111,46 +116,50 @@ fn backends<'a>(
         let (host, port) = host_and_port(address.trim_end_matches(';'));
         (port == Some(api_port)).then(|| Server {
             line,
+            port: api_port,
             machine: resolve(snapshot, name, host),
         })
     };
 
     let directory = format!("/etc/{program}/");
-    let mut defaults = Vec::new();
-    let mut sections = Vec::new();
-    for (path, lines) in &machine.files {
-        if !path.starts_with(&directory) {
-            continue;
-        }
-        for section in lines.chunk_by(|_, next| !starts_section(next)) {
-            let section: Vec<_> = section.iter().map(String::as_str).collect();
-            // nginx's `proxy_*` settings are outside the upstream block.
-            defaults.extend(
-                section.iter().copied().filter(|line| {
-                    section[0].starts_with("defaults") || line.starts_with("proxy_")
-                }),
-            );
-            sections.push((path.as_str(), section));
-        }
-    }
-    let backends = sections.into_iter().map(|(path, section)| {
-        let backend_settings = section.iter().filter(|line| !line.starts_with("server "));
-        Backend {
+    let mut files = Vec::from_iter(machine.files.iter());
+    files.retain(|(path, _)| path.starts_with(&directory));
+    // The order in which the proxy loads its files is unknown, so put the defaults first.
+    files.sort_by_key(|(_, lines)| !lines.iter().any(|line| line.starts_with("defaults")));
+    let (paths, lines): (Vec<&str>, Vec<&str>) = files
+        .into_iter()
+        .flat_map(|(path, lines)| lines.iter().map(|line| (path.as_str(), line.as_str())))
+        .unzip();
+    let sections = match program {
+        "haproxy" => haproxy::backends(&lines),
+        _ => nginx_upstreams(&lines),
+    };
+    let backends = sections.into_iter().filter_map(|section| {
+        let servers = section.servers.iter();
+        Some(Backend {
             machine: name,
             program,
-            path,
-            settings: defaults.iter().chain(backend_settings).copied().collect(),
-            servers: section.iter().copied().filter_map(server).collect(),
-        }
+            path: paths[section.servers.first()?.0],
+            servers: servers.filter_map(|(_, line)| server(line)).collect(),
+            settings: section.settings,
+        })
     });
     backends
         .filter(|backend| backend.servers.iter().any(|known| known.machine.is_some()))
         .collect()
 }
 
-fn starts_section(line: &str) -> bool {
-    let keyword = line.split(' ').next().unwrap_or_default();
-    ["defaults", "frontend", "backend", "listen", "upstream"].contains(&keyword)
+/// Returns each `upstream` block, with the `proxy_*` settings that stand outside it.
+fn nginx_upstreams<'a>(lines: &[&'a str]) -> Vec<haproxy::Backend<'a>> {
+    let mut settings = lines.to_vec();
+    settings.retain(|line| line.starts_with("proxy_"));
+    let numbered = Vec::from_iter(lines.iter().copied().enumerate());
+    let blocks = numbered.chunk_by(|_, (_, next)| !next.starts_with("upstream "));
+    let upstreams = blocks.map(|block| haproxy::Backend {
+        settings: settings.clone(),
+        servers: block.to_vec(),
+    });
+    upstreams.collect()
 }
 
 impl Backend<'_> {
@@ -165,6 +174,69 @@ impl Backend<'_> {
 
     fn has_setting(&self, start: &str) -> bool {
         self.settings.iter().any(|line| line.starts_with(start))
+    }
+
+    fn options<'a>(&'a self, server: &'a Server<'_>) -> haproxy::Server<'a> {
+        haproxy::Server::new(&self.settings, server.line)
+    }
+
+    /// Finds a health check that can never pass, because the API servers speak only TLS.
+    fn plain_http_check(&self) -> Option<Prediction> {
+        let mut failing = Vec::new();
+        for server in &self.servers {
+            let options = self.options(server);
+            // This form takes its TLS from an `http-check connect` line, which older snapshots lack.
+            let may_use_tls = options.check_option() == Some("option httpchk")
+                && options
+                    .value("verify")
+                    .or(options.value("ca-file"))
+                    .is_some();
+            if options.has("check") && options.is_checked_by_plain_http() && !may_use_tls {
+                failing.push(format!("{}: {}", self.path, server.line));
+            }
+        }
+        let (severity, which) = match failing.len() {
+            0 => return None,
+            count if count == self.servers.len() => (Severity::Critical, "every"),
+            _ => (Severity::Warning, "a working"),
+        };
+        let consequence = format!(
+            "marks {which} API server as down, because it checks a TLS port with plain HTTP"
+        );
+        Some(
+            self.prediction(severity, Rule::HealthCheck, &consequence)
+                .when(Trigger::Now, [self.machine])
+                .evidence(failing)
+                .fix(format!("add `{TLS_CHECK}` to each `server` line")),
+        )
+    }
+
+    /// Returns the whole change that makes the load balancer check `/readyz`. A part of it would
+    /// mark every API server as down.
+    fn readiness_fix(&self, server: &Server<'_>, snapshot: &Snapshot) -> String {
+        let request = "`option httpchk GET /readyz`";
+        let backend = match self.options(server).check_option() {
+            _ if self.program == "nginx" => {
+                format!("nginx has no active health checks, so use HAProxy with {request}")
+            }
+            Some(other) => format!("replace `{other}` with {request}"),
+            None => format!("add {request} to the backend"),
+        };
+        let machines = snapshot.machines.values();
+        let mut flags = machines.flat_map(|machine| lines(machine, "/kube-apiserver.yaml"));
+        let options = format!("check {TLS_CHECK} on-marked-down shutdown-sessions");
+        if flags.any(|flag| flag == "--anonymous-auth=false") {
+            format!(
+                "{backend}, and add `{options} crt FILE` to each `server` line. FILE must hold a \
+                 client certificate and its key, because the API servers refuse anonymous requests"
+            )
+        } else {
+            format!(
+                "{backend}, and add `{options}` to each `server` line. First confirm that \
+                 `curl --insecure https://MASTER:{}/readyz` prints `ok`",
+                server.port
+            )
+        }
     }
 
     fn missing_servers(&self, masters: &BTreeSet<&str>) -> Option<Prediction> {
@@ -208,14 +280,14 @@ impl Backend<'_> {
                     && lines(machine, "/kube-apiserver.yaml")
                         .any(|line| line.starts_with("--etcd-servers=") && !line.contains(','))
             });
-            if uses_own_etcd && !self.has_setting("option httpchk") {
+            if uses_own_etcd && !self.options(server).is_checked_by_http() {
                 let consequence = "keeps routing to an API server whose etcd member is down";
                 let service = "etcd".to_owned();
                 forecast.add(
                     self.prediction(Severity::Warning, Rule::NoFailover, consequence)
                         .when(Trigger::ServiceStops { service }, [master])
                         .evidence([format!("{}: no HTTP health check", self.path)])
-                        .fix("add an HTTP health check (in HAProxy, `option httpchk GET /readyz`)"),
+                        .fix(self.readiness_fix(server, snapshot)),
                 );
             }
         }
@@ -237,14 +309,13 @@ impl Backend<'_> {
             });
         }
 
-        let defaults = self.settings.iter().copied();
-        let option_lines = defaults
-            .filter(|line| line.starts_with("default-server "))
-            .chain([server.line]);
-        let options: Vec<_> = option_lines
-            .flat_map(|line| line.split(' ').take_while(|word| !word.starts_with('#')))
-            .collect();
-        if !options.contains(&"check") && !options.contains(&"track") {
+        let options = self.options(server);
+        if !options.has("check") && options.value("track").is_none() {
+            let fix = if options.is_checked_by_plain_http() {
+                format!("add `check {TLS_CHECK}` to each `server` line")
+            } else {
+                "add `check` to each `server` line".to_owned()
+            };
             // With this option, HAProxy retries a failed connection on another server.
             let severity = if self.has_setting("option redispatch") {
                 Severity::Warning
@@ -255,15 +326,11 @@ impl Backend<'_> {
             return Some(
                 self.prediction(severity, Rule::NoFailover, consequence)
                     .evidence([format!("{}: the server has no health check", self.path)])
-                    .fix("add `check` to each `server` line"),
+                    .fix(fix),
             );
         }
 
-        let option = |name: &str, default: &'static str| {
-            let mut pairs = options.windows(2);
-            let value = pairs.rfind(|pair| pair[0] == name).map(|pair| pair[1]);
-            value.unwrap_or(default)
-        };
+        let option = |name: &str, default| options.value(name).unwrap_or(default);
         let interval = option("inter", "2s");
         let fall = option("fall", "3");
         let failures = u64::from(fall.parse::<u8>().ok()?);

@@ -10,6 +10,7 @@ use crate::predict::Severity::{Critical, Warning};
 use crate::predict::{Forecast, Rule, Severity, Trigger};
 
 const HAPROXY: &str = "/etc/haproxy/haproxy.cfg";
+const READY_CHECK: &str = "option httpchk GET /readyz|default-server check check-ssl verify none";
 const KEEPALIVED: &str = "/etc/keepalived/keepalived.conf";
 const KUBELET: &str = "/etc/kubernetes/kubelet.conf";
 const MASTERS: &str = "master1 master2 master3";
@@ -36,7 +37,7 @@ impl Cluster {
             cluster.unit(name, "haproxy", "active", "enabled");
             cluster.unit(name, "keepalived", "active", "enabled");
             cluster.file(name, KEEPALIVED, "priority 100|track_script {");
-            cluster.haproxy(name, "option httpchk|default-server check", &[1, 2, 3]);
+            cluster.haproxy(name, READY_CHECK, &[1, 2, 3]);
         }
         cluster
     }
@@ -174,9 +175,9 @@ fn clients_treats_external_load_balancer_as_unknown() {
 #[test]
 fn haproxy_must_list_every_master() {
     let mut cluster = Cluster::healthy();
-    cluster.haproxy("lb1", "option httpchk|default-server check", &[1]);
+    cluster.haproxy("lb1", READY_CHECK, &[1]);
     cluster.expect(&[(Critical, Rule::SingleServer, Trigger::Fails, "master1")]);
-    cluster.haproxy("lb1", "option httpchk|default-server check", &[1, 2]);
+    cluster.haproxy("lb1", READY_CHECK, &[1, 2]);
     cluster.expect(&[(Warning, Rule::SingleServer, Trigger::Now, "lb1")]);
 }
 
@@ -187,15 +188,67 @@ fn haproxy_needs_a_fast_http_health_check() {
     cluster.expect(&[(Critical, Rule::NoFailover, Trigger::Fails, MASTERS)]);
     cluster.haproxy("lb1", "default-server check", &[1, 2, 3]);
     cluster.expect(&[(Warning, Rule::NoFailover, stops("etcd"), MASTERS)]);
-    let slow = "option httpchk|default-server check inter 20s";
+    let slow = "option httpchk|default-server check check-ssl inter 20s";
     cluster.haproxy("lb1", slow, &[1, 2, 3]);
     cluster.expect(&[(Warning, Rule::SlowFailover, Trigger::Fails, MASTERS)]);
     assert_eq!(cluster.forecast().findings[0].downtime_seconds, Some(60));
 
     cluster.haproxy("lb1", "option httpchk", &[1, 2, 3]);
-    let defaults = "defaults|default-server check";
+    let defaults = "defaults|default-server check check-ssl";
     cluster.file("lb1", "/etc/haproxy/main.cfg", defaults);
     cluster.expect(&[]);
+}
+
+#[test]
+fn haproxy_must_check_the_api_servers_over_tls() {
+    let mut cluster = Cluster::healthy();
+    let plain = "option httpchk GET /readyz|default-server check";
+    cluster.haproxy("lb1", plain, &[1, 2, 3]);
+    cluster.expect(&[(Critical, Rule::HealthCheck, Trigger::Now, "lb1")]);
+    // The form in kubeadm's guide, with and without the line that older snapshots lack.
+    for connect in ["http-check connect ssl|", ""] {
+        let settings = format!("option httpchk|{connect}default-server check verify none");
+        cluster.haproxy("lb1", &settings, &[1, 2, 3]);
+        cluster.expect(&[]);
+    }
+}
+
+#[test]
+fn haproxy_fixes_leave_no_finding_when_applied_as_printed() {
+    for broken in [
+        "default-server check",
+        "option tcp-check|default-server check",
+        "option httpchk GET /readyz",
+        "option httpchk GET /readyz|default-server check",
+    ] {
+        let mut cluster = Cluster::healthy();
+        cluster.haproxy("lb1", broken, &[1, 2, 3]);
+        let mut settings = broken.to_owned();
+        let fix = cluster.forecast().findings.remove(0).fix;
+        for quoted in fix.split('`').skip(1).step_by(2) {
+            if quoted.starts_with("option httpchk") {
+                settings += &format!("|{quoted}");
+            } else if quoted.starts_with("check") {
+                settings += &format!("|default-server {quoted}");
+            }
+        }
+        cluster.haproxy("lb1", &settings, &[1, 2, 3]);
+        cluster.expect(&[]);
+    }
+}
+
+#[test]
+fn readiness_check_needs_a_certificate_without_anonymous_requests() {
+    let mut cluster = Cluster::healthy();
+    cluster.haproxy("lb1", "default-server check", &[1, 2, 3]);
+    assert!(!cluster.forecast().findings[0].fix.contains(" crt "));
+    let flags = "--etcd-servers=https://127.0.0.1:2379|--anonymous-auth=false";
+    cluster.file(
+        "master2",
+        "/etc/kubernetes/manifests/kube-apiserver.yaml",
+        flags,
+    );
+    assert!(cluster.forecast().findings[0].fix.contains(" crt "));
 }
 
 #[test]
@@ -363,4 +416,25 @@ fn certificate_need_not_cover_another_master() {
         let findings = crate::predict::predict(&cluster.0).findings;
         assert_eq!(findings.len(), usize::from(is_reported), "{server}");
     }
+}
+
+#[test]
+fn password_in_the_url_of_an_unknown_server_is_not_quoted() {
+    let mut cluster = Cluster::healthy();
+    let machines = &mut cluster.0.machines;
+    machines.retain(|name, _| name.starts_with("master"));
+    cluster
+        .0
+        .addresses
+        .retain(|name, _| name.starts_with("master"));
+    cluster.0.kube_proxy_server = Some("https://admin:planted@api.example.com".to_owned());
+    let flag = "--etcd-servers=https://root:planted@etcd.example.com:2379";
+    cluster.file(
+        "master1",
+        "/etc/kubernetes/manifests/kube-apiserver.yaml",
+        flag,
+    );
+    let unknown = format!("{:?}", cluster.forecast().not_checked);
+    assert!(unknown.contains("at api.example.com") && unknown.contains("at etcd.example.com"));
+    assert!(!unknown.contains("planted"), "{unknown}");
 }

@@ -14,12 +14,12 @@ show() { # PATTERN FILE...
   grep --with-filename --extended-regexp -- "$@" /dev/null | sed -E 's/[[:space:]]+/ /g; s/^\.([^:]*): ?(- )?/file\t\1\t/'
 }
 
-flags='etcd-servers|advertise-address|secure-port|endpoint-reconciler-type|apiserver-count|node-monitor-|leader-elect|controllers'
+flags='etcd-servers|anonymous-auth|advertise-address|secure-port|endpoint-reconciler-type|apiserver-count|node-monitor-|leader-elect|controllers'
 etcd_flags='election-timeout|quota-backend-bytes|force-new-cluster'
 show "^ *- --($flags|$etcd_flags)|^kind:" "$manifests"/*.y{a,}ml
 show '^ *server:' ./etc/kubernetes/{admin,kubelet,controller-manager,scheduler}.conf ./var/lib/rancher/*/agent/kubeproxy.kubeconfig
 sections='defaults\b|(backend|frontend|listen|upstream) '
-show "^\s*($sections|(default-)?server\s+[^{ ]|option (httpchk|tcp-check|redispatch)|http-check expect|proxy_(connect_timeout|next_upstream))" \
+show "^\s*($sections|(default-)?server\s+[^{ ]|option (httpchk|tcp-check|ssl-hello-chk|redispatch)|http-check (connect|expect)|proxy_(connect_timeout|next_upstream))" \
   ./etc/haproxy/**/*.cfg ./etc/nginx/**/*.conf
 show '^\s*(priority|weight|nopreempt|advert_int|interval|fall|track_|include)' ./etc/keepalived/keepalived.conf
 show '^(KillMode=(control-group|mixed)|(BindsTo|PartOf|Requires)=.*(containerd|crio|kubelet))' ./etc/systemd/system/{containerd,crio,kubelet}.service{,.d/*.conf}
