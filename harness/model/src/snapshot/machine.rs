@@ -179,10 +179,12 @@ pub struct LoggedError {
     pub count: usize,
 }
 
-/// Splits a URL or `HOST:PORT` pair into host and port. Brackets are stripped from IPv6 addresses.
+/// Splits a URL or `HOST:PORT` pair into host and port. The host has no user name or password,
+/// and no brackets around an IPv6 address.
 pub fn host_and_port(address: &str) -> (&str, Option<u16>) {
     let after_scheme = address.split_once("://").map_or(address, |(_, rest)| rest);
     let authority = after_scheme.split('/').next().unwrap_or(after_scheme);
+    let authority = authority.rsplit('@').next().unwrap_or(authority);
     let with_port = authority
         .rsplit_once(':')
         .and_then(|(host, port)| Some((host, Some(port.parse().ok()?))));
@@ -199,6 +201,8 @@ mod tests {
         for (address, expected) in [
             ("https://192.0.2.1:6443/api", ("192.0.2.1", Some(6443))),
             ("https://api.example.com", ("api.example.com", None)),
+            ("https://root:p@ss@etcd1:2379", ("etcd1", Some(2379))),
+            ("https://root:1234@etcd1", ("etcd1", None)),
             ("master1:6443", ("master1", Some(6443))),
             ("https://[2001:db8::1]:2380", ("2001:db8::1", Some(2380))),
             ("https://[2001:db8::1]", ("2001:db8::1", None)),
