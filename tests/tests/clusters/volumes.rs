@@ -2,7 +2,7 @@
 
 use quorate_diagnosis::{Recovery, Wait};
 use quorate_model::event::Verdict;
-use quorate_scenarios::{Bench, fixture, workspace};
+use quorate_scenarios::{Bench, fixture, host, workspace};
 
 crate::case::cases! {
     Ci, Workers: runbook_moves_a_database_off_a_dead_worker;
@@ -62,6 +62,19 @@ fn impossible_claims_are_errors_before_any_fault(bench: Bench) {
             .assert_reason(&["default/data-redis-0", reason]);
         assert!(run.summary().faults.is_empty());
     }
+
+    // Each of these volumes fits, but not both together with a copy.
+    let root = host::output("docker", &["info", "--format", "{{.DockerRootDir}}"]);
+    let free = host::output("df", &["--output=avail", root.trim()]);
+    let free: u64 = free.split_whitespace().last().unwrap().parse().unwrap();
+    let two = manifest
+        .replace("128Mi", &format!("{}Ki", free * 2 / 5))
+        .replace("  serviceName:", "  replicas: 2\n  serviceName:");
+    std::fs::write(bench.directory().join("redis.yaml"), two).unwrap();
+    bench
+        .run(&scenario, &[])
+        .assert_verdict(Verdict::Error)
+        .assert_reason(&["default/data-redis-1", "on this host has only"]);
 }
 
 fn forced_detach_fences_the_old_node(bench: Bench) {

@@ -136,17 +136,14 @@ impl BuiltMachines {
         Ok(())
     }
 
-    /// Fails if this host has no support or no room for a movable volume of `bytes`.
-    pub async fn admit_volume(&self, bytes: u64) -> Result<(), MachineError> {
+    /// Fails if this host has no support or no room for movable volumes of these sizes in bytes.
+    pub async fn admit_volumes(&self, sizes: &[u64]) -> Result<(), MachineError> {
         if let Some(problem) = self.provider.why_unsupported(Capability::Volumes).await {
             return Err(MachineError(problem.into()));
         }
-        match self
-            .provider
-            .volumes()
-            .directory()
-            .or(self.provider.storage().await)
-        {
+        let store = self.provider.volumes();
+        let bytes = volume::space_needed(sizes, store.copies_to_fence());
+        match store.directory().or(self.provider.storage().await) {
             Some(directory) => volume::require_space(&directory, bytes),
             None => Ok(()),
         }

@@ -15,6 +15,10 @@ pub(super) struct SharedFiles;
 
 #[async_trait]
 impl VolumeStore for SharedFiles {
+    fn copies_to_fence(&self) -> bool {
+        true
+    }
+
     async fn create(
         &self,
         site: &MachineSite,

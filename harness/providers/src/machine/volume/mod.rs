@@ -26,6 +26,11 @@ pub trait VolumeStore: Send + Sync {
         None
     }
 
+    /// Whether fencing a volume copies it, which needs room for a moment.
+    fn copies_to_fence(&self) -> bool {
+        false
+    }
+
     /// Creates a blank volume.
     async fn create(
         &self,
@@ -107,7 +112,15 @@ fn script(machine: &Ssh, arguments: &[&str]) -> Command {
         .label("volume.pl")
 }
 
-/// Fails unless the file system of `directory` has room for a volume of `bytes`.
+/// Returns the room that volumes of these sizes need once they are full. They are sparse, so the
+/// free space says nothing about the volumes that already exist.
+pub(super) fn space_needed(sizes: &[u64], copies_to_fence: bool) -> u64 {
+    let copy = sizes.iter().max().filter(|_| copies_to_fence);
+    let all = sizes.iter().chain(copy);
+    all.fold(0, |sum, size| sum.saturating_add(*size))
+}
+
+/// Fails unless the file system of `directory` has room for `bytes`.
 pub(super) fn require_space(directory: &std::path::Path, bytes: u64) -> Result<(), MachineError> {
     let disk = directory
         .ancestors()
@@ -118,7 +131,8 @@ pub(super) fn require_space(directory: &std::path::Path, bytes: u64) -> Result<(
     }
     Err(MachineError::new(
         format!(
-            "it requests {}, but {} on this host has only {} MiB free",
+            "with this one, the cluster's movable volumes can take {}, but {} on this host has \
+             only {} MiB free",
             format_size(bytes),
             directory.display(),
             free >> 20
@@ -139,6 +153,13 @@ mod tests {
         for id in ["36001405aaaa", "qv0b; reboot", "qv../../0b"] {
             assert_eq!(MovableVolume::with_id(id), None, "{id}");
         }
+    }
+
+    #[test]
+    fn space_needed_covers_all_volumes_and_one_copy() {
+        assert_eq!(space_needed(&[20, 30, 20], false), 70);
+        assert_eq!(space_needed(&[20, 30, 20], true), 100);
+        assert_eq!(space_needed(&[u64::MAX, 1], true), u64::MAX);
     }
 
     #[test]

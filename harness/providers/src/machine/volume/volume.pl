@@ -18,6 +18,8 @@ use constant {
     LO_FLAGS_DIRECT_IO          => 16,
     EXT4_IOC_SHUTDOWN           => 0x8004587d,
     EXT4_GOING_FLAGS_NOLOGFLUSH => 2,
+    # The bytes that a copy must leave free on the host.
+    RESERVE => 512 << 20,
     # All containers of a cluster share this directory, so it also serves as their lock.
     SHARED => '/disks/.volumes',
 };
@@ -133,6 +135,8 @@ sub fence {
     my ($file, $id) = @_;
     return if $id && -l link_of($id) && open_backed_by(device_of($id), $file);
     my %loops = loops_of($file) or return;
+    my ($blocks, $size) = split ' ', qx(stat --file-system --format '%a %S' @{[SHARED]});
+    die "the host's disk has no room for the copy that fences the volume\n" if (stat $file)[12] * 512 + RESERVE > $blocks * $size;
     my @claims;
     for my $loop (keys %loops) {
         make_node('/dev/quorate-fence', $loop);

@@ -58,11 +58,6 @@ pub(super) fn released_volume_node(volume: &PersistentVolume) -> Option<&str> {
 }
 
 /// Returns the requested size in bytes. Fails unless an empty disk for one node satisfies the claim.
-#[allow(
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "the API has validated the size"
-)]
 pub(super) fn size(claim: &PersistentVolumeClaim) -> Result<u64, &'static str> {
     let spec = serde_json::json!(claim.spec);
     let modes = spec["accessModes"].as_array().into_iter().flatten();
@@ -76,10 +71,23 @@ pub(super) fn size(claim: &PersistentVolumeClaim) -> Result<u64, &'static str> {
         return Err("Quorate's StorageClasses do not support block volumes or `dataSource`");
     }
     let request = spec["resources"]["requests"]["storage"].as_str();
-    let bytes = request.and_then(quantity);
-    bytes
-        .map(|bytes| bytes as u64)
+    request
+        .and_then(bytes)
         .ok_or("the requested size is too large")
+}
+
+/// Returns the size of a volume in bytes.
+pub(super) fn capacity(volume: &PersistentVolume) -> Option<u64> {
+    bytes(&volume.spec.as_ref()?.capacity.as_ref()?.get("storage")?.0)
+}
+
+#[allow(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "the API has validated the size"
+)]
+fn bytes(size: &str) -> Option<u64> {
+    quantity(size).map(|bytes| bytes as u64)
 }
 
 #[cfg(test)]

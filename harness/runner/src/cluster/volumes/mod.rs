@@ -32,7 +32,7 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use self::attachments::Attachment;
-use self::claims::{WaitingClaim, movable_volume, released_volume_node, size};
+use self::claims::{WaitingClaim, capacity, movable_volume, released_volume_node, size};
 use crate::state::RunDirectory;
 use crate::workload::claims::REFUSAL_ANNOTATION;
 use crate::workload::storage::MOVABLE_PROVISIONER;
@@ -130,12 +130,28 @@ impl Volumes {
         self.problems
             .borrow_mut()
             .retain(|key, _| waiting.iter().any(|claim| claim.key() == *key));
-        let each = waiting.iter().map(|claim| self.create(client, claim));
+        let mut granted = BTreeMap::new();
+        if !waiting.is_empty() {
+            let volumes: Api<PersistentVolume> = Api::all(client.clone());
+            let volumes = call_api(volumes.list(&ListParams::default())).await?;
+            let sized = |volume| Some((movable_volume(volume)?, capacity(volume)?));
+            granted.extend(volumes.iter().filter_map(sized));
+        }
+        let mut each = Vec::new();
+        for claim in &waiting {
+            let admitted = self.admit(claim, &mut granted).await;
+            each.push(self.create(client, claim, admitted));
+        }
         join_all(each).await.into_iter().collect()
     }
 
-    async fn create(&self, client: &Client, claim: &WaitingClaim<'_>) -> Result<(), Error> {
-        let bytes = match self.admit(claim).await {
+    async fn create(
+        &self,
+        client: &Client,
+        claim: &WaitingClaim<'_>,
+        admitted: Result<u64, String>,
+    ) -> Result<(), Error> {
+        let bytes = match admitted {
             Ok(bytes) => bytes,
             Err(reason) => return self.refuse(client, claim, &reason).await,
         };
@@ -150,14 +166,20 @@ impl Volumes {
         Ok(())
     }
 
-    /// Returns the size of the claim's volume in bytes, or why it cannot have one.
-    async fn admit(&self, claim: &WaitingClaim<'_>) -> Result<u64, String> {
+    /// Returns the size of the claim's volume in bytes, or why it cannot have one. `granted` has the
+    /// sizes of the movable volumes that the host must already have room for.
+    async fn admit(
+        &self,
+        claim: &WaitingClaim<'_>,
+        granted: &mut BTreeMap<MovableVolume, u64>,
+    ) -> Result<u64, String> {
         let bytes = size(claim.claim)?;
-        if claim.provisioner == MOVABLE_PROVISIONER {
-            self.machines
-                .admit_volume(bytes)
-                .await
-                .map_err(|error| error.to_string())?;
+        let volume = MovableVolume::of_claim(&claim.claim.uid().unwrap_or_default());
+        if claim.provisioner == MOVABLE_PROVISIONER && !granted.contains_key(&volume) {
+            let sizes = Vec::from_iter(granted.values().copied().chain([bytes]));
+            let admitted = self.machines.admit_volumes(&sizes).await;
+            admitted.map_err(|error| error.to_string())?;
+            granted.insert(volume, bytes);
         }
         Ok(bytes)
     }
