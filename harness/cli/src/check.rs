@@ -18,11 +18,11 @@ use quorate_reports::forecast::{CheckReport, Filter};
 use quorate_reports::report::terminal::{Mode, Terminal};
 use quorate_runner::check::{self, Credentials};
 use quorate_runner::simulation::simulate;
-use quorate_syntax::accept;
 use quorate_syntax::{Scope, cluster_file, did_you_mean, finish};
 use tokio_util::sync::CancellationToken;
 
 use self::load::{Loaded, load};
+use crate::accept::AcceptArgs;
 use crate::software::SoftwareArgs;
 use crate::{Exit, print_problems, print_text};
 
@@ -64,9 +64,8 @@ pub(crate) struct Args {
     /// Report only the workloads and sites in these namespaces
     #[arg(long, short, value_name = "NAME,…", value_delimiter = ',')]
     namespace: Vec<String>,
-    /// Accept the findings and gaps in this YAML list, each with an `id` and a `reason`
-    #[arg(long, value_name = "FILE")]
-    accept: Option<PathBuf>,
+    #[command(flatten)]
+    accept: AcceptArgs,
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -108,19 +107,20 @@ enum Threshold {
 pub(crate) async fn run(args: Args) -> Exit {
     let filter = Filter {
         namespaces: args.namespace.clone(),
-        accepted: accept::read(args.accept.as_deref())?,
+        accepted: args.accept.read()?,
     };
     let snapshot = Box::pin(inspect(&args)).await?;
     require_namespaces(&filter.namespaces, &snapshot)?;
     let report = CheckReport::of(&snapshot, &filter);
+    // Saving and printing can each fail without preventing the other.
+    let file = args.save.as_deref();
+    let saved = file.map(|file| save(&snapshot, file, &filter.accepted));
     match args.format {
         Format::Text => _ = print_text(&report.text(args.all))?,
         Format::Json => _ = print_text(&(serde_json::to_string_pretty(&report)? + "\n"))?,
         Format::Html => output::print_markup(&report.html()?)?,
     }
-    if let Some(file) = &args.save {
-        save(&snapshot, file, &filter.accepted)?;
-    }
+    saved.transpose()?;
 
     if let Some(message) = gap::explain(report.gaps()) {
         return Err(message.into());

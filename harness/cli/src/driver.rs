@@ -16,9 +16,9 @@ use quorate_runner::Ending;
 use quorate_runner::state::StoreError;
 use quorate_runner::{Options, Session};
 use quorate_syntax::Problems;
-use quorate_syntax::accept;
 use tokio_util::sync::CancellationToken;
 
+use crate::accept::AcceptArgs;
 use crate::cluster::{BuildArgs, CLUSTER};
 use crate::{Exit, boxes, daemon};
 
@@ -39,9 +39,8 @@ pub(super) struct Args {
     /// Options for creating machines, such as --provider, are ignored.
     #[arg(long, value_name = "FILE", conflicts_with = "topology", help_heading = CLUSTER)]
     pub(super) cluster: Option<PathBuf>,
-    /// Accept the gaps in this YAML list, each with an `id` and a `reason`
-    #[arg(long, env = "QUORATE_ACCEPT", value_name = "FILE")]
-    accept: Option<PathBuf>,
+    #[command(flatten)]
+    accept: AcceptArgs,
     #[command(flatten)]
     pub(super) build: BuildArgs,
 
@@ -77,7 +76,7 @@ impl Args {
         Ok(LoadOptions {
             cluster: self.cluster.clone(),
             topology: topology.map(Path::to_owned),
-            accepted: accept::read(self.accept.as_deref())?,
+            accepted: self.accept.read()?,
             ..self.build.load_options()
         })
     }
@@ -85,7 +84,7 @@ impl Args {
     /// Returns the runner's options, with the arguments that a rerun must repeat.
     pub(super) fn options(&self, load: &LoadOptions) -> Result<Options, Problem> {
         let mut options = self.build.options(load, Ending::Remove)?;
-        if let Some(file) = &self.accept {
+        if let Some(file) = &self.accept.file {
             options
                 .as_written
                 .extend(["--accept".to_owned(), file.display().to_string()]);

@@ -9,7 +9,7 @@
 )]
 
 use std::error::Error;
-use std::io::{ErrorKind, IsTerminal, Write};
+use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
@@ -24,6 +24,7 @@ use quorate_syntax::{Problems, Rendering};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
 
+mod accept;
 mod attach;
 mod baseline;
 mod boxes;
@@ -174,18 +175,12 @@ fn block_on(command: impl Future<Output = Exit>) -> Exit {
         .block_on(command)
 }
 
-/// Prints an error and returns the exit code: 2 normally, 130 if the user interrupted an image
-/// build, and 0 for a closed output pipe.
+/// Prints an error and returns the exit code: 2 normally, and 130 if the user interrupted an image
+/// build.
 fn fail(error: impl Into<Box<dyn Error>>) -> ExitCode {
     let error = error.into();
     if let Some(problems) = error.downcast_ref() {
         print_problems(problems);
-    } else if error
-        .downcast_ref()
-        .is_some_and(|error: &std::io::Error| error.kind() == ErrorKind::BrokenPipe)
-    {
-        // The reader, such as `head`, closed the pipe early.
-        return ExitCode::SUCCESS;
     } else {
         output::say(format!(
             "error: {}",

@@ -3,9 +3,12 @@
 //! Reports quote untrusted text from machines, processes and files. An escape sequence in that text
 //! could clear the screen or write to the clipboard. All output goes through this module, so
 //! formatting code does not need to escape anything.
+//!
+//! A reader such as `head` may close a stream early. Further output is then dropped without an
+//! error, so that every command still writes its files and decides its own exit code.
 
 use std::fmt;
-use std::io::{Result, Write};
+use std::io::{ErrorKind, Result, Write};
 
 use crate::secret;
 
@@ -31,10 +34,18 @@ pub fn stderr() -> SanitizingWriter<anstream::Stderr> {
     reason = "the caller has masked the values"
 )]
 pub fn print_markup(document: &str) -> Result<()> {
-    anstream::stdout().write_all(safe(document).as_bytes())
+    unless_closed(anstream::stdout().write_all(safe(document).as_bytes()))
 }
 
-/// Prints a line to stderr. Ignores errors, because a closed pipe must not stop a run or a cleanup.
+/// Turns the error for a stream that its reader has closed into a success.
+fn unless_closed(written: Result<()>) -> Result<()> {
+    written.or_else(|error| match error.kind() {
+        ErrorKind::BrokenPipe | ErrorKind::ConnectionReset => Ok(()),
+        _ => Err(error),
+    })
+}
+
+/// Prints a line to stderr. Ignores errors, because a full disk must not stop a run or a cleanup.
 pub fn say(line: impl fmt::Display) {
     let _ = writeln!(stderr(), "{line}");
 }
@@ -50,7 +61,7 @@ pub fn without_number(error: &str) -> String {
 impl<W: Write> Write for SanitizingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> Result<usize> {
         let text = secret::mask_output(&String::from_utf8_lossy(bytes));
-        self.0.write_all(safe(&text).as_bytes())?;
+        unless_closed(self.0.write_all(safe(&text).as_bytes()))?;
         Ok(bytes.len())
     }
 
@@ -61,7 +72,7 @@ impl<W: Write> Write for SanitizingWriter<W> {
     }
 
     fn flush(&mut self) -> Result<()> {
-        self.0.flush()
+        unless_closed(self.0.flush())
     }
 }
 

@@ -8,9 +8,12 @@ use duct::Expression;
 ///
 /// The machines in these tests do not exist, so `ssh` is replaced by a stub.
 pub(crate) fn command(args: impl IntoIterator<Item: Into<OsString>>) -> Expression {
+    command_with_path(path_with_stubs(), args)
+}
+
+pub(crate) fn path_with_stubs() -> String {
     let stubs = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stubs");
-    let path = std::env::var("PATH").unwrap();
-    command_with_path(format!("{stubs}:{path}"), args)
+    format!("{stubs}:{}", std::env::var("PATH").unwrap())
 }
 
 /// Like [`command`], but with `PATH` set to exactly `path`.

@@ -10,10 +10,13 @@ mod tests;
 use std::error::Error;
 use std::ffi::{OsStr, OsString};
 use std::fmt;
-use std::io::Write;
+use std::io::{self, BufRead, BufReader, IsTerminal, Write};
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, ExitStatus, Stdio};
+use std::sync::mpsc;
+use std::time::Duration;
 
+use quorate_model::output;
 use quorate_model::problem::Problem;
 use semver::Version;
 
@@ -368,7 +371,7 @@ fn as_root(program: &str) -> Result<Command, Problem> {
 
 /// Runs a command in the foreground. `what` completes the error message "failed to ...".
 fn run(what: &str, command: &mut Command) -> Result<(), Problem> {
-    let reason = match command.status() {
+    let reason = match status(command) {
         Ok(status) if status.success() => return Ok(()),
         Ok(_) => "see the output above".to_owned(),
         Err(error) => error.to_string(),
@@ -377,4 +380,26 @@ fn run(what: &str, command: &mut Command) -> Result<(), Problem> {
         format!("failed to {what}: {reason}"),
         "fix the problem and run the command again to resume",
     ))
+}
+
+/// Runs a command to its end. Without a terminal, its output passes through Quorate, because a pipe
+/// that closes early would otherwise kill it in the middle of an installation.
+fn status(command: &mut Command) -> io::Result<ExitStatus> {
+    if io::stdout().is_terminal() && io::stderr().is_terminal() {
+        return command.status();
+    }
+    let (reader, writer) = io::pipe()?;
+    let mut child = command.stdout(writer.try_clone()?).stderr(writer).spawn()?;
+    command.stdout(Stdio::null()).stderr(Stdio::null());
+    let (relaying, relayed) = mpsc::channel::<!>();
+    std::thread::spawn(move || {
+        for line in BufReader::new(reader).split(b'\n').map_while(Result::ok) {
+            output::say(String::from_utf8_lossy(&line));
+        }
+        drop(relaying);
+    });
+    let status = child.wait();
+    // A service that the command has started may keep the pipe open.
+    let _ = relayed.recv_timeout(Duration::from_secs(1));
+    status
 }
