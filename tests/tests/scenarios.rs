@@ -17,7 +17,7 @@ use quorate_runner::cluster::can_share_cluster;
 use quorate_runner::support::unsupported as unsupported_steps;
 use quorate_scenarios::shared::Cluster;
 use quorate_scenarios::trials::ProviderTests;
-use quorate_scenarios::{Bench, trials, workspace};
+use quorate_scenarios::{Bench, fixture, trials, workspace};
 use tokio_util::sync::CancellationToken;
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
@@ -79,7 +79,7 @@ fn assert_passes(file: &Path, provider: &str) {
         let run = bench.run(file, &["--provider", provider]);
         run.assert(Verdict::Passed).assert_clean(&bench);
     };
-    let bench = Bench::new(QUORATE);
+    let bench = Bench::new(QUORATE).env("QUORATE_ACCEPT", fixture("without-etcd-upgrade.yaml"));
     match shared_cluster(file) {
         Some(cluster) if provider == "docker" => cluster.run(bench, test),
         _ => test(bench),

@@ -56,7 +56,7 @@ impl Engine<'_> {
                 () = outdated, if check.spec().is_outdated_by_faults => continue,
             };
             for gap in outcome.gaps {
-                self.recorder.gap(self.scenario.accepted.apply(gap));
+                self.recorder.gap(gap);
             }
             for feature in outcome.skipped {
                 if self.skipped_features.borrow_mut().insert(feature) {

@@ -5,7 +5,7 @@
 
 use quorate_model::ErrorKind;
 use quorate_model::event::Phase;
-use quorate_model::gap::Gap;
+use quorate_model::gap::{Gap, RECOVERY};
 
 use crate::failure::{Failure, Result, end_span};
 use crate::{Engine, health};
@@ -27,7 +27,7 @@ impl Engine<'_> {
             return Ok(());
         }
         let gap = self.scenario.accepted.apply(Gap::new(
-            "recovery",
+            RECOVERY,
             format!("the recovery from {}", active.join(", ")),
             "the scenario declares the loss permanent",
             "remove the entry from `accept`",

@@ -16,12 +16,12 @@ impl Engine<'_> {
         };
         let application = traffic.application();
         if self.depends_on_synced_data(application) && self.backend.keeps_unsynced_data().await {
-            self.recorder.gap(self.scenario.accepted.apply(Gap::new(
+            self.recorder.gap(Gap::new(
                 format!("unsynced-data:{}", application.unwrap_or("kubernetes")),
                 format!("whether {} syncs its writes", application.unwrap_or("the API")),
                 "a power cut of these machines keeps data that was never synced",
                 "use virtual machines, or containers that Quorate builds on a host with loop devices",
-            )));
+            ));
         }
     }
 

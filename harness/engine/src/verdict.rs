@@ -12,7 +12,7 @@ use quorate_model::event::{
 use quorate_model::history::{History, between};
 use quorate_model::record::{Span, SpanOf};
 use quorate_model::timeouts::timeout_multiplier;
-use quorate_model::{ClientId, Evaluation, Obstacle, Subject, Unknown};
+use quorate_model::{ClientId, Evaluation, Moment, Obstacle, Subject, Unknown};
 use quorate_steps::check::{Invariant, Traffic};
 use tokio::time::timeout;
 
@@ -129,7 +129,8 @@ impl Engine<'_> {
         self.backend.refresh();
     }
 
-    /// Extends `window` until no invariant lacks a final observation. Fails on a new breach.
+    /// Extends `window` until no invariant lacks a final observation. Fails on a new breach, which
+    /// shortens the wait unless the scenario keeps going after it.
     async fn await_final_observations(
         &self,
         steps_result: &Result<()>,
@@ -138,11 +139,20 @@ impl Engine<'_> {
     ) -> Result<()> {
         let had_failed = self.has_unexpected_failure(steps_result);
         let mut is_reported = false;
+        let mut breach = None;
+        let mut deadline = Moment::NEVER;
         let complete = self.monitor.wait_for(|history| {
             self.record_breaches(history);
             window.to = history.now;
             if !had_failed && let Some(failure) = self.unexpected_breach() {
-                return Some(Err(failure));
+                breach.get_or_insert(failure);
+                if self.require_no_breach(history).is_err() {
+                    let grace = EVIDENCE_TIMEOUT_AFTER_FAILURE * timeout_multiplier();
+                    deadline = deadline.min(history.now + grace);
+                }
+            }
+            if history.now >= deadline {
+                return Some(());
             }
             for watched in &self.invariants {
                 let Some(unknown) = self.missing_observation(watched, history, *window) else {
@@ -157,14 +167,13 @@ impl Engine<'_> {
                 }
                 return None;
             }
-            Some(Ok(()))
+            Some(())
         });
         let limited = timeout(self.final_observation_timeout(steps_result), complete);
+        // After a timeout, the evaluation of each invariant reports what is still missing.
         match self.cancel.run_until_cancelled(limited).await {
             None => Err(Failure::Interrupted),
-            Some(Ok(result)) => result,
-            // The evaluation of each invariant reports what is still missing.
-            Some(Err(_elapsed)) => Ok(()),
+            Some(_) => breach.map_or(Ok(()), Err),
         }
     }
 
@@ -275,11 +284,24 @@ impl Engine<'_> {
             }
             _ => state.steps_result,
         };
+        if verdict.is_ok() {
+            self.note_unmatched_waivers();
+        }
         if has_passed_so_far {
             return end_span(&state.span, verdict);
         }
         state.span.end(Verdict::Passed, None);
         verdict
+    }
+
+    /// Names the scenario's `accept` entries that a whole run did not need. They are misspelled or
+    /// outdated, and could hide a future gap.
+    fn note_unmatched_waivers(&self) {
+        let ids = Vec::from_iter(self.recorder.gaps().into_iter().map(|gap| gap.id));
+        for id in self.scenario.own_accepted.unmatched(&ids) {
+            let message = format!("the entry `{id}` under `accept` matches nothing");
+            self.recorder.record(EventKind::Caveat { message });
+        }
     }
 
     /// Adds the Service of each application that a failure names to its symptom, for diagnosis.
@@ -368,7 +390,11 @@ impl Engine<'_> {
 
     /// Reads back the writes to `application`, or to the API if `None`. Retries until a
     /// timeout if an invariant depends on the result.
-    async fn audit(&self, application: Option<&str>, span: &Span) -> Result<(), Unknown> {
+    pub(super) async fn audit(
+        &self,
+        application: Option<&str>,
+        span: &Span,
+    ) -> Result<(), Unknown> {
         let mut invariants = self.scenario.always.iter();
         let is_needed = invariants.any(|always| always.invariant.needs_audit(application));
         let audit_timeout = match application {

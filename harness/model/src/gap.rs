@@ -6,14 +6,20 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
-use indexmap::IndexMap;
+use indexmap::{IndexMap, IndexSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::event::Verdict;
 
-/// The most IDs that a message lists one by one for a single reason.
+/// The most gaps that a message describes for a single reason.
 const MAX_LISTED: usize = 20;
+/// Stands for the user's reason in the entries that Quorate suggests.
+pub const PLACEHOLDER_REASON: &str = "WHY";
+/// The start of the IDs that allow an application to lose writes.
+pub const LOST_WRITES: &str = "lost-writes:";
+/// The ID that declares the faults that are active at the end to be permanent.
+pub const RECOVERY: &str = "recovery";
 
 /// Something that Quorate tried and failed to cover.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -94,6 +100,16 @@ impl Accepted {
     }
 }
 
+/// Returns true if `pattern` is a wildcard that could match an ID that switches a check off. Such an
+/// ID must be written out.
+pub fn is_too_broad(pattern: &str) -> bool {
+    pattern.strip_suffix('*').is_some_and(|prefix| {
+        RECOVERY.starts_with(prefix)
+            || LOST_WRITES.starts_with(prefix)
+            || prefix.starts_with(LOST_WRITES)
+    })
+}
+
 fn matches(pattern: &str, id: &str) -> bool {
     match pattern.strip_suffix('*') {
         Some(prefix) => id.starts_with(prefix),
@@ -111,7 +127,8 @@ pub fn verdict(verdict: Verdict, gaps: &[Gap]) -> Verdict {
 }
 
 /// Returns the error message for the open `gaps`: what is missing, how to cover it, and the lines
-/// that would accept it. Returns `None` if no gap is open.
+/// that would accept it. The lines have no wildcards, which would also accept future gaps. Returns
+/// `None` if no gap is open.
 pub fn explain(gaps: &[Gap]) -> Option<String> {
     let mut groups: IndexMap<(&str, &str), Vec<&Gap>> = IndexMap::new();
     for gap in gaps.iter().filter(|gap| gap.is_open()) {
@@ -122,7 +139,7 @@ pub fn explain(gaps: &[Gap]) -> Option<String> {
     }
 
     let mut lines = Vec::new();
-    let mut waivers = Vec::new();
+    let mut waivers = IndexSet::new();
     for ((reason, fix), group) in &groups {
         let mut names: Vec<&str> = group.iter().map(|gap| gap.what.as_str()).collect();
         let more = format!("and {} more", names.len().saturating_sub(MAX_LISTED));
@@ -132,31 +149,17 @@ pub fn explain(gaps: &[Gap]) -> Option<String> {
         }
         lines.push(format!("not covered: {} ({reason})", names.join(", ")));
         lines.push(format!("  fix: {fix}"));
-        for id in patterns(group) {
-            let id = serde_json::Value::from(id);
-            waivers.push(format!("  - {{ id: {id}, reason: WHY }}"));
+        for gap in group {
+            let id = serde_json::Value::from(gap.id.as_str());
+            waivers.insert(format!("  - {{ id: {id}, reason: {PLACEHOLDER_REASON} }}"));
         }
     }
     lines.push(
         "to accept this instead, list it in a file for `--accept` or under a scenario's `accept`:"
             .to_owned(),
     );
-    Some([lines, waivers].concat().join("\n"))
-}
-
-/// Returns the IDs of `gaps`, or a wildcard for each kind if there are too many to list.
-fn patterns(gaps: &[&Gap]) -> Vec<String> {
-    let mut patterns = Vec::new();
-    for gap in gaps {
-        let pattern = match gap.id.split_inclusive('/').next() {
-            Some(kind) if gaps.len() > MAX_LISTED => format!("{kind}*"),
-            _ => gap.id.clone(),
-        };
-        if !patterns.contains(&pattern) {
-            patterns.push(pattern);
-        }
-    }
-    patterns
+    lines.extend(waivers);
+    Some(lines.join("\n"))
 }
 
 #[cfg(test)]
@@ -187,13 +190,12 @@ mod tests {
     }
 
     #[test]
-    fn printed_lines_accept_any_number_of_gaps() {
+    fn printed_lines_accept_any_number_of_gaps_but_no_other() {
         for count in [1, MAX_LISTED, 500] {
             let gaps: Vec<Gap> = (0..count)
                 .map(|n| gap(&format!("site:route/\"{n}")))
                 .collect();
             let message = explain(&gaps).unwrap();
-            assert!(message.lines().count() <= MAX_LISTED + 3);
             let mut accepted = Accepted::default();
             for line in message.lines() {
                 if let Some(rest) = line.strip_prefix("  - { id: ") {
@@ -202,6 +204,7 @@ mod tests {
                 }
             }
             assert!(gaps.into_iter().all(|gap| !accepted.apply(gap).is_open()));
+            assert!(accepted.apply(gap("site:route/new")).is_open());
         }
     }
 }

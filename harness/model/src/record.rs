@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use crate::Moment;
 use crate::event::{Event, EventKind, FileRole, Phase, SpanId, Stage, Verdict};
-use crate::gap::Gap;
+use crate::gap::{Accepted, Gap};
 use crate::secret;
 use crate::text::format_duration;
 
@@ -41,6 +41,7 @@ struct LogWriter {
     followers: Vec<mpsc::UnboundedSender<Event>>,
     spans: u32,
     gaps: Vec<Gap>,
+    accepted: Accepted,
 }
 
 impl Recorder {
@@ -125,14 +126,22 @@ impl Recorder {
         });
     }
 
-    /// Records a gap, unless one with the same ID is already recorded.
-    pub fn gap(&self, gap: Gap) {
+    /// Sets the gaps that the user accepts, for all that are recorded from now on.
+    pub fn accept(&self, accepted: &Accepted) {
+        self.log().accepted = accepted.clone();
+    }
+
+    /// Records a gap, unless one with the same ID is already recorded. Returns the gap, marked as
+    /// accepted if the user accepts it.
+    pub fn gap(&self, gap: Gap) -> Gap {
         let mut log = self.log();
+        let gap = log.accepted.apply(gap);
         if log.gaps.iter().all(|known| known.id != gap.id) {
             log.gaps.push(gap.clone());
             drop(log);
-            self.record(EventKind::Gap(gap));
+            self.record(EventKind::Gap(gap.clone()));
         }
+        gap
     }
 
     /// Returns the gaps recorded so far.

@@ -5,6 +5,7 @@ use std::fmt;
 use quorate_builder::balancer;
 use quorate_builder::recipe::{LoadBalancer, Recipe};
 use quorate_engine::scenario::{Action, Scenario, Step};
+use quorate_model::gap::{LOST_WRITES, RECOVERY};
 use quorate_model::text::{format_duration, format_size};
 use quorate_observers::client::ClientSpec;
 use quorate_steps::fault;
@@ -128,6 +129,28 @@ fn writer(client: &ClientSpec) -> String {
     )
 }
 
+/// Describes what each accepted ID takes away from the test.
+fn waivers(scenario: &Scenario) -> Vec<String> {
+    let losses = scenario.accepted_losses();
+    let each = scenario.accepted.0.iter().map(|(id, reason)| {
+        let effect = match losses.iter().find(|gap| gap.id == *id) {
+            Some(gap) => format!("removes the check for {}", gap.what),
+            None if id.starts_with(LOST_WRITES) => {
+                "matches nothing, because no such client exists or `always` declares `none-lost`"
+                    .to_owned()
+            }
+            None if id == RECOVERY => {
+                "removes the check that the cluster recovers from the faults that are active at the end"
+                    .to_owned()
+            }
+            None if id.ends_with('*') => "lets the run pass with any number of such gaps".to_owned(),
+            None => "lets the run pass with this gap".to_owned(),
+        };
+        format!("{id} {effect} (reason: {reason})")
+    });
+    each.collect()
+}
+
 fn firewall(recipe: &Recipe) -> String {
     let allowed: Vec<_> = recipe
         .allowed_egress
@@ -176,6 +199,7 @@ impl fmt::Display for Outline<'_> {
         let always = scenario.always.iter();
         let always = always.map(|always| format!("{always} (line {})", always.line));
         write_section(f, "always", &Vec::from_iter(always))?;
+        write_section(f, "accepted", &waivers(scenario))?;
         if scenario.keeps_going {
             writeln!(
                 f,
@@ -185,8 +209,15 @@ impl fmt::Display for Outline<'_> {
             writeln!(f, "\nsteps")?;
         }
         for (index, step) in scenario.steps.iter().enumerate() {
-            if scenario.returns_pods_before(index) {
-                writeln!(f, "      pods return to their first nodes")?;
+            if scenario.begins_later_round(index) {
+                write!(f, "      between rounds: wait for the clients to recover")?;
+                if !scenario.cluster.disposable {
+                    write!(f, ", then verify the data")?;
+                }
+                if scenario.returns_pods_before(index) {
+                    write!(f, ", then pods return to their first nodes")?;
+                }
+                writeln!(f)?;
             }
             self.write_step(f, index + 1, step)?;
         }

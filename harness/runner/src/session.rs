@@ -113,6 +113,7 @@ impl Session {
             );
             self.recorder.notice(notice);
         }
+        self.recorder.accept(&scenario.accepted);
         record_plan(scenario, &self.recorder);
     }
 }

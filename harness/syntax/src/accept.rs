@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_model::gap::Accepted;
+use quorate_model::gap::{self, Accepted, LOST_WRITES, PLACEHOLDER_REASON, RECOVERY};
 use serde_json::{Value as Json, json};
 
 use crate::table::{Field, Table, list, text, text_schema};
@@ -15,7 +15,7 @@ pub static ACCEPTED: Table = Table {
     fields: &[
         Field::required(
             "id: lost-writes:cache",
-            "ID that Quorate printed. A trailing `*` matches any rest",
+            "ID that Quorate printed. End it with `*` to accept every ID with that prefix",
             text_schema,
         ),
         Field::required("reason: only a cache", "Why it is acceptable", text_schema),
@@ -31,11 +31,36 @@ pub fn schema() -> Json {
 pub fn decode(node: &Node, problems: &mut Problems) -> Option<Accepted> {
     let items = list(node, problems)?.iter().filter_map(|item| {
         let fields = ACCEPTED.open(item, problems)?;
-        let id = fields.read("id", problems, text)?;
-        let reason = fields.read("reason", problems, text)?;
-        Some((id.to_owned(), reason.to_owned()))
+        let id = fields.read("id", problems, decode_id);
+        let reason = fields.read("reason", problems, decode_reason);
+        Some((id?.to_owned(), reason?.to_owned()))
     });
     Some(Accepted(items.collect()))
+}
+
+fn decode_id<'a>(node: &'a Node, problems: &mut Problems) -> Option<&'a str> {
+    let id = text(node, problems)?;
+    if gap::is_too_broad(id) {
+        let message = format!("`{id}` could switch off the checks for lost writes or for recovery");
+        problems.error(&node.place, message).fix(format!(
+            "write each ID in full, such as `{LOST_WRITES}cache` or `{RECOVERY}`, or use a \
+             narrower wildcard, such as `site:ingress/*`"
+        ));
+        return None;
+    }
+    Some(id)
+}
+
+fn decode_reason<'a>(node: &'a Node, problems: &mut Problems) -> Option<&'a str> {
+    let reason = text(node, problems)?;
+    let words = reason.trim_matches(|c: char| !c.is_alphanumeric());
+    if words.is_empty() || words.eq_ignore_ascii_case(PLACEHOLDER_REASON) {
+        problems
+            .error(&node.place, format!("`{reason}` is not a reason"))
+            .fix("say why this is acceptable, as in `reason: only a cache`");
+        return None;
+    }
+    Some(reason)
 }
 
 /// Reads the list from a file. No file, and a file with only comments, accept nothing.
@@ -54,4 +79,46 @@ pub fn read(path: Option<&Path>) -> Result<Accepted, Problems> {
         Some(accepted)
     })?;
     Ok(accepted)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_valid(id: &str, reason: &str) -> bool {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, json!([{ "id": id, "reason": reason }]).to_string()).unwrap();
+        read(Some(file.path())).is_ok()
+    }
+
+    #[test]
+    fn wildcard_cannot_switch_a_check_off() {
+        for id in [
+            "*",
+            "l*",
+            "lost-writes:*",
+            "lost-writes:d*",
+            "rec*",
+            "recovery*",
+        ] {
+            assert!(!is_valid(id, "only a cache"), "{id}");
+        }
+        for id in [
+            "lost-writes:db",
+            "recovery",
+            "site:*",
+            "list:*",
+            "restart:*",
+        ] {
+            assert!(is_valid(id, "only a cache"), "{id}");
+        }
+    }
+
+    #[test]
+    fn placeholder_is_not_a_reason() {
+        for reason in ["WHY", "why?", "<WHY>", "...", " "] {
+            assert!(!is_valid("recovery", reason), "{reason}");
+        }
+        assert!(is_valid("recovery", "why not: the node is retired"));
+    }
 }

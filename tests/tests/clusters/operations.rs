@@ -41,6 +41,7 @@ fn busy_cluster_survives_stopped_unit_expired_certificate_and_isolation(bench: B
 }
 
 fn upgrade_reports_restarts_and_loses_no_writes(bench: Bench) {
+    let bench = bench.env("QUORATE_ACCEPT", fixture("without-etcd-upgrade.yaml"));
     let run = bench.run(&workspace().join("scenarios/upgrade.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
     for (step, master) in [(2, "master1"), (4, "master2"), (6, "master3")] {

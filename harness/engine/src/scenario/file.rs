@@ -75,7 +75,7 @@ pub static SCENARIO: Table = Table {
         ),
         Field::optional(
             "keep-going: true",
-            "Run the remaining steps after a threshold of a site or application is exceeded, and fail at the end. `next-node` and its kin then start with the machines that `quorate check` ranks worst. On a built cluster, pods return to their first nodes between rounds, if `always` has only thresholds. Default: false",
+            "Run the remaining steps after a site or application exceeds a threshold, and fail at the end. Default: false",
             boolean_schema,
         ),
         Field::optional(
@@ -85,7 +85,7 @@ pub static SCENARIO: Table = Table {
         ),
         Field::optional(
             "accept: [{ id: lost-writes:cache, reason: only a cache }]",
-            "Gaps that do not keep the run from passing, each with an `id` and a `reason`",
+            "List of gaps that do not keep the run from passing, each with an `id` and a `reason`",
             accept::schema,
         ),
         Field::optional(
@@ -289,7 +289,8 @@ pub fn decode_scenario(
     });
     let mut accepted = resolver.accepted();
     let own_accepted = fields.read("accept", problems, accept::decode);
-    accepted.0.extend(own_accepted.unwrap_or_default().0);
+    let own_accepted = own_accepted.unwrap_or_default();
+    accepted.0.extend(own_accepted.0.clone());
     // The cluster may move to another network before a Rust test submits further steps.
     scope.network = None;
     let source = &node.place.source;
@@ -306,6 +307,7 @@ pub fn decode_scenario(
         steps: steps?,
         finally: finally.unwrap_or_default(),
         accepted,
+        own_accepted,
         keeps_going: keeps_going.unwrap_or_default(),
         rounds: rounds.unwrap_or(1),
         steps_from,

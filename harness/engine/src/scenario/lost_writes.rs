@@ -1,6 +1,6 @@
 //! Makes lost writes fail every scenario, unless the user accepts them.
 
-use quorate_model::gap::Gap;
+use quorate_model::gap::{Gap, LOST_WRITES};
 use quorate_steps::check::invariant::{DeclaredInvariant, Invariant, Traffic};
 
 use super::Scenario;
@@ -51,7 +51,7 @@ fn undeclared(scenario: &Scenario) -> Vec<Traffic> {
 fn gap(scenario: &Scenario, traffic: &Traffic) -> Gap {
     let name = traffic.application();
     scenario.accepted.apply(Gap::new(
-        format!("lost-writes:{}", name.unwrap_or("kubernetes")),
+        format!("{LOST_WRITES}{}", name.unwrap_or("kubernetes")),
         format!("lost writes to {}", name.unwrap_or("the API")),
         "the scenario allows them",
         "remove the entry from `accept`",

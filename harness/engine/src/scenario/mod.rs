@@ -25,7 +25,7 @@ pub use file::{
 };
 use quorate_model::DATABASE_WORKLOAD;
 use quorate_model::event::names::OTHER_LEASES;
-use quorate_model::gap::Accepted;
+use quorate_model::gap::{Accepted, Gap};
 use quorate_model::problem::Problem;
 use quorate_model::source::Place;
 use quorate_model::{
@@ -69,6 +69,8 @@ pub struct Scenario {
     pub finally: Vec<Step>,
     /// The gaps that the scenario or the command line accepts.
     pub accepted: Accepted,
+    /// The entries of `accepted` that the scenario itself lists.
+    pub own_accepted: Accepted,
     /// Whether the steps go on after an application's threshold is exceeded.
     pub keeps_going: bool,
     /// How many times `steps` repeats the written steps.
@@ -93,11 +95,20 @@ pub enum StepSource {
 }
 
 impl Scenario {
+    /// Returns true if `step` is the first of a round, apart from the first round.
+    pub fn begins_later_round(&self, step: usize) -> bool {
+        step > 0 && step.is_multiple_of(self.steps.len() / self.rounds)
+    }
+
+    /// Returns a gap for each application whose lost writes the user accepts.
+    pub fn accepted_losses(&self) -> Vec<Gap> {
+        lost_writes::accepted(self)
+    }
+
     /// Returns true if `step` begins a later round that starts from the pods' first placement. A check
     /// under `always` could not tell that move from a failure.
     pub fn returns_pods_before(&self, step: usize) -> bool {
-        let begins_round = step > 0 && step.is_multiple_of(self.steps.len() / self.rounds);
-        begins_round
+        self.begins_later_round(step)
             && self.keeps_going
             && self.cluster.disposable
             && self

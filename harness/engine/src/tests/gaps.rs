@@ -33,7 +33,7 @@ fn lost_writes_fail_a_scenario_that_does_not_accept_them() {
     let only_api = application.clone() + &accepting(&["lost-writes:kubernetes"]);
     assert_verdict(&only_api, &lost, SymptomKind::DataLost, "db");
     let summary = assert_verdict(
-        &(application + &accepting(&["lost-writes:*"])),
+        &(application + &accepting(&["lost-writes:db", "lost-writes:kubernetes"])),
         &lost,
         Passed,
         "",
@@ -96,4 +96,11 @@ fn a_known_failure_does_not_hide_a_gap() {
         let summary = assert_verdict(text, timeline, SymptomKind::CommandFailed, "");
         assert_eq!(summary.effective_verdict(), expected);
     }
+}
+
+#[test]
+fn waiver_that_matches_nothing_is_named() {
+    let waivers = accepting(&["lost-writes:kubernetes", "lost-writes:bd"]);
+    let summary = assert_verdict(&(waivers + "steps: [hold: 5s]"), &[], Passed, "");
+    assert!(matches!(&summary.caveats[..], [note] if note.contains("`lost-writes:bd`")));
 }

@@ -27,8 +27,7 @@ use quorate_syntax::{Problems, Rendering};
 use crate::scenario::{LoadedScenario, Scenario, load};
 
 /// Switches off the checks that every scenario has, so that a test sees only the one it declares.
-const ONLY_DECLARED: &str =
-    "accept: [{ id: recovery, reason: test }, { id: 'lost-writes:*', reason: test }]\n";
+const ONLY_DECLARED: &str = "accept: [{ id: recovery, reason: test }, { id: 'lost-writes:kubernetes', reason: test }, { id: 'lost-writes:db', reason: test }]\n";
 
 /// Loads a scenario, adding `name`. The topology defaults to `cluster.yaml`.
 fn scenario(text: &str) -> Result<Scenario, String> {

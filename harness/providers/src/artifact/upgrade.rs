@@ -1,6 +1,7 @@
 //! Selects a cluster's software before and after an upgrade. Only Kubernetes and etcd change; the
 //! other components match the target Kubernetes version from the start.
 
+use quorate_model::gap::Gap;
 use quorate_model::{KubernetesVersion, RELEASES, Release};
 use semver::Version;
 
@@ -111,9 +112,11 @@ async fn etcd(
     match both.await {
         Err(error) if choice.read()?.is_some() => Err(choice.unavailable(error)),
         Err(ArtifactError::Unavailable(reason)) => {
-            context.recorder.notice(format!(
-                "etcd stays at {} during the upgrade, because {reason}",
-                new.etcd.version
+            context.recorder.gap(Gap::new(
+                "upgrade:etcd",
+                format!("the upgrade of etcd, which stays at {}", new.etcd.version),
+                reason,
+                "make both etcd releases available, for example with `--source etcd=upstream`",
             ));
             Ok([new.etcd.clone(), new.etcd.clone()])
         }

@@ -111,8 +111,8 @@ pub(super) async fn peers(testbed: &Testbed) -> Result<()> {
     join_all(each).await.into_iter().collect()
 }
 
-/// Fails unless all CoreDNS pods are ready. Passes if CoreDNS is not installed, which happens when
-/// it could not be downloaded.
+/// Fails unless all CoreDNS pods are ready. A cluster may have another DNS server instead, and
+/// `cluster: working` tests whether names resolve.
 pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
     let deployments: Api<Deployment> = Api::namespaced(api.clone(), "kube-system");
     let dns = deployments.get_opt("coredns").await;

@@ -2,12 +2,14 @@
 //!
 //! The scheduler cannot be told where to put a replacement, so all other nodes are cordoned.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::DeleteParams;
 use kube::{Api, Client};
 use quorate_model::event::{self, EventKind, Phase, Verdict};
+use quorate_model::gap::Gap;
 use quorate_model::history::History;
 use quorate_model::problem::Error;
 use quorate_model::{DEFAULT_NAMESPACE, Moment, Owner, OwnerKind};
@@ -32,8 +34,8 @@ struct Stray {
     home: String,
 }
 
-/// Returns each stray pod to a node that had one at `began`. If that fails, the report says what
-/// had moved.
+/// Returns each stray pod to a node that had one at `began`. A failure is a gap, because a later
+/// round may then hit a node that no longer runs what it did.
 pub(super) async fn restore(testbed: &Testbed, client: &Client, began: Moment) {
     let Testbed {
         monitor,
@@ -48,32 +50,37 @@ pub(super) async fn restore(testbed: &Testbed, client: &Client, began: Moment) {
     }
     let span = recorder.span(Phase::Scenario, "move the pods back");
     recorder.record(EventKind::PodsReturning { ongoing: true });
-    let mut problems = Vec::new();
     for stray in &strays {
         span.progress(format!("moving {} to {}", stray.pod, stray.home));
         let moved = timeout(fleet.timeout(MOVE_TIMEOUT), replace(testbed, client, stray));
-        match cancel.run_until_cancelled(moved).await {
-            Some(Ok(Err(error))) => problems.push(format!("cannot move {}: {error}", stray.pod)),
-            Some(Err(_)) => problems.push(format!(
-                "{} has no ready pod on {}",
-                stray.owner, stray.home
-            )),
-            Some(Ok(Ok(()))) | None => {}
-        }
+        let problem = match cancel.run_until_cancelled(moved).await {
+            Some(Ok(Err(error))) => format!("cannot move {}: {error}", stray.pod),
+            Some(Err(_)) => format!("it has no ready pod on {}", stray.home),
+            Some(Ok(Ok(()))) | None => continue,
+        };
+        recorder.gap(gap(&stray.owner, &problem));
     }
     let limit = fleet.timeout(SETTLE_TIMEOUT);
     if timeout(limit, cordons::lift_until_done(client))
         .await
         .is_err()
     {
-        problems.push("some nodes are still cordoned".to_owned());
+        recorder.gap(gap(&"all-pods", "some nodes are still cordoned"));
     }
     let moved = recorder.now();
     let settled = monitor.wait_for(|history| clients_work(history, moved).then_some(()));
     cancel.run_until_cancelled(timeout(limit, settled)).await;
     recorder.record(EventKind::PodsReturning { ongoing: false });
-    problems.iter().for_each(|problem| recorder.notice(problem));
     span.end(Verdict::Passed, None);
+}
+
+fn gap(pods: &impl Display, reason: &str) -> Gap {
+    Gap::new(
+        format!("placement:{pods}"),
+        format!("the later rounds with {pods} on the same nodes as in the first"),
+        reason,
+        "let the pod start on its first node again, or test each node in a run of its own",
+    )
 }
 
 async fn replace(testbed: &Testbed, client: &Client, stray: &Stray) -> Result<(), Error> {

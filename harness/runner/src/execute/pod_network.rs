@@ -3,6 +3,7 @@
 
 use futures::future::join_all;
 use quorate_engine::failure::{Result, run_error, unobserved};
+use quorate_model::gap::Gap;
 use quorate_model::problem::Problem;
 use quorate_model::{
     Direction, Effect, FaultAction, MachineName, NetworkPlugin, Obstacle, Owner, OwnerKind,
@@ -42,9 +43,12 @@ pub(super) async fn verify(
     inject.await?;
     let fault = action.describe(machine);
     if before.is_empty() {
-        let notice =
-            format!("cannot verify `{fault}` between pods: they were already disconnected");
-        testbed.recorder.notice(notice);
+        testbed.recorder.gap(Gap::new(
+            format!("unverified:{}/{machine}", action.name),
+            format!("the effect of `{fault}` between pods"),
+            "the pods were already disconnected",
+            "wait for `cluster: working` before this fault",
+        ));
     }
     let Some(PodPath { from, to }) = open_paths(testbed, action, before)
         .await?

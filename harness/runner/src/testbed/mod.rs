@@ -95,9 +95,7 @@ impl Testbed {
 
     /// Records a gap, and returns it marked as accepted if the user accepts it.
     pub(crate) fn record_gap(&self, gap: Gap) -> Gap {
-        let gap = self.scenario.accepted.apply(gap);
-        self.recorder.gap(gap.clone());
-        gap
+        self.recorder.gap(gap)
     }
 
     /// Returns the directory whose ledger tracks the run's objects, or `None` if they are removed

@@ -265,19 +265,30 @@ impl<'a> SmokeTest<'a> {
         }
     }
 
+    /// Whether a Service offers DNS, whichever server is behind it. Records a gap otherwise.
     async fn has_dns(&self) -> PartResult<bool> {
         let services = Api::<Service>::all(self.context.observers.balancer().clone());
-        let labels = ListParams::default().labels(DNS_LABEL);
-        let has_dns = !call_api(services.list_metadata(&labels))
-            .await?
-            .items
-            .is_empty();
-        if !has_dns {
-            self.skipped
-                .borrow_mut()
-                .insert("DNS names of Services, because no Service has the label k8s-app=kube-dns");
+        // The label spares most clusters the list of all Services.
+        for selection in [
+            ListParams::default().labels(DNS_LABEL),
+            ListParams::default(),
+        ] {
+            if call_api(services.list(&selection))
+                .await?
+                .iter()
+                .any(serves_dns)
+            {
+                return Ok(true);
+            }
         }
-        Ok(has_dns)
+        self.gaps.borrow_mut().push(Gap::new(
+            "dns",
+            "whether pods can resolve the names of Services",
+            "no Service offers DNS",
+            "install a DNS server. For a cluster that Quorate builds, run `quorate setup fetch \
+             --source coredns=upstream,conda-forge`",
+        ));
+        Ok(false)
     }
 
     /// Sends requests from the observer pod on `node`. `what` describes the destination in errors.
@@ -318,4 +329,9 @@ impl<'a> SmokeTest<'a> {
         ));
         Ok(script.run_async(self.context.cancel).await?.stdout)
     }
+}
+
+fn serves_dns(service: &Service) -> bool {
+    let ports = service.spec.as_ref().and_then(|spec| spec.ports.as_ref());
+    ports.into_iter().flatten().any(|port| port.port == 53)
 }
