@@ -16,6 +16,8 @@ pub(crate) struct Plan {
     pub(crate) partition: Partition,
     /// A hash that is equal for parts with the same scenarios, topologies and options.
     pub(crate) fingerprint: String,
+    /// The Git commit of the directory in which the batch started.
+    pub(crate) commit: Option<String>,
     /// The scenarios or faults that do not apply, each with the reason.
     pub(crate) skipped: Vec<String>,
     /// The scenarios or faults that apply to the cluster, but cannot run.
@@ -56,6 +58,7 @@ impl Plan {
             kind,
             partition: Partition::default(),
             fingerprint: String::new(),
+            commit: None,
             skipped: Vec::new(),
             gaps: Vec::new(),
         }

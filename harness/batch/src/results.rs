@@ -6,8 +6,9 @@ use std::io::Write;
 use quorate_model::comparison::Comparison;
 use quorate_model::event::Verdict;
 use quorate_model::gap::{Accepted, Gap};
-use quorate_reports::report::{junit, regression};
-use quorate_runner::results::Finished;
+use quorate_reports::compare::markup;
+use quorate_reports::report::junit;
+use quorate_runner::results::{Conclusion, Finished};
 
 use crate::plan::{BatchKind, CompletedTask, Plan, Task};
 
@@ -40,6 +41,11 @@ impl Results {
 
     pub(crate) fn runs(&self) -> impl Iterator<Item = &Finished> {
         self.done.iter().map(|done| &done.run)
+    }
+
+    /// Returns the exit code of the worst result.
+    pub fn exit_code(&self) -> u8 {
+        Conclusion::of(self.runs(), &self.comparisons, &self.gaps()).exit_code()
     }
 
     /// Returns what the batch failed to cover, apart from the gaps of its runs.
@@ -90,7 +96,7 @@ impl Results {
         let Some(mut text) = overview else {
             return self.runs().map(Finished::markdown).collect();
         };
-        text.extend(self.comparisons.iter().map(regression::markdown));
+        text.extend(self.comparisons.iter().map(markup::markdown));
         for CompletedTask { task, run } in &self.done {
             let has_passed =
                 run.summary.verdict == Verdict::Passed && run.summary.known_failure.is_none();

@@ -8,11 +8,13 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
+use jiff::civil::DateTime;
 use quorate_model::event::Verdict;
 use quorate_model::record::EVENT_LOG_FILE;
-use quorate_model::stored::{self, Stored};
+use quorate_model::stored::{self, Migration, Stored};
 use quorate_model::{paths, secret};
 use quorate_runner::results::Finished;
+use quorate_runner::state::RUN_ID_TIME_FORMAT;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -38,35 +40,35 @@ pub(crate) struct Ledger {
 }
 
 impl Stored for Ledger {
-    const FORMAT: u64 = 1;
+    const MIGRATIONS: &[Migration] = &[from_format_0, stored::UNCHANGED];
+}
 
-    /// Format 0 has no gaps, and may be a batch of `--vary`, whose runs become a plain list.
-    fn migrate(ledger: &mut Value, _format: u64) {
-        let Some(plan) = ledger.get_mut("plan").and_then(Value::as_object_mut) else {
-            return;
-        };
-        plan.insert("gaps".to_owned(), json!([]));
-        let Some(variants) = plan
-            .get("kind")
-            .and_then(|kind| kind.get("variants"))
-            .cloned()
-        else {
-            return;
-        };
-        let runs = ledger.get_mut("runs").and_then(Value::as_array_mut);
-        let mut started = 0;
-        for task in runs.into_iter().flatten().filter_map(|run| run.get_mut(1)) {
-            *task = json!(Task::Listed);
-            started += 1;
-        }
-        // Without a count, the batch stopped as soon as it had a result.
-        let names = variants["names"].as_array().map_or(0, Vec::len);
-        let count = variants["count"]
-            .as_u64()
-            .map(|count| count.min(MAX_COUNT) as usize);
-        let planned = count.map_or(started, |count| count * names);
-        ledger["plan"]["kind"] = json!({ "list": vec![&variants["scenario"]; planned] });
+/// Format 0 has no gaps, and may be a batch of `--vary`, whose runs become a plain list.
+fn from_format_0(ledger: &mut Value) {
+    let Some(plan) = ledger.get_mut("plan").and_then(Value::as_object_mut) else {
+        return;
+    };
+    plan.insert("gaps".to_owned(), json!([]));
+    let Some(variants) = plan
+        .get("kind")
+        .and_then(|kind| kind.get("variants"))
+        .cloned()
+    else {
+        return;
+    };
+    let runs = ledger.get_mut("runs").and_then(Value::as_array_mut);
+    let mut started = 0;
+    for task in runs.into_iter().flatten().filter_map(|run| run.get_mut(1)) {
+        *task = json!(Task::Listed);
+        started += 1;
     }
+    // Without a count, the batch stopped as soon as it had a result.
+    let names = variants["names"].as_array().map_or(0, Vec::len);
+    let count = variants["count"]
+        .as_u64()
+        .map(|count| count.min(MAX_COUNT) as usize);
+    let planned = count.map_or(started, |count| count * names);
+    ledger["plan"]["kind"] = json!({ "list": vec![&variants["scenario"]; planned] });
 }
 
 impl Ledger {
@@ -87,7 +89,7 @@ impl Ledger {
     /// Returns the runs' directories, `STATE/runs/ID`. `STATE` is derived from the batch's own
     /// directory, `STATE/batches/ID`, so a copy of the state directory works too.
     pub(crate) fn run_directories(&self) -> impl Iterator<Item = PathBuf> {
-        let state = self.directory.ancestors().nth(2).unwrap_or(&self.directory);
+        let state = state_of(&self.directory);
         self.runs
             .iter()
             .map(move |(id, _)| state.join("runs").join(id))
@@ -116,7 +118,7 @@ pub(crate) struct Store {
 
 impl Store {
     pub(crate) fn create(plan: &Plan) -> Result<Self, Box<dyn Error>> {
-        let started = Timestamp::now().strftime("%Y%m%d-%H%M%S");
+        let started = Timestamp::now().strftime(RUN_ID_TIME_FORMAT);
         let directory =
             batches_directory().join(format!("{started}-{:04x}", rand::random::<u16>()));
         paths::create_private(&directory)
@@ -168,6 +170,16 @@ pub fn id(directory: &Path) -> String {
         .unwrap_or_default()
         .display()
         .to_string()
+}
+
+/// Returns when the batch or run in `directory` started, or `None` if it has been renamed.
+pub(crate) fn started(directory: &Path) -> Option<DateTime> {
+    DateTime::strptime(RUN_ID_TIME_FORMAT, id(directory).rsplit_once('-')?.0).ok()
+}
+
+/// Returns the state directory that contains the batch or run in `directory`.
+pub(crate) fn state_of(directory: &Path) -> &Path {
+    directory.ancestors().nth(2).unwrap_or(directory)
 }
 
 /// Returns the directories of all batches on this host, oldest first.

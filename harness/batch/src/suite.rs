@@ -10,6 +10,7 @@ use quorate_engine::scenario::ShippedScenario;
 use quorate_model::NetworkPlugin;
 use quorate_model::gap::Gap;
 use quorate_model::output::say;
+use quorate_model::problem::Problem;
 use quorate_runner::support::unsupported;
 use tokio_util::sync::CancellationToken;
 
@@ -20,7 +21,7 @@ pub struct Suite {
     pub files: Vec<PathBuf>,
     /// `NAME: REASON` for each skipped scenario.
     pub skipped: Vec<String>,
-    /// The scenarios that apply to the cluster, but lack a program.
+    /// The scenarios that apply to the cluster, but lack a program or fail to load.
     pub gaps: Vec<Gap>,
 }
 
@@ -31,7 +32,6 @@ impl Suite {
     /// # Errors
     /// Fails if the topology or the options are invalid, or if an existing cluster is unreachable.
     pub async fn select(options: &LoadOptions) -> Result<Self, Box<dyn Error>> {
-        // Once the cluster is known to load, a built-in scenario can fail to load only by not fitting.
         options.validate_replacement()?;
         let suite_scenarios = || ShippedScenario::all().filter(|scenario| scenario.in_suite);
         let mut suite = Self::default();
@@ -40,8 +40,9 @@ impl Suite {
                 let name = scenario.name;
                 match exclusion(&scenario.path(), options).await? {
                     None => suite.files.push(scenario.path()),
-                    Some(Exclusion::LacksProgram(reason)) => {
-                        let gap = lacking_program(&format!("scenario:{name}"), name, &reason);
+                    Some(Exclusion::Obstacle(Problem { message, fix })) => {
+                        let gap = Gap::new(format!("scenario:{name}"), name, message, fix);
+                        say(format!("cannot run {gap}"));
                         suite.gaps.push(options.accepted.apply(gap));
                     }
                     Some(Exclusion::DoesNotApply(reason)) => {
@@ -67,8 +68,8 @@ impl Suite {
 pub(crate) enum Exclusion {
     /// It does not fit the cluster, its topology or its network plugin.
     DoesNotApply(String),
-    /// The machines lack a program that it needs.
-    LacksProgram(String),
+    /// It applies, but something that the user can fix keeps it from running. This leaves a gap.
+    Obstacle(Problem),
 }
 
 impl Exclusion {
@@ -76,17 +77,15 @@ impl Exclusion {
     pub(crate) async fn by_machines(scenario: &Scenario) -> Result<Option<Self>, Box<dyn Error>> {
         let support = unsupported(scenario, None, &CancellationToken::new()).await;
         let support = support.map_err(|error| error.to_string())?;
-        let kind = if support.only_lacks_programs {
-            Self::LacksProgram
-        } else {
-            Self::DoesNotApply
+        let exclusion = |reason| {
+            if support.only_lacks_programs {
+                Self::Obstacle(Problem::new(reason, "install the program on the machines"))
+            } else {
+                Self::DoesNotApply(reason)
+            }
         };
-        Ok(support.problems.first_error().map(kind))
+        Ok(support.problems.first_error().map(exclusion))
     }
-}
-
-pub(crate) fn lacking_program(id: &str, what: &str, reason: &str) -> Gap {
-    Gap::new(id, what, reason, "install the program on the machines")
 }
 
 async fn exclusion(
@@ -107,6 +106,39 @@ async fn exclusion(
     }
     match plan::load(file, options) {
         Ok(loaded) => Exclusion::by_machines(&loaded.scenario).await,
-        Err(problems) => Ok(problems.first_error().map(Exclusion::DoesNotApply)),
+        // The scenario loads with its own topology, so an error in its text means that it asks for
+        // something that this cluster does not have.
+        Err(problems) => Ok(match problems.first_error_outside(file) {
+            Some(error) => Some(Exclusion::Obstacle(Problem::new(
+                error,
+                "correct the option or the file",
+            ))),
+            None => problems.first_error().map(Exclusion::DoesNotApply),
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn scenario_that_fails_to_load_is_a_gap_unless_it_does_not_fit() {
+        let mut options = LoadOptions {
+            topology: Some("stacked-3".into()),
+            ..LoadOptions::default()
+        };
+        let suite = Suite::select(&options).await.unwrap();
+        assert_eq!(suite.gaps, []);
+        assert!(
+            suite
+                .skipped
+                .iter()
+                .any(|skipped| skipped.starts_with("worker-lost"))
+        );
+
+        options.upgraded_from = "1.33".parse().ok();
+        let suite = Suite::select(&options).await.unwrap();
+        assert!(suite.gaps.iter().any(|gap| gap.id == "scenario:stop-etcd"));
     }
 }

@@ -243,19 +243,152 @@ fn merged_summaries_explain_failed_runs_and_count_missing_ones() {
     );
 }
 
+const LAST_NIGHT: &str = "20270107-020000-0001";
+const TONIGHT: [&str; 3] = [
+    "20270108-020000-0001",
+    "20270108-020100-0001",
+    "20270108-090000-0001",
+];
+
+fn gap_ids(report: &Report) -> Vec<&str> {
+    report.gaps.iter().map(|gap| gap.id.as_str()).collect()
+}
+
+fn exit_code(directory: &Path) -> u8 {
+    let results = merge(&[directory.to_owned()], &Accepted::default());
+    results.unwrap().exit_code()
+}
+
+fn edit_plan(state: &Path, id: &str, edit: impl FnOnce(&mut Plan)) {
+    let batch = state.join("batches").join(id);
+    let mut ledger = Ledger::read(&batch).unwrap();
+    edit(&mut ledger.plan);
+    std::fs::write(batch.join(LEDGER), stored::encode(&ledger).unwrap()).unwrap();
+}
+
 #[test]
-fn merge_excludes_older_batches_and_copies() {
+fn merge_excludes_earlier_nights_and_copies() {
     let directory = tempfile::tempdir().unwrap();
     let root = directory.path();
     let passed = recorded("passed");
-    host(&root.join("whole"), "1", "1/1", &[&recorded("failed")]);
-    host(&root.join("yesterday"), "2", "1/2", &[&recorded("failed")]);
-    host(&root.join("a"), "3", "1/2", &[&passed]);
-    host(&root.join("b"), "3", "1/2", &[&passed, &passed]);
-    host(&root.join("c"), "4", "2/2", &[&passed]);
+    host(
+        &root.join("whole"),
+        "20270101-020000-0001",
+        "1/1",
+        &[&recorded("failed")],
+    );
+    host(
+        &root.join("yesterday"),
+        LAST_NIGHT,
+        "1/2",
+        &[&recorded("failed")],
+    );
+    host(&root.join("a"), TONIGHT[0], "1/2", &[&passed]);
+    host(&root.join("b"), TONIGHT[0], "1/2", &[&passed, &passed]);
+    host(&root.join("c"), TONIGHT[2], "2/2", &[&passed]);
     let report = merged(root);
     assert_eq!(report.totals, "3 runs: 3 passed");
-    assert!(report.notes[0].ends_with(" 1, 2."), "{:?}", report.notes);
+    assert!(report.notes[0].contains(LAST_NIGHT), "{:?}", report.notes);
+    assert_eq!(exit_code(root), 0);
+}
+
+#[test]
+fn part_from_another_night_commit_or_configuration_is_a_gap() {
+    for (id, commit, fingerprint, expected) in [
+        (TONIGHT[0], Some("c1"), "f1", &[][..]),
+        (TONIGHT[0], None, "f1", &[]),
+        (LAST_NIGHT, Some("c1"), "f1", &["part:1/2"]),
+        (TONIGHT[0], Some("c0"), "f1", &["part:1/2"]),
+        (TONIGHT[0], Some("c1"), "f0", &["part:2/2", "part:1/2"]),
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path();
+        for (part, id, commit, fingerprint) in [
+            (1, id, commit, fingerprint),
+            (2, TONIGHT[1], Some("c1"), "f1"),
+        ] {
+            let state = root.join(part.to_string());
+            host(&state, id, &format!("{part}/2"), &[]);
+            edit_plan(&state, id, |plan| {
+                plan.commit = commit.map(str::to_owned);
+                plan.fingerprint = fingerprint.to_owned();
+            });
+        }
+        assert_eq!(gap_ids(&merged(root)), expected);
+        assert_eq!(exit_code(root), if expected.is_empty() { 0 } else { 2 });
+    }
+}
+
+#[test]
+fn later_batch_does_not_hide_a_missing_part() {
+    for later in [&["1/1"][..], &["1/2", "2/2"], &["1/3", "2/3", "3/3"]] {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path();
+        host(&root.join("first"), TONIGHT[0], "1/2", &[]);
+        edit_plan(&root.join("first"), TONIGHT[0], |plan| {
+            plan.fingerprint = "suite".to_owned();
+        });
+        for (index, partition) in later.iter().enumerate() {
+            let id = format!("20270108-030000-000{index}");
+            host(&root.join(&id), &id, partition, &[]);
+        }
+        assert_eq!(gap_ids(&merged(root)), ["part:2/2"], "{later:?}");
+    }
+}
+
+#[test]
+fn host_without_results_from_the_latest_night_is_a_gap() {
+    let directory = tempfile::tempdir().unwrap();
+    let root = directory.path();
+    let log = jsonl(&recorded("passed"));
+    let add_run = |host: &str, id: &str| {
+        let run = root.join(host).join("runs").join(id);
+        std::fs::create_dir_all(&run).unwrap();
+        std::fs::write(run.join(EVENT_LOG_FILE), &log).unwrap();
+    };
+    add_run("a", TONIGHT[0]);
+    add_run("b", LAST_NIGHT);
+    assert_eq!(gap_ids(&merged(root)), [format!("run:{LAST_NIGHT}")]);
+    add_run("b", TONIGHT[2]);
+    assert_eq!(merged(root).gaps, []);
+}
+
+#[test]
+fn merged_report_exits_with_its_worst_result() {
+    let compared = |run: &str, conclusion: &str| {
+        let comparison = json!({
+            "scenario": "kill-master2", "differences": [], "alpha": 0.02,
+            "before": { "file": "a.yaml", "runs": [] }, "after": { "runs": [run] },
+            "findings": [{ "metric": "m", "unit": "s", "change": 9, "allowed": 1, "conclusion": conclusion }],
+        });
+        let mut events = recorded("passed");
+        events.push(Event {
+            kind: EventKind::Compared {
+                comparison: serde_json::from_value(comparison).unwrap(),
+            },
+            ..events[events.len() - 1].clone()
+        });
+        events
+    };
+    for (first, expected) in [
+        (compared("a", "same"), 0),
+        (recorded("failed"), 1),
+        (recorded("error"), 2),
+        (compared("a", "unclear"), 2),
+        (compared("a", "regressed"), 3),
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path();
+        host(&root.join("a"), TONIGHT[0], "1/2", &[&first]);
+        // A later comparison of the same scenario must not replace the first.
+        host(
+            &root.join("b"),
+            TONIGHT[1],
+            "2/2",
+            &[&compared("b", "same")],
+        );
+        assert_eq!(exit_code(root), expected);
+    }
 }
 
 #[test]
@@ -265,7 +398,10 @@ fn merge_keeps_batches_newer_than_a_partitioned_one() {
     host(&root.join("old"), "1", "1/2", &[&recorded("passed")]);
     host(&root.join("new"), "2", "1/1", &[&recorded("failed")]);
     let report = merged(root);
-    assert_eq!(report.totals, "2 runs: 1 passed, 1 failed");
+    assert_eq!(
+        report.totals,
+        "2 runs: 1 passed, 1 failed, but the batch is incomplete"
+    );
 }
 
 #[test]

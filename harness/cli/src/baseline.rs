@@ -9,15 +9,16 @@ use std::process::ExitCode;
 use quorate_model::history::log;
 use quorate_model::output;
 use quorate_model::problem::Problem;
-use quorate_reports::compare::baseline::Baseline;
+use quorate_reports::compare::baseline::{Baseline, FORMAT};
 use quorate_reports::report::Summary;
 
 use crate::{Exit, run_lookup};
 
 /// Writes a baseline to `path`. If `path` is a directory, writes one file per scenario.
-pub(crate) fn save(path: &Path, runs: &[String]) -> Exit {
+/// Only `force` replaces a baseline with a smaller one.
+pub(crate) fn save(path: &Path, runs: &[String], force: bool) -> Exit {
     if !path.is_dir() && !path.to_string_lossy().ends_with('/') {
-        save_file(path, runs)?;
+        save_file(path, runs, force)?;
         return Ok(ExitCode::SUCCESS);
     }
     let mut by_scenario: BTreeMap<String, Vec<String>> = BTreeMap::new();
@@ -32,12 +33,16 @@ pub(crate) fn save(path: &Path, runs: &[String]) -> Exit {
         .map_err(|error| format!("cannot create {}: {error}", path.display()))?;
     for (scenario, runs) in by_scenario {
         // The name comes from an untrusted event log, so it must not escape the directory.
-        save_file(&Baseline::file(path, &scenario.replace('/', "-")), &runs)?;
+        save_file(
+            &Baseline::file(path, &scenario.replace('/', "-")),
+            &runs,
+            force,
+        )?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn save_file(file: &Path, runs: &[String]) -> Result<(), Box<dyn Error>> {
+fn save_file(file: &Path, runs: &[String], force: bool) -> Result<(), Box<dyn Error>> {
     if !file.exists() && run_lookup::find(&file.to_string_lossy()).is_ok() {
         let fix = "put the baseline file before the runs: `quorate compare --save FILE RUN…`";
         return Err(Problem::new(
@@ -46,7 +51,22 @@ fn save_file(file: &Path, runs: &[String]) -> Result<(), Box<dyn Error>> {
         )
         .into());
     }
-    let (baseline, _) = run_lookup::baseline(runs.iter().map(String::as_str))?;
+    let (baseline, _) = run_lookup::baseline(runs.iter().map(String::as_str), FORMAT)?;
+    if file.exists() && !force {
+        let existing = Baseline::read(file)?;
+        let old = existing.runs.len();
+        let new = baseline.runs.len();
+        if new < old && existing.scenario == baseline.scenario {
+            return Err(Problem::new(
+                format!(
+                    "saving would replace the {old} runs in {} with only {new}",
+                    file.display()
+                ),
+                format!("pass at least {old} different runs that passed, or add `--force`"),
+            )
+            .into());
+        }
+    }
     writeln!(output::stdout(), "{}", baseline.save(file)?)?;
     Ok(())
 }

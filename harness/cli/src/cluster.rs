@@ -154,7 +154,7 @@ impl ClusterArgs {
     /// If no file was given, starts from the arguments that created the persistent cluster, and
     /// applies these arguments on top.
     fn or_persistent_defaults(self) -> Result<Self, Box<dyn Error>> {
-        let record = PersistentCluster::find()?.and_then(|cluster| cluster.record());
+        let record = PersistentCluster::find_record()?;
         let (None, Some(record)) = (&self.file, record) else {
             return Ok(self);
         };
@@ -171,6 +171,6 @@ impl ClusterArgs {
 
 /// Returns the file or name with which `quorate up` built the persistent cluster, if that is a topology.
 pub(crate) fn persistent_topology() -> Option<PathBuf> {
-    let record = PersistentCluster::find().ok()??.record()?;
+    let record = PersistentCluster::find().ok()??.record_or_warn()?;
     record.command.get(1).map(PathBuf::from)
 }

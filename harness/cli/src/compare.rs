@@ -4,16 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::path::Path;
 use std::path::PathBuf;
-use std::process::ExitCode;
 
-use quorate_model::comparison::Difference;
-use quorate_model::event::EventKind;
+use quorate_model::comparison::{Comparison, Difference};
+use quorate_model::event::{EventKind, Verdict};
 use quorate_model::history::log;
 use quorate_model::output;
 use quorate_model::problem::Problem;
-use quorate_reports::compare::baseline::Baseline;
-use quorate_reports::compare::before_after::BeforeAfter;
-use quorate_reports::compare::evaluate;
+use quorate_reports::compare::baseline::{Baseline, FORMAT};
+use quorate_reports::compare::{evaluate, markup};
 use quorate_reports::report::Summary;
 use quorate_reports::report::regression;
 use quorate_runner::results::Conclusion;
@@ -23,9 +21,9 @@ use crate::{Exit, run_lookup};
 
 /// Compare runs with a baseline, or save a new baseline
 ///
-/// A comparison with a baseline file passes only if every run passed, there are enough runs, and
-/// they measure every client that the baseline does. A comparison of runs, passed or failed, only
-/// shows what changed.
+/// Against a baseline file, or a list of three or more runs, the comparison passes only if every new
+/// run passed, no metric looks worse, and both sides measure the same clients. Against one or two
+/// runs, it shows what changed, even if the runs failed.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:
@@ -35,8 +33,8 @@ Examples:
 
 Exit codes:
   0  no regression
-  2  the comparison is impossible or incomplete
-  3  a metric regressed from a baseline file")]
+  2  the comparison is impossible, incomplete or undecided
+  3  a metric regressed")]
 pub(crate) struct Args {
     /// Baseline file (.yaml), or a comma-separated list of earlier runs
     #[arg(value_name = "BASELINE")]
@@ -46,10 +44,13 @@ pub(crate) struct Args {
     after: Vec<String>,
     /// Save the runs' metrics to BASELINE instead of comparing
     ///
-    /// If the file exists, its samples are replaced and its tolerances are kept. If BASELINE is a
-    /// directory or ends with `/`, one file is written per scenario.
+    /// If the file exists, its samples are replaced, and its tolerances and comments are kept. If
+    /// BASELINE is a directory or ends with `/`, one file is written per scenario.
     #[arg(long)]
     save: bool,
+    /// Save the baseline even if it replaces one that has more runs
+    #[arg(long, requires = "save")]
+    force: bool,
     /// Accept the gaps in this YAML list, each with an `id` and a `reason`
     #[arg(long, value_name = "FILE", conflicts_with = "save")]
     accept: Option<PathBuf>,
@@ -72,34 +73,43 @@ enum Format {
 pub(crate) fn run(args: &Args) -> Exit {
     let path = Path::new(&args.before);
     if args.save {
-        return crate::baseline::save(path, &args.after);
+        return crate::baseline::save(path, &args.after, args.force);
     }
     let is_file = path.is_file()
         && !run_lookup::find(&args.before).is_ok_and(|run| log::first(&run.log).is_ok())
         || path
             .extension()
             .is_some_and(|extension| extension == "yaml" || extension == "yml");
-    if !is_file {
-        return before_and_after(args);
-    }
-    let before = Baseline::read(path)?;
-    let file = Some(args.before.clone());
-    let (after, excluded) = run_lookup::baseline(args.after.iter().map(String::as_str))?;
-    let mut comparison = evaluate::compare(&before, file, &after)?;
-    comparison.excluded = excluded;
+    let mut comparison = if is_file {
+        with_file(args)?
+    } else {
+        with_runs(args)?
+    };
     comparison.accept(&accept::read(args.accept.as_deref())?);
     match args.format {
-        Format::Text => _ = crate::print_text(&(regression::lines(&comparison).join("\n") + "\n"))?,
-        Format::Markdown => _ = crate::print_text(&regression::markdown(&comparison))?,
-        Format::Html => output::print_markup(&BeforeAfter::of(&comparison).html()?)?,
+        Format::Text => crate::write_text(&(regression::lines(&comparison).join("\n") + "\n"))?,
+        Format::Markdown => crate::write_text(&markup::markdown(&comparison))?,
+        Format::Html => output::print_markup(&markup::html(&comparison)?)?,
     }
     Ok(Conclusion::of([], &[comparison], &[]).exit_code().into())
 }
 
-fn before_and_after(args: &Args) -> Exit {
-    let (before, old_fields) = side(args.before.split(','))?;
-    let (after, new_fields) = side(args.after.iter().map(String::as_str))?;
-    let mut comparison = evaluate::compare(&before, None, &after)?;
+fn with_file(args: &Args) -> Result<Comparison, Box<dyn Error>> {
+    let before = Baseline::read(Path::new(&args.before))?;
+    let runs = args.after.iter().map(String::as_str);
+    let (after, excluded) = run_lookup::baseline(runs, before.quorate_baseline)?;
+    let mut comparison = evaluate::compare(&before, Some(args.before.clone()), &after)?;
+    comparison.excluded = excluded;
+    Ok(comparison)
+}
+
+fn with_runs(args: &Args) -> Result<Comparison, Box<dyn Error>> {
+    let before = Runs::read(args.before.split(','))?;
+    let after = Runs::read(args.after.iter().map(String::as_str))?;
+    let mut comparison = evaluate::compare(&before.metrics, None, &after.metrics)?;
+    comparison.excluded = after.failed;
+    let old_fields = before.fields;
+    let new_fields = after.fields;
     let names: BTreeSet<&String> = old_fields.keys().chain(new_fields.keys()).collect();
     let changed = names
         .into_iter()
@@ -120,42 +130,53 @@ fn before_and_after(args: &Args) -> Exit {
             .retain(|difference| !difference.setting.ends_with("workload"));
         comparison.differences.extend(changed);
     }
-    let comparison = BeforeAfter::of(&comparison);
-    match args.format {
-        Format::Text => crate::print_text(&comparison.text()),
-        Format::Markdown => crate::print_text(&comparison.markdown()),
-        Format::Html => {
-            output::print_markup(&comparison.html()?)?;
-            Ok(ExitCode::SUCCESS)
-        }
-    }
+    Ok(comparison)
 }
 
 type Fields = BTreeMap<String, String>;
 
-/// Returns the metrics of runs that passed or failed, and the fields of their manifests.
-fn side<'a>(runs: impl Iterator<Item = &'a str>) -> Result<(Baseline, Fields), Box<dyn Error>> {
-    let (mut metrics, mut fields) = (Vec::new(), Fields::new());
-    for run in runs {
-        let events = log::read(&run_lookup::find(run)?.log)?.events;
-        let summary = Summary::of(&events);
-        if !summary.is_evaluated() {
-            let problem = format!(
-                "run {} ended before it had measured anything: {}",
-                summary.run.id, summary.verdict
-            );
-            return Err(Problem::new(
-                problem,
-                "choose runs that passed or failed; `quorate runs` lists them",
-            )
-            .into());
-        }
-        metrics.push(Baseline::of_run(&summary));
-        for event in events {
-            if let EventKind::Manifests { fields: recorded } = event.kind {
-                fields = recorded;
+/// One side of a comparison of runs, which may have passed or failed.
+struct Runs {
+    metrics: Baseline,
+    /// The fields of the runs' manifests.
+    fields: Fields,
+    /// The IDs of the runs that did not pass.
+    failed: Vec<String>,
+}
+
+impl Runs {
+    fn read<'a>(runs: impl Iterator<Item = &'a str>) -> Result<Self, Box<dyn Error>> {
+        let mut metrics = Vec::new();
+        let mut fields = Fields::new();
+        let mut failed = Vec::new();
+        for run in runs {
+            let events = log::read(&run_lookup::find(run)?.log)?.events;
+            let summary = Summary::of(&events);
+            if !summary.is_evaluated() {
+                let problem = format!(
+                    "run {} ended before it had measured anything: {}",
+                    summary.run.id, summary.verdict
+                );
+                return Err(Problem::new(
+                    problem,
+                    "choose runs that passed or failed; `quorate runs` lists them",
+                )
+                .into());
+            }
+            metrics.push(Baseline::of_run(&summary, FORMAT));
+            if summary.verdict != Verdict::Passed {
+                failed.push(summary.run.id);
+            }
+            for event in events {
+                if let EventKind::Manifests { fields: recorded } = event.kind {
+                    fields = recorded;
+                }
             }
         }
+        Ok(Self {
+            metrics: Baseline::combined(metrics.into_iter())?,
+            fields,
+            failed,
+        })
     }
-    Ok((Baseline::combined(metrics.into_iter())?, fields))
 }

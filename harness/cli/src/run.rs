@@ -61,8 +61,8 @@ pub(crate) struct Args {
 
     /// Run each scenario N times
     ///
-    /// Without this option, a scenario runs once. With --baseline, it is repeated only while it
-    /// looks worse.
+    /// Without this option, a scenario runs once. With --baseline, a scenario that looks worse runs
+    /// again until the comparison is decided, up to six runs in all.
     #[arg(short = 'n', long, value_name = "N", value_parser = count, help_heading = BATCH)]
     count: Option<usize>,
     /// Run up to N scenarios in parallel, each on its own cluster
@@ -74,7 +74,7 @@ pub(crate) struct Args {
     jobs: Option<NonZeroUsize>,
     /// Run each scenario five times on new clusters, and save the metrics as a baseline
     ///
-    /// Writes one SCENARIO.yaml file per scenario. Existing files keep their tolerances.
+    /// Writes one SCENARIO.yaml file per scenario. Existing files keep their tolerances and comments.
     #[arg(long, value_name = "DIRECTORY", conflicts_with = "baseline", help_heading = BATCH)]
     save_baseline: Option<PathBuf>,
     /// Compare the runs with a baseline: a directory from --save-baseline, or one of its files

@@ -66,6 +66,7 @@ pub(super) fn all() -> Result<Vec<RunDirectory>, StoreError> {
 /// Computes a baseline from the `runs` that passed. Also returns the IDs of the others.
 pub(super) fn baseline<'a>(
     runs: impl IntoIterator<Item = &'a str>,
+    format: u32,
 ) -> Result<(Baseline, Vec<String>), Box<dyn Error>> {
     let mut summaries = Vec::new();
     let mut excluded = Vec::new();
@@ -79,7 +80,7 @@ pub(super) fn baseline<'a>(
         }
         summaries.push(summary);
     }
-    Ok((Baseline::of(&summaries)?, excluded))
+    Ok((Baseline::of(&summaries, format)?, excluded))
 }
 
 fn has_log(directory: &Path) -> bool {

@@ -40,7 +40,9 @@ pub(crate) async fn run(args: Args) -> Exit {
         );
     }
     let _lock = lock()?;
-    if PersistentCluster::find()?.is_some_and(|cluster| cluster.record().is_none()) {
+    if let Some(cluster) = PersistentCluster::find()?
+        && cluster.record()?.is_none()
+    {
         return Err(Problem::new(
             "an earlier `quorate up` left machines without a usable cluster",
             "run `quorate down` first",
@@ -49,7 +51,10 @@ pub(crate) async fn run(args: Args) -> Exit {
     }
     let code = driver::run_once(scenario.into_cluster(), options).await?;
     let mut out = output::stderr();
-    match PersistentCluster::find()?.map(|cluster| cluster.record()) {
+    match PersistentCluster::find()?
+        .map(|cluster| cluster.record())
+        .transpose()?
+    {
         Some(Some(record)) => {
             writeln!(
                 out,

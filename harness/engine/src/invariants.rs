@@ -255,6 +255,7 @@ impl Engine<'_> {
     pub(super) fn window_so_far(&self, history: &History) -> Window {
         Window {
             from: self.steps_began.get().unwrap_or(history.now),
+            last_step_ended: self.last_step_ended.get(),
             steps_ended: history.now,
             to: history.now,
         }

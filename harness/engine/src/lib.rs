@@ -84,6 +84,7 @@ pub struct Engine<'a> {
     selectors: SelectorState,
     invariants: Vec<WatchedInvariant<'a>>,
     steps_began: Cell<Option<Moment>>,
+    last_step_ended: Cell<Option<Moment>>,
     /// Whether the measurement window has closed, so that nothing can breach an invariant anymore.
     is_measured: Cell<bool>,
     /// Set by the first step that fails: whether that step is marked `known-failure`.
@@ -196,6 +197,7 @@ impl<'a> Engine<'a> {
                 .map(WatchedInvariant::new)
                 .collect(),
             steps_began: Cell::default(),
+            last_step_ended: Cell::default(),
             is_measured: Cell::default(),
             step_failed_as_known: OnceCell::new(),
             skipped_features: RefCell::default(),
@@ -244,7 +246,9 @@ impl<'a> Engine<'a> {
         self.start_clients(checks)?;
         self.watch_invariants().await?;
         self.steps_began.set(Some(self.recorder.now()));
-        steps.await?;
+        let result = steps.await;
+        self.last_step_ended.set(Some(self.recorder.now()));
+        result?;
         if self.active_faults().is_empty() {
             health::check(self, Phase::Scenario).await?;
         }

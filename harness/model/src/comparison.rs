@@ -8,6 +8,16 @@ use serde::{Deserialize, Serialize};
 use crate::gap::{Accepted, Gap};
 use crate::named::named;
 
+/// The most runs that Quorate starts to decide a comparison. Six confirm a regression even if one of
+/// five baseline runs was just as slow.
+pub const MAX_RUNS: usize = 6;
+/// The fewest baseline runs against which [`MAX_RUNS`] can confirm a regression.
+pub const MIN_BASELINE_RUNS: usize = 3;
+/// The fewest runs that can confirm a change if both sides have equally many.
+pub const RUNS_ON_EACH_SIDE: usize = 5;
+
+const SAVE: &str = "save a new baseline with `--save-baseline`";
+
 /// A comparison of new runs of a scenario with baseline runs.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
@@ -29,7 +39,7 @@ pub struct Comparison {
     pub looks_normal: bool,
     /// The result for each metric.
     pub findings: Vec<MetricResult>,
-    /// The IDs of the new runs that were left out, because they did not pass.
+    /// The IDs of the new runs that did not pass. A comparison with a baseline file leaves them out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded: Vec<String>,
     /// The user's reason for each accepted gap of the comparison, by its ID.
@@ -83,6 +93,12 @@ pub struct MetricResult {
 }
 
 impl MetricResult {
+    /// Returns the name of a client, if this is the one metric that stands for it.
+    fn client(&self) -> Option<&str> {
+        let mut kinds = [".longest-outage", ".lost-writes", ".staleness"].into_iter();
+        kinds.find_map(|kind| self.metric.strip_suffix(kind))
+    }
+
     /// Strips the step from a metric ID such as `step-3.fault-to-not-ready`.
     fn without_step(&self) -> Option<&str> {
         Some(self.metric.strip_prefix("step-")?.split_once('.')?.1)
@@ -147,6 +163,10 @@ pub enum Conclusion {
     Improved,
     /// Worse beyond the tolerance, but not statistically significant.
     Unclear,
+    /// Better by more than the tolerance, but not statistically significant.
+    Promising,
+    /// Worse beyond the tolerance on the whole, but not consistently worse than the baseline's runs.
+    Noise,
     /// No significant difference.
     Same,
     /// One side has no values.
@@ -156,7 +176,6 @@ pub enum Conclusion {
 impl Comparison {
     /// Returns what the comparison failed to cover.
     pub fn gaps(&self) -> Vec<Gap> {
-        const SAVE: &str = "save a new baseline with `--save-baseline`";
         let scenario = &self.scenario;
         let what = format!("the comparison of {scenario}");
         let mut gaps = Vec::new();
@@ -168,8 +187,7 @@ impl Comparison {
                 SAVE,
             ));
         }
-        // Only a baseline file makes the comparison a gate.
-        if self.before.file.is_some() {
+        if self.is_gate() {
             if !self.excluded.is_empty() {
                 let reason = format!("these runs did not pass: {}", self.excluded.join(", "));
                 gaps.push(Gap::new(
@@ -179,29 +197,14 @@ impl Comparison {
                     "see their reports",
                 ));
             }
-            if let Some(needed) = self.needed.filter(|_| !self.looks_normal) {
-                let reason = format!("it needs at least {needed} new runs that pass");
-                gaps.push(Gap::new(
-                    format!("too-few-runs:{scenario}"),
-                    &what,
-                    reason,
-                    "compare more runs",
-                ));
+            if self.is_undecided() {
+                gaps.extend(self.undecided_gaps(&what));
             }
-            for client in self
-                .findings
-                .iter()
-                .filter_map(|result| self.unmeasured_client(result))
-            {
-                let what = format!("{client} in {scenario}");
-                let reason = "the baseline measures it, but the new runs do not";
-                gaps.push(Gap::new(
-                    format!("client:{client}"),
-                    what,
-                    reason,
-                    format!("restore the client, or {SAVE}"),
-                ));
-            }
+            gaps.extend(
+                self.findings
+                    .iter()
+                    .filter_map(|result| self.client_gap(result)),
+            );
         }
         let accepted = Accepted(self.accepted.clone());
         gaps.into_iter().map(|gap| accepted.apply(gap)).collect()
@@ -216,15 +219,49 @@ impl Comparison {
         }
     }
 
-    /// Returns the client of a metric that every baseline run has, but some new run lacks.
-    fn unmeasured_client<'a>(&self, result: &'a MetricResult) -> Option<&'a str> {
-        let count = |values: Option<Spread>| values.map_or(0, |spread| spread.count);
-        let is_lost = count(result.before) == self.before.runs.len()
-            && count(result.after) < self.after.runs.len();
-        let mut kinds = [".longest-outage", ".lost-writes", ".staleness"].into_iter();
-        kinds
-            .find_map(|kind| result.metric.strip_suffix(kind))
-            .filter(|_| is_lost)
+    /// Returns one gap if the runs are too few for any decision, and otherwise one for each metric
+    /// that is still unclear.
+    fn undecided_gaps(&self, what: &str) -> Vec<Gap> {
+        let scenario = &self.scenario;
+        if let Some(needed) = self.needed {
+            let reason = format!("it needs at least {needed} new runs that pass");
+            let id = format!("too-few-runs:{scenario}");
+            return vec![Gap::new(id, what, reason, "compare more runs")];
+        }
+        let gap = |MetricResult { metric, .. }: &MetricResult| {
+            Gap::new(
+                format!("undecided:{scenario}/{metric}"),
+                format!("{metric} in {scenario}"),
+                format!(
+                    "worse than the tolerance allows, but {} runs cannot tell this from chance",
+                    self.after.runs.len()
+                ),
+                "look for the cause in the runs' reports, compare more runs, or save a larger baseline",
+            )
+        };
+        self.unclear().map(gap).collect()
+    }
+
+    /// Returns the gap for a client that all runs of one side measure, but the other side lacks.
+    fn client_gap(&self, result: &MetricResult) -> Option<Gap> {
+        let client = result.client()?;
+        let [before, after] =
+            [result.before, result.after].map(|values| values.map_or(0, |spread| spread.count));
+        let (reason, fix) = if before == self.before.runs.len() && after < self.after.runs.len() {
+            (
+                "the baseline measures it, but the new runs do not",
+                format!("restore the client, or {SAVE}"),
+            )
+        } else if before == 0 && after == self.after.runs.len() {
+            (
+                "the new runs measure it, but the baseline does not",
+                SAVE.to_owned(),
+            )
+        } else {
+            return None;
+        };
+        let what = format!("{client} in {}", self.scenario);
+        Some(Gap::new(format!("client:{client}"), what, reason, fix))
     }
 
     /// Returns the reason why the baseline is not comparable with the new runs, if any.
@@ -254,9 +291,27 @@ impl Comparison {
             .then_some("the scenario's steps changed after the baseline was saved")
     }
 
-    /// Returns true if the runs look worse than their baseline, but are too few to confirm it.
+    /// Whether the comparison must rule out a regression. One or two earlier runs only show what a
+    /// change did.
+    pub fn is_gate(&self) -> bool {
+        self.before.file.is_some() || self.before.runs.len() >= MIN_BASELINE_RUNS
+    }
+
+    fn unclear(&self) -> impl Iterator<Item = &MetricResult> {
+        let findings = self.findings.iter();
+        findings.filter(|result| result.conclusion == Conclusion::Unclear)
+    }
+
+    /// Returns true if the runs neither confirm a regression nor rule it out.
+    pub fn is_undecided(&self) -> bool {
+        let is_open = self.needed.is_some() || self.unclear().next().is_some();
+        is_open && !self.looks_normal && !self.regressed()
+    }
+
+    /// Returns true if the scenario should run again. After a run that did not pass, no further run
+    /// can make the result green.
     pub fn needs_more_runs(&self) -> bool {
-        self.before.file.is_some() && self.needed.is_some() && !self.looks_normal
+        self.is_undecided() && self.excluded.is_empty() && self.after.runs.len() < MAX_RUNS
     }
 
     /// Returns true if any metric regressed.
@@ -270,12 +325,14 @@ impl Comparison {
 impl std::fmt::Display for Conclusion {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::Regressed => "REGRESSED",
-            Self::Tolerated => "allowed",
-            Self::Improved => "improved",
-            Self::Unclear => "unclear",
+            Self::Regressed => "worse, confirmed",
+            Self::Tolerated => "worse, allowed",
+            Self::Improved => "better, confirmed",
+            Self::Unclear => "worse, unconfirmed",
+            Self::Promising => "better, unconfirmed",
+            Self::Noise => "within the noise",
             Self::Same => "same",
-            Self::Absent => "absent",
+            Self::Absent => "measured on one side",
         })
     }
 }

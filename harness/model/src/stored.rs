@@ -13,52 +13,55 @@ use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 
+/// Converts a document from one format to the next.
+pub type Migration = fn(&mut Value);
+
+/// The migration for a change that needs no conversion, such as a new optional field.
+pub const UNCHANGED: Migration = |_| {};
+
 /// A type that is stored as a JSON object.
 pub trait Stored: Serialize + DeserializeOwned {
-    /// The current format. Increase it, and extend [`migrate`](Self::migrate), whenever the shape or
-    /// the meaning of the stored data changes.
-    const FORMAT: u64;
-
-    /// Converts a document of an older `format` to the current one. Format 0 has no number.
-    fn migrate(_document: &mut Value, _format: u64) {}
+    /// The migration from each older format, starting with format 0, which has no number. The length
+    /// is the current format. Add one whenever the shape or the meaning of the stored data changes.
+    const MIGRATIONS: &[Migration];
 }
 
 impl<T: Stored> Stored for Box<T> {
-    const FORMAT: u64 = T::FORMAT;
-
-    fn migrate(document: &mut Value, format: u64) {
-        T::migrate(document, format);
-    }
+    const MIGRATIONS: &[Migration] = T::MIGRATIONS;
 }
 
 /// Serializes `value` with its format number.
 pub fn serialize<T: Stored, S: Serializer>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
     #[derive(Serialize)]
     struct Numbered<'a, T> {
-        format: u64,
+        format: usize,
         #[serde(flatten)]
         value: &'a T,
     }
-    let format = T::FORMAT;
+    let format = T::MIGRATIONS.len();
     Numbered { format, value }.serialize(serializer)
 }
 
 /// Deserializes a document of the current format or an older one.
 pub fn deserialize<'de, T: Stored, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
     let mut fields = Map::deserialize(deserializer)?;
-    let format = fields.remove("format").map_or(Ok(0), u64::deserialize);
+    let format = fields.remove("format").map_or(Ok(0), usize::deserialize);
     let format = format.map_err(D::Error::custom)?;
-    if format > T::FORMAT {
-        return Err(D::Error::custom(format!(
-            "a newer version of Quorate wrote format {format}, and this version reads up to format {}",
-            T::FORMAT
-        )));
-    }
+    let Some(migrations) = T::MIGRATIONS.get(format..) else {
+        return Err(D::Error::custom(newer_format(format, T::MIGRATIONS.len())));
+    };
     let mut document = Value::Object(fields);
-    if format < T::FORMAT {
-        T::migrate(&mut document, format);
+    for migrate in migrations {
+        migrate(&mut document);
     }
     serde_json::from_value(document).map_err(D::Error::custom)
+}
+
+/// Explains why a document of `format` cannot be read.
+pub fn newer_format(format: usize, current: usize) -> String {
+    format!(
+        "a newer version of Quorate wrote format {format}, and this version reads up to format {current}"
+    )
 }
 
 /// Returns `value` as one line of JSON.
@@ -104,22 +107,26 @@ mod tests {
     }
 
     impl Stored for Sample {
-        const FORMAT: u64 = 1;
-
-        fn migrate(document: &mut Value, _format: u64) {
-            document["name"] = document["title"].take();
-        }
+        const MIGRATIONS: &[Migration] = &[
+            |document| document["label"] = document["title"].take(),
+            |document| document["name"] = document["label"].take(),
+        ];
     }
 
     #[test]
-    fn reads_older_formats_and_refuses_newer_ones() {
-        let old: Sample = decode(br#"{"title":"a"}"#).unwrap();
-        assert_eq!(old.name, "a");
-        assert_eq!(
-            decode::<Sample>(encode(&old).unwrap().as_bytes()).unwrap(),
-            old
-        );
-        assert!(decode::<Sample>(br#"{"format":2,"name":"a"}"#).is_err());
+    fn migrates_by_number_and_refuses_newer_formats() {
+        let expected = Sample {
+            name: "a".to_owned(),
+        };
+        for json in [
+            r#"{"title":"a"}"#,
+            r#"{"format":1,"label":"a"}"#,
+            &encode(&expected).unwrap(),
+        ] {
+            assert_eq!(decode::<Sample>(json.as_bytes()).unwrap(), expected);
+        }
+        let error = decode::<Sample>(br#"{"format":3,"name":"a"}"#).unwrap_err();
+        assert_eq!(error.to_string(), newer_format(3, 2));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::thread::JoinHandle;
 
 use quorate_engine::scenario::{LoadedScenario, Scenario};
-use quorate_model::comparison::Comparison;
+use quorate_model::comparison::{Comparison, MAX_RUNS};
 use quorate_model::event::Verdict;
 use quorate_model::gap::Gap;
 use quorate_model::{output, paths};
@@ -198,18 +198,16 @@ impl Job {
         let baselines = Baselines::read(
             std::slice::from_ref(&self.scenario),
             self.baseline.as_deref(),
+            1,
         )
         .map_err(Error::run_error)?;
-        let count = baselines
-            .count(&self.scenario, None)
-            .map_err(Error::run_error)?;
         let mut comparisons = Vec::new();
-        for number in 1..=count {
+        for number in 1..=MAX_RUNS {
             if cancel.is_cancelled() {
                 return Err(Error::new(Verdict::Interrupted, "before the run began"));
             }
             if number > 1 {
-                output::say(format!("\nrun {number} of {count}"));
+                output::say(format!("\nrun {number} of at most {MAX_RUNS}"));
             }
             let mut cluster = None;
             let terminal = if is_parallel {

@@ -185,6 +185,14 @@ impl Problems {
             .map(|problem| problem.message().to_owned())
     }
 
+    /// Returns the first error that is not located in the file at `path`, with its position.
+    pub fn first_error_outside(&self, path: &Path) -> Option<String> {
+        let is_inside = |place: &Place| place.source.path == path;
+        self.iter()
+            .find(|problem| problem.is_error && !problem.place.as_ref().is_some_and(is_inside))
+            .map(Diagnostic::with_place)
+    }
+
     /// Adds the diagnostics from another file, and sorts the result.
     pub fn extend(&mut self, other: Self) {
         self.kept.extend(other.kept);

@@ -146,6 +146,18 @@ impl Log {
         float(&self.last("measured")["steps-ended"])
     }
 
+    /// Returns the end of the last step before the measurement, according to the steps' own spans.
+    pub(crate) fn last_step_ended(&self) -> f64 {
+        let measured = self.measured();
+        let spans = self.spans();
+        let steps = spans
+            .iter()
+            .filter(|span| span.step.is_some() && span.time.start <= measured.end);
+        steps
+            .map(|step| step.time.end)
+            .fold(measured.start, f64::max)
+    }
+
     pub(crate) fn stalls(&self) -> Periods {
         self.all("stall").iter().map(from_to).collect()
     }

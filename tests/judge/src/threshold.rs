@@ -118,7 +118,7 @@ impl Threshold<'_> {
             }
             let client_value = match self.key {
                 _ if is_statistic && counted_against.len() < MIN_REQUESTS => Some(0.0),
-                "error-rate-below" => Some(error_rate(&counted_against, &counted_for)),
+                "error-rate-below" => Some(self.error_rate(&counted_against, &counted_for)),
                 "latency-p99-below" => Some(p99(
                     self.latencies(&counted_against),
                     self.latencies(&counted_for).len(),
@@ -190,6 +190,21 @@ impl Threshold<'_> {
             excepted,
             excluded,
         })
+    }
+
+    /// Returns the percentage of failures. Lenient mode counts the fewest failures, and the most
+    /// successes until the latest possible end.
+    fn error_rate(&self, counted_against: &[Request], counted_for: &[Request]) -> f64 {
+        let failed = counted_against.iter().filter(|request| !request.ok).count();
+        let mut end = self.log.last_step_ended();
+        for failure in counted_for.iter().filter(|request| !request.ok) {
+            end = end.max(failure.time.start);
+        }
+        let succeeded = counted_for
+            .iter()
+            .filter(|request| request.ok && request.time.start <= end + self.bias())
+            .count();
+        100.0 * failed as f64 / (failed + succeeded).max(MIN_REQUESTS) as f64
     }
 
     /// Returns the latencies in seconds. Writes are sequential, so a slow write also counts once
@@ -701,12 +716,6 @@ fn between_successes(traffic: &Traffic, period: Period) -> Period {
     let before = successes.clone().rfind(|end| *end <= period.start);
     let after = successes.find(|end| *end >= period.end);
     Period::new(before.unwrap_or(-FOREVER), after.unwrap_or(FOREVER))
-}
-
-fn error_rate(counted_against: &[Request], counted_for: &[Request]) -> f64 {
-    let failed = counted_against.iter().filter(|request| !request.ok).count();
-    let succeeded = counted_for.iter().filter(|request| request.ok).count();
-    100.0 * failed as f64 / (failed + succeeded).max(1) as f64
 }
 
 /// Returns the nearest-rank 99th percentile, skipping the slowest 1% of `count` requests.

@@ -530,7 +530,8 @@ fn open_batch(kind: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
     let ledger = json!({ "plan": plan, "runs": runs });
     std::fs::write(batch.join("batch.json"), ledger.to_string()).unwrap();
     let write = duct::cmd!(quorate(), "report", "--batch", &batch, "--out", &batch);
-    write.stdout_null().run().unwrap();
+    // The exit code is that of the worst run.
+    write.stdout_null().unchecked().run().unwrap();
     let mut browser = Browser::start();
     for screen in [NARROW_PHONE, PHONE, DESKTOP] {
         browser.open(&batch.join("report.html"), screen);

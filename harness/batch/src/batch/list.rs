@@ -7,20 +7,20 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_engine::scenario::{Action, Scenario, ShippedScenario, Step};
-use quorate_model::comparison::Comparison;
+use quorate_model::comparison::{Comparison, MIN_BASELINE_RUNS};
 use quorate_model::gap::Gap;
 use quorate_model::problem::Problem;
-use quorate_reports::compare::evaluate;
 use quorate_runner::cluster::can_share_cluster;
 use quorate_runner::results::Baselines;
 use quorate_runner::{Ending, Options, jobs};
 use sha2::{Digest, Sha256};
 
-use super::strategy::{BatchState, RunSpec, Strategy, fingerprint};
+use super::origin::{current_commit, fingerprint};
+use super::strategy::{BatchState, RunSpec, Strategy};
 use super::{Batch, NewBaseline};
 use crate::plan::{BatchKind, Partition, Plan, Task};
 
-/// The default number of runs in a new baseline. Each comparison then needs three runs.
+/// The default number of runs in a new baseline. Three new runs can then confirm a regression.
 const BASELINE_RUNS: usize = 5;
 /// The typical time to build and remove a cluster on two cores.
 const CLUSTER_TIME: Duration = Duration::from_secs(120);
@@ -32,8 +32,7 @@ pub struct List {
     pub scenarios: Vec<Scenario>,
     /// The options for every run.
     pub options: Options,
-    /// The number of runs per scenario. Defaults to one, or to the number that its baseline
-    /// requires.
+    /// The number of runs per scenario, by default one. An undecided comparison adds more.
     pub count: Option<usize>,
     /// A baseline file, or a directory with one file per scenario.
     pub baseline: Option<PathBuf>,
@@ -50,10 +49,12 @@ pub struct List {
 impl Batch {
     /// Plans a list of runs. Fails if a baseline is missing or invalid.
     pub fn list(list: List) -> Result<Self, Box<dyn Error>> {
-        let baselines = Baselines::read(&list.scenarios, list.baseline.as_deref())?;
         let saves_baseline = list.save_baseline.is_some();
-        let count = list.count.or(saves_baseline.then_some(BASELINE_RUNS));
-        if saves_baseline && !count.is_some_and(evaluate::is_comparable) {
+        let count = list
+            .count
+            .unwrap_or(if saves_baseline { BASELINE_RUNS } else { 1 });
+        let baselines = Baselines::read(&list.scenarios, list.baseline.as_deref(), count)?;
+        if saves_baseline && count < MIN_BASELINE_RUNS {
             let fix = format!("use `-n {BASELINE_RUNS}`, or remove `-n`");
             return Err(
                 Problem::new("a baseline needs more runs to detect a regression", fix).into(),
@@ -63,28 +64,26 @@ impl Batch {
             entries: Vec::new(),
             repetition: None,
             reuses_clusters: list.scenarios.len() > 1 && list.options.uses_persistent,
-            is_repeated: count.is_some_and(|count| count > 1),
+            is_repeated: count > 1,
             has_baseline: saves_baseline || list.baseline.is_some(),
         };
         for scenario in list.scenarios {
-            let needed = baselines.count(&scenario, count)?;
-            let remaining = count.map_or(1, |_| needed);
             let options = list.options.clone();
             let spec = RunSpec { scenario, options };
             queue.entries.push(Entry {
                 spec,
-                remaining,
-                repetitions: needed - remaining,
+                remaining: count,
             });
         }
         // Compute the fingerprint before partitioning, so that it is equal for all parts.
-        let fingerprint = fingerprint(queue.specs());
+        let fingerprint = fingerprint(queue.specs(), (count, queue.has_baseline));
         queue.keep_part(list.partition);
         let name = |entry: &Entry| vec![entry.spec.scenario.name.clone(); entry.remaining];
         let plan = Plan {
             kind: BatchKind::List(queue.entries.iter().flat_map(name).collect()),
             partition: list.partition,
             fingerprint,
+            commit: current_commit(),
             skipped: list.skipped,
             gaps: list.gaps,
         };
@@ -102,8 +101,8 @@ impl Batch {
 /// The runs that have not started yet.
 struct Queue {
     entries: Vec<Entry>,
-    /// The scenario that has just run, and may need another run.
-    repetition: Option<Entry>,
+    /// The scenario that has just had its last planned run, and may need another.
+    repetition: Option<RunSpec>,
     reuses_clusters: bool,
     is_repeated: bool,
     has_baseline: bool,
@@ -113,8 +112,6 @@ struct Entry {
     spec: RunSpec,
     /// The number of runs that have not started yet.
     remaining: usize,
-    /// The number of further runs, for as long as they look worse than the baseline.
-    repetitions: usize,
 }
 
 impl Queue {
@@ -182,7 +179,8 @@ impl Strategy for Queue {
         let suspect = self
             .repetition
             .take()
-            .filter(|_| last.iter().any(Comparison::needs_more_runs));
+            .filter(|_| last.iter().any(Comparison::needs_more_runs))
+            .map(|spec| Entry { spec, remaining: 1 });
         self.entries.splice(..0, suspect);
         let successor = context
             .reusable
@@ -192,12 +190,7 @@ impl Strategy for Queue {
         };
         entry.remaining -= 1;
         let mut spec = entry.spec.clone();
-        let repetitions = std::mem::take(&mut entry.repetitions);
-        self.repetition = (repetitions > 0).then(|| Entry {
-            spec: spec.clone(),
-            remaining: 1,
-            repetitions: repetitions - 1,
-        });
+        self.repetition = (entry.remaining == 0).then(|| spec.clone());
         self.entries.retain(|entry| entry.remaining > 0);
         if spec.options.ending == Ending::Remove && self.find_successor(&spec.scenario).is_some() {
             spec.options.ending = Ending::Leave;

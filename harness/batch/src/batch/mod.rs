@@ -4,6 +4,7 @@
 //! `pool` executes the runs that the strategy selects.
 
 mod list;
+mod origin;
 mod pool;
 mod search;
 mod strategy;
@@ -25,7 +26,7 @@ use quorate_model::text::format_duration;
 use quorate_reports::report::html::HTML_FILE;
 use quorate_reports::report::regression;
 use quorate_reports::report::terminal::Mode;
-use quorate_runner::results::{Baselines, Conclusion, Finished};
+use quorate_runner::results::{Baselines, Finished};
 use quorate_runner::state::retention::Retention;
 pub use strategy::RunSpec;
 use strategy::{BatchState, Strategy};
@@ -276,7 +277,7 @@ impl Batch {
         {
             say(message);
         }
-        Ok(Conclusion::of(results.runs(), &results.comparisons, &gaps).exit_code())
+        Ok(results.exit_code())
     }
 
     /// Applies the retention policy, sparing this batch's runs, and deletes batches with no runs

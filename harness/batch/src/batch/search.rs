@@ -14,10 +14,11 @@ use quorate_runner::Ending;
 use quorate_syntax::Problems;
 
 use super::Batch;
-use super::strategy::{BatchState, RunSpec, Strategy, fingerprint};
+use super::origin::{current_commit, fingerprint};
+use super::strategy::{BatchState, RunSpec, Strategy};
 use crate::explore::{Exploration, Schedule};
 use crate::plan::{BatchKind, Partition, Plan, Task, trials};
-use crate::suite::{Exclusion, lacking_program};
+use crate::suite::Exclusion;
 
 impl Batch {
     /// Plans an exploration that reuses the cluster, clients and invariants of `base`.
@@ -58,7 +59,8 @@ impl Batch {
         let plan = Plan {
             kind: BatchKind::Explore(strategy.exploration.clone()),
             partition,
-            fingerprint: fingerprint(strategy.specs()),
+            fingerprint: fingerprint(strategy.specs(), ()),
+            commit: current_commit(),
             skipped,
             gaps,
         };
@@ -164,9 +166,9 @@ impl ExploreStrategy {
                 Some(Exclusion::DoesNotApply(reason)) => {
                     skipped.push(format!("`{kind}`: {reason}"));
                 }
-                Some(Exclusion::LacksProgram(reason)) => {
+                Some(Exclusion::Obstacle(Problem { message, fix })) => {
                     let id = format!("fault:{}", kind.to_string().replace(' ', "-"));
-                    let gap = lacking_program(&id, &format!("`{kind}`"), &reason);
+                    let gap = Gap::new(id, format!("`{kind}`"), message, fix);
                     gaps.push(self.load_options.accepted.apply(gap));
                 }
             }

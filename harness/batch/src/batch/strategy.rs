@@ -6,7 +6,6 @@ use std::path::Path;
 
 use quorate_engine::scenario::Scenario;
 use quorate_runner::Options;
-use sha2::{Digest, Sha256};
 
 use crate::plan::{CompletedTask, Task};
 
@@ -17,18 +16,6 @@ pub struct RunSpec {
     pub scenario: Scenario,
     /// How the run obtains its cluster, and whether the cluster is kept afterward.
     pub options: Options,
-}
-
-/// Returns a hash of the scenarios, topologies, manifests and options.
-pub(super) fn fingerprint<'a>(specs: impl IntoIterator<Item = &'a RunSpec>) -> String {
-    let mut hash = Sha256::new();
-    for RunSpec { scenario, options } in specs {
-        hash.update(format!(
-            "{} {:?} {:?} {:?}",
-            scenario.text, scenario.cluster, scenario.workload, options.as_written
-        ));
-    }
-    format!("{:.16}", hex::encode(hash.finalize()))
 }
 
 /// The information available to a strategy when it selects the next run.

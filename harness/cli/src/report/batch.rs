@@ -4,8 +4,7 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use quorate_batch::{Report, store};
-use quorate_model::event::Verdict;
-use quorate_model::gap::{self, Accepted};
+use quorate_model::gap::Accepted;
 use quorate_model::output;
 use quorate_model::problem::Problem;
 use quorate_reports::report::html::HTML_FILE;
@@ -56,9 +55,7 @@ pub(super) fn show(
     } else {
         crate::write_text(&text)?;
     }
-    Ok(gap::verdict(Verdict::Passed, &report.gaps)
-        .exit_code()
-        .into())
+    Ok(results.exit_code().into())
 }
 
 /// Resolves a directory, a batch ID prefix or `last`. If several batches match, returns the newest.

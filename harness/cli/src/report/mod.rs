@@ -20,7 +20,13 @@ use crate::{Exit, run_lookup};
 Examples:
   quorate report                                  # show the latest run
   quorate report --batch                          # show the latest batch
-  quorate report --batch artifacts/ --out merged  # merge all batches and runs in a directory")]
+  quorate report --batch artifacts/ --out merged  # merge all batches and runs in a directory
+
+Exit codes with --batch:
+  0  all runs passed
+  1  a run failed
+  2  a run ended with an error, or results are missing or do not belong together
+  3  all runs passed, but a metric regressed from the baseline")]
 pub(crate) struct Args {
     /// Run to show: an ID or ID prefix, `last`, a scenario name, a run directory, or an
     /// event log
@@ -63,7 +69,7 @@ enum Format {
     Html,
 }
 
-/// Prints the report. The exit code ignores the verdicts, and is 2 only if results are missing.
+/// Prints the report. The exit code is the worst result of a batch, but ignores a single run's verdict.
 pub(crate) fn run(args: &Args) -> Exit {
     if !args.batch.is_empty() {
         let accepted = accept::read(args.accept.as_deref())?;

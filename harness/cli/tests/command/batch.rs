@@ -157,10 +157,8 @@ impl Repository {
     fn merge(&self) -> Value {
         let code = self.run_job("report", 0);
         let report = read_json(&self.0.path().join("reports/report.json"));
-        assert_eq!(
-            code,
-            Some(if mentions_missing_part(&report) { 2 } else { 0 })
-        );
+        // No cluster can start here, so the worst result is always an error.
+        assert_eq!(code, Some(2));
         report
     }
 }

@@ -125,7 +125,7 @@ fn compare_exits_with_3_only_for_a_regression() {
 }
 
 #[test]
-fn runs_are_compared_whatever_their_verdicts_and_are_no_gate() {
+fn runs_are_compared_whatever_their_verdicts() {
     let state = State::new();
     state.run("20260101-000000-0000", "kill", 90.0, "failed");
     state.run("20260102-000000-0000", "kill", 45.0, "passed");
@@ -136,13 +136,85 @@ fn runs_are_compared_whatever_their_verdicts_and_are_no_gate() {
             "{text}"
         );
     }
-    let before = state.runs("02", "kill", &BEFORE).join(",");
-    let slower = state.runs("03", "kill", &[90.0, 91.0, 92.0]).join(",");
+}
+
+#[test]
+fn every_format_gives_the_same_result_for_a_file_and_for_a_list_of_runs() {
+    let state = State::new();
+    let before = state.runs("01", "kill", &[20.0, 21.0, 22.0, 20.5, 62.0]);
+    let file = state.baseline(&before);
+    let slow = state.runs("02", "kill", &[61.0, 61.5, 60.0, 61.2, 60.5, 61.1]);
+    let healthy = state.runs("03", "kill", &[21.0]);
+    let check = |baseline: &str, runs: &[String], exit_code, words: [&str; 2]| {
+        for format in ["text", "markdown", "html"] {
+            let args = ["compare", baseline, &runs.join(","), "--format", format];
+            let text = state.output(&args, exit_code);
+            assert!(words.iter().all(|word| text.contains(word)), "{text}");
+        }
+    };
+    for baseline in ["b.yaml", &before.join(",")] {
+        check(baseline, &healthy, 0, ["same", "no regression"]);
+        check(
+            baseline,
+            &slow[..3],
+            2,
+            ["worse, unconfirmed", "undecided:kill"],
+        );
+        check(baseline, &slow, 3, ["worse, confirmed", "REGRESSED"]);
+        // One run is no more convincing when it is repeated.
+        check(
+            baseline,
+            &vec![slow[0].clone(); 6],
+            2,
+            ["worse, unconfirmed", "too-few-runs"],
+        );
+    }
+
+    let text = std::fs::read_to_string(&file).unwrap();
+    std::fs::write(&file, text.replace("worse: higher", "worse: either")).unwrap();
+    let fast = state.runs("04", "kill", &[1.0; 6]);
+    let args = ["compare", "b.yaml", &fast.join(","), "--format", "html"];
+    let output = state.quorate(&args);
+    let html = String::from_utf8(output.stdout).unwrap();
     assert!(
-        state
-            .output(&["compare", &before, &slower], 0)
-            .contains("worse, confirmed")
+        !output.status.success() && html.contains("worse, ") && !html.contains("better, "),
+        "{html}"
     );
+}
+
+#[test]
+fn four_runs_on_each_side_are_too_few_and_five_are_enough() {
+    let state = State::new();
+    let before = state.runs("01", "kill", &BEFORE);
+    let slower = state.runs("02", "kill", &BEFORE.map(|time| 2.0 * time));
+    let compare = |runs: usize, exit_code| {
+        let args = [
+            "compare",
+            &before[..runs].join(","),
+            &slower[..runs].join(","),
+        ];
+        state.output(&args, exit_code)
+    };
+    assert!(compare(4, 2).contains("5 on each side"));
+    compare(5, 3);
+}
+
+#[test]
+fn saving_loses_nothing_unasked() {
+    let state = State::new();
+    let runs = state.runs("01", "kill", &BEFORE);
+    let file = state.baseline(&runs);
+    let read = || std::fs::read_to_string(&file).unwrap();
+    let edited = read().replace("percent: 25.0", "percent: 40.0 # agreed with Ana") + "# the end\n";
+    std::fs::write(&file, &edited).unwrap();
+    state.baseline(&runs);
+    assert_eq!(read(), edited);
+
+    let one_run = [runs[0].as_str(); 5].join(",");
+    state.output(&["compare", "--save", "b.yaml", &one_run], 2);
+    assert_eq!(read(), edited);
+    state.output(&["compare", "--save", "--force", "b.yaml", &one_run], 0);
+    assert!(read().contains("samples: [60.0]") && read().contains("40.0 # agreed with Ana"));
 }
 
 #[test]
@@ -174,9 +246,12 @@ fn edited_tolerances_apply_and_survive_saving_again() {
     assert!(
         state
             .output(&["compare", "b.yaml", &slower.join(",")], 0)
-            .contains("  allowed")
+            .contains("worse, allowed")
     );
-    state.baseline(&slower);
+    state.output(
+        &["compare", "--save", "--force", "b.yaml", &slower.join(",")],
+        0,
+    );
     let text = std::fs::read_to_string(&file).unwrap();
     assert!(
         text.contains("percent: 80.0") && text.contains("samples: [90.0, 91.0, 92.0]"),
@@ -217,7 +292,7 @@ fn run_with_baseline_repeats_a_run_that_did_not_pass_only_on_request() {
         if expected == 0 {
             insta::assert_snapshot!(printed, @"
             error: the baseline has too few runs to detect a regression (found 2)
-              fix: record a larger baseline with `quorate run SCENARIO --save-baseline DIRECTORY`, or set the number of new runs with `-n`
+              fix: record a larger baseline with `quorate run SCENARIO --save-baseline DIRECTORY`
             ");
         }
     }
@@ -258,10 +333,6 @@ fn baseline_directory_requires_every_scenario_to_be_comparable() {
         let text = state.output(&["plan", "--baseline", "all", "single", more], exit_code);
         assert!(text.contains(message), "{text}");
     }
-    insta::assert_snapshot!(state.output(&["plan", "--baseline", "all", "single", "-n1"], 2), @"
-    error: `-n 1` is too small to detect a regression in single
-      fix: use `-n 3`, or create the baseline from more runs
-    ");
 }
 
 #[test]

@@ -1,21 +1,23 @@
 //! Opens the files that earlier releases stored.
 //!
 //! Each archive in `tests/stored` is named after the commit that wrote it. It has a state directory
-//! with batches of a one-step scenario, a baseline, the record and ledger of a persistent cluster,
+//! with batches of a short scenario, a baseline, the record and ledger of a persistent cluster,
 //! and the results of `check --save snapshot.json --format json`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use quorate_model::event::Event;
+use quorate_model::snapshot::Snapshot;
 use quorate_model::stored;
 use quorate_runner::cluster::persistent::ClusterRecord;
 use quorate_runner::state::Entry;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::command;
+use crate::common::{command, command_with_path};
 
-const RELEASES: [&str; 2] = ["cbaffd66", "e33b6284"];
+const RELEASES: [&str; 3] = ["cbaffd66", "e33b6284", "00b4f3a5"];
 
 struct State(TempDir);
 
@@ -85,14 +87,88 @@ fn old_baselines_match_their_runs() {
     for release in RELEASES {
         let state = State::of(release);
         let table = state.output(&["compare", "baseline.yaml", "last"], 0);
-        let own_timings = 3;
         let baseline = fs::read_to_string(state.path("baseline.yaml")).unwrap();
+        let own_timings = if baseline.contains("bring-up:") { 3 } else { 0 };
         assert_eq!(
             table.matches(" same\n").count(),
             baseline.matches("samples:").count() - own_timings,
             "{table}"
         );
     }
+}
+
+#[test]
+fn error_rate_is_measured_as_the_baseline_defines_it() {
+    let state = State::of("00b4f3a5");
+    let error_rates = |file: &str| {
+        let table = state.output(&["compare", file, "last"], 0);
+        let row = table
+            .lines()
+            .find(|line| line.contains("api.failed-requests"));
+        let cells = Vec::from_iter(row.unwrap().split_whitespace());
+        [cells[1], cells[3]].map(|cell| cell.parse::<f64>().unwrap())
+    };
+    let [old, now] = error_rates("baseline.yaml");
+    assert!((old - now).abs() < 0.01);
+    state.output(&["compare", "--save", "baseline.yaml", "last"], 0);
+    let [new, now] = error_rates("baseline.yaml");
+    assert!((new - now).abs() < 0.01 && new > 1.25 * old, "{old} {new}");
+}
+
+/// Asserts that `new` has everything that `old` has, except its format number.
+#[track_caller]
+fn assert_kept(old: &Value, new: &Value, key: &str) {
+    match old {
+        Value::Object(fields) => {
+            for (key, value) in fields.iter().filter(|(key, _)| *key != "format") {
+                assert_kept(value, &new[key], key);
+            }
+        }
+        Value::Array(items) => {
+            for (index, item) in items.iter().enumerate() {
+                assert_kept(item, &new[index], key);
+            }
+        }
+        _ => assert_eq!(old, new, "{key}"),
+    }
+}
+
+#[test]
+fn numbered_snapshots_and_events_lose_no_field() {
+    let state = State::of("00b4f3a5");
+    let old = fs::read(state.path("snapshot.json")).unwrap();
+    let new = stored::encode(&stored::decode::<Snapshot>(&old).unwrap()).unwrap();
+    assert_kept(
+        &serde_json::from_slice(&old).unwrap(),
+        &serde_json::from_str(&new).unwrap(),
+        "",
+    );
+    for run in state.list("runs") {
+        for line in fs::read_to_string(run.join("events.jsonl"))
+            .unwrap()
+            .lines()
+        {
+            let event: Event = serde_json::from_str(line).unwrap();
+            assert_kept(&serde_json::from_str(line).unwrap(), &json!(event), "");
+        }
+    }
+}
+
+#[test]
+fn cluster_record_of_a_newer_version_is_a_clear_error() {
+    let state = State::of("00b4f3a5");
+    let cluster = &state.list("runs")[0];
+    fs::copy(state.path("up/ledger.jsonl"), cluster.join("ledger.jsonl")).unwrap();
+    fs::create_dir(cluster.join("credentials")).unwrap();
+    fs::write(cluster.join("credentials/up.json"), r#"{"format":99}"#).unwrap();
+    let up = command_with_path("/nowhere", ["up"]).env("QUORATE_STATE", state.0.path());
+    let output = up.run().unwrap();
+    let error = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(2));
+    assert!(
+        error.contains("up.json: a newer version of Quorate"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -125,10 +201,12 @@ fn old_ledgers_and_cluster_records_open_whole() {
         let assert_whole = |old: &str, new: String| {
             let mut old: Value = serde_json::from_str(old).unwrap();
             let mut new: Value = serde_json::from_str(&new).unwrap();
-            old["format"] = json!(1);
-            if let Some(settings) = new.get_mut("settings").and_then(Value::as_object_mut) {
+            if old["format"].is_null()
+                && let Some(settings) = new.get_mut("settings").and_then(Value::as_object_mut)
+            {
                 assert!(settings.remove("allocatable").is_some());
             }
+            old["format"] = new["format"].clone();
             assert_eq!(new, old);
         };
         for line in fs::read_to_string(state.path("up/ledger.jsonl"))
@@ -198,4 +276,21 @@ fn json_reports_keep_checksums() {
         report["summary"]["artifacts"][0]["sha256"]["kubelet"],
         checksum
     );
+}
+
+#[test]
+fn report_refuses_a_log_with_a_second_run() {
+    let state = State::of("e33b6284");
+    let log = state.list("runs")[1].join("events.jsonl");
+    let passed = fs::read_to_string(&log).unwrap();
+    let failed = passed.replace(
+        r#""run-ended","verdict":"passed""#,
+        r#""run-ended","verdict":"failed""#,
+    );
+    assert_ne!(failed, passed);
+    let without_start = passed.split_once('\n').unwrap().1;
+    for appended in [&passed, without_start] {
+        fs::write(&log, failed.clone() + appended).unwrap();
+        assert_eq!(state.output(&["report", text(&log)], 2), "");
+    }
 }

@@ -288,6 +288,23 @@ fn intermittent_errors_are_not_an_outage() {
 }
 
 #[test]
+fn slow_health_check_does_not_dilute_the_error_rate() {
+    let text =
+        "always: [{ api: { connection: new, error-rate-below: 20% } }]\nsteps: [{ hold: 20s }]";
+    let anomalies = [(2.0..8.0, ApiDown), (15.0..90.0, NotReady("worker1"))];
+    let rates = [&anomalies[..1], &anomalies[..]].map(|timeline| {
+        let summary = assert_verdict(text, timeline, SymptomKind::ApiUnavailable, "");
+        let window = summary.window.unwrap();
+        let rate = measured(&summary, 0);
+        assert!((summary.api.unwrap().failed_percent - rate).abs() < 0.01);
+        (rate, window.steps_ended - window.last_step())
+    });
+    let [(quick, _), (slow, health_check)] = rates;
+    assert!(health_check > Duration::from_secs(60));
+    assert!((quick - slow).abs() < 0.01 && (28.0..32.0).contains(&slow));
+}
+
+#[test]
 fn ongoing_outage_is_measured_past_last_step() {
     for threshold in [
         "api: { outage-below: 90s }",

@@ -16,10 +16,20 @@ use crate::text::{format_duration, time};
 pub struct Window {
     /// When the first step began.
     pub from: Moment,
+    /// When the last step ended. Absent in the logs of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_step_ended: Option<Moment>,
     /// When the steps and the final health check ended.
     pub steps_ended: Moment,
     /// When Quorate stopped waiting for observations.
     pub to: Moment,
+}
+
+impl Window {
+    /// Returns when the last step ended, or else when the final health check did.
+    pub fn last_step(&self) -> Moment {
+        self.last_step_ended.unwrap_or(self.steps_ended)
+    }
 }
 
 named! {

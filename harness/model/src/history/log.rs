@@ -6,6 +6,7 @@ use std::path::Path;
 
 use crate::Moment;
 use crate::event::{Event, EventKind, FORMAT, Window};
+use crate::problem::Problem;
 
 /// The event log of a run. A truncated last line, left by a run that was killed, is ignored.
 #[derive(Debug, Clone, PartialEq)]
@@ -48,6 +49,7 @@ pub fn parse(mut log: impl BufRead, path: &Path) -> Result<Log, String> {
                 if events.is_empty() {
                     check_start(&event, path)?;
                 }
+                check_single_run(&event, &events, path)?;
                 events.push(event);
             }
             // An unterminated last line means that the run was killed while writing it.
@@ -111,6 +113,26 @@ fn validate_event(event: Event) -> Result<Event, serde_json::Error> {
         ));
     }
     Ok(event)
+}
+
+/// Fails if `event` belongs to another run than the `earlier` ones, whose verdict it would replace.
+fn check_single_run(event: &Event, earlier: &[Event], path: &Path) -> Result<(), Problem> {
+    let is_end = |event: &Event| matches!(event.kind, EventKind::RunEnded { .. });
+    let is_repeated = match event.kind {
+        EventKind::RunStarted { .. } => !earlier.is_empty(),
+        _ => is_end(event) && earlier.iter().any(is_end),
+    };
+    if is_repeated {
+        let line = earlier.len() + 1;
+        return Err(Problem::new(
+            format!(
+                "{}:{line}: the file contains more than one run",
+                path.display()
+            ),
+            "keep each run in its own directory, and merge them with `quorate report --batch DIRECTORY`",
+        ));
+    }
+    Ok(())
 }
 
 fn check_start(event: &Event, path: &Path) -> Result<(), String> {

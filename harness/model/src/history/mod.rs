@@ -11,6 +11,7 @@ mod api;
 mod attachments;
 mod clients;
 mod deliveries;
+mod error_rate;
 mod etcd;
 mod faults;
 pub mod kubelet;
@@ -31,6 +32,7 @@ pub use api::{MIN_OUTAGE, Outage, Request, between, idle, longest_break, percent
 pub use attachments::{AttachmentHistory, Holders};
 pub use clients::ClientHistory;
 pub use deliveries::WatchDeliveries;
+pub use error_rate::{ErrorRate, MIN_REQUESTS};
 pub use etcd::{Election, EtcdHistory};
 pub use faults::{FaultRecord, Injection};
 use jiff::{SignedDuration, Timestamp};

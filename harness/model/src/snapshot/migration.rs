@@ -5,34 +5,34 @@ use serde_json::{Value, json};
 
 use super::Snapshot;
 use crate::gap::Gap;
-use crate::stored::Stored;
+use crate::stored::{Migration, Stored};
 
 const SAVE_AGAIN: &str = "save a new snapshot with `quorate check --save FILE`";
 
 impl Stored for Snapshot {
-    const FORMAT: u64 = 1;
+    const MIGRATIONS: &[Migration] = &[from_format_0];
+}
 
-    fn migrate(snapshot: &mut Value, _format: u64) {
-        let mut gaps = take_gaps(snapshot);
-        let has_ports = items(snapshot, "services").any(|service| !service["ports"].is_null());
-        if snapshot["routes"].is_null() && !has_ports {
-            add_owners_and_ports(snapshot);
-            add_node_sets(snapshot);
-            gaps.push(Gap::new(
-                "snapshot:sites",
-                "Ingresses, HTTPRoutes, load balancer addresses, zones, resource requests and PodDisruptionBudgets",
-                "the version of Quorate that saved the snapshot did not read them",
-                SAVE_AGAIN,
-            ));
-        }
+fn from_format_0(snapshot: &mut Value) {
+    let mut gaps = take_gaps(snapshot);
+    let has_ports = items(snapshot, "services").any(|service| !service["ports"].is_null());
+    if snapshot["routes"].is_null() && !has_ports {
+        add_owners_and_ports(snapshot);
+        add_node_sets(snapshot);
         gaps.push(Gap::new(
-            "snapshot:dependencies",
-            "the Services that applications call",
+            "snapshot:sites",
+            "Ingresses, HTTPRoutes, load balancer addresses, zones, resource requests and PodDisruptionBudgets",
             "the version of Quorate that saved the snapshot did not read them",
             SAVE_AGAIN,
         ));
-        snapshot["gaps"] = json!(gaps);
     }
+    gaps.push(Gap::new(
+        "snapshot:dependencies",
+        "the Services that applications call",
+        "the version of Quorate that saved the snapshot did not read them",
+        SAVE_AGAIN,
+    ));
+    snapshot["gaps"] = json!(gaps);
 }
 
 fn items<'a>(object: &'a mut Value, key: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {

@@ -26,7 +26,7 @@ pub(super) struct Chosen {
 }
 
 impl Stored for Chosen {
-    const FORMAT: u64 = 1;
+    const MIGRATIONS: &[stored::Migration] = &[stored::UNCHANGED];
 }
 
 impl Choice {

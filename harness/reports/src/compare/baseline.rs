@@ -9,20 +9,23 @@ use indexmap::IndexMap;
 use quorate_model::comparison::Difference;
 use quorate_model::event::Verdict;
 use quorate_model::problem::Problem;
-use quorate_model::stored;
+use quorate_model::{source, stored};
 use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_saphyr::FlowSeq;
 
-use super::metric;
 pub use super::metric::{BaselineEntry, Tolerance, WorseDirection};
+use super::{comments, metric};
 use crate::report::Summary;
 
-/// The file format version. Increase it if older readers would misinterpret the file.
-pub const FORMAT: u32 = 1;
+/// The file format version. Increase it if older readers would misinterpret the file, or if a
+/// metric's definition changes. Samples cannot be converted, so new runs are measured in the way
+/// that the baseline's format defines.
+pub const FORMAT: u32 = 2;
 
 const FILE_HEADER: &str = "# Metrics of earlier runs, used by `quorate compare` and `quorate run --baseline`.\n\
-                    # You may edit `allow` and `worse`; `quorate compare --save` preserves them.\n";
+                    # You may edit `allow` and `worse`; saving again keeps them, and your comments.\n";
 
 /// The metrics of several runs of one scenario, used to detect regressions.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -56,16 +59,19 @@ impl Baseline {
     ///
     /// # Errors
     /// Fails if no run passed, or if the runs differ in scenario, settings or versions.
-    pub fn of<'a>(runs: impl IntoIterator<Item = &'a Summary>) -> Result<Self, String> {
+    pub fn of<'a>(
+        runs: impl IntoIterator<Item = &'a Summary>,
+        format: u32,
+    ) -> Result<Self, String> {
         Self::combined(
             runs.into_iter()
                 .filter(|run| run.verdict == Verdict::Passed)
-                .map(Self::of_run),
+                .map(|run| Self::of_run(run, format)),
         )
     }
 
     /// Builds a baseline from a single run, regardless of its verdict.
-    pub fn of_run(summary: &Summary) -> Self {
+    pub fn of_run(summary: &Summary, format: u32) -> Self {
         let mut environment = summary.settings.clone();
         environment.insert("quorate".to_owned(), summary.run.version.clone());
         environment.extend(
@@ -83,15 +89,15 @@ impl Baseline {
         let scenario = summary.run.scenario.clone();
         let runs = vec![summary.run.id.clone()];
         Self {
-            quorate_baseline: FORMAT,
+            quorate_baseline: format,
             scenario,
             environment,
             runs,
-            metrics: metric::of(summary),
+            metrics: metric::of(summary, format),
         }
     }
 
-    /// Merges the baselines of single runs.
+    /// Merges the baselines of single runs. A run that is given twice counts once.
     ///
     /// # Errors
     /// Fails if there is none, or if they differ in scenario, settings or versions.
@@ -113,7 +119,9 @@ impl Baseline {
                 )
                 .into());
             }
-            merged.add(&run);
+            if !merged.runs.contains(&run.runs[0]) {
+                merged.add(&run);
+            }
         }
         Ok(merged)
     }
@@ -163,33 +171,44 @@ impl Baseline {
             .collect()
     }
 
-    /// Replaces the tolerances with those of `other`, preserving a user's edits.
+    /// Adopts the tolerances of `other`, to preserve a user's edits. A metric that these runs lack
+    /// stays without samples, because later runs may have it again.
     #[must_use]
     fn with_tolerances_of(mut self, other: &Self) -> Self {
-        for (id, entry) in &mut self.metrics {
-            if let Some(bounds) = other.metrics.get(id) {
-                entry.worse = bounds.worse;
-                entry.allow = bounds.allow;
+        for (id, old) in &other.metrics {
+            if metric::is_own_timing(id) {
+                continue;
             }
+            let samples = match self.metrics.get(id) {
+                Some(entry) => entry.samples.clone(),
+                None => FlowSeq(vec![None; self.runs.len()]),
+            };
+            self.metrics
+                .insert(id.clone(), BaselineEntry { samples, ..*old });
         }
         self
     }
 
-    /// Reads a baseline file. Fails if the file is unreadable, malformed or of another format
-    /// version.
+    /// Reads a baseline file. Fails if the file is unreadable, malformed or of a newer format.
     pub fn read(path: &Path) -> Result<Self, String> {
-        let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
-        text.and_then(|text| Self::parse(&text))
-            .map_err(|problem| file_error(path, &problem))
+        Self::parse(&read_text(path)?).map_err(|problem| file_error(path, &problem))
     }
 
-    /// Writes the baseline to `path`, keeping the tolerances of a baseline that is already there.
-    /// Returns a message that describes the file.
+    /// Writes the baseline to `path`, keeping the tolerances and comments of a baseline that is
+    /// already there. Returns a message that describes the file.
     ///
     /// # Errors
     /// Fails if the file cannot be written, or is not a baseline of the same scenario.
-    pub fn save(mut self, path: &Path) -> Result<String, String> {
-        if path.exists() {
+    pub fn save(self, path: &Path) -> Result<String, String> {
+        let runs = self.runs.len();
+        let noun = if runs == 1 { "run" } else { "runs" };
+        let message = format!(
+            "saved {}: {} metrics from {runs} {noun} of {}",
+            path.display(),
+            self.metrics.len(),
+            self.scenario
+        );
+        let text = if path.exists() {
             let existing = Self::read(path)?;
             if existing.scenario != self.scenario {
                 let problem = format!(
@@ -200,43 +219,43 @@ impl Baseline {
                 );
                 return Err(Problem::new(problem, "save the baseline to a different file").into());
             }
-            self = self.with_tolerances_of(&existing);
-        }
-        self.write(path)?;
-        let runs = self.runs.len();
-        let noun = if runs == 1 { "run" } else { "runs" };
-        Ok(format!(
-            "saved {}: {} metrics from {runs} {noun} of {}",
-            path.display(),
-            self.metrics.len(),
-            self.scenario
-        ))
-    }
-
-    /// Writes the baseline to `path`, creating parent directories and replacing an existing file.
-    pub fn write(&self, path: &Path) -> Result<(), String> {
-        let text = self.text().map_err(|problem| file_error(path, &problem))?;
+            let old = read_text(path)?;
+            let new = self.with_tolerances_of(&existing).yaml();
+            new.and_then(|new| comments::carry_over(&old, &new).map_err(|error| error.to_string()))
+        } else {
+            self.text()
+        };
+        let text = text.map_err(|problem| file_error(path, &problem))?;
         let directory = path.parent().map_or(Ok(()), std::fs::create_dir_all);
         directory
             .and_then(|()| stored::replace(path, text))
-            .map_err(|error| file_error(path, &error.to_string()))
+            .map_err(|error| file_error(path, &error.to_string()))?;
+        Ok(message)
+    }
+
+    fn yaml(&self) -> Result<String, String> {
+        serde_saphyr::to_string(self).map_err(|error| error.to_string())
     }
 
     fn text(&self) -> Result<String, String> {
-        let yaml = serde_saphyr::to_string(self).map_err(|error| error.to_string())?;
-        Ok(format!("{FILE_HEADER}{yaml}"))
+        Ok(format!("{FILE_HEADER}{}", self.yaml()?))
     }
 
     fn parse(text: &str) -> Result<Self, String> {
-        let options = serde_saphyr::options! { coerce_quoted_scalars: true };
-        let baseline: Self = serde_saphyr::from_str_with_options(text, options)
-            .map_err(|error| error.without_snippet().to_string())?;
-        if baseline.quorate_baseline != FORMAT {
-            return Err(format!(
-                "format {} is not supported (expected {FORMAT})",
-                baseline.quorate_baseline
-            ));
+        /// A newer format may have keys that this version would report as mistakes.
+        #[derive(Deserialize)]
+        #[serde(rename_all = "kebab-case")]
+        struct Numbered {
+            quorate_baseline: u32,
         }
+        let format = deserialize::<Numbered>(text)?.quorate_baseline;
+        if format > FORMAT {
+            return Err(stored::newer_format(format as usize, FORMAT as usize));
+        }
+        if format == 0 {
+            return Err("there is no format 0".to_owned());
+        }
+        let baseline: Self = deserialize(text)?;
         let runs = baseline.runs.len();
         match baseline
             .metrics
@@ -250,6 +269,18 @@ impl Baseline {
             None => Ok(baseline),
         }
     }
+}
+
+fn deserialize<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    let options = serde_saphyr::options! { coerce_quoted_scalars: true };
+    serde_saphyr::from_str_with_options(text, options)
+        .map_err(|error| error.without_snippet().to_string())
+}
+
+fn read_text(path: &Path) -> Result<String, String> {
+    std::fs::read(path)
+        .and_then(|bytes| Ok(source::decode(&bytes)?.into_owned()))
+        .map_err(|error| file_error(path, &error.to_string()))
 }
 
 fn file_error(path: &Path, problem: &str) -> String {
@@ -301,6 +332,13 @@ mod tests {
             (old.metrics[0].allow, WorseDirection::Lower)
         );
         assert_eq!(new.metrics[0].samples.0, [Some(1.0), Some(2.0)]);
+
+        let other = testing::of_rows(&["other"], &[vec![1.0]], 2).with_tolerances_of(&old);
+        let kept = &other.metrics["time-to-healthy"];
+        assert_eq!(
+            (kept.allow, &kept.samples.0[..]),
+            (old.metrics[0].allow, &[None][..])
+        );
     }
 
     #[test]
@@ -324,7 +362,7 @@ mod tests {
                 .unwrap_err()
                 .contains("scenario: kill → other")
         );
-        assert!(Baseline::of(&[]).is_err());
+        assert!(Baseline::of(&[], FORMAT).is_err());
     }
 
     #[test]
@@ -342,7 +380,11 @@ mod tests {
     fn parse_rejects_malformed_baselines() {
         let text = baseline().text().unwrap();
         for (from, to, problem) in [
-            ("quorate-baseline: 1", "quorate-baseline: 2", " 2 "),
+            (
+                "quorate-baseline: 2",
+                "quorate-baseline: 3\nlater: 1",
+                "a newer version",
+            ),
             (
                 "scenario: kill",
                 "scenario: kill\nspaceship: 1",

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::comparison::{Comparison, Conclusion, MetricResult, Side, Spread};
+use quorate_model::comparison::{
+    Comparison, Conclusion, MIN_BASELINE_RUNS, MetricResult, Side, Spread,
+};
 use quorate_model::problem::Problem;
 
 use super::baseline::{Baseline, BaselineEntry, WorseDirection};
-use super::metric::OWN_TIMINGS;
+use super::metric::is_own_timing;
 use super::permutation::{lowest_p_value, p_values};
 
 /// The significance level: the accepted probability of reporting a change where there is none.
 pub(crate) const ALPHA: f64 = 0.02;
 /// The upper bound of the search in [`runs_needed`].
-const MAX_RUNS: usize = 1000;
-/// The maximum number of runs that Quorate starts for a comparison without an explicit `-n`.
-const MAX_DEFAULT_RUNS: usize = 5;
+const SEARCH_LIMIT: usize = 1000;
 
 /// Compares the new runs `after` with the baseline `before`, which was read from `file`. Fails if
 /// they are of different scenarios.
@@ -30,7 +30,7 @@ pub fn compare(
     combined.add(after);
     combined
         .metrics
-        .retain(|id, _| OWN_TIMINGS.iter().all(|name| name.as_str() != id));
+        .retain(|id, entry| !is_own_timing(id) && entry.samples.0.iter().any(Option::is_some));
     let p_values = p_values(&combined.metrics, earlier + new, new);
     let findings = combined
         .metrics
@@ -38,7 +38,7 @@ pub fn compare(
         .zip(p_values)
         .map(|((id, entry), p)| evaluate_metric(id, entry, earlier, p));
     let findings: Vec<MetricResult> = findings.collect();
-    let looks_normal = file.is_some() && findings.iter().all(|result| is_normal(result, earlier));
+    let looks_normal = findings.iter().all(|result| is_normal(result, earlier));
     Ok(Comparison {
         scenario: before.scenario.clone(),
         before: Side {
@@ -69,54 +69,30 @@ pub fn check_scenarios(before: &str, after: &str) -> Result<(), String> {
     Err(Problem::new(problem, fix).into())
 }
 
-/// Returns the smallest number of new runs that can show a regression against `baseline`. Fails if
-/// the baseline is so small that more than five would be needed.
-pub fn default_run_count(baseline: &Baseline) -> Result<usize, Problem> {
+/// Fails if `baseline` is too small for a decision, even with the `requested` number of new runs.
+pub fn require_comparable(baseline: &Baseline, requested: usize) -> Result<(), Problem> {
     let earlier = baseline.runs.len();
-    runs_needed(earlier).filter(|needed| *needed <= MAX_DEFAULT_RUNS).ok_or_else(|| {
-        Problem::new(
-            format!("the baseline has too few runs to detect a regression (found {earlier})"),
-            "record a larger baseline with `quorate run SCENARIO --save-baseline DIRECTORY`, or set the number of new runs with `-n`",
-        )
-    })
-}
-
-/// Whether a baseline of this many runs is large enough for [`default_run_count`].
-pub fn is_comparable(baseline_runs: usize) -> bool {
-    runs_needed(baseline_runs).is_some_and(|needed| needed <= MAX_DEFAULT_RUNS)
-}
-
-/// Returns `count`, or an error if that many runs could never show a regression.
-pub fn require_enough(baseline: &Baseline, count: usize) -> Result<usize, Problem> {
-    match runs_needed(baseline.runs.len()) {
-        Some(needed) if count < needed => Err(Problem::new(
-            format!(
-                "`-n {count}` is too small to detect a regression in {}",
-                baseline.scenario
-            ),
-            format!("use `-n {needed}`, or create the baseline from more runs"),
-        )),
-        Some(_) => Ok(count),
-        None => default_run_count(baseline),
+    if earlier >= MIN_BASELINE_RUNS || runs_needed(earlier).is_some_and(|new| new <= requested) {
+        return Ok(());
     }
+    Err(Problem::new(
+        format!("the baseline has too few runs to detect a regression (found {earlier})"),
+        "record a larger baseline with `quorate run SCENARIO --save-baseline DIRECTORY`",
+    ))
 }
 
-/// Whether a metric is so close to its baseline that more runs are unlikely to show a regression.
+/// Whether a metric gives no reason for more runs.
 fn is_normal(result: &MetricResult, earlier: usize) -> bool {
-    let (Some(before), Some(after)) = (result.before, result.after) else {
-        return result.before.is_none_or(|before| before.count < earlier);
-    };
-    let is_worse = matches!(
-        result.conclusion,
-        Conclusion::Unclear | Conclusion::Regressed
-    );
-    // The fewest runs that can be significant must all lie outside the baseline's range.
-    !is_worse || after.min <= before.max && after.max >= before.min
+    match result.conclusion {
+        Conclusion::Unclear | Conclusion::Regressed => false,
+        Conclusion::Absent => result.before.is_none_or(|before| before.count < earlier),
+        _ => true,
+    }
 }
 
 /// Returns the number of new runs needed to reach the significance level.
 fn runs_needed(earlier: usize) -> Option<usize> {
-    (1..MAX_RUNS).find(|new| lowest_p_value(earlier, *new) <= ALPHA)
+    (1..SEARCH_LIMIT).find(|new| lowest_p_value(earlier, *new) <= ALPHA)
 }
 
 /// Evaluates one metric. The first `earlier` samples belong to the baseline.
@@ -125,21 +101,52 @@ fn evaluate_metric(id: &str, entry: &BaselineEntry, earlier: usize, p: f64) -> M
     let [before, after] =
         [before, after].map(|side| side.iter().flatten().copied().collect::<Vec<f64>>());
     let change = change(&before, &after);
-    let before = Spread::of(before);
-    let after = Spread::of(after);
-    let allowed = entry.allow.of(before.map_or(0.0, |before| before.median));
+    let spread = Spread::of(before.clone());
+    let allowed = entry.allow.of(spread.map_or(0.0, |spread| spread.median));
+    let is_suspect = is_suspect(entry.worse, &before, &after, allowed);
     MetricResult {
         metric: id.to_owned(),
         unit: entry.unit,
-        before,
-        after,
+        before: spread,
+        after: Spread::of(after),
         change,
         allowed,
         p: change.map(|_| p),
-        conclusion: change.map_or(Conclusion::Absent, |change| {
-            evaluate(entry.worse, change, allowed, p <= ALPHA)
-        }),
+        conclusion: match change.map(|change| evaluate(entry.worse, change, allowed, p <= ALPHA)) {
+            None => Conclusion::Absent,
+            Some(Conclusion::Regressed) => Conclusion::Regressed,
+            Some(_) if is_suspect => Conclusion::Unclear,
+            Some(conclusion) => conclusion,
+        },
     }
+}
+
+/// Whether the new values look worse than the baseline, whatever their significance.
+fn is_suspect(worse: WorseDirection, before: &[f64], after: &[f64], allowed: f64) -> bool {
+    let negated = |values: &[f64]| Vec::from_iter(values.iter().map(|value| -value));
+    let is_higher = looks_higher(before, after, allowed);
+    let is_lower = looks_higher(&negated(before), &negated(after), allowed);
+    match worse {
+        WorseDirection::Higher => is_higher,
+        WorseDirection::Lower => is_lower,
+        WorseDirection::Either => is_higher || is_lower,
+    }
+}
+
+/// Whether all new values are above the usual range, or two thirds of them are far above it.
+///
+/// The usual range covers the tolerance, and every baseline run but the highest. If it included
+/// the highest, one slow run would hide every regression up to that run's value.
+fn looks_higher(before: &[f64], after: &[f64], allowed: f64) -> bool {
+    let Some(Spread { median, .. }) = Spread::of(before.to_vec()) else {
+        return false;
+    };
+    let mut sorted = before.to_vec();
+    sorted.sort_by(f64::total_cmp);
+    let limit = sorted[sorted.len().saturating_sub(2)].max(median + allowed);
+    let above = |limit: f64| after.iter().filter(|value| **value > limit).count();
+    let far_above = above(limit + limit.abs());
+    !after.is_empty() && (above(limit) == after.len() || 3 * far_above >= 2 * after.len())
 }
 
 /// Estimates how much higher `after` is than `before`, using the median of all pairwise differences
@@ -165,10 +172,13 @@ fn evaluate(worse: WorseDirection, change: f64, allowed: f64, significant: bool)
         (true, true) => Conclusion::Regressed,
         (true, false) if worse > 0.0 => Conclusion::Tolerated,
         (true, false) if worse < 0.0 => Conclusion::Improved,
-        (false, true) => Conclusion::Unclear,
+        (false, true) => Conclusion::Noise,
+        (false, false) if -worse > allowed => Conclusion::Promising,
         (_, false) => Conclusion::Same,
     }
 }
 
+#[cfg(test)]
+mod simulated_nights;
 #[cfg(test)]
 mod tests;

@@ -11,7 +11,7 @@ use serde_saphyr::FlowSeq;
 
 use crate::report::Summary;
 use crate::report::metrics::MetricName;
-use crate::report::requests::ClientRequests;
+use crate::report::requests::{ClientRequests, Requests};
 
 /// One metric of a baseline.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -103,11 +103,15 @@ impl Rule {
 }
 
 /// These measure Quorate and its host, not the cluster. Older baselines include them.
-pub(super) const OWN_TIMINGS: [MetricName; 3] = [
+const OWN_TIMINGS: [MetricName; 3] = [
     MetricName::CommandToFirstFault,
     MetricName::BringUp,
     MetricName::LastCheckToExit,
 ];
+
+pub(super) fn is_own_timing(id: &str) -> bool {
+    OWN_TIMINGS.iter().any(|name| name.as_str() == id)
+}
 
 const OUTAGE: Rule = Rule::higher_is_worse(Unit::Seconds, 25.0, 1.0);
 const FAILED_REQUESTS: Rule = Rule::higher_is_worse(Unit::Percent, 25.0, 1.0);
@@ -128,8 +132,12 @@ fn apps(summary: &Summary) -> impl Iterator<Item = &ClientRequests> {
 }
 
 /// Returns a run's metrics in display order, keyed by IDs such as `api.longest-outage` or
-/// `step-3.fault-to-not-ready`.
-pub(crate) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
+/// `step-3.fault-to-not-ready`. They are defined as in a baseline of this `format`.
+pub(crate) fn of(summary: &Summary, format: u32) -> IndexMap<String, BaselineEntry> {
+    let error_rate = |requests: &Requests| match format {
+        1 => requests.diluted_percent,
+        _ => requests.failed_percent,
+    };
     let mut metrics = IndexMap::new();
     let mut add = |id: &str, value: f64, rule: Rule| {
         let entry = metrics
@@ -157,7 +165,7 @@ pub(crate) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
             seconds::of(api.longest_outage),
             OUTAGE,
         );
-        add("api.failed-requests", api.failed_percent, FAILED_REQUESTS);
+        add("api.failed-requests", error_rate(api), FAILED_REQUESTS);
         if let Some(latency) = api.latency_ms {
             add("api.median-latency", latency.median, MEDIAN_LATENCY);
             add("api.p99-latency", latency.p99, P99_LATENCY);
@@ -178,7 +186,7 @@ pub(crate) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
         let id = format!("{}.longest-outage", app.id);
         add(&id, seconds::of(app.requests.longest_outage), OUTAGE);
         let id = format!("{}.failed-requests", app.id);
-        add(&id, app.requests.failed_percent, FAILED_REQUESTS);
+        add(&id, error_rate(&app.requests), FAILED_REQUESTS);
     }
     for application in &summary.applications {
         if let Some(read) = &application.read_back {
@@ -203,6 +211,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::compare::baseline::FORMAT;
     use crate::report::metrics::Metric;
     use crate::report::testing;
 
@@ -216,7 +225,7 @@ mod tests {
                 entry.worse
             )
         };
-        let lines: Vec<String> = of(&Summary::of(&testing::passed()))
+        let lines: Vec<String> = of(&Summary::of(&testing::passed()), FORMAT)
             .into_iter()
             .map(line)
             .collect();
@@ -231,7 +240,7 @@ mod tests {
         summary
             .applications
             .push(serde_json::from_value(db).unwrap());
-        let metrics = of(&summary);
+        let metrics = of(&summary, FORMAT);
         assert_eq!(metrics["db.lost-writes"].samples.0, [Some(2.0)]);
         let failed = &metrics["http://one-master:30081/.failed-requests"];
         assert!(failed.samples.0[0] > Some(5.0), "{failed:?}");
@@ -252,7 +261,7 @@ mod tests {
         };
         summary.metrics.push(slower.clone());
         assert_eq!(
-            of(&summary)["step-3.fault-to-not-ready"].samples.0,
+            of(&summary, FORMAT)["step-3.fault-to-not-ready"].samples.0,
             [Some(seconds::of(slower.duration))]
         );
     }

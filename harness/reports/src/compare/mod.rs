@@ -5,8 +5,9 @@
 //! from noise. The resulting `Comparison` is appended to the event logs of the new runs.
 
 pub mod baseline;
-pub mod before_after;
+mod comments;
 pub mod evaluate;
+pub mod markup;
 pub(crate) mod metric;
 mod permutation;
 

@@ -43,15 +43,17 @@ pub struct ReadBack {
 pub(super) fn applications(
     history: &History,
     from: Moment,
+    last_step_ended: Moment,
     to: Moment,
     steps_ended: Moment,
 ) -> Vec<Application> {
     let application = |name: &str| {
         let client = |client: &quorate_model::ClientId| {
-            let requests = Requests::across(
+            let requests = Requests::of_run(
                 &history.client_off_periods(client),
                 history.clients.requests_of(client),
                 from,
+                last_step_ended,
                 to,
             )?;
             Some(ClientRequests::new(client, requests))
@@ -105,6 +107,7 @@ mod tests {
         let all = applications(
             &History::from_events(&log.finish()),
             Moment::START,
+            end,
             end,
             end,
         );

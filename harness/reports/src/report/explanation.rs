@@ -56,7 +56,7 @@ pub(super) fn explanation(summary: &Summary) -> Vec<Line> {
             .comparisons
             .iter()
             .flat_map(|comparison| match comparison.needs_more_runs() {
-                true => vec![regression::suspicion(comparison)],
+                true => vec![regression::suspicion()],
                 false => regression::verdict(comparison),
             });
     lines.extend(labeled("baseline", comparisons));

@@ -127,7 +127,7 @@ impl Summary {
             (Verdict::Passed, _) if self.comparisons.iter().any(Comparison::regressed) => {
                 "regressed"
             }
-            (Verdict::Passed, _) if self.comparisons.iter().any(Comparison::needs_more_runs) => {
+            (Verdict::Passed, _) if self.comparisons.iter().any(Comparison::is_undecided) => {
                 "looks worse"
             }
             (verdict, _) => verdict.as_str(),

@@ -1,44 +1,93 @@
-//! Renders a baseline comparison as text or Markdown.
+//! Words a comparison once for every format, and renders it as text.
 
-use quorate_model::comparison::{Comparison, Conclusion, MetricResult, Spread, Unit};
+use quorate_model::comparison::{
+    Comparison, Conclusion, MAX_RUNS, MetricResult, RUNS_ON_EACH_SIDE, Spread, Unit,
+};
 use quorate_model::gap;
+use serde::Serialize;
 
-use super::table::{aligned, block};
+use super::table::aligned;
 
-const COLUMNS: [&str; 7] = [
-    "METRIC", "BEFORE", "NOW", "CHANGE", "ALLOWED", "P", "RESULT",
+pub(crate) const COLUMNS: [&str; 7] = [
+    "Metric", "Before", "Now", "Change", "Allowed", "P", "Result",
 ];
+/// The prefixes of the metrics that are about the platform, not about its users.
+const PLATFORM: [&str; 9] = [
+    "api",
+    "etcd.",
+    "lease-",
+    "local-api",
+    "step-",
+    "time-to-",
+    "watch",
+    "writes.",
+    "writes+",
+];
+
+/// The content of every format.
+#[derive(Serialize)]
+pub(crate) struct Wording {
+    pub(crate) title: String,
+    pub(crate) differences: Vec<String>,
+    pub(crate) rows: Vec<Row>,
+    pub(crate) verdict: Vec<String>,
+}
+
+#[derive(Serialize)]
+pub(crate) struct Row {
+    pub(crate) cells: [String; COLUMNS.len()],
+    is_worse: bool,
+}
+
+impl Wording {
+    pub(crate) fn of(comparison: &Comparison) -> Self {
+        let row = |finding: &MetricResult| Row {
+            cells: cells(comparison, finding),
+            is_worse: matches!(
+                finding.conclusion,
+                Conclusion::Regressed | Conclusion::Unclear
+            ),
+        };
+        let differences = comparison.differences.iter();
+        Self {
+            title: title(comparison),
+            differences: differences.map(ToString::to_string).collect(),
+            rows: shown(comparison).into_iter().map(row).collect(),
+            verdict: verdict(comparison),
+        }
+    }
+}
+
+/// Returns what users felt, followed by the platform's metrics. A comparison that only shows what
+/// a change did omits the platform's metrics that stayed the same.
+fn shown(comparison: &Comparison) -> Vec<&MetricResult> {
+    let is_platform = |result: &&MetricResult| {
+        PLATFORM
+            .iter()
+            .any(|prefix| result.metric.starts_with(prefix))
+    };
+    let (mut platform, users): (Vec<_>, Vec<_>) = comparison.findings.iter().partition(is_platform);
+    if !comparison.is_gate() && !users.is_empty() {
+        platform.retain(|result| result.conclusion != Conclusion::Same);
+    }
+    [users, platform].concat()
+}
 
 /// Renders the comparison for a terminal, with one table row per metric.
 pub fn lines(comparison: &Comparison) -> Vec<String> {
-    let mut lines = vec![title(comparison)];
-    lines.extend(
-        comparison
-            .differences
-            .iter()
-            .map(|difference| format!("  different  {difference}")),
-    );
+    let wording = Wording::of(comparison);
+    let mut lines = vec![wording.title];
+    for difference in wording.differences {
+        lines.push(format!("  changed  {difference}"));
+    }
     lines.push(String::new());
-    let rows = comparison
-        .findings
-        .iter()
-        .map(|finding| row(comparison, finding));
+    let rows = wording.rows.into_iter().map(|row| row.cells);
     lines.extend(aligned(
-        [COLUMNS.map(str::to_owned)].into_iter().chain(rows),
+        [COLUMNS.map(str::to_uppercase)].into_iter().chain(rows),
     ));
     lines.push(String::new());
-    lines.extend(verdict(comparison));
+    lines.extend(wording.verdict);
     lines
-}
-
-/// Renders the comparison for a CI job summary.
-pub fn markdown(comparison: &Comparison) -> String {
-    let sign = if comparison.regressed() { "📉 " } else { "" };
-    format!(
-        "### {sign}{}\n\n{}\n",
-        title(comparison),
-        block(&lines(comparison)[1..])
-    )
 }
 
 /// Returns one line per regression or error, or a single line if there is none.
@@ -50,22 +99,21 @@ pub fn verdict(comparison: &Comparison) -> Vec<String> {
         .collect();
     let gaps = comparison.gaps();
     problems.extend(gap::explain(&gaps).map(|message| format!("ERROR  {message}")));
-    let unclear = comparison
-        .findings
-        .iter()
-        .filter(|finding| finding.conclusion == Conclusion::Unclear);
-    let unclear = Vec::from_iter(unclear.map(|finding| finding.metric.as_str())).join(", ");
-    let mut lines = match comparison.needed {
-        _ if !problems.is_empty() => problems,
-        Some(_) if comparison.looks_normal => vec!["no regression".to_owned()],
-        Some(needed) => vec![format!(
-            "inconclusive: at least {needed} new runs are needed"
-        )],
-        None if unclear.is_empty() => vec!["no regression".to_owned()],
-        None => vec![format!(
-            "no significant regression, but possibly worse: {unclear}"
-        )],
-    };
+    let mut lines = problems;
+    if lines.is_empty() {
+        let is_ruled_out = comparison.is_gate() && !comparison.is_undecided();
+        let result = if is_ruled_out {
+            "no regression"
+        } else {
+            "no confirmed regression"
+        };
+        lines.push(result.to_owned());
+    }
+    if comparison.needed.is_some() && comparison.before.file.is_none() {
+        lines.push(format!(
+            "These runs are too few to confirm a change. That takes {RUNS_ON_EACH_SIDE} on each side."
+        ));
+    }
     lines.extend(
         gaps.iter()
             .filter(|gap| !gap.is_open())
@@ -75,9 +123,8 @@ pub fn verdict(comparison: &Comparison) -> Vec<String> {
 }
 
 /// Says why a comparison needs more runs.
-pub(super) fn suspicion(comparison: &Comparison) -> String {
-    let needed = comparison.needed.unwrap_or_default();
-    format!("some metrics look worse or are missing, and {needed} runs are needed to tell")
+pub(super) fn suspicion() -> String {
+    format!("some metrics look worse or are missing, and it can take up to {MAX_RUNS} runs to tell")
 }
 
 fn describe_regression(finding: &MetricResult) -> Option<String> {
@@ -96,6 +143,14 @@ fn describe_regression(finding: &MetricResult) -> Option<String> {
 
 fn title(comparison: &Comparison) -> String {
     let before = &comparison.before;
+    if !comparison.is_gate() {
+        return format!(
+            "{}: {} before, {} after",
+            comparison.scenario,
+            before.runs.join(", "),
+            comparison.after.runs.join(", ")
+        );
+    }
     let after = comparison.after.runs.len();
     let file = before
         .file
@@ -108,7 +163,7 @@ fn title(comparison: &Comparison) -> String {
     )
 }
 
-fn row(comparison: &Comparison, finding: &MetricResult) -> [String; 7] {
+fn cells(comparison: &Comparison, finding: &MetricResult) -> [String; COLUMNS.len()] {
     let unit = finding.unit;
     // With too few runs, no p-value can be significant, so showing one would be misleading.
     let p = if comparison.needed.is_none() {
@@ -136,7 +191,7 @@ fn row(comparison: &Comparison, finding: &MetricResult) -> [String; 7] {
 }
 
 /// Formats the median, followed by the range if there are several values.
-pub(crate) fn format_spread(
+fn format_spread(
     Spread {
         count,
         min,
@@ -180,7 +235,12 @@ mod tests {
         let mut comparison = Summary::of(&testing::regressed()).comparisons.remove(0);
         insta::assert_snapshot!(verdict(&comparison).join("\n"), @"REGRESSED  bring-up: 60.0 s, baseline 40.0 s (allowed change 10.0 s)");
         comparison.findings[0].conclusion = Conclusion::Unclear;
-        insta::assert_snapshot!(verdict(&comparison).join("\n"), @"no significant regression, but possibly worse: bring-up");
+        insta::assert_snapshot!(verdict(&comparison).join("\n"), @r#"
+        ERROR  not covered: bring-up in kill-master2 (worse than the tolerance allows, but 3 runs cannot tell this from chance)
+          fix: look for the cause in the runs' reports, compare more runs, or save a larger baseline
+        to accept this instead, list it in a file for `--accept` or under a scenario's `accept`:
+          - { id: "undecided:kill-master2/bring-up", reason: WHY }
+        "#);
         comparison.needed = Some(3);
         insta::assert_snapshot!(verdict(&comparison).join("\n"), @r#"
         ERROR  not covered: the comparison of kill-master2 (it needs at least 3 new runs that pass)

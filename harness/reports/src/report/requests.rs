@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::history::{Outage, Periods, Request, between, percentile};
+use quorate_model::history::{ErrorRate, Outage, Periods, Request, between, percentile};
 use quorate_model::milliseconds;
 use quorate_model::{ClientId, Moment};
 use schemars::JsonSchema;
@@ -15,7 +15,7 @@ use super::formatting::outage;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Requests {
-    /// The number of requests.
+    /// The number of requests that count toward the error rate.
     pub samples: usize,
     /// The number of failed requests.
     pub failed: usize,
@@ -26,6 +26,10 @@ pub struct Requests {
     /// The error rate in percent.
     #[serde(default)]
     pub failed_percent: f64,
+    /// The percentage of all requests that failed, including those during the final health check
+    /// and the successes while pods moved back. Baselines of format 1 store this figure.
+    #[serde(default)]
+    pub diluted_percent: f64,
     /// The duration of the longest outage, in seconds.
     #[serde(with = "quorate_model::seconds")]
     #[schemars(with = "f64")]
@@ -103,6 +107,7 @@ impl Requests {
             self.failed_by_server = other.failed_by_server;
             self.failed_percent = other.failed_percent;
         }
+        self.diluted_percent = self.diluted_percent.max(other.diluted_percent);
         let p99 = |latency: Option<Latency>| latency.map(|latency| latency.p99);
         if p99(other.latency_ms) > p99(self.latency_ms) {
             self.latency_ms = other.latency_ms;
@@ -122,22 +127,42 @@ impl Requests {
         from: Moment,
         to: Moment,
     ) -> Option<Self> {
-        let (successes, failures): (Vec<_>, Vec<_>) =
-            between(requests, from, to).partition(|request| request.ok);
-        let samples = successes.len() + failures.len();
-        if samples == 0 {
+        Self::of_run(off, requests, from, to, to)
+    }
+
+    /// Like [`Self::across`], for a period that continues after the last step.
+    pub(super) fn of_run(
+        off: &Periods,
+        requests: &[Request],
+        from: Moment,
+        last_step_ended: Moment,
+        to: Moment,
+    ) -> Option<Self> {
+        let all = between(requests, from, to);
+        // The history has dropped the failures while `off`, so the successes must not count either.
+        let counted = all
+            .clone()
+            .filter(|request| !request.ok || !off.overlaps(request.sent, request.done));
+        let rate = ErrorRate::of(counted.clone(), last_step_ended);
+        if rate.requests == 0 {
             return None;
         }
+        let diluted = ErrorRate {
+            requests: all.count(),
+            ..rate
+        };
+        let (successes, failures): (Vec<_>, Vec<_>) = counted.partition(|request| request.ok);
         let mut failed_by_server = BTreeMap::new();
         for server in failures.iter().filter_map(|request| request.server.clone()) {
             *failed_by_server.entry(server).or_default() += 1;
         }
         let outages = Outage::until_success(off, requests, from, to);
         Some(Self {
-            samples,
-            failed: failures.len(),
+            samples: rate.requests,
+            failed: rate.failed,
             failed_by_server,
-            failed_percent: (1e4 * failures.len() as f64 / samples as f64).round() / 1e2,
+            failed_percent: rounded_percent(rate),
+            diluted_percent: rounded_percent(diluted),
             longest_outage: outages
                 .iter()
                 .map(Outage::duration)
@@ -147,6 +172,10 @@ impl Requests {
             latency_ms: latency(&successes),
         })
     }
+}
+
+fn rounded_percent(rate: ErrorRate) -> f64 {
+    (100.0 * rate.percent()).round() / 100.0
 }
 
 fn latency(good: &[&Request]) -> Option<Latency> {
@@ -228,6 +257,41 @@ mod tests {
         }
         let failed = api(log, 0.0, 5.0).unwrap().failed_by_server;
         assert_eq!(failed, BTreeMap::from([("m1".to_owned(), 1)]));
+    }
+
+    #[test]
+    fn no_request_counts_while_pods_return() {
+        let client = ClientId::Writer("db".to_owned(), None);
+        let mut log = LogBuilder::new("rounds");
+        for second in 1..=100 {
+            let at = f64::from(second);
+            if second == 51 || second == 91 {
+                let ongoing = second == 51;
+                log.add(at - 0.5, EventKind::PodsReturning { ongoing });
+            }
+            let outcome = if second % 10 == 0 {
+                "unknown"
+            } else {
+                "acknowledged"
+            };
+            let write = serde_json::json!({
+                "kind": "client-write", "of": "db", "outcome": outcome, "latency-ms": 1.0,
+            });
+            log.add(at, serde_json::from_value(write).unwrap());
+        }
+        let history = History::from_events(&log.finish());
+        let requests = Requests::across(
+            &history.client_off_periods(&client),
+            history.clients.requests_of(&client),
+            Moment::START,
+            history.now,
+        );
+        let requests = requests.unwrap();
+        assert_eq!((requests.failed, requests.samples), (6, 60));
+        assert_eq!(
+            (requests.failed_percent, requests.diluted_percent),
+            (10.0, 6.25)
+        );
     }
 
     #[test]

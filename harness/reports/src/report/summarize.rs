@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_model::event::{
     Event, EventKind, InvariantOutcome, InvariantResult, Phase, Stage, Verdict,
 };
-use quorate_model::history::{History, Request};
+use quorate_model::history::{History, Periods, Request};
 use quorate_model::text::time;
 use quorate_model::{ClientId, Moment};
 
@@ -45,9 +45,12 @@ impl Summary {
                 .rfind(|event| is_sample(event))
                 .map_or(to, |last| to.max(last.at));
         }
-        summary.api = Requests::among(history.clients.api_reads(), from, to);
-        summary.apps = apps(&history, from, to);
-        summary.applications = applications(&history, from, to, summary.steps_ended());
+        let last_step_ended = summary.last_step_ended();
+        let api = history.clients.api_reads();
+        summary.api = Requests::of_run(&Periods::default(), api, from, last_step_ended, to);
+        summary.apps = apps(&history, from, last_step_ended, to);
+        summary.applications =
+            applications(&history, from, last_step_ended, to, summary.steps_ended());
         summary.observed = observed(&history, from, to, summary.steps_ended());
         summary.stops = quorate_diagnosis::stops(&history, from..summary.steps_ended());
         summary.weaknesses =
@@ -134,15 +137,21 @@ impl Summary {
     }
 
     /// Returns the end time of the last step that started.
-    fn steps_ended(&self) -> Moment {
+    fn last_step_ended(&self) -> Moment {
+        if let Some(ended) = self.window.and_then(|window| window.last_step_ended) {
+            return ended;
+        }
         let ends = self
             .steps
             .iter()
             .filter_map(|step| Some(step.start? + step.duration?));
-        self.window.map_or_else(
-            || ends.fold(Moment::START, Moment::max),
-            |window| window.steps_ended,
-        )
+        ends.fold(Moment::START, Moment::max)
+    }
+
+    /// Returns when the steps and the final health check ended.
+    fn steps_ended(&self) -> Moment {
+        self.window
+            .map_or_else(|| self.last_step_ended(), |window| window.steps_ended)
     }
 
     /// Returns the start and end of the period in which requests are measured.
@@ -321,7 +330,12 @@ impl Summary {
 /// because the scenario may deploy the application. Reused API connections on one route are merged
 /// into one client with the worst metrics, so that runs with faults on different masters are
 /// comparable.
-fn apps(history: &History, from: Moment, to: Moment) -> Vec<ClientRequests> {
+fn apps(
+    history: &History,
+    from: Moment,
+    last_step_ended: Moment,
+    to: Moment,
+) -> Vec<ClientRequests> {
     let mut apps: Vec<ClientRequests> = Vec::new();
     for (client, all) in history.clients.logs() {
         // `applications` lists the writers, and the API has its own summary.
@@ -329,9 +343,8 @@ fn apps(history: &History, from: Moment, to: Moment) -> Vec<ClientRequests> {
             continue;
         }
         let since = Request::first_answered(all).map_or(from, |sent| sent.max(from));
-        if let Some(requests) =
-            Requests::across(&history.client_off_periods(client), all, since, to)
-        {
+        let off = history.client_off_periods(client);
+        if let Some(requests) = Requests::of_run(&off, all, since, last_step_ended, to) {
             match apps.iter_mut().find(|app| app.id == client.metric_id()) {
                 Some(app) => app.requests.keep_worst(requests),
                 None => apps.push(ClientRequests::new(client, requests)),
@@ -399,7 +412,7 @@ mod tests {
             );
         }
         let api = summary.api.unwrap();
-        assert_eq!((api.failed, api.samples), (36, 542));
+        assert_eq!((api.failed, api.samples), (36, 540));
     }
 
     #[test]

@@ -97,7 +97,7 @@ fn results(events: &[Event]) -> Value {
         "invariants": Vec::from_iter(invariants),
         "weaknesses": kinds(&summary.weaknesses),
         "stops": summary.stops,
-        "metrics": metric::of(&summary),
+        "metrics": metric::of(&summary, crate::compare::baseline::FORMAT),
     })
 }
 

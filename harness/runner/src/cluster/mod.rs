@@ -69,7 +69,9 @@ pub(crate) async fn run(
     let recipe = Recipe::of(&context.scenario.cluster).cloned();
     let recipe = recipe.ok_or_else(|| run_error("bug: the cluster has no recipe"))?;
     let persistent = persistent::find(context)?;
-    let running = persistent.as_ref().and_then(PersistentCluster::record);
+    let running = persistent
+        .as_ref()
+        .and_then(PersistentCluster::record_or_warn);
     let running = running.map(|record| record.provider);
     let provider = prepare::provider(context, running.as_deref())
         .boxed_local()

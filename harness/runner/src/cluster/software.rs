@@ -26,10 +26,8 @@ pub fn request(scenario: &Scenario, kubernetes: &Kubernetes, sources: &Sources) 
 pub fn request_for_new_cluster(scenario: &Scenario, options: &Options) -> Option<SoftwareRequest> {
     let recipe = Recipe::of(&scenario.cluster)?;
     // Ignore read errors here. The run reports them.
-    let persistent = PersistentCluster::find().ok().flatten();
+    let persistent = PersistentCluster::find_record().ok().flatten();
     let uses_persistent = options.uses_persistent
-        && persistent
-            .and_then(|cluster| cluster.record())
-            .is_some_and(|record| record.topology_mismatch(scenario, options).is_none());
+        && persistent.is_some_and(|record| record.topology_mismatch(scenario, options).is_none());
     (!uses_persistent).then(|| request(scenario, &recipe.kubernetes, &options.sources))
 }

@@ -5,14 +5,14 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use quorate_engine::scenario::Scenario;
-use quorate_model::comparison::Comparison;
+use quorate_model::comparison::{Comparison, MIN_BASELINE_RUNS};
 use quorate_model::event::{EventKind, Verdict};
 use quorate_model::gap::Accepted;
 use quorate_model::history::log;
 use quorate_model::problem::Problem;
 use quorate_model::record::EVENT_LOG_FILE;
 use quorate_model::{output, record};
-use quorate_reports::compare::baseline::Baseline;
+use quorate_reports::compare::baseline::{Baseline, FORMAT};
 use quorate_reports::compare::evaluate;
 use quorate_reports::report::Summary;
 
@@ -32,8 +32,9 @@ struct Loaded {
 
 impl Baselines {
     /// Reads the baselines. Call this before the first run, to report a missing or invalid baseline
-    /// early. `path` is a file, or a directory with one `SCENARIO.yaml` per scenario.
-    pub fn read(scenarios: &[Scenario], path: Option<&Path>) -> Result<Self, String> {
+    /// early. `path` is a file, or a directory with one `SCENARIO.yaml` per scenario. Each
+    /// scenario runs at least `count` times.
+    pub fn read(scenarios: &[Scenario], path: Option<&Path>, count: usize) -> Result<Self, String> {
         let Some(path) = path else {
             return Ok(Self::default());
         };
@@ -60,6 +61,7 @@ impl Baselines {
             let file = Baseline::file(path, name);
             let baseline = Baseline::read(&file)?;
             evaluate::check_scenarios(&baseline.scenario, name)?;
+            evaluate::require_comparable(&baseline, count)?;
             let accepted = scenario.accepted.clone();
             baselines.push(Loaded {
                 file,
@@ -89,27 +91,13 @@ impl Baselines {
         let mut messages = Vec::new();
         for (scenario, runs) in passed {
             let count = runs.len();
-            messages.push(if evaluate::is_comparable(count) {
-                Baseline::of(runs)?.save(&directory.join(format!("{scenario}.yaml")))?
+            messages.push(if count >= MIN_BASELINE_RUNS {
+                Baseline::of(runs, FORMAT)?.save(&directory.join(format!("{scenario}.yaml")))?
             } else {
                 format!("saved no baseline for {scenario}: too few runs passed ({count})")
             });
         }
         Ok(messages)
-    }
-
-    /// Returns the number of runs for a scenario. Defaults to 1 without a baseline, and otherwise
-    /// to the number that the comparison needs. Fails if `wanted` is too few for the comparison.
-    pub fn count(&self, scenario: &Scenario, wanted: Option<usize>) -> Result<usize, Problem> {
-        let mut baselines = self.0.iter().map(|loaded| &loaded.baseline);
-        match (
-            baselines.find(|baseline| baseline.scenario == scenario.name),
-            wanted,
-        ) {
-            (None, wanted) => Ok(wanted.unwrap_or(1)),
-            (Some(baseline), None) => evaluate::default_run_count(baseline),
-            (Some(baseline), Some(wanted)) => evaluate::require_enough(baseline, wanted),
-        }
     }
 
     /// Returns whether no scenario is compared with a baseline.
@@ -143,7 +131,8 @@ impl Baselines {
                 continue;
             }
             let file = Some(file.display().to_string());
-            let mut comparison = evaluate::compare(before, file, &Baseline::of(matching.clone())?)?;
+            let after = Baseline::of(matching.clone(), before.quorate_baseline)?;
+            let mut comparison = evaluate::compare(before, file, &after)?;
             let excluded = matching.filter(|summary| summary.verdict != Verdict::Passed);
             comparison.excluded = excluded.map(|summary| summary.run.id.clone()).collect();
             comparison.accept(accepted);

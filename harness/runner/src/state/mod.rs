@@ -41,7 +41,7 @@ const SUBDIRECTORIES: [&str; 6] = [
     "machines",
 ];
 /// The format of the UTC start time with which each run ID begins.
-const RUN_ID_TIME_FORMAT: &str = "%Y%m%d-%H%M%S";
+pub const RUN_ID_TIME_FORMAT: &str = "%Y%m%d-%H%M%S";
 
 /// A ledger entry: a resource that a run creates outside its directory, or a change in its state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,7 +91,7 @@ pub enum Entry {
 }
 
 impl Stored for Entry {
-    const FORMAT: u64 = 1;
+    const MIGRATIONS: &[stored::Migration] = &[stored::UNCHANGED];
 }
 
 /// An error while accessing a run directory, or while removing a resource in its ledger.

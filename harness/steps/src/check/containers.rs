@@ -241,6 +241,7 @@ mod tests {
         });
         let window = Window {
             from: Moment::from_secs(10.5),
+            last_step_ended: None,
             steps_ended: Moment::from_secs(60.0),
             to: Moment::from_secs(60.0),
         };

@@ -20,7 +20,6 @@ fn queue(scenarios: &[(&str, u32)]) -> Queue {
             options: Options::default(),
         },
         remaining: 1,
-        repetitions: 0,
     };
     Queue {
         entries: scenarios.iter().map(entry).collect(),
@@ -156,9 +155,17 @@ fn scenario_keeps_its_part_with_a_baseline_whatever_else_runs() {
 
 #[test]
 fn scenario_is_repeated_only_while_it_looks_worse() {
-    for (worse_runs, expected) in [(0, 1), (1, 2), (2, 3), (9, 3)] {
+    for (planned, worse_runs, expected) in [
+        (1, 0, 1),
+        (1, 1, 2),
+        (1, 3, 4),
+        (1, 9, 6),
+        (3, 0, 3),
+        (3, 4, 5),
+        (8, 9, 8),
+    ] {
         let mut queue = queue(&MIXED[..1]);
-        queue.entries[0].repetitions = 2;
+        queue.entries[0].remaining = planned;
         let mut done = Vec::new();
         while queue
             .next(&BatchState {
@@ -168,7 +175,7 @@ fn scenario_is_repeated_only_while_it_looks_worse() {
             .unwrap()
             .is_some()
         {
-            let side = |file| serde_json::json!({ "file": file, "runs": [] });
+            let side = |file| serde_json::json!({ "file": file, "runs": vec![""; done.len() + 1] });
             let comparison = serde_json::json!({
                 "scenario": "single-1", "before": side("a.yaml"), "after": side(""), "differences": [],
                 "alpha": 0.02, "needed": 3, "looks-normal": done.len() >= worse_runs, "findings": [],
@@ -199,4 +206,28 @@ fn repetitions_add_to_the_number_of_runs() {
     assert_eq!(runs(&["a"]), Some(2));
     assert_eq!(runs(&["a", "a"]), Some(3));
     assert_eq!(runs(&["a", "a", "a", "b"]), Some(4));
+}
+
+#[test]
+fn fingerprint_ignores_the_network_but_not_the_configuration() {
+    let of = |options: LoadOptions, count| {
+        let list = List {
+            scenarios: vec![scenario("single", 1, &options)],
+            count: Some(count),
+            ..List::default()
+        };
+        Batch::list(list).unwrap().results.plan.fingerprint
+    };
+    let usual = of(LoadOptions::default(), 1);
+    let moved = LoadOptions {
+        network: "172.27.99.0/24".parse().ok(),
+        ..LoadOptions::default()
+    };
+    assert_eq!(of(moved, 1), usual);
+    let changed = LoadOptions {
+        overrides: vec!["load-balancer.fall=9".parse().unwrap()],
+        ..LoadOptions::default()
+    };
+    assert_ne!(of(changed, 1), usual);
+    assert_ne!(of(LoadOptions::default(), 2), usual);
 }

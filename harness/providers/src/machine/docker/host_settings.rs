@@ -41,7 +41,7 @@ struct Changes {
 }
 
 impl Stored for Changes {
-    const FORMAT: u64 = 1;
+    const MIGRATIONS: &[stored::Migration] = &[stored::UNCHANGED];
 }
 
 impl Changes {

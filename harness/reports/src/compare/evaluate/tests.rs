@@ -1,6 +1,6 @@
 //! Tests the false-positive rate and statistical power of comparisons.
 
-use quorate_model::comparison::Unit;
+use quorate_model::comparison::{MAX_RUNS, RUNS_ON_EACH_SIDE, Unit};
 
 use super::*;
 use crate::compare::testing::{Noise, baseline, of_rows};
@@ -124,11 +124,11 @@ fn compare_is_unclear_with_too_few_runs() {
 }
 
 #[test]
-fn default_run_count_is_the_minimum_that_detects_a_regression() {
+fn runs_needed_is_the_minimum_that_detects_a_regression() {
     for earlier in [3, 4, 5, 7, 10, 49] {
         let mut noise = Noise::new(1);
         let before = of(&noise.rows(earlier, IDS.len(), 1.0), 1);
-        let runs = default_run_count(&before).unwrap();
+        let runs = runs_needed(earlier).unwrap();
         let mut regressed = |runs, factor| {
             compare(&before, None, &of(&noise.rows(runs, IDS.len(), factor), 2))
                 .unwrap()
@@ -148,7 +148,7 @@ fn conclusion_depends_on_direction_and_tolerance() {
         (times(1.1), Conclusion::Tolerated),
         (times(1.5), Conclusion::Regressed),
         (times(0.5), Conclusion::Improved),
-        ([10.0, 10.1, 20.0, 20.2, 20.1], Conclusion::Unclear),
+        ([10.0, 10.1, 20.0, 20.2, 20.1], Conclusion::Noise),
     ] {
         assert_eq!(evaluated(&before, &after).conclusion, expected, "{after:?}");
     }
@@ -240,64 +240,54 @@ fn mismatch_detects_moved_steps_and_disjoint_metrics() {
     }
 }
 
-/// Returns the baselines that e33b6284 recorded on a busy host, each of five runs.
-fn recorded() -> Vec<Baseline> {
-    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/src/compare/evaluate/recorded");
-    let files = std::fs::read_dir(directory).unwrap();
-    files
-        .map(|file| Baseline::read(&file.unwrap().path()).unwrap())
-        .collect()
-}
-
-/// Returns these runs of `baseline`, with the metric `slower` increased by half.
-fn replay(baseline: &Baseline, runs: &[usize], slower: Option<&str>) -> Baseline {
-    let mut replayed = baseline.clone();
-    replayed.runs = runs.iter().map(usize::to_string).collect();
-    for (id, entry) in &mut replayed.metrics {
-        let factor = if slower == Some(id) { 1.5 } else { 1.0 };
-        entry.samples.0 = runs
-            .iter()
-            .map(|run| Some(entry.samples.0[*run]? * factor))
-            .collect();
+#[test]
+fn one_slow_baseline_run_does_not_hide_a_regression() {
+    let before = baseline(&[6.8, 4.5, 8.0, 5.0, 21.0], 1);
+    let gate = |after: &[f64]| compare(&before, None, &baseline(after, 2)).unwrap();
+    let slow = [20.5, 20.4, 20.6, 20.5, 20.3, 20.7];
+    for runs in 1..MAX_RUNS {
+        let comparison = gate(&slow[..runs]);
+        assert!(comparison.needs_more_runs(), "{runs}");
+        assert_eq!(comparison.gaps().len(), 1, "{runs}");
     }
-    replayed
-}
+    assert!(gate(&slow).regressed());
 
-fn gate(before: &Baseline, after: &Baseline) -> Comparison {
-    compare(before, Some("baseline.yaml".to_owned()), after).unwrap()
+    for healthy in [&[7.0][..], &[20.5, 7.0], &[9.0, 9.5, 6.0]] {
+        assert_eq!(gate(healthy).gaps(), [], "{healthy:?}");
+    }
+    let at_limit = gate(&[20.5, 20.4, 7.0, 20.5, 6.0, 20.7]);
+    assert!(!at_limit.needs_more_runs());
+    assert_eq!(at_limit.gaps()[0].id, "undecided:kill/time-to-healthy");
 }
 
 #[test]
-fn stopping_early_catches_nearly_every_slowdown_that_three_runs_catch() {
-    let (mut always, mut early) = (0, 0);
-    for before in recorded() {
-        for id in before.metrics.keys() {
-            for first in 0..5 {
-                let runs = [first, (first + 1) % 5, (first + 3) % 5];
-                let after = |count| gate(&before, &replay(&before, &runs[..count], Some(id)));
-                if after(3).regressed() {
-                    always += 1;
-                    early += usize::from(after(1).needs_more_runs() && after(2).needs_more_runs());
-                }
-            }
-        }
+fn one_fast_baseline_run_does_not_hide_a_drop() {
+    for worse in [WorseDirection::Lower, WorseDirection::Either] {
+        let mut before = baseline(&[50.0, 49.0, 51.0, 50.0, 15.0], 1);
+        before.metrics[0].worse = worse;
+        let comparison = compare(&before, None, &baseline(&[16.0], 2)).unwrap();
+        assert!(comparison.needs_more_runs(), "{worse:?}");
     }
-    assert!(
-        always > 80 && early * 100 >= always * 97,
-        "{early} of {always}"
-    );
 }
 
 #[test]
-fn most_healthy_runs_are_not_repeated() {
-    let mut repeated = 0;
-    for all in recorded() {
-        for run in 0..5 {
-            let others = Vec::from_iter((0..5).filter(|other| *other != run));
-            repeated += usize::from(
-                gate(&replay(&all, &others, None), &replay(&all, &[run], None)).needs_more_runs(),
-            );
-        }
+fn client_on_only_one_side_is_a_gap() {
+    let rows = vec![vec![1.0, 2.0]; 5];
+    let with = of_rows(&["a", "shop.longest-outage"], &rows, 1);
+    let without = of_rows(&["a"], &rows, 2);
+    for (before, after) in [(&with, &without), (&without, &with)] {
+        let gaps = compare(before, None, after).unwrap().gaps();
+        assert_eq!(
+            Vec::from_iter(gaps.iter().map(|gap| &gap.id)),
+            ["client:shop"]
+        );
     }
-    assert!(repeated <= 9, "{repeated} of 25");
+}
+
+#[test]
+fn limits_follow_from_the_significance_level() {
+    assert!(runs_needed(MIN_BASELINE_RUNS).unwrap() <= MAX_RUNS);
+    assert!(runs_needed(MIN_BASELINE_RUNS - 1).unwrap() > MAX_RUNS);
+    let is_enough = |runs: &usize| lowest_p_value(*runs, *runs) <= ALPHA;
+    assert_eq!((1..10).find(is_enough), Some(RUNS_ON_EACH_SIDE));
 }

@@ -18,7 +18,7 @@ fn page(events: Vec<Event>) -> String {
 #[test]
 fn header_shows_verdict_and_reason() {
     for (events, verdict, reason) in [
-        (testing::passed(), "PASSED", " 542 "),
+        (testing::passed(), "PASSED", " 540 "),
         (
             testing::failed(),
             "FAILED",

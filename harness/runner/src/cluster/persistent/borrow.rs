@@ -23,15 +23,17 @@ pub(in crate::cluster) fn find(context: &RunContext) -> Result<Option<Persistent
     if !context.options.uses_persistent {
         return Ok(None);
     }
-    let found = PersistentCluster::find().map_err(run_error)?;
-    let Some(record) = found.as_ref().and_then(PersistentCluster::record) else {
+    let Some(found) = PersistentCluster::find().map_err(run_error)? else {
+        return Ok(None);
+    };
+    let Some(record) = found.record().map_err(run_error)? else {
         return Ok(None);
     };
     let is_usable = accept_match(
         context,
         record.topology_mismatch(&context.scenario, &context.options),
     )?;
-    Ok(if is_usable { found } else { None })
+    Ok(is_usable.then_some(found))
 }
 
 /// Runs the scenario. Returns `None` if the cluster's software or workload does not match.
@@ -96,7 +98,7 @@ async fn take(
         .run_until_cancelled(persistent.hold(|note| context.recorder.notice(note)))
         .await;
     let locked = locked.ok_or(Failure::Interrupted)?.map_err(run_error)?;
-    let mismatch = match locked.record() {
+    let mismatch = match locked.record().map_err(run_error)? {
         Some(record) => record
             .software_mismatch(image)
             .or_else(|| record.workload_mismatch(&context.workloads)),

@@ -36,7 +36,7 @@ impl PersistentCluster {
         let Some(_running) = self.directory.try_lock(DAEMON_LOCK)? else {
             return Ok(());
         };
-        while let Some(record) = self.record() {
+        while let Some(record) = self.record()? {
             // If cleanup fails, the next command retries it and reports the error.
             let has_failed = self.clean_up().await.is_err();
             if has_failed || is_clean(&self.directory)? {

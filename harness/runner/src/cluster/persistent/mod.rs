@@ -22,7 +22,7 @@ use std::time::Duration;
 pub(super) use borrow::{find, run};
 use futures::future::try_join_all;
 use quorate_model::problem::{Error, Problem};
-use quorate_model::{Cluster, State};
+use quorate_model::{Cluster, State, output};
 use quorate_remote::fleet::Fleet;
 pub use record::ClusterRecord;
 use tokio_util::sync::CancellationToken;
@@ -83,14 +83,27 @@ impl PersistentCluster {
     }
 
     /// Returns the cluster's record, or `None` if provisioning did not finish.
-    pub fn record(&self) -> Option<ClusterRecord> {
+    pub fn record(&self) -> Result<Option<ClusterRecord>, StoreError> {
         ClusterRecord::read(&self.directory)
+    }
+
+    /// Returns the record of this host's persistent cluster, if it has a complete one.
+    pub fn find_record() -> Result<Option<ClusterRecord>, StoreError> {
+        Self::find()?.map_or(Ok(None), |cluster| cluster.record())
+    }
+
+    /// Like [`Self::record`], for commands that also work without the cluster.
+    pub fn record_or_warn(&self) -> Option<ClusterRecord> {
+        self.record().unwrap_or_else(|error| {
+            output::say(format!("warning: ignoring the persistent cluster: {error}"));
+            None
+        })
     }
 
     /// Returns the cluster, its kubeconfig path and its ssh configuration directory, without
     /// locking.
     pub(crate) fn for_reading(&self) -> Option<(Cluster, PathBuf, PathBuf)> {
-        let cluster = self.record()?.cluster().ok()?;
+        let cluster = self.record_or_warn()?.cluster().ok()?;
         let kubeconfig = ClusterRecord::access(&self.directory).identity();
         Some((cluster, kubeconfig, self.directory.path().join("ssh")))
     }
@@ -125,7 +138,7 @@ impl PersistentCluster {
     /// action.
     pub async fn clean_up(&self) -> Result<Vec<String>, Error> {
         match self.try_acquire()? {
-            Some(locked) if !is_clean(&self.directory)? && locked.record().is_some() => {
+            Some(locked) if !is_clean(&self.directory)? && locked.record()?.is_some() => {
                 let (borrowed, notes) = locked.take().await?;
                 borrowed.return_cluster(true).await.map(|()| notes)
             }
@@ -135,7 +148,7 @@ impl PersistentCluster {
 }
 
 impl LockedCluster {
-    pub(super) fn record(&self) -> Option<ClusterRecord> {
+    pub(super) fn record(&self) -> Result<Option<ClusterRecord>, StoreError> {
         ClusterRecord::read(&self.directory)
     }
 
@@ -150,7 +163,7 @@ impl LockedCluster {
     /// note for each cleanup action. Fails if a machine stopped outside a run.
     pub(super) async fn take(self) -> Result<(BorrowedCluster, Vec<String>), Error> {
         let record = self
-            .record()
+            .record()?
             .ok_or("the persistent cluster no longer exists")?;
         self.directory.restore_sockets()?;
         let was_clean = is_clean(&self.directory)?;

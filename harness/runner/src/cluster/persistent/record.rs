@@ -10,9 +10,9 @@ use quorate_builder::topology::LoadOptions;
 use quorate_engine::failure::{Failure, run_error};
 use quorate_engine::scenario::{Scenario, load_topology};
 use quorate_model::event::EventKind;
-use quorate_model::problem::Error;
+use quorate_model::problem::{Error, Problem};
 use quorate_model::record::Recorder;
-use quorate_model::stored::{self, Stored};
+use quorate_model::stored::{self, Migration, Stored};
 use quorate_model::{
     API_PORT, Cluster, DEFAULT_NETWORK, Machine, MachineName, Object, Role, relocate,
 };
@@ -25,6 +25,7 @@ use quorate_remote::fleet::Fleet;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::REBUILD_HINT;
 use crate::Options;
 use crate::cluster::{balancer, settings};
 use crate::render::{RenderedPart, Workloads};
@@ -53,15 +54,15 @@ pub struct ClusterRecord {
 }
 
 impl Stored for ClusterRecord {
-    const FORMAT: u64 = 1;
+    const MIGRATIONS: &[Migration] = &[from_format_0];
+}
 
-    /// Containers of format 0 offer pods the whole host, so that runs must not use them.
-    fn migrate(record: &mut Value, _format: u64) {
-        if record["provider"] == "docker"
-            && let Some(settings) = record["settings"].as_object_mut()
-        {
-            settings.insert("allocatable".to_owned(), "that of the host".into());
-        }
+/// Containers of format 0 offer pods the whole host, so that runs must not use them.
+fn from_format_0(record: &mut Value) {
+    if record["provider"] == "docker"
+        && let Some(settings) = record["settings"].as_object_mut()
+    {
+        settings.insert("allocatable".to_owned(), "that of the host".into());
     }
 }
 
@@ -118,8 +119,20 @@ impl ClusterRecord {
         Self::path(directory).exists()
     }
 
-    pub(super) fn read(directory: &RunDirectory) -> Option<Self> {
-        stored::decode(&std::fs::read(Self::path(directory)).ok()?).ok()
+    /// Returns `None` if there is no record. Fails if it is damaged, or has a newer format.
+    pub(super) fn read(directory: &RunDirectory) -> Result<Option<Self>, StoreError> {
+        let path = Self::path(directory);
+        let json = match std::fs::read(&path) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+            json => json.map_err(StoreError::file(&path))?,
+        };
+        let record = stored::decode(&json).map_err(|error| {
+            Problem::new(
+                format!("cannot read {}: {error}", path.display()),
+                format!("use the version of Quorate that built the persistent cluster, or {REBUILD_HINT}"),
+            )
+        })?;
+        Ok(Some(record))
     }
 
     /// Writes the record into `directory`, together with a new kubeconfig for the user.

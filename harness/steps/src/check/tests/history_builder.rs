@@ -99,6 +99,7 @@ pub(super) fn with_threshold<T>(
         history,
         window: Window {
             from: Moment::from_secs(from),
+            last_step_ended: Some(history.now),
             steps_ended,
             to: history.now,
         },

@@ -136,6 +136,7 @@ fn killed_pod_is_dead_until_restarted() {
 fn hides_a_crash(builder: &HistoryBuilder) -> bool {
     let window = Window {
         from: Moment::START,
+        last_step_ended: None,
         steps_ended: builder.0.now,
         to: builder.0.now,
     };

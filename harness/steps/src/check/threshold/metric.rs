@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::event::{Measurement, Unit, WritesAudit};
-use quorate_model::history::{Outage, Request, between, percentile};
+use quorate_model::history::{ErrorRate, Outage, Request, between, percentile};
 use quorate_model::text::format_duration;
 use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{ClientId, Moment};
@@ -222,12 +222,14 @@ impl ThresholdEvaluator<'_> {
     }
 
     fn error_rate(&self, client: &Client<'_>, bound: Percentage) -> Option<Metric> {
-        let all = Some(client.counted().count()).filter(|all| *all >= MIN_REQUESTS)?;
+        let rate = ErrorRate::of(client.counted(), self.window.last_step());
+        let ErrorRate { failed, requests } = rate;
+        if requests < MIN_REQUESTS {
+            return None;
+        }
         let failures = client.counted().filter(|request| !request.ok);
-        let failed = failures.clone().count();
-        let percent = 100.0 * failed as f64 / all as f64;
         Some(Metric::new(
-            measurement("failed requests", Unit::Percent, percent, bound.0),
+            measurement("failed requests", Unit::Percent, rate.percent(), bound.0),
             |amount| {
                 let (what, details) = match &client.id {
                     app if !app.always_runs() => (
@@ -247,7 +249,7 @@ impl ThresholdEvaluator<'_> {
                 };
                 Violation {
                     message: format!(
-                        "{amount} of the {what} failed (threshold {bound}): {failed} of {all}; \
+                        "{amount} of the {what} failed (threshold {bound}): {failed} of {requests}; \
                          {details}"
                     ),
                     symptom: failed_servers(failures.clone()),

@@ -14,13 +14,10 @@ use std::ops::Range;
 use std::time::Duration;
 
 use quorate_model::event::{Exclusion, Window};
-use quorate_model::history::{History, Periods, Request, between};
+use quorate_model::history::{History, MIN_REQUESTS, Periods, Request, between};
 use quorate_model::{ClientId, Cluster, MachineName, Moment};
 
 use super::invariant::{DeclaredInvariant, Invariant, Traffic};
-
-/// The minimum number of requests for an error rate or a latency percentile.
-const MIN_REQUESTS: usize = 40;
 
 /// A threshold together with the data needed to evaluate it.
 #[derive(Clone, Copy)]

@@ -1,5 +1,7 @@
 //! Merges batches and runs from several state directories, for `quorate report --batch`.
 
+mod parts;
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -7,12 +9,13 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use quorate_model::comparison::Comparison;
+use quorate_model::event::Verdict;
 use quorate_model::gap::{Accepted, Gap};
 use quorate_model::problem::Problem;
 use quorate_model::record::EVENT_LOG_FILE;
 use quorate_runner::results::Finished;
 
-use crate::plan::{BatchKind, CompletedTask, Partition, Plan, Task};
+use crate::plan::{BatchKind, CompletedTask, Plan, Task};
 use crate::results::Results;
 use crate::store::{LEDGER, Ledger, id};
 
@@ -21,8 +24,8 @@ const DEPTH: usize = 6;
 
 /// Merges the results of all batches and runs found under `directories`.
 ///
-/// With `--partition`, each part is stored as its own batch. If the newest batch is such a part,
-/// only the newest batch for each part is included, and older batches are ignored.
+/// With `--partition`, each part is stored as its own batch. [`parts`] selects those that belong
+/// together.
 ///
 /// # Errors
 /// Fails if a directory contains no run or batch, or if the batches differ in their kind, or in
@@ -30,24 +33,21 @@ const DEPTH: usize = 6;
 pub fn merge(directories: &[PathBuf], accepted: &Accepted) -> Result<Results, Box<dyn Error>> {
     let mut unreadable = Vec::new();
     let (mut ledgers, mut standalone_runs) = find_batches_and_runs(directories, &mut unreadable)?;
+    let selection = parts::select(&mut ledgers, &mut standalone_runs);
     let plan = ledgers.last().map(|newest| newest.plan.clone());
     let mut results = Results::new(plan.unwrap_or_else(|| Plan::new(BatchKind::List(Vec::new()))));
-    results.unmerged = unreadable;
+    results.unmerged = [unreadable, selection.gaps].concat();
     results.accepted = accepted.clone();
     results.plan.gaps.clear();
-    let total_parts = results.plan.partition.of;
-    if total_parts > 1 {
-        select_parts(
-            &mut ledgers,
-            &std::mem::take(&mut standalone_runs),
-            &mut results,
-        );
+    if !selection.excluded.is_empty() {
+        results.notes.push(format!(
+            "This report includes only the newest batch of each part, and nothing from earlier nights. Excluded: {}.",
+            selection.excluded.join(", ")
+        ));
     }
-    let must_share_configuration =
-        total_parts > 1 || !matches!(results.plan.kind, BatchKind::List(_));
     let differs = |ledger: &Ledger| ledger.plan.fingerprint != results.plan.fingerprint;
-    if must_share_configuration && ledgers.iter().any(differs) {
-        let note = "The parts used different options, files or paths. Check that they tested the same configuration.";
+    if !matches!(results.plan.kind, BatchKind::List(_)) && ledgers.iter().any(differs) {
+        let note = "The explorations used different options or files. Check that they tested the same configuration.";
         results.notes.push(note.to_owned());
     }
     if let BatchKind::List(names) = &mut results.plan.kind {
@@ -69,22 +69,32 @@ pub fn merge(directories: &[PathBuf], accepted: &Accepted) -> Result<Results, Bo
                 }
             };
             names.push(run.summary.run.scenario.clone());
-            let task = Task::Listed;
-            results.done.push(CompletedTask { task, run });
+            if run.summary.verdict != Verdict::Interrupted {
+                let task = Task::Listed;
+                results.done.push(CompletedTask { task, run });
+            }
         }
     }
-    // The last run of a scenario has the comparison of them all.
-    let comparisons = results.runs().flat_map(|run| &run.summary.comparisons);
-    let by_scenario: BTreeMap<_, _> = comparisons
-        .map(|comparison| (comparison.scenario.clone(), comparison.clone()))
-        .collect();
-    results
-        .unmerged
-        .extend(by_scenario.values().flat_map(Comparison::gaps));
-    results.comparisons = by_scenario.into_values().collect();
+    results.comparisons = comparisons(&results);
+    let gaps = results.comparisons.iter().flat_map(Comparison::gaps);
+    results.unmerged.extend(gaps);
     results.plan.skipped.sort();
     results.plan.skipped.dedup();
     Ok(results)
+}
+
+/// Returns each comparison once. All of its runs have a copy, and the last one is the most complete.
+fn comparisons(results: &Results) -> Vec<Comparison> {
+    let mut by_first_run = BTreeMap::new();
+    for comparison in results.runs().flat_map(|run| &run.summary.comparisons) {
+        let mut accepted = comparison.clone();
+        accepted.accept(&results.accepted);
+        by_first_run.insert(
+            (&comparison.scenario, comparison.after.runs.first()),
+            accepted,
+        );
+    }
+    by_first_run.into_values().collect()
 }
 
 fn damaged(kind: &str, directory: &Path, reason: &str) -> Gap {
@@ -140,38 +150,6 @@ fn find_result_directories(directory: &Path, depth: usize) -> Vec<PathBuf> {
         .filter(|entry| depth > 0 && entry.file_type().is_ok_and(|kind| kind.is_dir()))
         .flat_map(|entry| find_result_directories(&entry.path(), depth - 1))
         .collect()
-}
-
-/// Keeps the newest batch of each part. Adds what is excluded or missing to `results`.
-fn select_parts(ledgers: &mut Vec<Ledger>, standalone_runs: &[PathBuf], results: &mut Results) {
-    let parts = results.plan.partition.of;
-    let mut selected = Vec::new();
-    for part in 1..=parts {
-        let partition = Partition { part, of: parts };
-        match ledgers
-            .iter()
-            .rposition(|ledger| ledger.plan.partition == partition)
-        {
-            Some(index) => selected.push(ledgers.remove(index)),
-            None => results.unmerged.push(Gap::new(
-                format!("part:{partition}"),
-                format!("part {part} of {parts}"),
-                "its results are missing",
-                "check the job that ran it, and pass its state directory",
-            )),
-        }
-    }
-    let excluded = ledgers
-        .iter()
-        .map(|ledger| &ledger.directory)
-        .chain(standalone_runs);
-    let excluded = Vec::from_iter(excluded.map(|directory| id(directory))).join(", ");
-    if !excluded.is_empty() {
-        results.notes.push(format!(
-            "This report includes only the newest batch of each part. Excluded: {excluded}."
-        ));
-    }
-    *ledgers = selected;
 }
 
 /// Explains why two batches cannot be merged.
