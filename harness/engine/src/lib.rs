@@ -5,7 +5,8 @@
 //!
 //! 1. Starts monitoring the scenario's `always` entries (`invariants`).
 //! 2. Runs the steps, which come from a scenario file or a Rust test ([`StepServer`]).
-//!    `selector` resolves targets such as `etcd-leader` to machines.
+//!    `selector` resolves targets such as `etcd-leader` to machines, and `rounds` decides when a
+//!    repetition of the steps may begin.
 //! 3. Repeats the health check (`health`). If a fault is still active, `recovery` reverts it first.
 //! 4. Evaluates the invariants and returns the result (`verdict`).
 //!
@@ -28,6 +29,7 @@ mod on_demand;
 pub mod plan;
 mod recovery;
 mod request;
+mod rounds;
 pub mod scenario;
 mod selector;
 mod server;
@@ -119,8 +121,9 @@ impl fmt::Display for StepLabel {
 }
 
 /// Records a scenario's steps and invariants in advance, so that reports can also list the ones
-/// that the run never reached.
+/// that the run never reached. Also tells `recorder` which gaps the scenario accepts.
 pub fn record_plan(scenario: &Scenario, recorder: &Recorder) {
+    recorder.accept(&scenario.accepted);
     for (index, step) in scenario.planned_steps().iter().enumerate() {
         recorder.record(EventKind::StepPlanned {
             step: index,
@@ -142,7 +145,7 @@ pub fn record_plan(scenario: &Scenario, recorder: &Recorder) {
         let part = ScenarioPart::Invariant(index);
         record_known_failure(part, always.known_failure.as_deref(), recorder);
     }
-    for gap in scenario::lost_writes::accepted(scenario) {
+    for gap in scenario.accepted_losses() {
         recorder.gap(gap);
     }
 }
@@ -299,11 +302,11 @@ impl<'a> Engine<'a> {
 
     /// Runs the scenario's steps in order.
     pub async fn run_planned_steps(&self) -> Result<()> {
+        let mut round_began = self.recorder.now();
         for (index, step) in self.scenario.planned_steps().iter().enumerate() {
-            if self.scenario.returns_pods_before(index) && self.active_faults().is_empty() {
-                self.backend
-                    .return_pods(self.steps_began.get().unwrap_or_default())
-                    .await;
+            if self.scenario.begins_later_round(index) {
+                Box::pin(self.end_round(round_began, index)).await?;
+                round_began = self.recorder.now();
             }
             let label = StepLabel {
                 index,

@@ -113,7 +113,6 @@ impl Session {
             );
             self.recorder.notice(notice);
         }
-        self.recorder.accept(&scenario.accepted);
         record_plan(scenario, &self.recorder);
     }
 }

@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 crate::case::cases! {
     Ci, OneMaster: existing_cluster_requires_allow_disruption_and_clean_reverts_killed_run;
+    Existing, ThreeMasters: lost_write_stops_the_rounds_on_an_existing_cluster;
     Existing, DedicatedLarge: tutorial_cluster_is_restored_after_passed_killed_and_interrupted_runs;
     Existing, DedicatedLarge: run_detects_incomplete_balancer_bad_credentials_and_stopped_machine;
     Existing, DedicatedLarge: ssh_logins_and_power_commands_work_without_vagrant;
@@ -1087,4 +1088,30 @@ fn service_faults_support_rke2_and_kubespray_layouts(bench: Bench) {
             .finish()
             .assert(Verdict::Passed);
     }
+}
+
+fn lost_write_stops_the_rounds_on_an_existing_cluster(bench: Bench) {
+    let built = bench.persistent_cluster().unwrap();
+    let vagrant = built.join("vagrant");
+    let cluster = bench.directory().join("cluster.yaml");
+    let [from, to] = [&vagrant, &cluster].map(|path| path.to_str().unwrap());
+    bench.succeed(&["attach", from, "--output", to]);
+    let found = std::fs::read_to_string(&cluster).unwrap();
+    let allowed = found.replace("allow-disruption: false", "allow-disruption: true");
+    std::fs::write(&cluster, allowed).unwrap();
+    let scenario = fixture("rounds.yaml");
+
+    let healthy = bench.run_on(&scenario, &cluster).finish();
+    assert_eq!(healthy.assert(Verdict::Passed).summary().faults.len(), 3);
+
+    let mut run = bench.run_on(&scenario, &cluster);
+    run.wait_for_start("hold for");
+    let master = format!("{}-master1", quorate_scenarios::label(&built));
+    let script = std::fs::read_to_string(fixture("lose-a-write.sh")).unwrap();
+    let key = "/registry/configmaps/quorate-writes/w-1";
+    let arguments = ["exec", &master, "bash", "-c", &script, "bash", key];
+    assert_eq!(host::output("docker", &arguments).trim(), "1");
+    let run = run.finish();
+    run.assert(Verdict::Failed).assert_reason(&["1 lost of "]);
+    assert_eq!(run.summary().faults.len(), 1, "{}", run.details());
 }

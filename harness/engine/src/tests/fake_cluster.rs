@@ -129,7 +129,6 @@ pub(super) fn events_of(
         let monitor = Monitor::new(&recorder, &scenario.cluster);
         let backend = FakeCluster::new(scenario, timeline, &recorder, &cancel);
         let engine = Engine::new(scenario, &backend, &monitor, &recorder, &cancel, 1);
-        recorder.accept(&scenario.accepted);
         record_plan(scenario, &recorder);
         let run = async {
             engine.check_health().await?;

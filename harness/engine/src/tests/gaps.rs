@@ -102,5 +102,8 @@ fn a_known_failure_does_not_hide_a_gap() {
 fn waiver_that_matches_nothing_is_named() {
     let waivers = accepting(&["lost-writes:kubernetes", "lost-writes:bd"]);
     let summary = assert_verdict(&(waivers + "steps: [hold: 5s]"), &[], Passed, "");
-    assert!(matches!(&summary.caveats[..], [note] if note.contains("`lost-writes:bd`")));
+    assert!(matches!(&summary.caveats[..], [note] if note.ends_with(": lost-writes:bd")));
 }
+
+#[path = "rounds.rs"]
+mod rounds;

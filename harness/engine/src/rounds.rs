@@ -1,0 +1,159 @@
+//! What happens between two rounds of a scenario with `repeat`, so that the next fault does not hit
+//! a cluster that is still suffering from the last one.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use quorate_model::event::{EventKind, Phase};
+use quorate_model::history::{History, Request};
+use quorate_model::record::Span;
+use quorate_model::text::format_duration;
+use quorate_model::timeouts::timeout_multiplier;
+use quorate_model::{ClientId, Moment, Subject, Symptom, SymptomKind};
+use quorate_steps::check::{DeclaredInvariant, Invariant, ThresholdEvaluator, Traffic};
+
+use crate::Engine;
+use crate::failure::{Result, cluster_failure, end_span, unobserved};
+use crate::tracker::Breach;
+
+/// How long the next round waits for the clients.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(300);
+/// A client has recovered once none of its requests has failed for this long. One success is not
+/// enough, because a partial outage lets some requests through.
+const STEADY: Duration = Duration::from_secs(5);
+
+impl Engine<'_> {
+    /// Ends the round that began at `began`. A failure prevents the remaining rounds.
+    pub(super) async fn end_round(&self, began: Moment, next_step: usize) -> Result<()> {
+        // A scenario whose faults add up from round to round expects no recovery in between.
+        let is_restored = self.active_faults().is_empty();
+        if is_restored {
+            let span = self.recorder.span(Phase::Scenario, "wait for the clients");
+            end_span(&span, self.await_recovery(began, &span).await)?;
+        }
+        if !self.scenario.cluster.disposable {
+            let span = self.recorder.span(Phase::Scenario, "verify the data");
+            let verified = tokio::select! {
+                biased;
+                failure = self.aborted() => Err(failure),
+                verified = self.verify_data(&span) => verified,
+            };
+            end_span(&span, verified)?;
+        }
+        if is_restored && self.scenario.returns_pods_before(next_step) {
+            let first_began = self.steps_began.get().unwrap_or_default();
+            self.backend.return_pods(first_began).await;
+        }
+        Ok(())
+    }
+
+    /// Waits for the measured clients that worked in this round to work again. If one does not, only
+    /// a cluster that Quorate built gets further faults.
+    async fn await_recovery(&self, began: Moment, span: &Span) -> Result<()> {
+        let ended = self.recorder.now();
+        let limit = RECOVERY_TIMEOUT * timeout_multiplier();
+        let mut failing = None;
+        self.wait_until(limit, |history| {
+            failing = self.measured_clients(history).into_iter().find(|client| {
+                let requests = history.clients.requests_of(client);
+                has_worked(requests, began) && !has_recovered(requests, ended, history.now)
+            });
+            if let Some(client) = &failing
+                && history.now > ended + STEADY
+            {
+                span.progress(format!("{client} has not recovered yet"));
+            }
+            failing.is_none().then_some(())
+        })
+        .await?;
+        let Some(client) = failing else {
+            return Ok(());
+        };
+        let limit = format_duration(limit);
+        let problem = format!("{client} had not recovered {limit} after the end of a round");
+        if self.scenario.cluster.disposable {
+            let message = format!("{problem}, so its outage continues in the next one");
+            self.recorder.record(EventKind::Caveat { message });
+            return Ok(());
+        }
+        let kind = if client.is_api() {
+            SymptomKind::ApiUnavailable
+        } else {
+            SymptomKind::RequestsFailed
+        };
+        let symptom = Symptom::from(kind).with(Subject::Client(client));
+        Err(cluster_failure(symptom, problem))
+    }
+
+    fn measured_clients(&self, history: &History) -> BTreeSet<ClientId> {
+        let always = self.scenario.always.iter();
+        let traffic = always.filter_map(|always| always.invariant.traffic());
+        let clients = Vec::from_iter(traffic.flat_map(Traffic::clients));
+        history.sites.expand(&clients).into_iter().collect()
+    }
+
+    /// Reads back all writes so far, and fails if one is lost or two primaries have accepted writes.
+    async fn verify_data(&self, span: &Span) -> Result<()> {
+        let mut protected = Vec::new();
+        for watched in &self.invariants {
+            if let Invariant::WritesNoneLost(traffic) = &watched.declared.invariant {
+                protected.push(traffic);
+            }
+        }
+        let each = protected
+            .iter()
+            .map(|it| self.audit(it.application(), span));
+        let audited = try_join_all(each).await;
+        audited.map_err(|unknown| unobserved("cannot verify the data after a round", unknown))?;
+
+        let history = self.monitor.history();
+        let window = self.window_so_far(&history);
+        for watched in &self.invariants {
+            if watched.declared.invariant.is_about_each_write()
+                && let Some(metric) = self.threshold(watched, &history, window).measure()
+                && let Some(violation) = metric.violation
+            {
+                self.record_breach(watched, Breach::False(violation));
+                return watched.failure().map_or(Ok(()), Err);
+            }
+        }
+        // A second primary endangers the data even if the scenario does not declare `one-primary`.
+        for traffic in protected {
+            let always = DeclaredInvariant {
+                invariant: Invariant::OnePrimary(traffic.clone()),
+                line: 0,
+                known_failure: None,
+                except: Vec::new(),
+            };
+            let evaluator = ThresholdEvaluator {
+                always: &always,
+                cluster: &self.scenario.cluster,
+                history: &history,
+                window,
+            };
+            if let Some(violation) = evaluator.measure().and_then(|metric| metric.violation) {
+                return Err(cluster_failure(
+                    always.invariant.symptom(),
+                    violation.message,
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether a client was working at `began`, or has succeeded since.
+fn has_worked(requests: &[Request], began: Moment) -> bool {
+    let earlier = requests.partition_point(|request| request.done <= began);
+    let since = &requests[earlier.saturating_sub(1)..];
+    since.iter().any(|request| request.ok)
+}
+
+/// Whether a client has succeeded after `ended`, and has not failed lately.
+fn has_recovered(requests: &[Request], ended: Moment, now: Moment) -> bool {
+    let newest_first = requests.iter().rev();
+    let mut recent = newest_first.take_while(|request| now - request.done < STEADY);
+    let last = requests.last();
+    last.is_some_and(|last| last.ok && last.done > ended) && recent.all(|request| request.ok)
+}

@@ -1,0 +1,81 @@
+//! Tests what happens between the rounds of a scenario with `repeat`.
+
+use quorate_model::SymptomKind;
+use quorate_model::event::InvariantOutcome::{Held, Violated};
+use quorate_model::event::Verdict::Passed;
+use quorate_reports::report::Summary;
+
+use crate::tests::fake_cluster::Anomaly::{
+    ApiFlaky, AppDown, TwoPrimaries, WriteLost, WritesUnlisted,
+};
+use crate::tests::fake_cluster::Timeline;
+use crate::tests::{Expected, assert_verdict, play, scenario};
+
+const FOREVER: f64 = f64::MAX;
+/// Two rounds of two steps. Each round takes a little over ten seconds.
+const ROUNDS: &str = "
+    clients: { db: { redis: 'redis://db.default.svc', from: workers } }
+    repeat: per-worker
+    keep-going: true
+    steps: [{ restart-service: { service: kubelet, on: next-worker } }, { hold: 10s }]";
+
+fn on_existing_cluster(text: &str, timeline: &Timeline) -> Summary {
+    let mut scenario = scenario(text).unwrap();
+    scenario.cluster.disposable = false;
+    play(&scenario, timeline)
+}
+
+/// Returns the seconds between the start of the first round and that of the second.
+fn second_round(summary: &Summary) -> Option<f64> {
+    Some((summary.steps[2].start? - summary.steps[0].start?).as_secs_f64())
+}
+
+#[test]
+fn next_round_waits_until_every_client_has_recovered() {
+    let at_once = assert_verdict(ROUNDS, &[], Passed, "");
+    assert!(second_round(&at_once).unwrap() < 15.0);
+    for anomaly in [AppDown, ApiFlaky] {
+        let waited = assert_verdict(ROUNDS, &[(5.0..100.0, anomaly)], Passed, "");
+        assert!((100.0..110.0).contains(&second_round(&waited).unwrap()));
+    }
+}
+
+#[test]
+fn client_that_stays_down_stops_the_rounds_only_on_an_existing_cluster() {
+    let down = [(5.0..1000.0, AppDown)];
+    let built = play(&scenario(ROUNDS).unwrap(), &down);
+    assert!((300.0..320.0).contains(&second_round(&built).unwrap()));
+
+    let existing = on_existing_cluster(ROUNDS, &down);
+    Expected::from(SymptomKind::RequestsFailed).assert(&existing, "had not recovered");
+    assert_eq!(second_round(&existing), None);
+}
+
+#[test]
+fn damaged_data_stops_the_rounds_on_an_existing_cluster() {
+    let declared = format!("{ROUNDS}\n    always: [{{ writes: {{ of: db, one-primary: true }} }}]");
+    for (text, anomaly, symptom) in [
+        (ROUNDS, WriteLost, SymptomKind::DataLost),
+        (ROUNDS, WritesUnlisted, SymptomKind::Unobservable),
+        (ROUNDS, TwoPrimaries, SymptomKind::DataInconsistent),
+        (&declared, TwoPrimaries, SymptomKind::DataInconsistent),
+    ] {
+        let timeline = [(2.0..FOREVER, anomaly)];
+        let existing = on_existing_cluster(text, &timeline);
+        Expected::from(symptom).assert(&existing, "");
+        assert_eq!(second_round(&existing), None, "{anomaly:?}");
+        assert!(second_round(&play(&scenario(text).unwrap(), &timeline)).is_some());
+    }
+    let healthy = on_existing_cluster(ROUNDS, &[]);
+    assert!(healthy.verdict == Passed && second_round(&healthy).is_some());
+}
+
+#[test]
+fn violation_leaves_the_other_invariants_their_final_observations() {
+    let always = "\n    always: [{ writes: { of: db, outage-below: 3s } }]";
+    let text = format!("{ROUNDS}{always}");
+    let timeline = [(2.0..8.0, AppDown)];
+    let summary = assert_verdict(&text, &timeline, SymptomKind::RequestsFailed, "db");
+    let outcomes = summary.always.iter().map(|always| always.result.outcome);
+    assert_eq!(Vec::from_iter(outcomes), [Violated, Held, Held]);
+}
