@@ -59,16 +59,27 @@ impl Results {
                 _ => format!("{} runs of {}", runs.len(), runs[0]),
             };
             let reason = "not started, interrupted, or with a missing or damaged event log";
-            gaps.push(Gap::new(
-                format!("scenario:{}", runs[0]),
-                what,
-                reason,
-                "run the batch again",
-            ));
+            gaps.push(
+                Gap::new(
+                    format!("scenario:{}", runs[0]),
+                    what,
+                    reason,
+                    "run the batch again",
+                )
+                .transient(),
+            );
         }
         gaps.into_iter()
             .map(|gap| self.accepted.apply(gap))
             .collect()
+    }
+
+    /// Names the entries of `accepted` that match no gap of the batch, its runs or its comparisons.
+    pub fn unmatched_note(&self, accepted: &Accepted) -> Option<String> {
+        let mut gaps = self.gaps();
+        gaps.extend(self.comparisons.iter().flat_map(Comparison::gaps));
+        let of_runs = self.runs().flat_map(|run| &run.summary.gaps);
+        accepted.unmatched_note(gaps.iter().chain(of_runs))
     }
 
     /// Returns the scenario name of each listed run that has not finished.

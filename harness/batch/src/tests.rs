@@ -147,8 +147,6 @@ fn report_notes_missing_runs_and_errors() {
       No run passed or failed, so the cluster was not evaluated.
       not covered: 1 run of b (not started, interrupted, or with a missing or damaged event log)
         fix: run the batch again
-      to accept this instead, list it in a file for `--accept` or under a scenario's `accept`:
-        - { id: "scenario:b", reason: WHY }
       Runs that ended with an error did not evaluate the cluster. See their reports for details.
     "#);
 }
@@ -205,9 +203,6 @@ fn merge_combines_parts_and_notes_missing_ones() {
       fix: check the job that ran it, and pass its state directory
     not covered: 1 run of kill-master2 (not started, interrupted, or with a missing or damaged event log)
       fix: run the batch again
-    to accept this instead, list it in a file for `--accept` or under a scenario's `accept`:
-      - { id: "part:2/3", reason: WHY }
-      - { id: "scenario:kill-master2", reason: WHY }
     "#);
 }
 

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::path::Path;
-use std::path::PathBuf;
 
 use quorate_model::comparison::{Comparison, Difference};
 use quorate_model::event::{EventKind, Verdict};
@@ -15,8 +14,8 @@ use quorate_reports::compare::{evaluate, markup};
 use quorate_reports::report::Summary;
 use quorate_reports::report::regression;
 use quorate_runner::results::Conclusion;
-use quorate_syntax::accept;
 
+use crate::accept::AcceptArgs;
 use crate::{Exit, run_lookup};
 
 /// Compare runs with a baseline, or save a new baseline
@@ -51,9 +50,8 @@ pub(crate) struct Args {
     /// Save the baseline even if it replaces one that has more runs
     #[arg(long, requires = "save")]
     force: bool,
-    /// Accept the gaps in this YAML list, each with an `id` and a `reason`
-    #[arg(long, value_name = "FILE", conflicts_with = "save")]
-    accept: Option<PathBuf>,
+    #[command(flatten)]
+    accept: AcceptArgs,
     /// Output format
     #[arg(long, value_enum, default_value_t, conflicts_with = "save")]
     format: Format,
@@ -85,7 +83,11 @@ pub(crate) fn run(args: &Args) -> Exit {
     } else {
         with_runs(args)?
     };
-    comparison.accept(&accept::read(args.accept.as_deref())?);
+    let accepted = args.accept.read()?;
+    comparison.accept(&accepted);
+    if let Some(note) = accepted.unmatched_note(&comparison.gaps()) {
+        output::say(note);
+    }
     match args.format {
         Format::Text => crate::write_text(&(regression::lines(&comparison).join("\n") + "\n"))?,
         Format::Markdown => crate::write_text(&markup::markdown(&comparison))?,

@@ -8,6 +8,7 @@ use quorate_batch::{Batch, List, Output, Partition, RunSpec};
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Verdict;
+use quorate_model::gap::Accepted;
 use quorate_model::output;
 use quorate_model::problem::Problem;
 use quorate_remote::process::Signals;
@@ -118,6 +119,7 @@ impl Args {
             mode: self.mode(),
             summary: self.summary.clone(),
             junit: self.junit.clone(),
+            accepted: self.accept.read()?,
         };
         run(batch, selection, &output).await
     }
@@ -134,6 +136,7 @@ pub(super) async fn run_once(scenario: Scenario, options: Options) -> Exit {
         mode: Mode::Normal,
         summary: None,
         junit: None,
+        accepted: Accepted::default(),
     };
     run(batch, &[], &output).await
 }

@@ -284,24 +284,18 @@ impl Engine<'_> {
             }
             _ => state.steps_result,
         };
-        if verdict.is_ok() {
-            self.note_unmatched_waivers();
+        // Only a run that passed has met all of its gaps.
+        let waivers = &self.scenario.own_accepted;
+        if verdict.is_ok()
+            && let Some(message) = waivers.unmatched_note(&self.recorder.gaps())
+        {
+            self.recorder.record(EventKind::Caveat { message });
         }
         if has_passed_so_far {
             return end_span(&state.span, verdict);
         }
         state.span.end(Verdict::Passed, None);
         verdict
-    }
-
-    /// Names the scenario's `accept` entries that a whole run did not need. They are misspelled or
-    /// outdated, and could hide a future gap.
-    fn note_unmatched_waivers(&self) {
-        let ids = Vec::from_iter(self.recorder.gaps().into_iter().map(|gap| gap.id));
-        for id in self.scenario.own_accepted.unmatched(&ids) {
-            let message = format!("the entry `{id}` under `accept` matches nothing");
-            self.recorder.record(EventKind::Caveat { message });
-        }
     }
 
     /// Adds the Service of each application that a failure names to its symptom, for diagnosis.

@@ -190,12 +190,15 @@ impl Comparison {
         if self.is_gate() {
             if !self.excluded.is_empty() {
                 let reason = format!("these runs did not pass: {}", self.excluded.join(", "));
-                gaps.push(Gap::new(
-                    format!("failed-runs:{scenario}"),
-                    &what,
-                    reason,
-                    "see their reports",
-                ));
+                gaps.push(
+                    Gap::new(
+                        format!("failed-runs:{scenario}"),
+                        &what,
+                        reason,
+                        "see their reports",
+                    )
+                    .transient(),
+                );
             }
             if self.is_undecided() {
                 gaps.extend(self.undecided_gaps(&what));
@@ -226,7 +229,7 @@ impl Comparison {
         if let Some(needed) = self.needed {
             let reason = format!("it needs at least {needed} new runs that pass");
             let id = format!("too-few-runs:{scenario}");
-            return vec![Gap::new(id, what, reason, "compare more runs")];
+            return vec![Gap::new(id, what, reason, "compare more runs").transient()];
         }
         let gap = |MetricResult { metric, .. }: &MetricResult| {
             Gap::new(
@@ -238,6 +241,7 @@ impl Comparison {
                 ),
                 "look for the cause in the runs' reports, compare more runs, or save a larger baseline",
             )
+            .transient()
         };
         self.unclear().map(gap).collect()
     }

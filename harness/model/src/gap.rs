@@ -35,6 +35,8 @@ pub struct Gap {
     /// The user's reason for accepting the gap. Absent if the gap is open.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<String>,
+    #[serde(skip)]
+    is_transient: bool,
 }
 
 impl Gap {
@@ -51,7 +53,16 @@ impl Gap {
             reason: reason.to_string(),
             fix: fix.to_string(),
             accepted: None,
+            is_transient: false,
         }
+    }
+
+    /// Marks a gap that stands for a result that is missing or undecided this time. Quorate does not
+    /// suggest accepting it, because the entry would also hide the failures of later nights.
+    #[must_use]
+    pub fn transient(mut self) -> Self {
+        self.is_transient = true;
+        self
     }
 
     /// Returns true unless the user has accepted the gap.
@@ -97,6 +108,14 @@ impl Accepted {
         let mut patterns: Vec<String> = self.0.keys().cloned().collect();
         patterns.retain(|pattern| !ids.iter().any(|id| matches(pattern, id)));
         patterns
+    }
+
+    /// Returns a sentence that names the entries that match none of `gaps`, if there are any. They
+    /// are misspelled or outdated, and could hide a future gap.
+    pub fn unmatched_note<'a>(&self, gaps: impl IntoIterator<Item = &'a Gap>) -> Option<String> {
+        let ids = Vec::from_iter(gaps.into_iter().map(|gap| gap.id.clone()));
+        let unmatched = self.unmatched(&ids).join(", ");
+        (!unmatched.is_empty()).then(|| format!("accepted, but matching nothing: {unmatched}"))
     }
 }
 
@@ -149,15 +168,17 @@ pub fn explain(gaps: &[Gap]) -> Option<String> {
         }
         lines.push(format!("not covered: {} ({reason})", names.join(", ")));
         lines.push(format!("  fix: {fix}"));
-        for gap in group {
+        for gap in group.iter().filter(|gap| !gap.is_transient) {
             let id = serde_json::Value::from(gap.id.as_str());
             waivers.insert(format!("  - {{ id: {id}, reason: {PLACEHOLDER_REASON} }}"));
         }
     }
-    lines.push(
-        "to accept this instead, list it in a file for `--accept` or under a scenario's `accept`:"
-            .to_owned(),
-    );
+    if !waivers.is_empty() {
+        lines.push(
+            "to accept this instead, list it in a file for `--accept` or under a scenario's `accept`:"
+                .to_owned(),
+        );
+    }
     lines.extend(waivers);
     Some(lines.join("\n"))
 }
@@ -187,6 +208,14 @@ mod tests {
             assert_eq!(explain(&gaps).is_none(), expected == Verdict::Passed);
             assert_eq!(verdict(Verdict::Failed, &gaps), Verdict::Failed);
         }
+    }
+
+    #[test]
+    fn transient_gap_blocks_a_pass_but_gets_no_suggestion() {
+        let gaps = [gap("part:2/2").transient(), gap("new-pods")];
+        assert_eq!(verdict(Verdict::Passed, &gaps[..1]), Verdict::Error);
+        assert!(!explain(&gaps[..1]).unwrap().contains("accept"));
+        assert_eq!(explain(&gaps).unwrap().matches("{ id: ").count(), 1);
     }
 
     #[test]

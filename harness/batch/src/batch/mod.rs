@@ -20,7 +20,7 @@ pub use list::List;
 pub use pool::OpenSession;
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Verdict;
-use quorate_model::gap;
+use quorate_model::gap::{self, Accepted};
 use quorate_model::output::say;
 use quorate_model::text::format_duration;
 use quorate_reports::report::html::HTML_FILE;
@@ -69,6 +69,8 @@ pub struct Output {
     pub summary: Option<PathBuf>,
     /// The path for a JUnit report.
     pub junit: Option<PathBuf>,
+    /// The entries of `--accept`, of which those that match nothing are named at the end.
+    pub accepted: Accepted,
 }
 
 impl Batch {
@@ -270,6 +272,9 @@ impl Batch {
         // An interrupt between two runs is not reflected in either verdict.
         if is_interrupted && report.is_some() {
             return Ok(Verdict::Interrupted.exit_code());
+        }
+        if let Some(note) = results.unmatched_note(&output.accepted) {
+            say(note);
         }
         let gaps = results.gaps();
         if report.is_none()

@@ -133,7 +133,7 @@ fn missing_part(partition: Partition, ledgers: &[Ledger], newest: &Path) -> Gap 
 
 fn part_gap(partition: Partition, reason: String, fix: &str) -> Gap {
     let what = format!("part {} of {}", partition.part, partition.of);
-    Gap::new(format!("part:{partition}"), what, reason, fix)
+    Gap::new(format!("part:{partition}"), what, reason, fix).transient()
 }
 
 /// Returns a gap for each state directory that has nothing from the latest night. This covers

@@ -25,6 +25,9 @@ pub(super) fn show(
     let resolved = std::fs::create_dir_all(base).and_then(|()| base.canonicalize());
     let base = resolved.map_err(|error| format!("cannot create {}: {error}", base.display()))?;
     let results = quorate_batch::merge(&directories, accepted)?;
+    if let Some(note) = results.unmatched_note(accepted) {
+        output::say(note);
+    }
     let report = Report::of(&results, &base);
     let mut report_directory = match &directories[..] {
         [directory] if store::all().contains(directory) => Some(directory.as_path()),

@@ -9,8 +9,8 @@ use std::process::ExitCode;
 use quorate_model::history::log;
 use quorate_model::output;
 use quorate_reports::report::{Summary, html, json, junit, markdown, text};
-use quorate_syntax::accept;
 
+use crate::accept::AcceptArgs;
 use crate::run_lookup::RunFiles;
 use crate::{Exit, run_lookup};
 
@@ -46,9 +46,8 @@ pub(crate) struct Args {
         conflicts_with = "run"
     )]
     out: Option<PathBuf>,
-    /// Accept the gaps in this YAML list, such as a missing part of the batch
-    #[arg(long, value_name = "FILE", requires = "batch")]
-    accept: Option<PathBuf>,
+    #[command(flatten)]
+    accept: AcceptArgs,
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -72,7 +71,7 @@ enum Format {
 /// Prints the report. The exit code is the worst result of a batch, but ignores a single run's verdict.
 pub(crate) fn run(args: &Args) -> Exit {
     if !args.batch.is_empty() {
-        let accepted = accept::read(args.accept.as_deref())?;
+        let accepted = args.accept.read()?;
         return batch::show(&args.batch, args.format, args.out.as_deref(), &accepted);
     }
     let RunFiles { directory, log } = run_lookup::find(&args.run)?;

@@ -158,7 +158,7 @@ fn every_format_gives_the_same_result_for_a_file_and_for_a_list_of_runs() {
             baseline,
             &slow[..3],
             2,
-            ["worse, unconfirmed", "undecided:kill"],
+            ["worse, unconfirmed", "from chance"],
         );
         check(baseline, &slow, 3, ["worse, confirmed", "REGRESSED"]);
         // One run is no more convincing when it is repeated.
@@ -166,7 +166,7 @@ fn every_format_gives_the_same_result_for_a_file_and_for_a_list_of_runs() {
             baseline,
             &vec![slow[0].clone(); 6],
             2,
-            ["worse, unconfirmed", "too-few-runs"],
+            ["worse, unconfirmed", "it needs at least"],
         );
     }
 

@@ -238,15 +238,11 @@ mod tests {
         insta::assert_snapshot!(verdict(&comparison).join("\n"), @r#"
         ERROR  not covered: bring-up in kill-master2 (worse than the tolerance allows, but 3 runs cannot tell this from chance)
           fix: look for the cause in the runs' reports, compare more runs, or save a larger baseline
-        to accept this instead, list it in a file for `--accept` or under a scenario's `accept`:
-          - { id: "undecided:kill-master2/bring-up", reason: WHY }
         "#);
         comparison.needed = Some(3);
         insta::assert_snapshot!(verdict(&comparison).join("\n"), @r#"
         ERROR  not covered: the comparison of kill-master2 (it needs at least 3 new runs that pass)
           fix: compare more runs
-        to accept this instead, list it in a file for `--accept` or under a scenario's `accept`:
-          - { id: "too-few-runs:kill-master2", reason: WHY }
         "#);
     }
 }
