@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::header::{ACCEPT, HOST};
 use http::request::Builder;
-use http::{HeaderMap, Request, Response, StatusCode, Uri};
+use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::client::conn::http2;
@@ -86,6 +86,9 @@ pub enum RequestError {
     /// The server responded with an error status.
     #[error("HTTP status {0}")]
     Status(u16),
+    /// The response's body lacks the expected text.
+    #[error("the response with status {0} does not contain `{1}`")]
+    MissingText(u16, String),
     /// The response is not the expected JSON.
     #[error("invalid response: {0}")]
     Json(#[from] serde_json::Error),
@@ -417,8 +420,20 @@ impl HttpConnection {
         path: &str,
         headers: &HeaderMap,
     ) -> Result<ResponseHead, RequestError> {
-        self.start_request(Request::get(path), headers, Bytes::new())
+        self.ask_with(Method::GET, path, headers, Bytes::new())
             .await
+    }
+
+    /// Like [`ask`](Self::ask), with any method and body.
+    pub async fn ask_with(
+        &mut self,
+        method: Method,
+        path: &str,
+        headers: &HeaderMap,
+        body: Bytes,
+    ) -> Result<ResponseHead, RequestError> {
+        let request = Request::builder().method(method).uri(path);
+        self.start_request(request, headers, body).await
     }
 
     /// Returns true if the connection can carry another request.

@@ -3,11 +3,16 @@
 //! An [`ClientId`] is the key under which events, the history and baselines store a client's
 //! requests.
 
+mod exchange;
+mod journey;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+pub use exchange::Exchange;
 use http::Uri;
+pub use journey::{Journey, JourneyScript, SecretKey};
 use serde::{Deserialize, Serialize};
 
 use crate::{Cluster, EntryPoint, MachineName};
@@ -51,6 +56,12 @@ pub struct Probe {
     /// How an HTTPS server's certificate is verified. Not recorded in events.
     #[serde(skip)]
     pub trust: Trust,
+    /// The method, the body and the expected response, if the scenario sets any of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exchange: Option<Box<Exchange>>,
+    /// The journey that runs against the destination. Each execution counts as one request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub journey: Option<Box<Journey>>,
 }
 
 /// The certificates that an HTTPS client accepts.
@@ -74,6 +85,16 @@ pub struct Header {
     /// The value to send. Empty if the header was read from an event log.
     #[serde(skip)]
     pub value: String,
+}
+
+impl Header {
+    /// Wraps a value that events and reports must not reveal.
+    pub fn hidden(value: &str) -> Self {
+        Self {
+            fingerprint: format!("#{:.4}", crate::sha256(value)),
+            value: value.to_owned(),
+        }
+    }
 }
 
 /// The destination of a [`Probe`].
@@ -133,6 +154,8 @@ impl Probe {
             rate: None,
             headers: BTreeMap::new(),
             trust: Trust::System,
+            exchange: None,
+            journey: None,
         }
     }
 
@@ -145,14 +168,36 @@ impl Probe {
 
     /// Adds or replaces an HTTP header.
     pub fn set_header(&mut self, name: &str, value: &str) {
-        let fingerprint = if name.eq_ignore_ascii_case("host") {
-            value.to_owned()
-        } else {
-            format!("#{:.4}", crate::sha256(value))
-        };
-        let value = value.to_owned();
-        self.headers
-            .insert(name.to_owned(), Header { fingerprint, value });
+        let mut header = Header::hidden(value);
+        if name.eq_ignore_ascii_case("host") {
+            value.clone_into(&mut header.fingerprint);
+        }
+        self.headers.insert(name.to_owned(), header);
+    }
+
+    /// Returns true if a response with `status` is a success. Unless the scenario names a status,
+    /// redirects count for applications, but not for the API.
+    pub fn accepts(&self, status: u16) -> bool {
+        match self.exchange.as_ref().and_then(|exchange| exchange.status) {
+            Some(expected) => status == expected,
+            None if self.to == Destination::Api => status < 300,
+            None => status < 400,
+        }
+    }
+
+    /// Returns the headers and other settings that tell this client from others with the same
+    /// destination. A journey's name is enough.
+    fn settings(&self) -> Vec<(&str, String)> {
+        let mut settings = Vec::new();
+        if self.journey.is_none() {
+            for (name, header) in &self.headers {
+                settings.push((name.as_str(), header.fingerprint.clone()));
+            }
+        }
+        for setting in self.exchange.iter().flat_map(|it| it.settings()) {
+            settings.push(setting);
+        }
+        settings
     }
 
     /// Returns a copy of this probe that runs in a pod on `node`.
@@ -164,9 +209,13 @@ impl Probe {
     }
 
     /// Returns the time between requests. Reused connections default to a lower rate, because they
-    /// either work or hang for many seconds.
+    /// either work or hang for many seconds. So do journeys, because each is several requests.
     pub fn interval(&self) -> Duration {
-        let default_rate = if self.is_reused { 1 } else { 4 };
+        let default_rate = if self.is_reused || self.journey.is_some() {
+            1
+        } else {
+            4
+        };
         Duration::from_secs(1) / self.rate.unwrap_or(default_rate)
     }
 }
@@ -213,6 +262,7 @@ impl ClientId {
             Self::ReusedApi(route, _) => route.metric_id(),
             Self::Probe(probe) => {
                 let mut id = match &probe.to {
+                    _ if let Some(journey) = &probe.journey => format!("journey:{}", journey.name),
                     Destination::Api => "api".to_owned(),
                     Destination::Http(address) | Destination::Tcp(address) => address.clone(),
                     Destination::Lookup(name) => format!("lookup:{name}"),
@@ -220,8 +270,8 @@ impl ClientId {
                     Destination::Site(site) => format!("tcp:{site}"),
                     Destination::AllSites => "sites".to_owned(),
                 };
-                let headers = probe.headers.iter();
-                id.extend(headers.map(|(name, header)| format!("+{name}={}", header.fingerprint)));
+                let settings = probe.settings().into_iter();
+                id.extend(settings.map(|(name, value)| format!("+{name}={value}")));
                 id.extend(probe.rate.map(|rate| format!("+rate={rate}")));
                 id.extend(probe.from.iter().map(|node| format!("@{node}")));
                 id
@@ -259,6 +309,14 @@ impl ClientId {
                 to: Destination::Site(site),
                 ..
             }) => Some(site),
+            _ => None,
+        }
+    }
+
+    /// Returns the journey that this client runs, if any.
+    pub fn journey(&self) -> Option<&Journey> {
+        match self {
+            Self::Probe(probe) => probe.journey.as_deref(),
             _ => None,
         }
     }
@@ -346,14 +404,15 @@ impl fmt::Display for ClientId {
 impl fmt::Display for Probe {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.to {
+            _ if let Some(journey) = &self.journey => write!(f, "the journey {}", journey.name)?,
             Destination::Api => f.write_str("the API")?,
             Destination::Http(address) | Destination::Tcp(address) => f.write_str(address)?,
             Destination::Lookup(name) => write!(f, "the lookup of {name}")?,
             Destination::Site(site) => site.fmt(f)?,
             Destination::AllSites => f.write_str("every site")?,
         }
-        for (name, header) in &self.headers {
-            write!(f, " ({name} {})", header.fingerprint)?;
+        for (name, value) in self.settings() {
+            write!(f, " ({name} {value})")?;
         }
         if let Some(rate) = self.rate {
             write!(f, " ({rate} per second)")?;
@@ -387,6 +446,41 @@ mod tests {
             assert_ne!(first, second);
             assert!(!first.contains("swordfish"), "{first}");
         }
+    }
+
+    #[test]
+    fn events_keep_the_identity_of_journeys_and_bodies_but_not_their_text() {
+        let plain = Probe::to(Destination::Http("http://master1/".to_owned()));
+        let script = JourneyScript {
+            command: "login swordfish".to_owned(),
+            ..JourneyScript::default()
+        };
+        let journey = Probe {
+            journey: Some(Box::new(Journey {
+                name: "login".to_owned(),
+                script: script.into(),
+            })),
+            ..plain.clone()
+        };
+        let post = Probe {
+            exchange: Some(Box::new(Exchange {
+                body: Some(Header::hidden("swordfish")),
+                status: Some(201),
+                ..Exchange::default()
+            })),
+            ..plain
+        };
+        let ids = [journey, post].map(|probe| {
+            let recorded = serde_json::to_string(&ClientId::Probe(probe)).unwrap();
+            assert!(!recorded.contains("swordfish"), "{recorded}");
+            serde_json::from_str::<ClientId>(&recorded)
+                .unwrap()
+                .metric_id()
+        });
+        assert_eq!(
+            ids,
+            ["journey:login", "http://master1/+body=#b9f1+status=201"]
+        );
     }
 
     #[test]

@@ -15,6 +15,9 @@ use ipnet::Ipv4Net;
 use crate::named::named;
 use crate::{Attachment, Layout, Machine, MachineName, NetworkPlugin, Role, Roles, Workload};
 
+/// The host name with which clients address the cluster's virtual IP.
+pub const VIRTUAL_IP: &str = "virtual-ip";
+
 /// The default private network. If it is already in use, the machines move to another one.
 pub const DEFAULT_NETWORK: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(172, 27, 11, 0), 24);
 
@@ -226,6 +229,14 @@ impl Cluster {
             return self.masters().next();
         }
         named
+    }
+
+    /// Returns the address for which `host` stands, if it names a machine or the virtual IP.
+    pub fn address_of(&self, host: &str) -> Option<Ipv4Addr> {
+        match self.machine_at(host) {
+            Some(machine) => Some(machine.ip),
+            None => self.virtual_ip.filter(|_| host == VIRTUAL_IP),
+        }
     }
 
     /// Returns the machines that run a load balancer and share the virtual IP, if any. Depending on

@@ -12,11 +12,13 @@
 )]
 
 pub mod client;
+mod loopback;
 pub mod probe;
 mod relay;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+pub use loopback::LoopbackPort;
 pub use relay::Relay;
 
 /// Locks a mutex, even if a task has panicked while holding it.

@@ -2,7 +2,7 @@
 
 use quorate_engine::scenario::LoadedScenario;
 use quorate_model::problem::Problem;
-use quorate_observers::client::{Driver, Kind};
+use quorate_observers::client::Driver;
 use quorate_syntax::Problems;
 
 /// Returns the scenario unchanged if `drivers` supports all of its database clients.
@@ -13,8 +13,8 @@ pub(crate) fn check(
     let yaml = &loaded.scenario.written;
     let mut problems = Problems::default();
     for spec in &loaded.scenario.clients {
-        if let Kind::Database(database) = &spec.kind
-            && let Err(Problem { message: what, fix }) = database.driver(drivers)
+        if let Some(protocol) = spec.kind.protocol()
+            && let Err(Problem { message: what, fix }) = protocol.driver(drivers)
         {
             let node = yaml
                 .get("clients")

@@ -98,6 +98,7 @@ pub use error::{Error, Result};
 pub use quorate_model::Service;
 pub use quorate_model::event::Verdict;
 pub use quorate_observers::client::{Client, Endpoint, Outcome, ReadError};
+pub use quorate_observers::probe::journey::{Visit, VisitResult};
 pub use quorate_steps::constructors::{
     Bandwidth, Certificate, Check, Clients, Containers, Except, Fault, Invariant, Load,
     MachinesOrPods, Peers, Percentage, Pods, Procedure, Rate, Requests, Size, Slowdown, Target,

@@ -5,7 +5,8 @@ use std::panic::Location;
 use std::path::PathBuf;
 
 use quorate_engine::TestRequest;
-use quorate_engine::scenario::{DeclaredClients, Fragment, TestDeclaration};
+use quorate_engine::scenario::{DeclaredClients, DeclaredJourney, Fragment, TestDeclaration};
+use quorate_observers::probe::journey::{JourneyClosure, Visit, VisitResult};
 use quorate_runner::{Link, Ready};
 use quorate_steps::constructors::{Clients, Fault, Invariant, Load, Procedure, kind};
 use tokio::sync::{mpsc, oneshot};
@@ -30,6 +31,7 @@ pub fn test(topology: &str) -> Test {
         images: Vec::new(),
         load: None,
         clients: Vec::new(),
+        journeys: Vec::new(),
         always: Vec::new(),
         announced: Vec::new(),
         finally: Vec::new(),
@@ -125,6 +127,44 @@ impl Test {
         self.declaration
             .clients
             .push(DeclaredClients::here(name, clients));
+        self
+    }
+
+    /// Implements the journey `name` with a closure instead of a command. An
+    /// [invariant](Self::always) names its site and its thresholds.
+    ///
+    /// Each call counts as one request, which fails if the closure returns an error, panics or times
+    /// out. Calls overlap, and run on the thread that observes the cluster, so they must not block.
+    ///
+    /// ```no_run
+    /// use std::time::Duration;
+    ///
+    /// use quorate::{Requests, Visit};
+    /// use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    /// use tokio::net::TcpStream;
+    ///
+    /// let ping = Requests::journey("ping").to_service("cache", 6379);
+    /// let test = quorate::test("stacked-3-workers")
+    ///     .workload("redis.yaml")
+    ///     .always(ping.outage_below(Duration::from_secs(30)))
+    ///     .journey("ping", async |visit: Visit| {
+    ///         let mut stream = TcpStream::connect((visit.host, visit.port)).await?;
+    ///         stream.write_all(b"PING\r\n").await?;
+    ///         assert_eq!(stream.read_u8().await?, b'+');
+    ///         Ok(())
+    ///     });
+    /// ```
+    #[track_caller]
+    pub fn journey<F: Future<Output = VisitResult> + Send + 'static>(
+        mut self,
+        name: &str,
+        run: impl Fn(Visit) -> F + Send + Sync + 'static,
+    ) -> Self {
+        self.declaration.journeys.push(DeclaredJourney {
+            name: name.to_owned(),
+            closure: JourneyClosure::new(run),
+            at: Location::caller(),
+        });
         self
     }
 

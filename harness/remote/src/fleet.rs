@@ -89,6 +89,11 @@ impl Fleet {
         self.cluster.virtual_ip
     }
 
+    /// Returns a private directory with a short path, which is removed with the fleet's machines.
+    pub fn scratch(&self) -> &Path {
+        &self.sockets
+    }
+
     /// Returns the directory that holds each machine's OpenSSH configuration, `NAME.conf`.
     pub fn logins(&self) -> &Path {
         &self.logins

@@ -4,6 +4,7 @@
 //! Each process gets its own process group, so Ctrl-C in a terminal reaches only Quorate. If
 //! Quorate ends, so do its children and their descendants, on Linux.
 
+mod descendants;
 mod error;
 mod group;
 mod pipe;
@@ -22,6 +23,7 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
+use descendants::Descendants;
 pub use error::ProcessError;
 use group::{Group, TerminateOnDrop};
 use pipe::Pipe;
@@ -50,6 +52,7 @@ pub struct Command {
     stdin: Option<Input>,
     deadline: Duration,
     kills_leftovers: bool,
+    is_confined: bool,
     log: Option<PathBuf>,
     on_line: Option<OnLine>,
     label: Option<String>,
@@ -153,6 +156,13 @@ impl Command {
         self
     }
 
+    /// Prepares a command that runs over and over. Its timeout is exact, even on a slow host, and
+    /// its background processes end with it. If it is terminated or Quorate ends, so do its daemons.
+    pub fn confined(mut self, deadline: Duration) -> Self {
+        self.is_confined = true;
+        self.timeout(deadline).kill_leftovers()
+    }
+
     /// Appends stdout and stderr to a file, with a timestamp on each line and secrets masked.
     pub fn log(mut self, path: impl Into<PathBuf>) -> Self {
         self.log = Some(path.into());
@@ -239,12 +249,14 @@ impl Command {
         }
         let mut stdout = Pipe::default();
         let mut stderr = Pipe::default();
-        let command = self
+        let mut command = self
             .prepare(&mut stdout, &mut stderr)
             .map_err(|source| self.output_error(source))?;
+        let descendants = self.is_confined.then(|| Descendants::mark(&mut command));
         let group = Group::spawn(command).map_err(|source| self.start_error(source))?;
         Ok(Running {
             group: Arc::new(group),
+            descendants,
             stdout,
             stderr,
         })
@@ -257,8 +269,13 @@ impl Command {
     ) -> Result<Output, ProcessError> {
         let failed = |source| self.output_error(source);
         let ended = self.wait_or_terminate(&mut running, &cancel).await;
-        if ended.is_err() {
+        if ended.is_err() || self.is_confined {
             running.group.kill();
+        }
+        if let Some(descendants) = running.descendants
+            && !matches!(ended, Ok(ProcessEnd::Exited))
+        {
+            _ = tokio::task::spawn_blocking(move || descendants.kill()).await;
         }
         let status = running.group.reap().await.map_err(failed)?;
         let ended = ended.map_err(failed)?;
@@ -313,6 +330,9 @@ impl Command {
 
     /// Returns the timeout, extended on a slow host.
     fn limit(&self) -> Duration {
+        if self.is_confined {
+            return self.deadline;
+        }
         self.deadline
             .saturating_add(MINUTE * (timeout_multiplier() - 1))
     }
@@ -392,6 +412,8 @@ enum ProcessEnd {
 /// A running process and its output so far.
 struct Running {
     group: Arc<Group>,
+    /// Set for a [confined](Command::confined) command.
+    descendants: Option<Descendants>,
     stdout: Pipe,
     stderr: Pipe,
 }

@@ -24,6 +24,7 @@ const VARIABLES: [&str; 6] = [
     "HTTPS_PROXY",
     "NO_PROXY",
 ];
+const LOOPBACK: [&str; 2] = ["localhost", "127.0.0.1"];
 
 /// Returns the comma-separated names of the proxy variables that are set, so that `sudo` can be
 /// told to preserve them.
@@ -43,9 +44,38 @@ pub fn bypass(cluster: &Cluster) -> [(String, String); 2] {
     if hosts.iter().any(|host| host == "*") {
         return names.map(|name| (name.to_owned(), "*".to_owned()));
     }
-    hosts.extend(["localhost", "127.0.0.1"].map(str::to_owned));
+    hosts.extend(LOOPBACK.map(str::to_owned));
     // Some programs do not support CIDR notation, so list each machine too.
     hosts.push(cluster.network.to_string());
+    hosts.extend(hosts_of(cluster));
+    hosts.retain(|host| !host.is_empty());
+    names.map(|name| (name.to_owned(), hosts.join(",")))
+}
+
+/// Returns a `no_proxy` value that exempts only the host itself and the API of `cluster`.
+pub fn host_and_api(cluster: &Cluster) -> String {
+    let api = hosts_of(cluster).into_iter();
+    let api = api.map(|host| format!("{host}:{}", cluster.api_port));
+    Vec::from_iter(LOOPBACK.map(str::to_owned).into_iter().chain(api)).join(",")
+}
+
+/// Returns the variables that make a process on the host send its requests to the proxy at `url`,
+/// except for those to the hosts in `exempt`.
+pub fn through(url: &str, exempt: &str) -> Vec<(String, String)> {
+    let variables = VARIABLES.map(|name| {
+        let is_exemption = name.eq_ignore_ascii_case("no_proxy");
+        let value = if is_exemption { exempt } else { url };
+        (name.to_owned(), value.to_owned())
+    });
+    let mut variables = variables.to_vec();
+    // Node.js ignores the other variables without this one.
+    variables.push(("NODE_USE_ENV_PROXY".to_owned(), "1".to_owned()));
+    variables
+}
+
+/// Returns the names and addresses of the cluster's machines and API.
+fn hosts_of(cluster: &Cluster) -> Vec<String> {
+    let mut hosts = Vec::new();
     for machine in cluster.machines.values() {
         hosts.extend([machine.ip.to_string(), machine.name.to_string()]);
     }
@@ -54,8 +84,7 @@ pub fn bypass(cluster: &Cluster) -> [(String, String); 2] {
         .attachment()
         .and_then(|attachment| attachment.api.as_ref()?.parse::<Uri>().ok());
     hosts.extend(api.as_ref().and_then(Uri::host).map(str::to_owned));
-    hosts.retain(|host| !host.is_empty());
-    names.map(|name| (name.to_owned(), hosts.join(",")))
+    hosts
 }
 
 /// Loads a context, by default the current one, with the proxy that kubectl would use: the

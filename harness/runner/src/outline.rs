@@ -7,6 +7,7 @@ use quorate_builder::recipe::{LoadBalancer, Recipe};
 use quorate_engine::scenario::{Action, Scenario, Step};
 use quorate_model::gap::{LOST_WRITES, RECOVERY};
 use quorate_model::text::{format_duration, format_size};
+use quorate_model::{ClientId, Journey};
 use quorate_observers::client::ClientSpec;
 use quorate_steps::fault;
 use quorate_steps::fault::Changes;
@@ -151,6 +152,24 @@ fn waivers(scenario: &Scenario) -> Vec<String> {
     each.collect()
 }
 
+/// Describes a client, if it is a journey.
+fn journey(client: &ClientId) -> Option<String> {
+    let Journey { name, script } = client.journey()?;
+    let site = client.site().map(ToString::to_string);
+    let mut line = format!(
+        "{name}: `{}` every {}, from {} to {}, killed after {}",
+        quorate_syntax::command::title(&script.command),
+        format_duration(client.probe()?.interval()),
+        client.machine().map_or("this host", |node| node.as_str()),
+        site.as_deref().unwrap_or(client.address()),
+        format_duration(script.timeout),
+    );
+    for (variable, secret) in &script.env {
+        line += &format!("; ${variable} is {secret}");
+    }
+    Some(line)
+}
+
 fn firewall(recipe: &Recipe) -> String {
     let allowed: Vec<_> = recipe
         .allowed_egress
@@ -195,6 +214,8 @@ impl fmt::Display for Outline<'_> {
         write_section(f, "sites", &self.sites)?;
         let clients = scenario.clients.iter().map(writer);
         write_section(f, "clients", &Vec::from_iter(clients))?;
+        let journeys = scenario.required_clients().into_iter().filter_map(journey);
+        write_section(f, "journeys", &Vec::from_iter(journeys))?;
         write_section(f, "created in your cluster", &self.creates)?;
         let always = scenario.always.iter();
         let always = always.map(|always| format!("{always} (line {})", always.line));

@@ -1,26 +1,28 @@
 //! The `clients` section of a scenario, which declares clients that write to the user's
 //! applications throughout the run. The clients themselves are in `quorate_observers::client`.
 
+use std::net::Ipv4Addr;
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use http::Uri;
-use quorate_model::source::Place;
 use quorate_model::text::{format_duration, quoted};
-use quorate_model::{DEFAULT_NAMESPACE, Object, WorkloadPart};
+use quorate_model::{Destination, SiteProbe, VIRTUAL_IP};
 use quorate_observers::client::{
-    Address, Client, ClientSpec, Database, Endpoint, Factory, Kind, Protocol, SecretKey,
+    Address, Client, ClientSpec, Database, Endpoint, Factory, Kind, Protocol,
 };
 use quorate_syntax::command::CommandLocation;
 use quorate_syntax::table::{Fields, TableUnion};
 use quorate_syntax::{
-    Field, Node, Problems, Scope, Table, at_most, command, did_you_mean, duration, name, number,
-    number_schema, target, text, text_schema,
+    Field, Node, Problems, Scope, Table, at_most, command, duration, name, number, number_schema,
+    target, text, text_schema,
 };
 use serde_json::{Value as Json, json};
 
+use crate::check::app::{check_virtual_ip, decode_destination};
 use crate::check::clients::decode_from;
-use crate::constructors;
+use crate::workload_objects::check_service;
+use crate::{constructors, secret_key};
 
 const MAX_APPLICATIONS: usize = 10;
 /// The maximum length of an application name. It must fit into a table name together with the run
@@ -36,6 +38,30 @@ const ADDRESS: Field = Field::optional(
     "Host and port of the application, passed to the client as `$HOST` and `$PORT`",
     text_schema,
 );
+/// The keys that name a site instead of `address`.
+const SITE: [Field; 4] = [
+    Field::optional(
+        "ingress: shop",
+        "Ingress that a custom client connects to instead of `address`, as `NAME` or \
+         `NAMESPACE/NAME`",
+        name::object_schema,
+    ),
+    Field::optional(
+        "httproute: shop",
+        "Like `ingress`, for a Gateway API HTTPRoute",
+        name::object_schema,
+    ),
+    Field::optional(
+        "service: kv",
+        "Like `ingress`, for a LoadBalancer or NodePort Service",
+        name::object_schema,
+    ),
+    Field::optional(
+        "port: 7000",
+        "Port or node port of `service`. Default: the first suitable one",
+        || number_schema(1, 65_535),
+    ),
+];
 const COMMON: [Field; 5] = [
     Field::optional(
         "read-address: db-ro.default.svc:5432",
@@ -50,7 +76,7 @@ const COMMON: [Field; 5] = [
     Field::optional(
         "password: { secret: db-app }",
         "Secret that contains the password. A custom client receives it as `$PASSWORD`",
-        || PASSWORD.schema(),
+        || secret_key::PASSWORD.table.schema(),
     ),
     Field::optional(
         "rate: 200",
@@ -65,32 +91,16 @@ const COMMON: [Field; 5] = [
     ),
 ];
 
-static PASSWORD: Table = Table {
-    display_name: "`password`",
-    fields: &[
-        Field::required(
-            "secret: db-app",
-            "Name of the Secret. Outside the `default` namespace, write `NAMESPACE/NAME`",
-            name::object_schema,
-        ),
-        Field::optional(
-            "key: redis-password",
-            "Key of the password within the Secret. Default: `password`",
-            text_schema,
-        ),
-    ],
-};
-
 static CLIENTS: LazyLock<TableUnion> = LazyLock::new(|| {
     let postgres = Field::required(
         "postgres: postgres://app@db-rw.default.svc/app",
-        "URL of a PostgreSQL database in which the user may create a table",
-        text_schema,
+        "URL of a PostgreSQL database in which the user may create a table, or the Secret that contains it",
+        url_schema,
     );
     let redis = Field::required(
         "redis: redis://cache.default.svc",
-        "URL of a Redis or Valkey server",
-        text_schema,
+        "URL of a Redis or Valkey server, or the Secret that contains it",
+        url_schema,
     );
     let sentinel = Field::optional(
         "sentinel: mymaster",
@@ -102,7 +112,8 @@ static CLIENTS: LazyLock<TableUnion> = LazyLock::new(|| {
         "Command that starts a custom client. It runs on the host, in the scenario's directory",
         text_schema,
     );
-    let kinds: [&[Field]; 3] = [&[postgres], &[redis, sentinel], &[command, ADDRESS]];
+    let custom = [&[command, ADDRESS][..], &SITE].concat();
+    let kinds: [&[Field]; 3] = [&[postgres], &[redis, sentinel], &custom];
     let table = |own: &[Field]| Table {
         display_name: "a client",
         fields: [own, &COMMON].concat().leak(),
@@ -113,6 +124,10 @@ static CLIENTS: LazyLock<TableUnion> = LazyLock::new(|| {
         tables: kinds.map(table).into(),
     }
 });
+
+fn url_schema() -> Json {
+    json!({ "anyOf": [text_schema(), secret_key::URL.table.schema()] })
+}
 
 /// Returns the JSON Schema of `clients`.
 pub fn schema() -> Json {
@@ -166,16 +181,23 @@ fn decode_one(
     let from = fields.read("from", problems, |node, problems| {
         decode_from(node, scope, problems)
     });
-    let password = fields.read("password", problems, decode_password);
+    let password = fields.read("password", problems, |node, problems| {
+        secret_key::PASSWORD.decode(node, scope, problems)
+    });
     let rate = fields.read("rate", problems, |node, problems| {
         number(node, 1, MAX_WRITES, problems)
     });
     let timeout = fields.read("timeout", problems, duration::decode);
-    let (kind, address) = decode_kind(key, &fields, problems)?;
+    let (kind, address) = decode_kind(key, &fields, scope, problems)?;
+    let site = match kind {
+        Kind::Command(..) => decode_site(&fields, scope, problems)?,
+        _ => None,
+    };
     let spec = ClientSpec {
         name: name.to_owned(),
         kind,
         address,
+        site,
         read_address: fields.read("read-address", problems, decode_address),
         from: from.unwrap_or_default(),
         rate: rate.unwrap_or(DEFAULT_WRITES),
@@ -190,6 +212,9 @@ fn decode_one(
         .into_iter()
         .filter_map(|(spec, at)| Some((spec, &at?.place)))
     {
+        if let Some(address) = &spec.address {
+            check_virtual_ip(&address.host, at, scope, problems)?;
+        }
         if let Some((problem, fix)) = cannot_reach(spec, fields.get("from").is_some(), scope) {
             problems.error(at, problem).fix(fix);
             break;
@@ -198,27 +223,19 @@ fn decode_one(
             check_service(address, at, scope, problems);
         }
     }
-    if let Some((secret, at)) = spec.password.as_ref().zip(node.get("password")) {
-        check_exists(
-            &Object::core("Secret", &secret.namespace, &secret.name),
-            &at.place,
-            scope,
-            problems,
-        );
-    }
     Some(spec)
 }
 
 fn decode_kind(
     key: &'static str,
     fields: &Fields<'_>,
+    scope: &Scope,
     problems: &mut Problems,
 ) -> Option<(Kind, Option<Address>)> {
     let node = fields.get(key)?;
-    let value = text(node, problems)?;
-    let (protocol, example) = match key {
-        "postgres" => (Protocol::Postgres, "postgres://USER@HOST:5432/DATABASE"),
-        "redis" => (Protocol::Redis, "redis://HOST:6379"),
+    let protocol = match key {
+        "postgres" => Protocol::Postgres,
+        "redis" => Protocol::Redis,
         _ => {
             let kind = Kind::Command(
                 command::decode(node, CommandLocation::OnHost, problems)?,
@@ -230,17 +247,44 @@ fn decode_kind(
             };
         }
     };
-    let Some((mut database, address)) = Database::parse(protocol, value) else {
-        let fix = format!("write `{example}`, with one host and no other settings");
+    let mut sentinel = None;
+    if protocol == Protocol::Redis {
+        sentinel = fields.read("sentinel", problems, text).map(str::to_owned);
+    }
+    if node.entries().is_some() {
+        let kind = Kind::SecretUrl {
+            protocol,
+            url: secret_key::URL.decode(node, scope, problems)?,
+            sentinel,
+        };
+        return Some((kind, None));
+    }
+    let Some((mut database, address)) = Database::parse(protocol, text(node, problems)?) else {
+        let form = protocol.url_form();
+        let fix = format!("write `{form}`, with one host and no other settings");
         problems
             .error(&node.place, "invalid or unsupported database URL")
             .fix(fix);
         return None;
     };
-    if protocol == Protocol::Redis {
-        database.sentinel = fields.read("sentinel", problems, text).map(str::to_owned);
-    }
+    database.sentinel = sentinel;
     Some((Kind::Database(database), Some(address)))
+}
+
+/// Decodes the site of a custom client. The inner `None` means that it names no site.
+fn decode_site(
+    fields: &Fields<'_>,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Option<SiteProbe>> {
+    if SITE.iter().all(|field| fields.get(field.name).is_none()) {
+        return Some(None);
+    }
+    let custom = CLIENTS.tables.last()?;
+    match decode_destination(custom, fields, scope, problems)? {
+        Destination::Site(site) => Some(Some(site)),
+        _ => None,
+    }
 }
 
 fn decode_address(node: &Node, problems: &mut Problems) -> Option<Address> {
@@ -257,30 +301,8 @@ fn decode_address(node: &Node, problems: &mut Problems) -> Option<Address> {
     })
 }
 
-fn decode_password(node: &Node, problems: &mut Problems) -> Option<SecretKey> {
-    let fields = PASSWORD.open(node, problems)?;
-    let key = fields.read("key", problems, |node, problems| {
-        let fix = "write a key of the Secret, such as `password`";
-        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        node.parse("a key", fix, problems, |key| {
-            key.chars().all(is_allowed).then_some(key)
-        })
-    });
-    let secret = fields.read("secret", problems, |node, problems| {
-        name::decode_object(node, "Secret", problems)
-    })?;
-    let (namespace, name) = secret
-        .split_once('/')
-        .unwrap_or((DEFAULT_NAMESPACE, &secret));
-    Some(SecretKey {
-        namespace: namespace.to_owned(),
-        name: name.to_owned(),
-        key: key.unwrap_or("password").to_owned(),
-    })
-}
-
 /// Returns an error message and a fix if the clients cannot reach their application.
-fn cannot_reach(
+pub fn cannot_reach(
     spec: &ClientSpec,
     has_from: bool,
     scope: &Scope,
@@ -288,7 +310,8 @@ fn cannot_reach(
     let Some(address) = &spec.address else {
         let problem = "a custom client with `from` requires `address`".to_owned();
         let fix = "add `address: NAME.NAMESPACE.svc:PORT`, and connect to `$HOST` and `$PORT`";
-        return has_from.then_some((problem, fix));
+        let is_custom = spec.kind.protocol().is_none();
+        return (has_from && is_custom && spec.site.is_none()).then_some((problem, fix));
     };
     let host = quoted(&address.host);
     let uses_sentinel = match &spec.kind {
@@ -297,7 +320,12 @@ fn cannot_reach(
         }
         _ => None,
     };
-    let is_inside = address.is_in_cluster() || scope.has_machine(&address.host);
+    // Without a known network, the address is verified when the clients start.
+    let is_in_network = |ip: Ipv4Addr| scope.network.is_none_or(|network| network.contains(&ip));
+    let is_inside = address.is_in_cluster()
+        || scope.has_machine(&address.host)
+        || address.host == VIRTUAL_IP
+        || address.host.parse().is_ok_and(is_in_network);
     if address.is_in_cluster() && address.service().or(address.service_of_pod()).is_none() {
         Some((
             format!("{host} lacks a namespace"),
@@ -320,70 +348,12 @@ fn cannot_reach(
         ))
     } else if scope.complete && !scope.is_existing_cluster && !is_inside {
         // Never write to what could be the user's production database.
-        let fix = "write `NAME.NAMESPACE.svc` for a Service, or the name of a machine";
+        let fix =
+            "write `NAME.NAMESPACE.svc` for a Service, the name of a machine, or `virtual-ip`";
         Some((format!("{host} is not in the test cluster"), fix))
     } else {
         None
     }
-}
-
-/// Reports an address whose Service or port is missing from the scenario's manifests.
-fn check_service(address: &Address, place: &Place, scope: &Scope, problems: &mut Problems) {
-    // A pod can listen on ports that its Service does not list.
-    if let Some((namespace, name)) = address.service_of_pod() {
-        let service = Object::core("Service", namespace, name);
-        return check_exists(&service, place, scope, problems);
-    }
-    let Some((namespace, name)) = address.service() else {
-        return;
-    };
-    let service = Object::core("Service", namespace, name);
-    check_exists(&service, place, scope, problems);
-    let parts = scope.workload.iter().flat_map(|workload| &workload.parts);
-    let all = parts
-        .filter_map(WorkloadPart::manifest)
-        .flat_map(|manifest| &manifest.ports);
-    let ports = Vec::from_iter(
-        all.filter(|(of, _)| *of == service)
-            .map(|(_, port)| port.to_string()),
-    );
-    if !ports.is_empty() && !ports.contains(&address.port.to_string()) {
-        problems
-            .error(
-                place,
-                format!("the Service `{name}` has no port {}", address.port),
-            )
-            .fix(format!("use one of its ports: {}", ports.join(", ")));
-    }
-}
-
-/// Reports an object that the scenario's manifests do not create.
-fn check_exists(object: &Object, place: &Place, scope: &Scope, problems: &mut Problems) {
-    let Some(workload) = scope
-        .workload
-        .as_ref()
-        .filter(|workload| !workload.has_unknown_objects() && !scope.is_existing_cluster)
-    else {
-        return;
-    };
-    let known = workload.names(&object.kind);
-    let name = object.qualified_name();
-    if known.contains(&name) {
-        return;
-    }
-    let problem = format!("the workload has no {} {}", object.kind, quoted(&name));
-    let fix = did_you_mean(&name, known.iter().map(String::as_str));
-    // The object could still be created by a command, or by a pod with permissions.
-    let may_appear = scope.runs
-        || workload
-            .objects()
-            .any(|object| object.kind.ends_with("RoleBinding"));
-    if may_appear {
-        problems.warning(place, problem)
-    } else {
-        problems.error(place, problem)
-    }
-    .fix(fix.unwrap_or_else(|| "add a manifest that creates it to `workload`".to_owned()));
 }
 
 impl constructors::Clients {
@@ -443,6 +413,49 @@ impl constructors::Clients {
         }
     }
 
+    /// Like [`postgres`](Self::postgres), with the URL from `key` in a Secret.
+    ///
+    /// YAML: `postgres: { secret: db-app, key: uri }`
+    pub fn postgres_from_secret(secret: &str, key: &str) -> Self {
+        Self::of(json!({ "postgres": { "secret": secret, "key": key } }))
+    }
+
+    /// Like [`redis`](Self::redis), with the URL from `key` in a Secret.
+    ///
+    /// YAML: `redis: { secret: cache, key: url }`
+    pub fn redis_from_secret(secret: &str, key: &str) -> Self {
+        Self::of(json!({ "redis": { "secret": secret, "key": key } }))
+    }
+
+    /// Connects custom clients to an Ingress instead of their address. They follow the Ingress when
+    /// its address moves.
+    ///
+    /// YAML: `{ command: cat, ingress: shop }`
+    pub fn ingress(self, name: &str) -> Self {
+        self.at_site("ingress", name)
+    }
+
+    /// Like [`ingress`](Self::ingress), for a Gateway API HTTPRoute.
+    ///
+    /// YAML: `{ command: cat, httproute: shop }`
+    pub fn http_route(self, name: &str) -> Self {
+        self.at_site("httproute", name)
+    }
+
+    /// Like [`ingress`](Self::ingress), for a port of a LoadBalancer or NodePort Service.
+    ///
+    /// YAML: `{ command: cat, service: kv, port: 7000 }`
+    pub fn service(self, name: &str, port: u16) -> Self {
+        self.at_site("service", name).with("port", port)
+    }
+
+    fn at_site(mut self, kind: &str, name: &str) -> Self {
+        if let Some(settings) = self.settings.as_object_mut() {
+            settings.remove("address");
+        }
+        self.with(kind, name)
+    }
+
     /// Runs one client on each of these nodes. The default is a single client on the host.
     ///
     /// YAML: `{ redis: "redis://cache.default.svc", from: workers }`
@@ -495,6 +508,11 @@ mod tests {
             Clients::redis("redis://master1:30379"),
             Clients::sentinel("redis://master1:26379", "mymaster", Target::Workers),
             Clients::command("cat", "master1:30700"),
+            Clients::postgres_from_secret("db-app", "uri"),
+            Clients::redis_from_secret("cache", "url"),
+            Clients::command("cat", "").ingress("shop"),
+            Clients::command("cat", "").http_route("shop"),
+            Clients::command("cat", "").service("kv", 7000),
             Clients::redis("redis://cache.default.svc").from(Target::Workers),
             redis().read_address("master2:6379"),
             redis().password_from("cache", "password"),

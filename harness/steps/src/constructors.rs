@@ -8,6 +8,7 @@
 //! module of each fault, check and step.
 
 mod clients;
+mod journey;
 pub mod kind;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -17,4 +17,6 @@ pub mod constructors;
 pub mod fault;
 pub mod load;
 pub mod procedure;
+mod secret_key;
 pub mod upgrade;
+mod workload_objects;

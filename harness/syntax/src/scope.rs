@@ -10,7 +10,7 @@ use quorate_model::{
     ClientId, MachineName, Manifest, Role, Roles, Service, Target, Workload, WorkloadPart,
 };
 
-use crate::{Problems, did_you_mean, listed};
+use crate::{MapEntry, Problems, did_you_mean, listed};
 
 /// The context against which steps are validated.
 ///
@@ -32,6 +32,8 @@ pub struct Scope {
     pub network: Option<Ipv4Net>,
     /// Whether each worker has a local load balancer.
     pub balancers_on_workers: bool,
+    /// Whether the cluster is known to have no virtual IP.
+    pub lacks_virtual_ip: bool,
     /// The load balancer service (HAProxy or nginx), if Quorate builds the cluster.
     pub balancer: Option<Service>,
     /// The combined workload of the topology and the scenario.
@@ -42,6 +44,8 @@ pub struct Scope {
     pub runs: bool,
     /// The clients of each application, by application name.
     pub clients: BTreeMap<String, Vec<ClientId>>,
+    /// The keys that define each journey, by its name.
+    pub journeys: BTreeMap<String, Vec<MapEntry>>,
     /// The selection names that steps define with `as`.
     pub selections: Vec<(String, Place)>,
     /// The selections that have already been resolved, by name. The key `None` is the latest. Only

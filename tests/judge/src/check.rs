@@ -111,7 +111,9 @@ impl Query<'_> {
     pub(crate) fn samples(&self, check: &Json) -> Option<Samples> {
         let (key, _) = CHECKS.into_iter().find(|entry| !check[entry.0].is_null())?;
         let check = match key {
-            "api" | "writes" | "http" | "tcp" | "lookup" => &client_keys(key, &check[key]),
+            "api" | "writes" | "http" | "tcp" | "lookup" | "journey" => {
+                &client_keys(key, &check[key])
+            }
             _ => check,
         };
         let keyword = text(&check["is"]);
@@ -137,7 +139,7 @@ impl Query<'_> {
                 true,
             ),
             ("api", _) if !check["on"].is_null() => (self.states(key, check)?, false),
-            ("api" | "writes" | "http" | "tcp" | "lookup" | "sites", _) => {
+            ("api" | "writes" | "http" | "tcp" | "lookup" | "sites" | "journey", _) => {
                 (self.requests(key, check)?, true)
             }
             // Whether an outage can end by itself is a matter of diagnosis, which the judge lacks.
@@ -377,7 +379,7 @@ fn client_keys(subject: &str, value: &Json) -> Json {
     let mut keys = match subject {
         _ if value.is_object() => value.clone(),
         "api" | "writes" | "sites" => json!({ "is": value }),
-        "lookup" => json!({ "name": value }),
+        "lookup" | "journey" => json!({ "name": value }),
         _ => json!({ "address": value }),
     };
     if keys["is"].is_null() {

@@ -7,12 +7,13 @@ use jiff::SignedDuration;
 use serde_json::Value as Json;
 
 /// Threshold keys, grouped by subject, in the order in which the engine evaluates them.
-pub const THRESHOLDS: [(&str, &[&str]); 8] = [
+pub const THRESHOLDS: [(&str, &[&str]); 9] = [
     ("api", REQUEST_THRESHOLDS),
     ("http", REQUEST_THRESHOLDS),
     ("tcp", REQUEST_THRESHOLDS),
     ("lookup", REQUEST_THRESHOLDS),
     ("sites", REQUEST_THRESHOLDS),
+    ("journey", REQUEST_THRESHOLDS),
     (
         "writes",
         &[
@@ -31,7 +32,7 @@ pub const THRESHOLDS: [(&str, &[&str]); 8] = [
 const REQUEST_THRESHOLDS: &[&str] = &["outage-below", "error-rate-below", "latency-p99-below"];
 
 /// Keys that select the clients to which a threshold applies.
-pub const CLIENT_KEYS: [&str; 16] = [
+pub const CLIENT_KEYS: [&str; 24] = [
     "namespace",
     "rate",
     "headers",
@@ -48,11 +49,19 @@ pub const CLIENT_KEYS: [&str; 16] = [
     "port",
     "ca",
     "insecure",
+    "method",
+    "body",
+    "status",
+    "contains",
+    "run",
+    "host",
+    "env",
+    "timeout",
 ];
 
 /// Every check and its keywords. `pods` must come last, because other checks also have a `pods`
 /// key.
-pub const CHECKS: [(&str, &[&str]); 23] = [
+pub const CHECKS: [(&str, &[&str]); 24] = [
     ("not", &[]),
     ("api", &["reachable", "unreachable", "balanced"]),
     ("writes", &["acknowledged", "stopped", "present"]),
@@ -60,6 +69,7 @@ pub const CHECKS: [(&str, &[&str]); 23] = [
     ("tcp", &[]),
     ("lookup", &[]),
     ("sites", &["reachable", "unreachable"]),
+    ("journey", &[]),
     ("outages", &["over"]),
     ("nodes", &["ready"]),
     ("node", &[]),

@@ -19,6 +19,7 @@ mod evidence;
 mod faults;
 mod images;
 mod interrupt;
+mod journeys;
 mod kubeadm;
 mod library;
 mod misconfigured;
@@ -54,6 +55,7 @@ fn main() {
         reuse::cases(),
         images::cases(),
         interrupt::cases(),
+        journeys::cases(),
         kubeadm::cases(),
         library::cases(),
         tampering::cases(),

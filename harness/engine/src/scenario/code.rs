@@ -8,6 +8,8 @@ use std::time::Duration;
 use quorate_model::source::{Place, Source};
 use quorate_model::text::format_duration;
 use quorate_observers::client::{Factory, Kind};
+use quorate_observers::probe::journey::JourneyClosure;
+use quorate_steps::check::journey;
 use quorate_steps::constructors::{Check, Clients, factory_of, json_of, merged};
 use quorate_syntax::{MapEntry, Node, Problems, Resolver, Value, finish, known_failure};
 use serde::Serialize;
@@ -36,6 +38,8 @@ pub struct TestDeclaration {
     pub images: Vec<Fragment>,
     /// The clients of each application.
     pub clients: Vec<DeclaredClients>,
+    /// The journeys that the test implements.
+    pub journeys: Vec<DeclaredJourney>,
     /// The invariants.
     pub always: Vec<Fragment>,
     /// Steps declared in advance because they affect how the cluster is built, such as `upgrade`.
@@ -68,15 +72,27 @@ impl DeclaredClients {
     }
 }
 
+/// A journey that a Rust test implements with a closure.
+#[derive(Debug, Clone)]
+pub struct DeclaredJourney {
+    /// The name by which an invariant refers to the journey.
+    pub name: String,
+    /// The closure that runs in place of a command.
+    pub closure: JourneyClosure,
+    /// The call site in the test.
+    pub at: &'static Location<'static>,
+}
+
 impl TestDeclaration {
     /// Converts the declaration to a scenario called `name`.
     ///
     /// # Errors
     /// Returns all errors and warnings if the declaration or its topology is invalid.
     pub fn load(&self, name: &str, resolver: &dyn Resolver) -> Result<LoadedScenario, Problems> {
-        let node = self.node();
-        let decode =
-            |problems: &mut Problems| decode_scenario(&node, StepSource::Test, resolver, problems);
+        let decode = |problems: &mut Problems| {
+            let node = self.with_placeholder_commands(problems)?.node();
+            decode_scenario(&node, StepSource::Test, resolver, problems)
+        };
         let (mut scenario, warnings) = finish(decode)?;
         name.clone_into(&mut scenario.name);
         for (spec, written) in scenario.clients.iter_mut().zip(&self.clients) {
@@ -84,7 +100,32 @@ impl TestDeclaration {
                 spec.kind = Kind::Rust(factory.clone());
             }
         }
+        for DeclaredJourney { name, closure, .. } in &self.journeys {
+            scenario.closures.insert(name.clone(), closure.clone());
+        }
         Ok(LoadedScenario { scenario, warnings })
+    }
+
+    /// Gives each closure's journey the `run` key that the decoder requires. It never runs.
+    fn with_placeholder_commands(&self, problems: &mut Problems) -> Option<Self> {
+        let mut declaration = self.clone();
+        for DeclaredJourney { name, at, .. } in &self.journeys {
+            let invariants = declaration.always.iter_mut();
+            let mut journeys = invariants.filter_map(|always| always.value.get_mut(journey::KEY));
+            match journeys.find(|journey| journey["name"] == *name) {
+                Some(journey) if journey.get("run").is_none() => journey["run"] = json!("false"),
+                _ => {
+                    problems
+                        .error(&place(at), format!("no invariant uses the closure of `{name}`"))
+                        .fix(format!(
+                            "add `.always(Requests::journey(\"{name}\").to_ingress(…).outage_below(…))`, \
+                             without `run`"
+                        ));
+                    return None;
+                }
+            }
+        }
+        Some(declaration)
     }
 
     /// Builds the node tree of the equivalent scenario file.

@@ -1,13 +1,13 @@
 //! Loads scenario files. Topologies are passed to a [`Resolver`], which returns the cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
 
 use quorate_model::source::Source;
 use quorate_model::{Cluster, Requirements, Role};
-use quorate_steps::check::invariant;
+use quorate_steps::check::{invariant, journey};
 use quorate_steps::procedure::Procedure;
 use quorate_steps::{clients, load};
 use quorate_syntax::accept;
@@ -265,6 +265,9 @@ pub fn decode_scenario(
         .unwrap_or_default();
     scope.selections = steps.iter().flat_map(target::selections).collect();
     scope.runs = steps_from != StepSource::File || steps.iter().any(has_commands);
+    scope.lacks_virtual_ip = cluster.as_ref().is_some_and(|it| it.virtual_ip.is_none());
+    let uses = fields.get("always").into_iter().chain(steps);
+    uses.for_each(|node| journey::declare(node, &mut scope));
     let own_workload = own_workload.unwrap_or_default();
     let clients = fields.read("clients", problems, |node, problems| {
         clients::decode(node, &mut scope, problems)
@@ -302,6 +305,7 @@ pub fn decode_scenario(
         cluster: cluster?,
         workload: own_workload,
         clients: clients.unwrap_or_default(),
+        closures: BTreeMap::new(),
         load: load.unwrap_or_default(),
         always: always.unwrap_or_default(),
         steps: steps?,
@@ -359,6 +363,10 @@ fn literal_addresses(scenario: &Scenario) -> BTreeSet<Ipv4Addr> {
         .iter()
         .flat_map(|app| addresses_in(app.address()))
         .collect();
+    for client in &scenario.clients {
+        let servers = client.address.iter().chain(&client.read_address);
+        addresses.extend(servers.flat_map(|server| addresses_in(&server.host)));
+    }
     let mut scripts = BTreeSet::new();
     for step in scenario.steps.iter().chain(&scenario.finally) {
         if let Some(fault) = step.custom_fault() {

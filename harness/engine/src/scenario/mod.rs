@@ -11,14 +11,14 @@ pub(crate) mod lost_writes;
 mod shipped;
 mod step;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub use cluster::load_cluster;
 pub(crate) use code::place;
-pub use code::{DeclaredClients, Fragment, TestDeclaration};
+pub use code::{DeclaredClients, DeclaredJourney, Fragment, TestDeclaration};
 pub use file::{
     LoadedScenario, SCENARIO, decode_scenario, is_topology, load, load_text, load_topology, schema,
     validate,
@@ -34,6 +34,7 @@ use quorate_model::{
 };
 use quorate_observers::client::ClientSpec;
 use quorate_observers::probe::ObserverTargets;
+use quorate_observers::probe::journey::JourneyClosure;
 use quorate_remote::capability::Capability;
 use quorate_steps::check::{Check, DeclaredInvariant, Invariant, Requirement};
 use quorate_steps::fault::{self, Fault};
@@ -58,6 +59,8 @@ pub struct Scenario {
     pub workload: Workload,
     /// The clients that write to applications during the run.
     pub clients: Vec<ClientSpec>,
+    /// The journeys that a Rust test implements, by name.
+    pub closures: BTreeMap<String, JourneyClosure>,
     /// The background load.
     pub load: Load,
     /// The invariants, which must hold from the first step to the end.
@@ -270,9 +273,14 @@ impl Scenario {
             .flat_map(|always| always.invariant.required_clients())
     }
 
-    /// Returns the longest write timeout of the application clients, or zero if there are none.
+    /// Returns the longest timeout of the application clients and journeys, or zero without any.
     pub(crate) fn write_timeout(&self) -> Duration {
         let timeouts = self.clients.iter().map(|client| client.timeout);
+        let journeys = self
+            .required_clients()
+            .into_iter()
+            .filter_map(ClientId::journey);
+        let timeouts = timeouts.chain(journeys.map(|journey| journey.script.timeout));
         timeouts.max().unwrap_or_default()
     }
 

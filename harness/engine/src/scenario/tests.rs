@@ -171,10 +171,12 @@ fn value(key: &str, schema: &Json) -> String {
         .find(|(part, kind, _)| schema[part] == kind[part])
     {
         (*name).to_owned()
-    } else if matches!(key, "labels" | "headers" | "set") {
+    } else if matches!(key, "labels" | "headers" | "set" | "env") {
         "mapping".to_owned()
     } else if key == "clients" {
         "[mapping](clients.md)".to_owned()
+    } else if matches!(key, "postgres" | "redis") {
+        "URL, or such as `{ secret: db-app, key: url }`".to_owned()
     } else if key == "password" {
         "such as `{ secret: db-app, key: password }`".to_owned()
     } else if schema["type"] == "object" {
@@ -198,6 +200,7 @@ fn value(key: &str, schema: &Json) -> String {
             .any(|known| known["pattern"] == schema["pattern"]);
         let other = match key {
             "hold" => "duration, or [check](checks.md) with `for`",
+            "run" if schema["type"] == "string" => "command",
             "run" => "command or [mapping](#run)",
             "pods" if schema["anyOf"].is_array() => "1 to 1000, or `at-least NUMBER`",
             "kubeadm" => "path, mapping or list",
@@ -222,7 +225,7 @@ fn value(key: &str, schema: &Json) -> String {
             "ip" | "virtual-ip" => "such as `172.27.11.10`",
             "api" if schema["type"] == "string" => "URL or `masters`",
             "api" | "writes" => "keyword or [mapping](#request-checks)",
-            "http" | "tcp" | "lookup" => "text or [mapping](#request-checks)",
+            "http" | "tcp" | "lookup" | "journey" => "text or [mapping](#request-checks)",
             "version" | "to" => "such as `1.36`",
             "description" => "text",
             _ if is_name => "name",

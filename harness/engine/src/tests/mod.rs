@@ -8,6 +8,7 @@ mod everyday;
 mod fake_cluster;
 mod gaps;
 mod generator;
+mod journeys;
 mod known_failures;
 mod language;
 mod progress;

@@ -90,6 +90,7 @@ fn declaration() -> TestDeclaration {
         workload: Vec::new(),
         images: Vec::new(),
         clients: Vec::new(),
+        journeys: Vec::new(),
         announced: Vec::new(),
         finally: Vec::new(),
         load: None,
@@ -293,6 +294,33 @@ fn invalid_declaration_is_rejected_with_source_line() {
     let text = problems.render(Rendering::Plain);
     assert!(text.contains("Fragment::here(\"stacked-33\")"), "{text}");
     assert!(text.contains("`stacked-3`"), "{text}");
+}
+
+#[test]
+fn closure_implements_the_journey_that_an_invariant_names() {
+    let load = |name: &str| {
+        let login = Requests::journey("login").to_url("http://master1/");
+        let journey = crate::scenario::DeclaredJourney {
+            name: name.to_owned(),
+            closure: quorate_observers::probe::journey::JourneyClosure::new(async |_| Ok(())),
+            at: std::panic::Location::caller(),
+        };
+        let declaration = TestDeclaration {
+            always: vec![Fragment::here(login.outage_below(MINUTE))],
+            journeys: vec![journey],
+            ..declaration()
+        };
+        declaration.load("rust", &LoadOptions::default())
+    };
+    assert!(
+        load("login")
+            .unwrap()
+            .scenario
+            .closures
+            .contains_key("login")
+    );
+    let text = load("logn").unwrap_err().render(Rendering::Plain);
+    assert!(text.contains("no invariant uses the closure"), "{text}");
 }
 
 /// If the test panics or `try_join!` fails during a custom step, the library first drops the step

@@ -7,9 +7,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Periods;
-use crate::Moment;
 use crate::event::{Event, EventKind, WriteOutcome};
 use crate::timeouts::timeout_multiplier;
+use crate::{ClientId, Moment};
 
 /// The shortest gap in responses that counts as an outage. Clients send four requests per second,
 /// so a shorter gap is a single failed or slow request.
@@ -36,6 +36,9 @@ pub struct Request {
     pub error: Option<String>,
     /// The HTTP status with which an application answered a failed request.
     pub status: Option<u16>,
+    /// How long the client can wait for its next success while nothing is wrong. A journey may
+    /// always be slower than [`MIN_OUTAGE`], so its successes are up to two intervals apart.
+    pub usual_wait: Duration,
 }
 
 impl Request {
@@ -87,7 +90,15 @@ impl Request {
             EventKind::AppSample { status, .. } => status,
             _ => None,
         };
+        let usual_wait = match &event.kind {
+            EventKind::AppSample {
+                app: ClientId::Probe(probe),
+                ..
+            } if probe.journey.is_some() => 2 * probe.interval(),
+            _ => Duration::ZERO,
+        };
         let mut request = Self {
+            usual_wait,
             sent,
             done,
             ok: *ok,
@@ -203,7 +214,11 @@ impl Outage {
         for outage in &mut outages {
             outage.off = off.duration_within(outage.start..outage.end);
         }
-        outages.retain(|outage| outage.duration() >= MIN_OUTAGE);
+        let usual_wait = requests.last().map_or_default(|request| request.usual_wait);
+        outages.retain(|outage| {
+            outage.duration() >= MIN_OUTAGE
+                && (outage.failed > 0 || outage.duration() >= usual_wait)
+        });
         outages
     }
 
@@ -305,6 +320,7 @@ mod tests {
     fn requests(all: &[(f64, f64, bool)]) -> Vec<Request> {
         let request = |&(sent, done, ok): &(f64, f64, bool)| Request {
             status: None,
+            usual_wait: Duration::ZERO,
             sent: Moment::from_secs(sent),
             done: Moment::from_secs(done),
             ok,
@@ -312,6 +328,21 @@ mod tests {
             error: None,
         };
         all.iter().map(request).collect()
+    }
+
+    #[test]
+    fn slow_journey_has_an_outage_only_if_it_fails_or_stalls() {
+        let longest = |third: (f64, f64, bool), fourth| {
+            let mut all = requests(&[(0.0, 3.0, true), (1.0, 4.0, true), third, fourth]);
+            for request in &mut all {
+                request.usual_wait = Duration::from_secs(2);
+            }
+            let outages = Outage::among(&all, Moment::from_secs(3.0), Moment::NEVER);
+            outages.iter().map(|it| it.duration().as_secs()).max()
+        };
+        assert_eq!(longest((2.0, 5.0, true), (4.0, 5.9, true)), None);
+        assert_eq!(longest((2.0, 5.0, true), (5.0, 12.0, true)), Some(7));
+        assert_eq!(longest((4.0, 5.0, false), (5.0, 5.5, true)), Some(1));
     }
 
     #[test]

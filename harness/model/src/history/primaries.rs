@@ -132,6 +132,7 @@ mod tests {
             .iter()
             .map(|(sent, done)| Request {
                 status: None,
+                usual_wait: std::time::Duration::ZERO,
                 sent: Moment::from_secs(*sent),
                 done: Moment::from_secs(*done),
                 ok: true,

@@ -23,6 +23,31 @@ impl Protocol {
             Self::Redis => "redis",
         }
     }
+
+    /// The form of the protocol's URLs, for messages.
+    pub fn url_form(self) -> &'static str {
+        match self {
+            Self::Postgres => "postgres://USER@HOST:5432/DATABASE",
+            Self::Redis => "redis://HOST:6379",
+        }
+    }
+
+    /// Finds the driver for this protocol.
+    ///
+    /// # Errors
+    /// Fails if the driver was not compiled in. The error names the Cargo feature to enable.
+    pub fn driver(self, drivers: &[Driver]) -> Result<Driver, Problem> {
+        let key = self.key();
+        let found = drivers.iter().find(|driver| driver.protocol == self);
+        found.copied().ok_or_else(|| {
+            Problem::new(
+                format!("the `{key}` driver was not compiled in"),
+                format!(
+                    "add \"{key}\" to the `features` of the `quorate` dependency in Cargo.toml"
+                ),
+            )
+        })
+    }
 }
 
 /// The implementation of a protocol.
@@ -51,14 +76,20 @@ pub struct Database {
 
 impl Database {
     /// Parses `SCHEME://[USER[:PASSWORD]@]HOST[:PORT][/DATABASE]`. Returns `None` for anything else,
-    /// such as a URL with a query string or with more than one host.
+    /// such as a URL with more than one host, or with a setting that the client would not honor.
     pub fn parse(protocol: Protocol, url: &str) -> Option<(Self, Address)> {
         let (schemes, default_port) = match protocol {
             Protocol::Postgres => (["postgres", "postgresql"], 5432),
             Protocol::Redis => (["redis", "valkey"], 6379),
         };
         let (scheme, rest) = url.split_once("://")?;
-        if !schemes.contains(&scheme) || rest.contains('?') {
+        let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
+        // The PostgreSQL client works with and without TLS.
+        let is_honored = matches!(
+            query,
+            "" | "sslmode=disable" | "sslmode=allow" | "sslmode=prefer"
+        );
+        if !schemes.contains(&scheme) || !is_honored {
             return None;
         }
         let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
@@ -78,25 +109,6 @@ impl Database {
             sentinel: None,
         };
         Some((database, parse_address(server, default_port)?))
-    }
-
-    /// Finds the driver for this database.
-    ///
-    /// # Errors
-    /// Fails if the driver was not compiled in. The error names the Cargo feature to enable.
-    pub fn driver(&self, drivers: &[Driver]) -> Result<Driver, Problem> {
-        let key = self.protocol.key();
-        let found = drivers
-            .iter()
-            .find(|driver| driver.protocol == self.protocol);
-        found.copied().ok_or_else(|| {
-            Problem::new(
-                format!("the `{key}` driver was not compiled in"),
-                format!(
-                    "add \"{key}\" to the `features` of the `quorate` dependency in Cargo.toml"
-                ),
-            )
-        })
     }
 }
 
@@ -129,7 +141,7 @@ mod tests {
         for (protocol, url, login, server, name) in [
             (
                 Postgres,
-                "postgres://app@db",
+                "postgres://app@db?sslmode=disable",
                 (Some("app"), None),
                 ("db", 5432),
                 "app",

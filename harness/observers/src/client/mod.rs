@@ -31,7 +31,7 @@ use async_trait::async_trait;
 pub use database::{Database, Driver, Protocol};
 use futures::FutureExt;
 pub use program::on_host;
-pub use spec::{ClientSpec, Kind, SecretKey};
+pub use spec::{ClientSpec, Kind};
 pub use tunnel::Tunnel;
 pub use writer::Writer;
 
@@ -82,6 +82,8 @@ pub struct Endpoint {
     pub port: u16,
     /// The password from the configured Secret, if any.
     pub password: Option<String>,
+    /// The URL that users open, if the clients connect to a site. Its host selects the route.
+    pub url: Option<String>,
     tunnel: Option<Arc<Tunnel>>,
 }
 

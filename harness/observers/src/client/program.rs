@@ -22,6 +22,7 @@ pub fn on_host(command: Command) -> Factory {
             .env("HOST", &endpoint.host)
             .env("PORT", endpoint.port.to_string())
             .env("PASSWORD", endpoint.password.clone().unwrap_or_default())
+            .envs(endpoint.url.as_deref().map(|url| ("URL", url)))
             .env("PYTHONUNBUFFERED", "1");
         Box::new(Program::new(command, endpoint))
     }))

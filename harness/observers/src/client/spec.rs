@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_model::{ClientId, MachineName};
+use quorate_model::{ClientId, MachineName, SecretKey, SiteProbe};
 
 use super::{Address, Database, Factory, Protocol};
 
@@ -16,6 +16,8 @@ pub struct ClientSpec {
     pub kind: Kind,
     /// The application's address, if the scenario gives one.
     pub address: Option<Address>,
+    /// The site to connect to instead of `address`.
+    pub site: Option<SiteProbe>,
     /// The address for continuous reads, if it differs from `address`.
     pub read_address: Option<Address>,
     /// The nodes that each run a client. If empty, a single client runs on the host.
@@ -33,21 +35,32 @@ pub struct ClientSpec {
 pub enum Kind {
     /// A built-in database client.
     Database(Database),
+    /// A built-in database client whose URL is in a Secret. It becomes a [`Self::Database`] when the
+    /// clients start.
+    SecretUrl {
+        /// The protocol of the server.
+        protocol: Protocol,
+        /// The location of the URL.
+        url: SecretKey,
+        /// If the URL points to Redis Sentinel, the name of the primary to ask for.
+        sentinel: Option<String>,
+    },
     /// Bash commands that run on the host, and their working directory.
     Command(String, PathBuf),
     /// A client implemented by a Rust test.
     Rust(Factory),
 }
 
-/// A value in a Secret.
-#[derive(Debug, Clone)]
-pub struct SecretKey {
-    /// The namespace of the Secret.
-    pub namespace: String,
-    /// The name of the Secret.
-    pub name: String,
-    /// The key in the Secret's data.
-    pub key: String,
+impl Kind {
+    /// The protocol of a built-in client.
+    pub fn protocol(&self) -> Option<Protocol> {
+        match self {
+            Self::Database(Database { protocol, .. }) | Self::SecretUrl { protocol, .. } => {
+                Some(*protocol)
+            }
+            Self::Command(..) | Self::Rust(_) => None,
+        }
+    }
 }
 
 impl ClientSpec {
@@ -71,6 +84,7 @@ impl ClientSpec {
         let mut spec = self.clone();
         if self.read_address.is_some() {
             spec.address.clone_from(&self.read_address);
+            spec.site = None;
             if let Kind::Database(database) = &mut spec.kind {
                 database.sentinel = None;
             }
@@ -97,23 +111,23 @@ impl ClientSpec {
                 Protocol::Postgres => format!("the table `{store}` in the database `{name}`"),
                 Protocol::Redis => format!("the key `{store}` in database {name}"),
             },
+            Kind::SecretUrl { url, .. } => format!("`{store}` in the database at the URL in {url}"),
             _ => format!("the data of your client `{}`", self.name),
         };
-        match &self.address {
-            Some(Address { host, port }) => format!("{what} at {host}:{port}"),
-            None => what,
+        match (&self.address, &self.site) {
+            (Some(Address { host, port }), _) => format!("{what} at {host}:{port}"),
+            (None, Some(site)) => format!("{what} at {site}"),
+            (None, None) => what,
         }
     }
 
     /// A message that explains how to delete data that the run could not clean up.
     pub fn leftover(&self, run: &str) -> String {
         let store = self.store(run);
-        let how = match &self.kind {
-            Kind::Database(database) => match database.protocol {
-                Protocol::Postgres => format!("with `DROP TABLE {store}`"),
-                Protocol::Redis => format!("with `DEL {store}`"),
-            },
-            _ => "manually".to_owned(),
+        let how = match self.kind.protocol() {
+            Some(Protocol::Postgres) => format!("with `DROP TABLE {store}`"),
+            Some(Protocol::Redis) => format!("with `DEL {store}`"),
+            None => "manually".to_owned(),
         };
         format!("{} may still exist. Delete it {how}", self.destination(run))
     }

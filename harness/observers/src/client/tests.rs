@@ -67,6 +67,7 @@ impl Bench {
             name: "db".to_owned(),
             kind: Kind::Command(String::new(), ".".into()),
             address: None,
+            site: None,
             read_address: None,
             from: Vec::new(),
             rate,

@@ -18,8 +18,10 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::answer::{NoAnswer, answer_within};
 use super::certificates::ServerCertificates;
+use super::entrance::Entrance;
 use super::holder::HolderFinder;
 use super::http_client::{Response, UsualResponse};
+use super::journey::JourneyClient;
 use super::node_ports::HealthyNodes;
 use super::request::Request;
 use super::reused::PinnedConnection;
@@ -63,20 +65,17 @@ impl AppClients {
     }
 
     /// Starts a client, unless it is already running. Does nothing for clients that must wait for
-    /// the workload: application writers and readers, and those of [sites](Self::start_site).
+    /// the workload: application writers and readers, journeys, and those of [sites](Self::start_site).
     pub fn start(&self, app: &ClientId) -> Result<(), AccessError> {
         let Some(probe) = app.probe() else {
             return Ok(());
         };
         let needs_lookup = matches!(probe.to, Destination::Site(_) | Destination::AllSites);
-        if needs_lookup || lock(&self.tasks).contains_key(app) {
+        if needs_lookup || probe.journey.is_some() || lock(&self.tasks).contains_key(app) {
             return Ok(());
         }
         let cluster = self.fleet.cluster();
-        if let (Ok(address), None) = (app.host().parse(), &probe.from) {
-            self.admit(address)?;
-        }
-        let probe = with_addresses(&probe, &app.host(), cluster);
+        let probe = self.admit_probe(app, &probe)?;
         let sampler = Sampler {
             relay: self.relay(app),
             ..Sampler::new(app, probe, &self.context)
@@ -149,6 +148,47 @@ impl AppClients {
         Ok(())
     }
 
+    /// Returns the entrance of `site`, which `probe` names.
+    pub fn entrance_to_site(&self, probe: &Probe, site: &Site) -> Result<Entrance, AccessError> {
+        self.admit_site(site)?;
+        Ok(Entrance::to_site(probe, site, self.nodes.clone()))
+    }
+
+    /// Returns the entrance of a probe's URL.
+    pub fn entrance_to_url(&self, probe: &Probe) -> Result<Entrance, AccessError> {
+        let client = ClientId::Probe(probe.clone());
+        let resolved = ClientId::Probe(self.admit_probe(&client, probe)?);
+        Ok(Entrance::to_url(
+            resolved.address(),
+            probe.host_header(),
+            self.nodes.clone(),
+            self.relay(&client),
+        ))
+    }
+
+    /// Sends the new connections of `entrance` to the address that `site` has now.
+    pub fn move_entrance(&self, entrance: &Entrance, site: &Site) -> Result<(), AccessError> {
+        self.admit_site(site)?;
+        entrance.move_to(site);
+        Ok(())
+    }
+
+    /// Returns true if the client has been started.
+    pub fn is_running(&self, client: &ClientId) -> bool {
+        lock(&self.tasks).contains_key(client)
+    }
+
+    /// Starts the client of a journey.
+    pub fn start_journey(&self, probe: &Probe, journey: JourneyClient) {
+        let client = ClientId::Probe(probe.clone());
+        let sampler = Sampler {
+            relay: journey.entrance.relay.clone(),
+            ..Sampler::new(&client, probe.clone(), &self.context)
+        };
+        let task = AbortOnDropHandle::new(tokio::spawn(journey.sample(sampler)));
+        lock(&self.tasks).insert(client, task);
+    }
+
     /// Returns the machine that announces `address`, if any. `port` is a TCP port at that address.
     pub async fn holder_of(&self, address: Ipv4Addr, port: u16) -> Option<MachineName> {
         self.admit(address.into()).ok()?;
@@ -159,14 +199,31 @@ impl AppClients {
     }
 
     fn site_request(&self, probe: &Probe, site: &Site) -> Result<Request, AccessError> {
+        self.admit_site(site)?;
+        site::request(probe, site, &self.nodes)
+    }
+
+    /// Returns the probe of `client` with an address in place of a machine's name or `virtual-ip`.
+    /// Fails if the host must not send requests there.
+    fn admit_probe(&self, client: &ClientId, probe: &Probe) -> Result<Probe, Problem> {
+        let cluster = self.fleet.cluster();
+        let host = client.host();
+        let address = cluster.address_of(&host).map(IpAddr::V4);
+        if let (Some(address), None) = (address.or(host.parse().ok()), &probe.from) {
+            self.admit(address)?;
+        }
+        Ok(with_addresses(probe, &host, cluster))
+    }
+
+    fn admit_site(&self, site: &Site) -> Result<(), Problem> {
         if let SiteAddress::External(address) = &site.address {
             match address.parse() {
                 Ok(address) => self.admit(address)?,
-                Err(_) if self.fleet.cluster().disposable => return Err(foreign(address).into()),
+                Err(_) if self.fleet.cluster().disposable => return Err(foreign(address)),
                 Err(_) => {}
             }
         }
-        site::request(probe, site, &self.nodes)
+        Ok(())
     }
 
     /// Fails if the host must not send requests to `address`. Otherwise, starts to follow the
@@ -254,13 +311,14 @@ fn foreign(address: &str) -> Problem {
     )
 }
 
-/// Returns the probe with `host` replaced by an IP address, if `host` names a machine.
+/// Returns the probe with `host` replaced by an IP address, if `host` names a machine or the
+/// virtual IP.
 fn with_addresses(probe: &Probe, host: &str, cluster: &Cluster) -> Probe {
     let mut probe = probe.clone();
-    if let Some(machine) = cluster.machine_at(host)
+    if let Some(ip) = cluster.address_of(host)
         && let Destination::Http(address) | Destination::Tcp(address) = &mut probe.to
     {
-        *address = address.replacen(host, &machine.ip.to_string(), 1);
+        *address = address.replacen(host, &ip.to_string(), 1);
     }
     probe
 }

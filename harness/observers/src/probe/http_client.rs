@@ -1,7 +1,8 @@
 //! An HTTP client for probing applications, over new connections or one persistent connection.
 
-use http::{HeaderMap, Uri};
-use quorate_connector::{Connector, HttpConnection, RequestError, Stream};
+use bytes::Bytes;
+use http::{HeaderMap, Method, Uri};
+use quorate_connector::{Connector, HttpConnection, RequestError, ResponseHead, Stream};
 use quorate_model::Probe;
 use quorate_model::snapshot::host_and_port;
 use quorate_model::timeouts::timeout_multiplier;
@@ -15,12 +16,45 @@ use crate::Relay;
 /// A fixed HTTP request, and the connector for its server.
 pub(super) struct HttpClient {
     connector: Connector,
-    path: String,
-    headers: HeaderMap,
+    request: HttpRequest,
     /// The persistent connection, if one is open.
     open: Option<HttpConnection>,
     /// The response of an ingress controller that has no route for the request.
     pub(super) unrouted: Option<Response>,
+}
+
+struct HttpRequest {
+    method: Method,
+    path: String,
+    headers: HeaderMap,
+    body: Bytes,
+    /// The probe that says which responses are good.
+    probe: Probe,
+}
+
+impl HttpRequest {
+    async fn send(&self, connection: &mut HttpConnection) -> Result<ResponseHead, RequestError> {
+        let method = self.method.clone();
+        let sent = connection.ask_with(method, &self.path, &self.headers, self.body.clone());
+        sent.await
+    }
+
+    /// Reads a response. Fails if it has a good status, but lacks the expected text.
+    async fn receive(&self, head: ResponseHead) -> Result<Response, RequestError> {
+        let (status, body) = head.finish().await?;
+        let status = status.as_u16();
+        if let Some(exchange) = &self.probe.exchange
+            && let Some(text) = &exchange.contains
+            && self.probe.accepts(status)
+            && !String::from_utf8_lossy(&body).contains(text)
+        {
+            return Err(RequestError::MissingText(status, text.clone()));
+        }
+        Ok(Response {
+            status,
+            body: body.into(),
+        })
+    }
 }
 
 /// The status and body of an HTTP response. A TCP connection has status 200 and no body.
@@ -60,15 +94,22 @@ impl HttpClient {
             .headers
             .iter()
             .filter_map(|(name, header)| Some((name.parse().ok()?, header.value.parse().ok()?)));
-        Ok(Self {
-            connector: relay
-                .map(|relay| relay.wrap_connector(&direct))
-                .unwrap_or(direct),
+        let exchange = probe.exchange.clone().unwrap_or_default();
+        let request = HttpRequest {
+            method: exchange.method().parse().unwrap_or_default(),
             path: uri
                 .path_and_query()
                 .map_or("/", |path| path.as_str())
                 .to_owned(),
             headers: headers.collect(),
+            body: exchange.body.map_or_default(|body| body.value.into()),
+            probe: probe.clone(),
+        };
+        Ok(Self {
+            connector: relay
+                .map(|relay| relay.wrap_connector(&direct))
+                .unwrap_or(direct),
+            request,
             open: None,
             unrouted: None,
         })
@@ -95,26 +136,22 @@ impl HttpClient {
     /// Sends the request over a new connection.
     pub(super) async fn fetch(&self) -> Result<Response, RequestError> {
         let mut connection = self.connector.connect().await?;
-        let head = connection.ask(&self.path, &self.headers).await?;
-        let (status, body) = head.finish().await?;
-        Ok(Response {
-            status: status.as_u16(),
-            body: body.into(),
-        })
+        let head = self.request.send(&mut connection).await?;
+        self.request.receive(head).await
     }
 
     /// Sends the request over the persistent connection, without a response timeout. Like common
     /// HTTP clients, retries on a new connection if the old one closes without a response.
     pub(super) async fn request_with_retry(&mut self) -> Result<u16, RequestError> {
         if let Some(connection) = &mut self.open
-            && let Ok(head) = connection.ask(&self.path, &self.headers).await
+            && let Ok(head) = self.request.send(connection).await
         {
-            return Ok(head.finish().await?.0.as_u16());
+            return Ok(self.request.receive(head).await?.status);
         }
         self.open = None;
         let connection = self.open.insert(self.connect().await?);
-        let head = connection.ask(&self.path, &self.headers).await?;
-        Ok(head.finish().await?.0.as_u16())
+        let head = self.request.send(connection).await?;
+        Ok(self.request.receive(head).await?.status)
     }
 
     /// Reconnects if the server has closed the connection, so that one is open when a fault starts.
@@ -138,11 +175,11 @@ impl HttpClient {
 
 #[cfg(test)]
 mod tests {
-    use std::io::{BufRead, BufReader, Write};
+    use std::io::{BufRead, BufReader, Read, Write};
     use std::net::TcpListener;
     use std::sync::mpsc;
 
-    use quorate_model::Destination;
+    use quorate_model::{Destination, Exchange, Header};
 
     use super::*;
 
@@ -201,6 +238,48 @@ mod tests {
                 (expected, "host: shop.example.com")
             );
             client.stay_connected().await.unwrap();
+        }
+    }
+
+    /// Sends a body to a server that answers with `status` and repeats the request.
+    async fn post(status: u16, contains: &str, is_reused: bool) -> Result<u16, RequestError> {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}/cart", server.local_addr().unwrap());
+        std::thread::spawn(move || {
+            let (mut connection, _) = server.accept().unwrap();
+            let mut request = Vec::new();
+            while !request.ends_with(b"item=7") {
+                let mut byte = [0];
+                connection.read_exact(&mut byte).unwrap();
+                request.extend(byte);
+            }
+            write!(connection, "HTTP/1.1 {status} X\r\n\r\n").unwrap();
+            connection.write_all(&request).unwrap();
+        });
+        let mut probe = Probe::to(Destination::Http(url.clone()));
+        probe.exchange = Some(Box::new(Exchange {
+            method: None,
+            body: Some(Header::hidden("item=7")),
+            status: Some(409),
+            contains: Some(contains.to_owned()),
+        }));
+        assert!(probe.accepts(409) && !probe.accepts(200));
+        let mut client = HttpClient::new(&url, &probe, None).unwrap();
+        if is_reused {
+            client.request_with_retry().await
+        } else {
+            client.ask_once().await
+        }
+    }
+
+    #[tokio::test]
+    async fn expected_status_needs_the_expected_text() {
+        for is_reused in [false, true] {
+            assert_eq!(post(409, "POST /cart", is_reused).await.unwrap(), 409);
+            let missing = post(409, "Welcome", is_reused).await;
+            assert!(matches!(missing, Err(RequestError::MissingText(409, _))));
+            // A wrong status is the more useful error.
+            assert_eq!(post(502, "Welcome", is_reused).await.unwrap(), 502);
         }
     }
 

@@ -98,11 +98,6 @@ impl Request {
     }
 }
 
-/// Whether an HTTP status counts as success. Redirects count for applications, but not for the API.
-pub(super) fn is_success(to: &Destination, status: u16) -> bool {
-    status < if *to == Destination::Api { 300 } else { 400 }
-}
-
 /// Sends `count` requests concurrently, and returns the errors of those that failed. For an
 /// application, any HTTP response counts as success.
 ///
@@ -121,7 +116,7 @@ pub async fn failures(
     let started = Instant::now();
     from.problem_since(started).map_or(Ok(()), Err)?;
     let send = async || match request.send(&mut None).await? {
-        status if probe.to != Destination::Api || is_success(&probe.to, status) => Ok(()),
+        status if probe.to != Destination::Api || probe.accepts(status) => Ok(()),
         status => Err(RequestError::Status(status)),
     };
     let answers = join_all((0..count).map(|_| answer_within(timeout, send()))).await;

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use super::answer::{NoAnswer, answer_within};
 use super::http_client::HttpClient;
 use super::http_client::is_as_good;
-use super::request::{Request, is_success};
+use super::request::Request;
 use super::{ANSWER_TIMEOUT, ObserverContext};
 use crate::Relay;
 
@@ -57,15 +57,24 @@ impl Sampler {
         {
             return self.sample_in_turn(*client).await;
         }
+        let request = Arc::new(request);
+        self.repeat(|sampler| sampler.request(Arc::clone(&request)))
+            .await;
+    }
+
+    /// Spawns `request` at the client's rate until canceled, and then waits for those in flight.
+    pub(super) async fn repeat<F: Future<Output = ()> + Send + 'static>(
+        self,
+        request: impl Fn(Arc<Self>) -> F,
+    ) {
         let mut ticks = self.context.ticks(self.probe.interval());
         let mut requests = JoinSet::new();
         let sampler = Arc::new(self);
-        let request = Arc::new(request);
         loop {
             tokio::select! {
                 () = sampler.context.cancel.cancelled() => break,
                 () = async { ticks.tick().await; sampler.start_relay().await } => {
-                    requests.spawn(Arc::clone(&sampler).request(Arc::clone(&request)));
+                    requests.spawn(request(Arc::clone(&sampler)));
                 }
             }
             while requests.try_join_next().is_some() {}
@@ -136,7 +145,12 @@ impl Sampler {
         self.record(started, server, answer);
     }
 
-    fn record(&self, started: Instant, server: Option<String>, answer: Result<u16, NoAnswer>) {
+    pub(super) fn record(
+        &self,
+        started: Instant,
+        server: Option<String>,
+        answer: Result<u16, NoAnswer>,
+    ) {
         let recorder = &self.context.recorder;
         let app = self.client.clone();
         let unsent = answer
@@ -158,7 +172,7 @@ impl Sampler {
         let latency_ms = milliseconds(started.elapsed());
         let is_good = |status| match self.usual_status {
             Some(usual) => is_as_good(status, usual),
-            None => is_success(&self.probe.to, status),
+            None => self.probe.accepts(status),
         };
         let (status, error) = match answer {
             Ok(status) if is_good(status) => (Some(status), None),

@@ -4,7 +4,7 @@
 #
 # Quorate holds the other end of stdin, and writes the path of each ssh control socket to it. Its
 # commands have the variable in their environment. Daemons in a session of their own, such as
-# VirtualBox's server, are meant to stay.
+# VirtualBox's server, are meant to stay, unless a confined command started them.
 marker=$1
 mapfile -t sockets
 
@@ -19,7 +19,10 @@ own_session=$session
 # A process may start another while it is being killed, so look again.
 for _ in 1 2 3; do
   while IFS=/ read -r _ _ pid _; do
-    if read_stat "$pid" && [[ $session == "$own_session" ]]; then kill -KILL -- "-$group"; fi
+    read_stat "$pid" || continue
+    if [[ $session == "$own_session" ]] || grep --quiet --null-data ^QUORATE_CONFINED= "/proc/$pid/environ"; then
+      kill -KILL -- "-$group"
+    fi
   done < <(grep --files-with-matches --null-data --line-regexp --fixed-strings "$marker" /proc/[0-9]*/environ)
 done
 

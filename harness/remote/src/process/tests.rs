@@ -383,3 +383,20 @@ fn grandchildren_end_when_this_process_is_killed() {
     let pid = std::fs::read_to_string(file.path()).unwrap();
     assert!(!pid.is_empty() && ends(pid.trim()));
 }
+
+#[test]
+fn confined_command_that_hangs_is_killed_with_its_daemons() {
+    let script = "setsid sleep 600 >/dev/null 2>&1 & echo $!
+        (trap '' TERM; exec sleep 600) >/dev/null 2>&1 & echo $!
+        sleep 600";
+    let error = run(&sh(script).confined(Duration::from_secs(2))).unwrap_err();
+    assert!(matches!(error, ProcessError::Deadline { .. }), "{error}");
+    assert_eq!(error.tail().len(), 2, "{error}");
+    assert!(error.tail().iter().all(|pid| ends(pid)));
+}
+
+#[test]
+fn confined_command_leaves_no_background_process() {
+    let command = sh("sleep 600 >/dev/null 2>&1 & echo $!").confined(MINUTE);
+    assert!(ends(run(&command).unwrap().stdout.trim()));
+}

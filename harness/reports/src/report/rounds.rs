@@ -148,6 +148,7 @@ fn effect(
         client: history
             .sites
             .of(client)
+            .filter(|_| client.site().is_some() && client.journey().is_none())
             .map_or_else(|| client.to_string(), ToString::to_string),
         outage: longest.map(|outage| outage.duration()).unwrap_or_default(),
         needed_revert: !was_off

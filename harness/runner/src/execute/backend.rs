@@ -24,7 +24,8 @@ use quorate_steps::procedure::{Procedure, Snapshot};
 use tokio_util::sync::CancellationToken;
 
 use super::clients::Applications;
-use super::{admission, health, pause, placement, pod_network};
+use super::entrances::Entrances;
+use super::{admission, health, journeys, pause, placement, pod_network};
 use crate::artifacts::{diagnosis, snapshot};
 use crate::support;
 use crate::testbed::{ClusterCondition, Testbed, procedure};
@@ -39,6 +40,7 @@ pub(super) struct RealBackend<'a> {
     pub(super) testbed: &'a Testbed,
     pub(super) observers: &'a Observers,
     pub(super) applications: &'a Applications,
+    pub(super) entrances: &'a Entrances,
     /// The number of acknowledged writes just before and just after the latest etcd snapshot was
     /// saved.
     pub(super) writes_at_snapshot: Cell<(usize, usize)>,
@@ -94,6 +96,13 @@ impl ClusterBackend for RealBackend<'_> {
         admission::supports(self.testbed, step).await?;
         let checks = step.check().into_iter();
         let clients = checks.flat_map(|check| check.spec().required_clients);
+        let start = journeys::start(
+            self.testbed,
+            self.observers,
+            self.entrances,
+            clients.clone(),
+        );
+        Box::pin(start).await?;
         let apps = self.observers.clients();
         sites::start(
             self.testbed,

@@ -2,34 +2,37 @@
 //! their data afterwards.
 
 use std::cell::RefCell;
+use std::net::Ipv4Addr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use futures::future::select_all;
-use k8s_openapi::api::core::v1::{Secret, Service};
+use k8s_openapi::api::core::v1::Service;
 use kube::api::ListParams;
 use kube::{Api, Client};
 use quorate_engine::failure::{Result, end_span, run_error};
-use quorate_model::DNS_LABEL;
 use quorate_model::event::EventKind;
 use quorate_model::event::Phase;
 use quorate_model::problem::Problem;
 use quorate_model::record::Span;
+use quorate_model::{ClientId, DNS_LABEL, Destination, Probe};
 use quorate_observers::client::{
-    Address, Application, ClientSpec, Endpoint, Factory, Kind, SecretKey, Tunnel, Writer,
+    Address, Application, ClientSpec, Endpoint, Factory, Kind, Tunnel, Writer,
 };
+use quorate_observers::probe::Observers;
 use quorate_observers::{Relay, client};
 use quorate_steps::check::Invariant;
 
+use super::database_url;
+use super::entrances::Entrances;
+use super::secret_value::{self, RETRY_INTERVAL, await_object};
 use crate::state::Entry;
 use crate::testbed::{Testbed, procedure};
 
 /// The timeout for the clients' first read and write.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
-/// The delay between API retries.
-const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The applications that have clients.
 pub(super) struct Applications {
@@ -53,7 +56,13 @@ impl Applications {
 }
 
 /// Starts the scenario's clients, and waits for each one's first write.
-pub(super) async fn start(testbed: &Testbed, api: &Client, started: &Applications) -> Result<()> {
+pub(super) async fn start(
+    testbed: &Testbed,
+    observers: &Observers,
+    entrances: &Entrances,
+    started: &Applications,
+) -> Result<()> {
+    let api = observers.balancer();
     let specs = &testbed.scenario.clients;
     if specs.is_empty() {
         return Ok(());
@@ -62,9 +71,20 @@ pub(super) async fn start(testbed: &Testbed, api: &Client, started: &Application
     let work = async {
         let mut applications = Vec::new();
         for spec in specs {
-            let endpoint = resolve_endpoint(testbed, api, spec, &span).await?;
+            let spec = &database_url::resolve(testbed, api, spec, &span).await?;
+            let mut endpoint = resolve_endpoint(testbed, api, spec, &span).await?;
+            if let Some(site) = &spec.site {
+                let writer = ClientId::Writer(spec.name.clone(), None);
+                let probe = Probe::to(Destination::Site(site.clone()));
+                let entrance = entrances
+                    .open(testbed, observers.clients(), writer, &probe)
+                    .await?;
+                endpoint.host = Ipv4Addr::LOCALHOST.to_string();
+                endpoint.port = entrances.forward(&entrance)?;
+                endpoint.url = Some(entrance.url);
+            }
             let writers = writers(testbed, api, spec, &endpoint).await?;
-            let readers = readers(testbed, api, spec, &span).await?;
+            let readers = readers(testbed, api, spec, &endpoint, &span).await?;
             if !testbed.scenario.cluster.disposable {
                 let entry = Entry::Writes {
                     application: spec.name.clone(),
@@ -164,11 +184,11 @@ async fn resolve_endpoint(
                 let services = Api::namespaced(api.clone(), namespace);
                 service_host(await_object(services, name, span).await, address)?
             }
-            None => host(testbed, address),
+            None => host(testbed, address)?,
         };
     }
     if let Some(secret) = &spec.password {
-        endpoint.password = Some(password(api, secret, span).await?);
+        endpoint.password = Some(secret_value::read(api, secret, span).await?);
     }
     Ok(endpoint)
 }
@@ -206,7 +226,7 @@ async fn writers(
 /// outside the cluster.
 async fn resolv_conf(testbed: &Testbed, api: &Client, spec: &ClientSpec) -> Option<String> {
     let address = spec.address.as_ref()?;
-    let is_machine = host(testbed, address) != address.host;
+    let is_machine = testbed.scenario.cluster.address_of(&address.host).is_some();
     let namespace = address.namespace().or(is_machine.then_some("default"))?;
     Some(format!(
         "nameserver {}\nsearch {namespace}.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5",
@@ -234,6 +254,7 @@ async fn readers(
     testbed: &Testbed,
     api: &Client,
     spec: &ClientSpec,
+    of_writers: &Endpoint,
     span: &Span,
 ) -> Result<Vec<Writer>> {
     if !testbed
@@ -243,6 +264,9 @@ async fn readers(
         .any(|always| always.invariant.needs_readers(&spec.name))
     {
         return Ok(Vec::new());
+    }
+    if spec.read_address.is_none() {
+        return writers(testbed, api, spec, of_writers).await;
     }
     let spec = &spec.for_reads();
     writers(
@@ -258,9 +282,13 @@ fn factory(testbed: &Testbed, spec: &ClientSpec) -> Result<Factory> {
     let run = testbed.directory.run();
     Ok(match &spec.kind {
         Kind::Database(database) => {
-            let driver = database.driver(testbed.drivers).map_err(run_error)?;
+            let driver = database
+                .protocol
+                .driver(testbed.drivers)
+                .map_err(run_error)?;
             (driver.factory)(database.clone(), spec.store(run))
         }
+        Kind::SecretUrl { .. } => unreachable!("the URL is read before the clients start"),
         Kind::Rust(factory) => factory.clone(),
         Kind::Command(command, directory) => {
             client::on_host(procedure::strict_on_host(testbed, command, directory)?)
@@ -268,11 +296,22 @@ fn factory(testbed: &Testbed, spec: &ClientSpec) -> Result<Factory> {
     })
 }
 
-/// Returns the host in `address`, replacing a machine name with its IP address.
-fn host(testbed: &Testbed, address: &Address) -> String {
-    let mut machines = testbed.scenario.cluster.machines.values();
-    let machine = machines.find(|machine| machine.name.as_str() == address.host);
-    machine.map_or_else(|| address.host.clone(), |machine| machine.ip.to_string())
+/// Returns the host in `address`, replacing a machine name or `virtual-ip` with its IP address.
+fn host(testbed: &Testbed, address: &Address) -> Result<String> {
+    let cluster = &testbed.scenario.cluster;
+    let host = &address.host;
+    // The network may have changed since the scenario was loaded.
+    if cluster.disposable && !database_url::is_inside(cluster, address) {
+        return Err(run_error(Problem::new(
+            format!(
+                "{host} is outside the cluster's network {}",
+                cluster.network
+            ),
+            "write the name of a machine, or `virtual-ip`",
+        )));
+    }
+    let ip = cluster.address_of(host);
+    Ok(ip.map_or_else(|| host.clone(), |ip| ip.to_string()))
 }
 
 /// Returns a Service's cluster IP, or `None` if the Service is headless.
@@ -307,36 +346,5 @@ fn service_host(service: Service, address: &Address) -> Result<String> {
             format!("use one of its ports: {}", ports.join(", ")),
         ))),
         ip => Ok(ip.unwrap_or_else(|| host.clone())),
-    }
-}
-
-async fn password(api: &Client, of: &SecretKey, span: &Span) -> Result<String> {
-    let secrets: Api<Secret> = Api::namespaced(api.clone(), &of.namespace);
-    let data = await_object(secrets, &of.name, span).await.data;
-    let data = data.unwrap_or_default();
-    let password = data.get(&of.key).ok_or_else(|| {
-        let keys: Vec<&str> = data.keys().map(String::as_str).collect();
-        run_error(Problem::new(
-            format!("the Secret {} has no key `{}`", of.name, of.key),
-            format!("set `key` to one of its keys: {}", keys.join(", ")),
-        ))
-    })?;
-    let password = String::from_utf8_lossy(&password.0).into_owned();
-    quorate_model::secret::remember(&password);
-    Ok(password)
-}
-
-/// Waits for an object to exist. An operator may not have created it yet.
-async fn await_object<K>(api: Api<K>, name: &str, span: &Span) -> K
-where
-    K: Clone + serde::de::DeserializeOwned + std::fmt::Debug,
-{
-    loop {
-        match api.get(name).await {
-            Ok(object) => return object,
-            Err(kube::Error::Api(status)) => span.progress(status.message),
-            Err(error) => span.progress(error.to_string()),
-        }
-        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }

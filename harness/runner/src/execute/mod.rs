@@ -6,12 +6,16 @@
 mod admission;
 mod backend;
 mod clients;
+mod database_url;
+mod entrances;
 mod finally;
 mod health;
+mod journeys;
 mod pause;
 mod placement;
 mod pod_network;
 mod rust_test;
+mod secret_value;
 mod watchdog;
 
 use std::cell::{Cell, OnceCell, RefCell};
@@ -21,6 +25,7 @@ use std::time::Duration;
 pub(crate) use admission::require_support;
 use backend::RealBackend;
 use clients::Applications;
+use entrances::Entrances;
 use futures::FutureExt;
 use futures::future::try_join_all;
 use kube::Client;
@@ -48,6 +53,7 @@ const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct Execution<'a> {
     testbed: &'a Testbed,
     applications: Applications,
+    entrances: Entrances,
 }
 
 impl<'a> Execution<'a> {
@@ -55,6 +61,7 @@ impl<'a> Execution<'a> {
         Self {
             testbed,
             applications: Applications::new(),
+            entrances: Entrances::default(),
         }
     }
 
@@ -78,6 +85,7 @@ impl<'a> Execution<'a> {
             testbed,
             observers: &observers,
             applications: &self.applications,
+            entrances: &self.entrances,
             writes_at_snapshot: Cell::default(),
             inventory: OnceCell::new(),
             late_steps: RefCell::default(),
@@ -156,7 +164,13 @@ async fn set_up(backend: &RealBackend<'_>) -> Result<()> {
         let apps = backend.observers.clients();
         let steps = scenario.planned_steps();
         sites::start(testbed, apps, scenario.required_clients(), steps).await?;
-        clients::start(testbed, api, backend.applications).await
+        let RealBackend {
+            observers,
+            entrances,
+            ..
+        } = backend;
+        journeys::start(testbed, observers, entrances, scenario.required_clients()).await?;
+        clients::start(testbed, observers, entrances, backend.applications).await
     };
     let start = Box::pin(start);
     testbed.monitor.process_events_during(start).await
@@ -196,7 +210,14 @@ async fn run_steps(
         }
     };
     let steps = names::guard(testbed, api, &backend.late_steps, Box::pin(steps));
-    clients::guard(&backend.applications.all(), Box::pin(steps)).await
+    let applications = backend.applications.all();
+    let follow = backend
+        .entrances
+        .follow(testbed, backend.observers.clients());
+    tokio::select! {
+        ended = clients::guard(&applications, Box::pin(steps)) => ended,
+        never = Box::pin(follow) => match never {},
+    }
 }
 
 /// Flushes the file systems of a disposable cluster's machines.

@@ -69,8 +69,9 @@ pub(crate) async fn start(
     end_span(&span, ended)
 }
 
+/// Returns true if Quorate itself sends the client's requests to sites that it must look up.
 pub(crate) fn names_sites(client: &ClientId) -> bool {
-    client.site().is_some() || *client == ClientId::ALL_SITES
+    client.site().is_some() && client.journey().is_none() || *client == ClientId::ALL_SITES
 }
 
 async fn start_named(testbed: &Testbed, apps: &AppClients, probe: &Probe) -> Result<(), Problem> {
@@ -94,7 +95,7 @@ async fn start_named(testbed: &Testbed, apps: &AppClients, probe: &Probe) -> Res
 }
 
 /// Waits until a probe's site exists and has an address.
-async fn await_address(testbed: &Testbed, probe: &Probe) -> Result<Site, Problem> {
+pub(crate) async fn await_address(testbed: &Testbed, probe: &Probe) -> Result<Site, Problem> {
     let site = retry(testbed, TIMEOUT, async || find(testbed, probe).await).await?;
     let timeout = match site.entry.kind {
         EntryKind::Service => TIMEOUT,
@@ -121,7 +122,7 @@ async fn read(testbed: &Testbed) -> Result<Snapshot, Problem> {
     })
 }
 
-async fn look_up(testbed: &Testbed, probe: &Probe) -> Result<Site, Problem> {
+pub(crate) async fn look_up(testbed: &Testbed, probe: &Probe) -> Result<Site, Problem> {
     let site = find(testbed, probe).await?;
     require_address(&site)?;
     Ok(site)

@@ -1,4 +1,4 @@
-//! The `http`, `tcp`, `lookup` and `sites` checks, which test whether a client's requests succeed.
+//! The `http`, `tcp`, `lookup`, `sites` and `journey` checks, which test whether a client's requests succeed.
 //! They use the same clients as the thresholds in `always`.
 
 use quorate_model::history::{History, Request};
@@ -22,7 +22,7 @@ const UNREACHABLE: usize = 8;
 pub(super) static HTTP: Key = Key {
     fields: &[Field::required(
         "http: \"http://master1:30080/\"",
-        "The latest request to this URL returned a status below 400",
+        "The latest request to this URL got the expected response, by default a status below 400",
         || clients::HTTP.schema(),
     )],
     doc: "",
@@ -61,6 +61,16 @@ pub(super) static SITES: Key = Key {
             Some(check_of(Probe::to(Destination::AllSites), yaml, problems))
         })
     },
+};
+
+pub(super) static JOURNEY: Key = Key {
+    fields: &[Field::required(
+        "journey: { name: login, run: hurl login.hurl, url: \"http://master1:30080/\" }",
+        "The latest execution of this journey succeeded",
+        || clients::JOURNEY.schema(),
+    )],
+    doc: "",
+    decode,
 };
 
 fn decode(yaml: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {

@@ -1,20 +1,22 @@
-//! Decodes the client settings of an `api`, `http`, `tcp` or `lookup` check or threshold.
+//! Decodes the client settings of an `api`, `http`, `tcp`, `lookup` or `journey` check or threshold.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;
 
 use http::{HeaderName, HeaderValue, Uri};
+use quorate_model::source::Place;
 use quorate_model::text::quoted;
 use quorate_model::{
     ClientId, Destination, EntryKind, EntryPoint, MachineName, Probe, SiteProbe, Subject, Symptom,
-    Target, Trust,
+    Target, Trust, VIRTUAL_IP,
 };
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::table::{Field, Fields, Table, at_most, boolean, number, port_number, text};
 use quorate_syntax::{Node, Problems, Scope, file, name};
 
 use super::clients::{self, IS_REUSED, MAX_REQUESTS};
+use super::{exchange, journey};
 
 const MAX_HEADERS: usize = 10;
 /// Kubernetes' default NodePort range.
@@ -44,6 +46,10 @@ pub(super) fn decode(
             probe.set_header(name, value);
         }
         probe.trust = decode_trust(fields, problems);
+        probe.exchange = exchange::decode(fields, problems).map(Box::new);
+    }
+    if table.has("run") {
+        journey::decode_into(&mut probe, fields, scope, problems)?;
     }
     if probe.to == Destination::Api
         && scope.balancers_on_workers
@@ -60,7 +66,8 @@ pub(super) fn decode(
     Some(probe)
 }
 
-fn decode_destination(
+/// Decodes the one key of `table` that names a URL, an address or a site.
+pub(crate) fn decode_destination(
     table: &Table,
     fields: &Fields<'_>,
     scope: &Scope,
@@ -242,6 +249,7 @@ fn decode_address(
             .fix("remove the user name; for HTTP authentication, add `Authorization` to `headers`");
         return None;
     }
+    check_virtual_ip(host, &node.place, scope, problems)?;
     let is_service = host.ends_with(".svc") || host.contains(".svc.");
     if is_service && fields.get("from").is_none() {
         let problem = format!("{} resolves only inside the cluster", quoted(host));
@@ -262,6 +270,7 @@ fn decode_address(
     }
     let is_inside = scope.has_machine(host)
         || host == "one-master"
+        || host == VIRTUAL_IP
         || host.parse::<IpAddr>().is_ok()
         || is_service;
     if scope.complete && !scope.is_existing_cluster && !is_inside {
@@ -279,6 +288,22 @@ fn decode_address(
             ));
     }
     Some(destination)
+}
+
+/// Reports the host name `virtual-ip` in a cluster that has no such address.
+pub(crate) fn check_virtual_ip(
+    host: &str,
+    place: &Place,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<()> {
+    if host != VIRTUAL_IP || !scope.lacks_virtual_ip || scope.has_machine(host) {
+        return Some(());
+    }
+    problems
+        .error(place, "the cluster has no virtual IP")
+        .fix("set `virtual-ip` in the topology or cluster file, or name a machine");
+    None
 }
 
 /// Returns the subjects of a client's failure: the client, and the machines at both ends.

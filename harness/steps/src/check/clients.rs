@@ -1,4 +1,4 @@
-//! The YAML syntax shared by `api`, `http`, `tcp`, `lookup`, `sites` and `writes`.
+//! The YAML syntax shared by `api`, `http`, `tcp`, `lookup`, `sites`, `journey` and `writes`.
 //!
 //! Each of these keys takes a mapping that describes a set of clients. If the mapping contains
 //! thresholds such as `outage-below`, it is an entry of `always`. Otherwise, it is a check.
@@ -11,6 +11,8 @@ use quorate_syntax::{
 };
 use serde_json::{Value as Json, json};
 
+use super::exchange::{BODY, CONTAINS, METHOD, STATUS};
+use super::journey;
 use super::key::CheckYaml;
 
 /// The maximum request rate of a client, per second.
@@ -141,7 +143,7 @@ pub(super) static API: ClientSyntax = ClientSyntax {
 
 const URL: Field = Field::optional(
     "url: http://master1:30080/",
-    "URL to request. A status below 400 is a success. Machine names resolve to their IP addresses",
+    "URL to request. Machine names and `virtual-ip` resolve to their IP addresses",
     text_schema,
 );
 const INGRESS: Field = Field::optional(
@@ -186,16 +188,36 @@ pub(super) static HTTP: ClientSyntax = ClientSyntax {
         display_name: "`http`",
         fields: &[
             URL, INGRESS, HTTP_ROUTE, SERVICE, PATH, PORT, IS, FROM, RATE, CONNECTION, HEADERS, CA,
-            INSECURE,
+            INSECURE, METHOD, BODY, STATUS, CONTAINS,
         ],
     },
     thresholds: Table {
         display_name: "`http`",
         fields: &[
             URL, INGRESS, HTTP_ROUTE, SERVICE, PATH, PORT, OUTAGE, ERROR_RATE, LATENCY, FROM, RATE,
-            CONNECTION, HEADERS, CA, INSECURE,
+            CONNECTION, HEADERS, CA, INSECURE, METHOD, BODY, STATUS, CONTAINS,
         ],
     },
+};
+
+pub(super) static JOURNEY: ClientSyntax = {
+    use journey::{ENV, HOST, NAME, RATE, RUN, TIMEOUT};
+    ClientSyntax {
+        check: Table {
+            display_name: "`journey`",
+            fields: &[
+                NAME, RUN, URL, INGRESS, HTTP_ROUTE, SERVICE, PATH, PORT, HOST, ENV, TIMEOUT, IS,
+                FROM, RATE,
+            ],
+        },
+        thresholds: Table {
+            display_name: "`journey`",
+            fields: &[
+                NAME, RUN, URL, INGRESS, HTTP_ROUTE, SERVICE, PATH, PORT, HOST, ENV, TIMEOUT,
+                OUTAGE, ERROR_RATE, LATENCY, FROM, RATE,
+            ],
+        },
+    }
 };
 
 const ADDRESS: Field = Field::optional(
@@ -281,12 +303,13 @@ pub(super) static WRITES: ClientSyntax = ClientSyntax {
     },
 };
 
-static SHAPES: [(&str, &ClientSyntax); 6] = [
+static SHAPES: [(&str, &ClientSyntax); 7] = [
     ("api", &API),
     ("http", &HTTP),
     ("tcp", &TCP),
     ("lookup", &LOOKUP),
     ("sites", &SITES),
+    (journey::KEY, &JOURNEY),
     ("writes", &WRITES),
 ];
 
@@ -294,13 +317,15 @@ static SHAPES: [(&str, &ClientSyntax); 6] = [
 pub(super) fn destinations(table: &Table) -> impl Iterator<Item = &'static Field> + Clone {
     let names = [URL, ADDRESS, NAME, INGRESS, HTTP_ROUTE, SERVICE].map(|field| field.name);
     let fields = table.fields.iter();
-    fields.filter(move |field| names.contains(&field.name))
+    fields
+        .filter(move |field| names.contains(&field.name) && field.example != journey::NAME.example)
 }
 
 /// Returns the JSON Schema of `table`, extended to require one destination if it has several.
 pub(super) fn table_schema(table: &Table) -> Json {
     let mut schema = table.schema();
-    if destinations(table).count() > 1 {
+    // A journey that is defined elsewhere needs none.
+    if destinations(table).count() > 1 && !table.has("run") {
         let each = destinations(table).map(|field| json!({ "required": [field.name] }));
         schema["oneOf"] = each.collect();
     }
@@ -356,6 +381,7 @@ impl ClientSyntax {
                 ));
             return None;
         }
+        let node = journey::with_definition(yaml.key, &node, yaml.scope, problems)?;
         let fields = self.check.open(&node, problems)?;
         decode(&CheckYaml { fields, ..*yaml }, problems)
     }

@@ -23,7 +23,7 @@ use serde_json::{Value as Json, json};
 use super::clients::{ClientSyntax, true_schema};
 use super::except::Exception;
 use super::statement::Check;
-use super::{app, clients, except, syntax};
+use super::{app, clients, except, journey, syntax};
 
 /// An invariant as declared in `always`, with its source line and modifiers.
 #[derive(Debug, Clone)]
@@ -232,7 +232,7 @@ static CONTAINERS: Table = Table {
 
 /// The keys of `always` entries that take thresholds. All but `watch` and `containers` can also be
 /// checks.
-static SUBJECT_KEYS: [Field; 8] = [
+static SUBJECT_KEYS: [Field; 9] = [
     Field::required(
         "api: { outage-below: 1m }",
         "Thresholds for API requests, over both new and reused connections",
@@ -273,6 +273,11 @@ static SUBJECT_KEYS: [Field; 8] = [
         "Thresholds for each Ingress, HTTPRoute and exposed Service of the cluster",
         || thresholds_schema(&clients::SITES.thresholds),
     ),
+    Field::required(
+        "journey: { name: login, run: hurl login.hurl, ingress: shop, outage-below: 30s }",
+        "Thresholds for a command that uses a site as its users do",
+        || thresholds_schema(&clients::JOURNEY.thresholds),
+    ),
 ];
 
 /// Returns the fields allowed under one of the [`SUBJECT_KEYS`] keys.
@@ -291,7 +296,10 @@ pub fn examples() -> Vec<String> {
     for key in &SUBJECT_KEYS {
         let table = subject_table(key);
         let destination = clients::destinations(table).next();
-        let required = destination.map_or(String::new(), |field| format!("{}, ", field.example));
+        let mut required = destination.map_or_default(|field| format!("{}, ", field.example));
+        if key.name == journey::KEY {
+            required += &format!("{}, {}, ", journey::NAME.example, journey::RUN.example);
+        }
         let variants = table
             .fields
             .iter()
@@ -424,6 +432,7 @@ fn decode_thresholds(
     problems: &mut Problems,
 ) -> Option<Vec<DeclaredInvariant>> {
     let value = single_key_table(key).open(node, problems)?.get(key.name)?;
+    let value = &journey::with_definition(key.name, value, scope, problems)?;
     let table = subject_table(key);
     let fields = table.open(value, problems)?;
     let traffic = match key.name {
@@ -621,8 +630,11 @@ fn decode_threshold(
         }
         ThresholdKind::LatencyBelow => {
             let bound = duration::decode(node, problems)?;
-            if bound >= ANSWER_TIMEOUT {
-                let timeout = format_duration(ANSWER_TIMEOUT);
+            let clients = traffic.clients();
+            let journey = clients.iter().find_map(ClientId::journey);
+            let timeout = journey.map_or(ANSWER_TIMEOUT, |journey| journey.script.timeout);
+            if bound >= timeout {
+                let timeout = format_duration(timeout);
                 let problem = format!(
                     "this threshold always holds, because a request times out after {timeout} and \
                      then counts as failed"

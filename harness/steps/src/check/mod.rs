@@ -7,7 +7,7 @@
 
 mod answers;
 mod api;
-mod app;
+pub(crate) mod app;
 mod attempts;
 mod certificates;
 pub(crate) mod clients;
@@ -20,7 +20,9 @@ mod definition;
 mod dns;
 mod etcd;
 mod except;
+mod exchange;
 pub mod invariant;
+pub mod journey;
 mod key;
 mod lease;
 mod nodes;
@@ -76,6 +78,7 @@ pub static KEYS: &[&Key] = &[
     &answers::TCP,
     &answers::LOOKUP,
     &answers::SITES,
+    &answers::JOURNEY,
     &settled::KEY,
     &command::KEY,
     &syntax::NOT,

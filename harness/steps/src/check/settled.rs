@@ -20,7 +20,7 @@ static OVER: Keywords<()> = Keywords {
 pub(super) static KEY: Key = Key {
     fields: &[Field::required(
         "outages: over",
-        "Every site answers again, or only the return of a node can end its outage",
+        "Every site and journey works again, or only the return of a node can end its outage",
         || OVER.schema(),
     )],
     doc: "",
@@ -53,7 +53,11 @@ impl Definition for Settled {
     ) -> Result<Evaluation, Unknown> {
         let mut paths = None;
         let mut each = Vec::new();
-        for client in &history.sites.expand(&self.0) {
+        let journeys = history.clients.logs().keys().filter(|client| {
+            client.journey().is_some()
+                && observations::running_since(client, history, since).is_some()
+        });
+        for client in history.sites.expand(&self.0).iter().chain(journeys) {
             let what = format!("request to {client}");
             let requests = history.clients.requests_of(client);
             // Earlier requests count too, once there is a current one.
@@ -77,7 +81,7 @@ impl Definition for Settled {
 }
 
 impl crate::constructors::Check {
-    /// Every site answers again, or only the return of a node can end its outage.
+    /// Every site and journey works again, or only the return of a node can end its outage.
     ///
     /// YAML: `outages: over`
     pub fn outages_over() -> Self {

@@ -31,7 +31,7 @@ use super::{Check, Percentage, Rate, Target, Threshold, kind, with_parameter};
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[must_use]
-pub struct Requests<K>(Json, PhantomData<K>);
+pub struct Requests<K>(pub(super) Json, PhantomData<K>);
 
 /// Writes to the API, or by the [`Clients`](super::Clients) of an application. Select the writes,
 /// then convert them into a [`Check`] or a [`Threshold`].
@@ -119,21 +119,21 @@ impl Requests<kind::Http> {
     ///
     /// YAML: `http: { ingress: shop, path: /health, outage-below: 2s }`
     pub fn path(self, path: &str) -> Self {
-        Self(with_parameter(self.0, "path", path), PhantomData)
+        self.with("path", path)
     }
 
     /// Trusts the certificate authorities in a PEM file instead of those of the host.
     ///
     /// YAML: `http: { ingress: shop, ca: ca.pem, outage-below: 2s }`
     pub fn ca(self, file: &str) -> Self {
-        Self(with_parameter(self.0, "ca", file), PhantomData)
+        self.with("ca", file)
     }
 
     /// Accepts any HTTPS certificate.
     ///
     /// YAML: `http: { ingress: shop, insecure: true, outage-below: 2s }`
     pub fn insecure(self) -> Self {
-        Self(with_parameter(self.0, "insecure", true), PhantomData)
+        self.with("insecure", true)
     }
 
     /// Adds or replaces an HTTP header.
@@ -142,6 +142,34 @@ impl Requests<kind::Http> {
     pub fn header(mut self, name: &str, value: &str) -> Self {
         self.0["http"]["headers"][name] = json!(value);
         self
+    }
+
+    /// Sets the method. The default is GET, or POST if there is a body.
+    ///
+    /// YAML: `http: { ingress: shop, method: PUT, outage-below: 2s }`
+    pub fn method(self, method: &str) -> Self {
+        self.with("method", method)
+    }
+
+    /// Sets the body of the request.
+    ///
+    /// YAML: `http: { ingress: shop, body: item=7, outage-below: 2s }`
+    pub fn body(self, body: &str) -> Self {
+        self.with("body", body)
+    }
+
+    /// Counts only responses with this status as successes.
+    ///
+    /// YAML: `http: { ingress: shop, status: 201, outage-below: 2s }`
+    pub fn status(self, status: u16) -> Self {
+        self.with("status", status)
+    }
+
+    /// Counts only responses whose body contains `text` as successes.
+    ///
+    /// YAML: `http: { ingress: shop, contains: Welcome, outage-below: 2s }`
+    pub fn contains(self, text: &str) -> Self {
+        self.with("contains", text)
     }
 }
 
@@ -189,7 +217,7 @@ impl<K: kind::Connected> Requests<K> {
     ///
     /// YAML: `api: { connection: new, outage-below: 2s }`
     pub fn new_connections(self) -> Self {
-        Self(with_parameter(self.0, "connection", "new"), PhantomData)
+        self.with("connection", "new")
     }
 
     /// Reuses one connection for as long as it stays open. The first check of these requests opens
@@ -197,7 +225,7 @@ impl<K: kind::Connected> Requests<K> {
     ///
     /// YAML: `api: { connection: reused, outage-below: 2s }`
     pub fn reused_connection(self) -> Self {
-        Self(with_parameter(self.0, "connection", "reused"), PhantomData)
+        self.with("connection", "reused")
     }
 }
 
@@ -206,19 +234,27 @@ impl<K: kind::Configurable> Requests<K> {
     ///
     /// YAML: `api: { from: workers, outage-below: 2s }`
     pub fn from(self, nodes: impl Into<Target>) -> Self {
-        Self(with_parameter(self.0, "from", nodes.into()), PhantomData)
+        self.with("from", nodes.into())
     }
 
-    /// Sets the request rate of each client, from 1 to 20 per second. The default is 4, or 1 over a
-    /// reused connection.
+    /// Sets the request rate of each client, from 1 to 20 per second. The default is 4, or 1 for a
+    /// journey or over a reused connection.
     ///
     /// YAML: `api: { rate: 10, outage-below: 2s }`
     pub fn rate(self, rate: Rate) -> Self {
-        Self(with_parameter(self.0, "rate", rate), PhantomData)
+        self.with("rate", rate)
     }
 }
 
 impl<K> Requests<K> {
+    pub(super) fn of(client: Json) -> Self {
+        Self(client, PhantomData)
+    }
+
+    pub(super) fn with(self, key: &str, value: impl Serialize) -> Self {
+        Self::of(with_parameter(self.0, key, value))
+    }
+
     /// Checks that each client's latest request succeeded.
     ///
     /// YAML: `api: { from: workers, is: reachable }`
@@ -438,6 +474,22 @@ mod tests {
                 .sample(),
             Requests::http("http://master1:30080/")
                 .header("Host", "shop")
+                .outage_below(time)
+                .sample(),
+            Requests::ingress("shop")
+                .method("PUT")
+                .outage_below(time)
+                .sample(),
+            Requests::ingress("shop")
+                .body("item=7")
+                .outage_below(time)
+                .sample(),
+            Requests::ingress("shop")
+                .status(201)
+                .outage_below(time)
+                .sample(),
+            Requests::ingress("shop")
+                .contains("Welcome")
                 .outage_below(time)
                 .sample(),
             Requests::tcp("master1:5432").outage_below(time).sample(),

@@ -16,6 +16,10 @@ pub enum Tcp {}
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sites {}
 
+/// The executions of a journey.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Journey {}
+
 /// DNS lookups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lookup {}
@@ -53,6 +57,7 @@ impl Configurable for Api {}
 impl Configurable for Http {}
 impl Configurable for Tcp {}
 impl Configurable for Lookup {}
+impl Configurable for Journey {}
 
 /// The kinds of writes that can be read back.
 pub trait AllWrites {}

@@ -196,6 +196,11 @@ fn combinations() -> Vec<Json> {
     all.extend(checks_and_thresholds(http.reused_connection()));
     all.extend(checks_and_thresholds(Requests::tcp("master1:80")));
     all.extend(checks_and_thresholds(Requests::lookup("master1")));
+    let post = Requests::http("http://master1/").method("POST").body("a");
+    all.extend(checks_and_thresholds(post.status(201).contains("b")));
+    let journeys = super::journey::tests::documented();
+    all.extend(checks_and_thresholds(journeys[0].clone()));
+    all.extend(journeys.map(|journey| json!(journey.outage_below(Duration::from_secs(2)))));
     // The YAML shorthands for `writes` have no constructor, so mark them as covered by hand.
     all.extend(["acknowledged", "stopped", "present"].map(|state| json!({ "writes": state })));
     all.extend(of_sites());

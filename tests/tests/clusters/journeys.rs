@@ -1,0 +1,21 @@
+//! Runs a journey and a custom client against a Service that they name.
+
+use quorate_model::event::Verdict;
+use quorate_scenarios::{Bench, fixture};
+
+crate::case::cases! {
+    Ci, Workers: journey_follows_its_site_and_fails_when_it_hangs;
+}
+
+fn journey_follows_its_site_and_fails_when_it_hangs(bench: Bench) {
+    let run = bench.run(&fixture("journey/journey.yaml"), &[]);
+    run.assert(Verdict::Failed).assert_reason(&[
+        "the journey order was unavailable",
+        "killed after 3s: logging in with (secret)",
+    ]);
+    run.assert_cause("sh-cgi");
+    let summary = run.summary();
+    assert!(summary.apps.iter().any(|app| app.id == "journey:order"));
+    let events = std::fs::read_to_string(run.directory().join("events.jsonl")).unwrap();
+    assert!(!events.contains("with tulip"));
+}
