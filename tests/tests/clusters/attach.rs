@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 crate::case::cases! {
     Ci, OneMaster: existing_cluster_requires_allow_disruption_and_clean_reverts_killed_run;
-    Existing, ThreeMasters: lost_write_stops_the_rounds_on_an_existing_cluster;
+    Existing, Readyz: lost_write_stops_the_rounds_on_an_existing_cluster;
     Existing, DedicatedLarge: tutorial_cluster_is_restored_after_passed_killed_and_interrupted_runs;
     Existing, DedicatedLarge: run_detects_incomplete_balancer_bad_credentials_and_stopped_machine;
     Existing, DedicatedLarge: ssh_logins_and_power_commands_work_without_vagrant;

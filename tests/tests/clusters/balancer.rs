@@ -41,7 +41,7 @@ fn printed_health_check_passes_stop_etcd(bench: Bench) {
 
     let printed = fix("no-failover").unwrap();
     let quoted = Vec::from_iter(printed.split('`').skip(1).step_by(2));
-    let [old, new, options, _confirmation] = quoted[..] else {
+    let [old, new, options, ..] = quoted[..] else {
         panic!("{printed}");
     };
     edit(&format!("s|{old}|{new}|"));
