@@ -15,6 +15,7 @@ use quorate_steps::check::{DeclaredInvariant, Invariant, ThresholdEvaluator, Tra
 
 use crate::Engine;
 use crate::failure::{Result, cluster_failure, end_span, unobserved};
+use crate::invariants::WatchedInvariant;
 use crate::tracker::Breach;
 
 /// How long the next round waits for the clients.
@@ -95,51 +96,68 @@ impl Engine<'_> {
 
     /// Reads back all writes so far, and fails if one is lost or two primaries have accepted writes.
     async fn verify_data(&self, span: &Span) -> Result<()> {
-        let mut protected = Vec::new();
-        for watched in &self.invariants {
-            if let Invariant::WritesNoneLost(traffic) = &watched.declared.invariant {
-                protected.push(traffic);
-            }
-        }
-        let each = protected
+        let each = self
+            .invariants
             .iter()
-            .map(|it| self.audit(it.application(), span));
-        let audited = try_join_all(each).await;
-        audited.map_err(|unknown| unobserved("cannot verify the data after a round", unknown))?;
+            .map(async |watched| match &watched.declared.invariant {
+                Invariant::WritesNoneLost(traffic) => {
+                    self.require_none_lost(watched, traffic, span).await?;
+                    self.require_one_primary(traffic)
+                }
+                Invariant::OnePrimary(traffic) => self.require_one_primary(traffic),
+                _ => Ok(()),
+            });
+        try_join_all(each).await.map(drop)
+    }
 
+    /// The threshold itself accepts only a read-back from after the last write, so this looks at
+    /// the audit directly.
+    async fn require_none_lost(
+        &self,
+        watched: &WatchedInvariant<'_>,
+        traffic: &Traffic,
+        span: &Span,
+    ) -> Result<()> {
+        let audited = self.audit(traffic.application(), span).await;
+        audited.map_err(|unknown| unobserved("cannot verify the data after a round", unknown))?;
         let history = self.monitor.history();
-        let window = self.window_so_far(&history);
+        let audit = history.clients.audit(traffic.application());
+        let damaged = audit.map_or(0, |audit| audit.lost + audit.out_of_order);
+        if damaged > 0 {
+            let message = format!("writes to {traffic} that were lost or out of order: {damaged}");
+            self.record_breach(watched, Breach::False(message.into()));
+        }
+        watched.failure().map_or(Ok(()), Err)
+    }
+
+    /// A second primary endangers the data even if the scenario does not declare `one-primary`.
+    fn require_one_primary(&self, traffic: &Traffic) -> Result<()> {
+        let always = DeclaredInvariant {
+            invariant: Invariant::OnePrimary(traffic.clone()),
+            line: 0,
+            known_failure: None,
+            except: Vec::new(),
+        };
+        let history = self.monitor.history();
+        let evaluator = ThresholdEvaluator {
+            always: &always,
+            cluster: &self.scenario.cluster,
+            history: &history,
+            window: self.window_so_far(&history),
+        };
+        let Some(violation) = evaluator.measure().and_then(|metric| metric.violation) else {
+            return Ok(());
+        };
         for watched in &self.invariants {
-            if watched.declared.invariant.is_about_each_write()
-                && let Some(metric) = self.threshold(watched, &history, window).measure()
-                && let Some(violation) = metric.violation
-            {
+            if matches!(&watched.declared.invariant, Invariant::OnePrimary(of) if of == traffic) {
                 self.record_breach(watched, Breach::False(violation));
                 return watched.failure().map_or(Ok(()), Err);
             }
         }
-        // A second primary endangers the data even if the scenario does not declare `one-primary`.
-        for traffic in protected {
-            let always = DeclaredInvariant {
-                invariant: Invariant::OnePrimary(traffic.clone()),
-                line: 0,
-                known_failure: None,
-                except: Vec::new(),
-            };
-            let evaluator = ThresholdEvaluator {
-                always: &always,
-                cluster: &self.scenario.cluster,
-                history: &history,
-                window,
-            };
-            if let Some(violation) = evaluator.measure().and_then(|metric| metric.violation) {
-                return Err(cluster_failure(
-                    always.invariant.symptom(),
-                    violation.message,
-                ));
-            }
-        }
-        Ok(())
+        Err(cluster_failure(
+            always.invariant.symptom(),
+            violation.message,
+        ))
     }
 }
 

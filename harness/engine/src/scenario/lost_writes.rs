@@ -22,7 +22,7 @@ pub(super) fn forbid(scenario: &mut Scenario) {
 }
 
 /// Returns a gap for each application whose lost writes the user accepts.
-pub(crate) fn accepted(scenario: &Scenario) -> Vec<Gap> {
+pub(super) fn accepted(scenario: &Scenario) -> Vec<Gap> {
     let gaps = undeclared(scenario)
         .into_iter()
         .map(|traffic| gap(scenario, &traffic));

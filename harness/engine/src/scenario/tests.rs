@@ -208,6 +208,7 @@ fn value(key: &str, schema: &Json) -> String {
             "not" => "[check](checks.md)",
             "steps" => "list of [steps](#steps)",
             "always" => "list of [invariants](checks.md#invariants)",
+            "accept" => "list of [gaps](verdicts.md#gaps)",
             "finally" => "list of [`run`](#run) steps",
             "on" if !schema["type"].is_string() => "`host` or [target](scenario.md#targets)",
             "topology" => "name, path or [mapping](topology.md)",

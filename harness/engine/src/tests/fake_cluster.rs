@@ -1217,6 +1217,10 @@ impl ClusterBackend for FakeCluster<'_> {
         if !self.has(Anomaly::Silent) {
             self.recorder.record(EventKind::WritesAudit(audit));
         }
+        // Between the rounds on an existing cluster, the clients go on writing meanwhile.
+        if !self.scenario.cluster.disposable {
+            sleep(2 * TICK).await;
+        }
         Ok(())
     }
 }

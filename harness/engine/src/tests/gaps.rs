@@ -104,6 +104,3 @@ fn waiver_that_matches_nothing_is_named() {
     let summary = assert_verdict(&(waivers + "steps: [hold: 5s]"), &[], Passed, "");
     assert!(matches!(&summary.caveats[..], [note] if note.ends_with(": lost-writes:bd")));
 }
-
-#[path = "rounds.rs"]
-mod rounds;

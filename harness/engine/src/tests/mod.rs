@@ -13,6 +13,7 @@ mod known_failures;
 mod language;
 mod progress;
 mod properties;
+mod rounds;
 mod rust;
 mod second_judge;
 mod time_limits;

@@ -5,11 +5,9 @@ use quorate_model::event::InvariantOutcome::{Held, Violated};
 use quorate_model::event::Verdict::Passed;
 use quorate_reports::report::Summary;
 
-use crate::tests::fake_cluster::Anomaly::{
-    ApiFlaky, AppDown, TwoPrimaries, WriteLost, WritesUnlisted,
-};
-use crate::tests::fake_cluster::Timeline;
-use crate::tests::{Expected, assert_verdict, play, scenario};
+use super::fake_cluster::Anomaly::{ApiFlaky, AppDown, TwoPrimaries, WriteLost, WritesUnlisted};
+use super::fake_cluster::Timeline;
+use super::{Expected, assert_verdict, play, scenario};
 
 const FOREVER: f64 = f64::MAX;
 /// Two rounds of two steps. Each round takes a little over ten seconds.
