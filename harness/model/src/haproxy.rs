@@ -28,7 +28,8 @@ pub struct Backend<'a> {
 }
 
 /// Returns the backends in `lines`. Each inherits from the `defaults` section that it names after
-/// `from`, or else from the last one before it.
+/// `from`, or else from the last one before it. Lines before the first section also form a backend,
+/// because the oldest snapshots have no section headers.
 pub fn backends<'a>(lines: &[&'a str]) -> Vec<Backend<'a>> {
     let numbered = Vec::from_iter(lines.iter().copied().enumerate());
     let mut defaults: Vec<(Option<&str>, Vec<&str>)> = Vec::new();
@@ -43,7 +44,8 @@ pub fn backends<'a>(lines: &[&'a str]) -> Vec<Backend<'a>> {
         let mut settings = inherited.map_or_default(|(_, lines)| lines.clone());
         let mut servers = Vec::new();
         let last_server = section.iter().rfind(|(_, line)| keyword(line) == "server");
-        for &(index, line) in &section[1..] {
+        let has_header = SECTIONS.contains(&keyword(section[0].1));
+        for &(index, line) in &section[usize::from(has_header)..] {
             match keyword(line) {
                 "server" => servers.push((index, line)),
                 // This line applies only to the servers below it.
@@ -54,6 +56,7 @@ pub fn backends<'a>(lines: &[&'a str]) -> Vec<Backend<'a>> {
         match header[..] {
             ["defaults", ..] => defaults.push((header.get(1).copied(), settings)),
             ["backend" | "listen", ..] => backends.push(Backend { settings, servers }),
+            _ if !has_header && !servers.is_empty() => backends.push(Backend { settings, servers }),
             _ => {}
         }
     }
@@ -123,14 +126,38 @@ impl<'a> Server<'a> {
         let inherits_tls = self.has("ssl")
             && !self.options.contains(&"no-check-ssl")
             && self.value("port").or(self.value("addr")).is_none();
-        let connects_otherwise = self.settings.iter().any(|line| {
-            let rule = Vec::from_iter(words(line));
-            rule.starts_with(&["http-check", "connect"])
-                && (rule.contains(&"ssl") || !is_own_port(value_after(&rule, "port")))
-        });
-        self.is_checked_by_http()
-            && is_own_port(self.value("port"))
-            && !(self.has("check-ssl") || inherits_tls || connects_otherwise)
+        let is_plain = |rule: &[&str]| {
+            // A rule ignores the server's `check-ssl` unless it says `default`.
+            let has_tls = rule.contains(&"ssl")
+                || rule.contains(&"default") && (self.has("check-ssl") || inherits_tls);
+            !has_tls && is_own_port(value_after(rule, "port").or(self.value("port")))
+        };
+        let mut rules = self.connect_rules();
+        if rules.is_empty() {
+            rules.push(vec!["default"]);
+        }
+        self.is_checked_by_http() && rules.iter().any(|rule| is_plain(rule))
+    }
+
+    /// Returns the words of each `http-check connect` line.
+    pub fn connect_rules(&self) -> Vec<Vec<&'a str>> {
+        let lines = self.settings.iter().map(|line| Vec::from_iter(words(line)));
+        lines
+            .filter(|words| words.starts_with(&["http-check", "connect"]))
+            .collect()
+    }
+
+    /// Returns the change that turns the health check on and makes it use TLS.
+    pub fn tls_fix(&self) -> String {
+        let check = if self.has("check") { "" } else { "check " };
+        if self.connect_rules().is_empty() {
+            format!("add `{check}{TLS_CHECK}` to each `server` line")
+        } else {
+            format!(
+                "add `ssl` to the `http-check connect` line, and `{check}verify none` to each \
+                 `server` line"
+            )
+        }
     }
 }
 
@@ -169,7 +196,14 @@ mod tests {
             ("option httpchk", "port 6443", true),
             ("option httpchk", "ssl port 6443", true),
             ("option httpchk", "ssl no-check-ssl", true),
-            ("option httpchk|http-check connect", "", true),
+            ("option httpchk|http-check connect", "check-ssl", true),
+            ("option httpchk|http-check connect port 6443", "ssl", true),
+            ("option httpchk|http-check connect default", "", true),
+            (
+                "option httpchk|http-check connect default",
+                "check-ssl",
+                false,
+            ),
             (
                 "option httpchk|default-server check-ssl",
                 "no-check-ssl",
@@ -189,6 +223,11 @@ mod tests {
             let text = format!("backend api|{settings}|server a 192.0.2.1:6443 check {options}");
             assert_eq!(is_plain(&text), expected, "{text}");
         }
+    }
+
+    #[test]
+    fn lines_without_a_section_header_are_a_backend() {
+        assert!(is_plain("option httpchk|server a 192.0.2.1:6443 check"));
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_model::haproxy::{self, TLS_CHECK};
+use quorate_model::haproxy;
 use quorate_model::problem::Problem;
 use quorate_model::source::Source;
 use quorate_model::{API_PORT, Cluster};
@@ -145,7 +145,7 @@ pub(super) fn require_tls_checks(file: &ConfigFile) -> Result<(), TemplateError>
                 let problem = Problem::new(
                     "the health check sends plain HTTP to the API server's TLS port, so HAProxy \
                      would mark this master as down",
-                    format!("add `{TLS_CHECK}` to each `server` line of this backend"),
+                    server.tls_fix(),
                 );
                 return Err(file.error(index, problem));
             }

@@ -183,16 +183,19 @@ impl Backend<'_> {
     /// Finds a health check that can never pass, because the API servers speak only TLS.
     fn plain_http_check(&self) -> Option<Prediction> {
         let mut failing = Vec::new();
+        let mut fix = String::new();
         for server in &self.servers {
             let options = self.options(server);
             // This form takes its TLS from an `http-check connect` line, which older snapshots lack.
             let may_use_tls = options.check_option() == Some("option httpchk")
+                && options.connect_rules().is_empty()
                 && options
                     .value("verify")
                     .or(options.value("ca-file"))
                     .is_some();
             if options.has("check") && options.is_checked_by_plain_http() && !may_use_tls {
                 failing.push(format!("{}: {}", self.path, server.line));
+                fix = options.tls_fix();
             }
         }
         let (severity, which) = match failing.len() {
@@ -207,7 +210,7 @@ impl Backend<'_> {
             self.prediction(severity, Rule::HealthCheck, &consequence)
                 .when(Trigger::Now, [self.machine])
                 .evidence(failing)
-                .fix(format!("add `{TLS_CHECK}` to each `server` line")),
+                .fix(fix),
         )
     }
 
@@ -312,7 +315,7 @@ impl Backend<'_> {
         let options = self.options(server);
         if !options.has("check") && options.value("track").is_none() {
             let fix = if options.is_checked_by_plain_http() {
-                format!("add `check {TLS_CHECK}` to each `server` line")
+                options.tls_fix()
             } else {
                 "add `check` to each `server` line".to_owned()
             };
