@@ -85,7 +85,7 @@ impl Args {
     /// Returns the runner's options, with the arguments that a rerun must repeat.
     pub(super) fn options(&self, load: &LoadOptions) -> Result<Options, Problem> {
         let mut options = self.build.options(load, Ending::Remove)?;
-        if let Some(file) = &self.accept.file {
+        if let Some(file) = self.accept.file() {
             options
                 .as_written
                 .extend(["--accept".to_owned(), file.display().to_string()]);

@@ -8,7 +8,7 @@
 //! error, so that every command still writes its files and decides its own exit code.
 
 use std::fmt;
-use std::io::{ErrorKind, Result, Write};
+use std::io::{Error, ErrorKind, Result, Write};
 
 use crate::secret;
 
@@ -41,7 +41,10 @@ pub fn print_markup(document: &str) -> Result<()> {
 fn unless_closed(written: Result<()>) -> Result<()> {
     written.or_else(|error| match error.kind() {
         ErrorKind::BrokenPipe | ErrorKind::ConnectionReset => Ok(()),
-        _ => Err(error),
+        kind => Err(Error::new(
+            kind,
+            format!("cannot write the output: {error}"),
+        )),
     })
 }
 

@@ -144,8 +144,8 @@ fn waivers(scenario: &Scenario) -> Vec<String> {
                 "removes the check that the cluster recovers from the faults that are active at the end"
                     .to_owned()
             }
-            None if id.ends_with('*') => "lets the run pass with any number of such gaps".to_owned(),
-            None => "lets the run pass with this gap".to_owned(),
+            None if id.ends_with('*') => "accepts every gap with this prefix, if the run has any".to_owned(),
+            None => "accepts this gap, if the run has it".to_owned(),
         };
         format!("{id} {effect} (reason: {reason})")
     });

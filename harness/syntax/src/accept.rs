@@ -54,7 +54,7 @@ fn decode_id<'a>(node: &'a Node, problems: &mut Problems) -> Option<&'a str> {
 fn decode_reason<'a>(node: &'a Node, problems: &mut Problems) -> Option<&'a str> {
     let reason = text(node, problems)?;
     let words = reason.trim_matches(|c: char| !c.is_alphanumeric());
-    if words.is_empty() || words.eq_ignore_ascii_case(PLACEHOLDER_REASON) {
+    if ["", PLACEHOLDER_REASON, "TODO"].contains(&words.to_uppercase().as_str()) {
         problems
             .error(&node.place, format!("`{reason}` is not a reason"))
             .fix("say why this is acceptable, as in `reason: only a cache`");
@@ -72,6 +72,12 @@ pub fn read(path: Option<&Path>) -> Result<Accepted, Problems> {
         return Ok(Accepted::default());
     };
     let (accepted, _) = finish(|problems| {
+        if !path.exists() {
+            problems
+                .file_error(path, "no such file")
+                .fix("check the path in `--accept` or QUORATE_ACCEPT");
+            return None;
+        }
         let mut accepted = Accepted::default();
         for document in yaml::documents(&file::read(path, problems)?, problems)? {
             accepted.0.extend(decode(&document, problems)?.0);
@@ -116,7 +122,7 @@ mod tests {
 
     #[test]
     fn placeholder_is_not_a_reason() {
-        for reason in ["WHY", "why?", "<WHY>", "...", " "] {
+        for reason in ["WHY", "why?", "<WHY>", "TODO", "...", " "] {
             assert!(!is_valid("recovery", reason), "{reason}");
         }
         assert!(is_valid("recovery", "why not: the node is retired"));

@@ -146,3 +146,24 @@ fn suite_keeps_kill_master2_with_another_workload_and_rejects_a_broken_topology(
         "{error}"
     );
 }
+
+#[test]
+fn plan_shows_what_each_waiver_removes() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let ids = ["lost-writes:bd", "recovery"];
+    let entries = ids.map(|id| format!("- {{ id: '{id}', reason: rehearsal }}\n"));
+    std::fs::write(&file, entries.concat()).unwrap();
+    let plan = |accepted: &std::path::Path| {
+        let command = common::command(["plan", "kill-master2"]);
+        command.env("QUORATE_ACCEPT", accepted).read().unwrap()
+    };
+    let printed = plan(file.path());
+    assert!(
+        printed.contains("lost-writes:bd matches nothing"),
+        "{printed}"
+    );
+    assert!(printed.contains("recovery removes the check"), "{printed}");
+
+    let without = plan("".as_ref());
+    assert!(without.contains("\nsteps\n") && !without.contains("\naccepted\n"));
+}
