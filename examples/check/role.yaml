@@ -16,13 +16,17 @@ rules:
     resources: [deployments]
     verbs: [list]
   - apiGroups: [networking.k8s.io]
-    resources: [ingresses]
+    resources: [ingressclasses, ingresses]
     verbs: [list]
   - apiGroups: [gateway.networking.k8s.io]
     resources: [gateways, httproutes, listenersets]
     verbs: [list]
   - apiGroups: [gateway.networking.x-k8s.io]
     resources: [xlistenersets]
+    verbs: [list]
+  # A Middleware can name the Service that authenticates an Ingress's requests.
+  - apiGroups: [traefik.containo.us, traefik.io]
+    resources: [middlewares]
     verbs: [list]
   # Quorate cannot follow these routes. It lists them to name the sites that it leaves out.
   - apiGroups:

@@ -21,7 +21,7 @@ use quorate_runner::simulation::simulate;
 use quorate_syntax::{Scope, cluster_file, did_you_mean, finish};
 use tokio_util::sync::CancellationToken;
 
-use self::load::{Loaded, load};
+use self::load::{Loaded, load, refuse_overwrite};
 use crate::accept::AcceptArgs;
 use crate::software::SoftwareArgs;
 use crate::{Exit, print_problems, print_text};
@@ -105,6 +105,9 @@ enum Threshold {
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
+    if let (Some(input), Some(output)) = (&args.load, &args.save) {
+        refuse_overwrite(input, output)?;
+    }
     let filter = Filter {
         namespaces: args.namespace.clone(),
         accepted: args.accept.read()?,
@@ -124,6 +127,11 @@ pub(crate) async fn run(args: Args) -> Exit {
 
     if let Some(message) = gap::explain(report.gaps()) {
         return Err(message.into());
+    }
+    // With nothing left to check, no waiver can make the result a pass.
+    if snapshot.pods.is_empty() {
+        let fix = "use credentials or a dump that cover the pods of all namespaces";
+        return Err(Problem::new("no pods were read, so no workload was checked", fix).into());
     }
     let failing = match args.fail_on {
         Threshold::Critical => report.critical(),

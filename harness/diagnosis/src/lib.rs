@@ -27,6 +27,7 @@ mod platform;
 pub mod predict;
 mod remedy;
 mod requests;
+mod role;
 mod rule;
 mod stalls;
 mod stops;

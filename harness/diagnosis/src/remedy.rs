@@ -1,32 +1,19 @@
 //! The fixes that both predictions and diagnoses suggest, checked against the workload.
 
 use quorate_model::OwnerKind;
-use quorate_model::snapshot::{Dependency, NodeConstraint, PodSnapshot, Singleton, Snapshot};
+use quorate_model::snapshot::{PodSnapshot, Singleton};
+
+pub(crate) use crate::role::has_data;
+use crate::role::{Role, Roles};
 
 /// The taint detaches volumes, so a node that is still writing to them would corrupt the data.
 pub(crate) const OUT_OF_SERVICE: &str =
     "power the failed node off, and only then taint it with `node.kubernetes.io/out-of-service`";
 
-pub(crate) fn has_data(pod: &PodSnapshot) -> bool {
-    pod.volume.is_some()
-        || pod.host_path.is_some()
-        || matches!(pod.tie, Some(NodeConstraint::Claim(_)))
-}
-
-/// Whether `pod` serves a database's port. A proxy does too, but calls the database behind it.
-fn is_database(snapshot: &Snapshot, pod: &PodSnapshot) -> bool {
-    let has_port = |service: &String| {
-        let ports = snapshot.service(service).map(|service| &service.ports);
-        ports
-            .and_then(|all| all.first())
-            .is_some_and(|port| port.is_database)
-    };
-    let is_proxy_call = |call: &Dependency| {
-        pod.owner.as_ref() == Some(&call.workload)
-            && !pod.services.contains(&call.service)
-            && has_port(&call.service)
-    };
-    pod.services.iter().any(has_port) && !snapshot.dependencies.iter().any(is_proxy_call)
+pub(crate) fn add_volume(places: &str) -> String {
+    format!(
+        "put the data on a persistent volume, and then on several {places} with the application's own replication; do not just raise `replicas`"
+    )
 }
 
 pub(crate) fn replicate_data(pod: &PodSnapshot, places: &str) -> String {
@@ -42,7 +29,7 @@ pub(crate) fn replicate_data(pod: &PodSnapshot, places: &str) -> String {
 /// Returns how the workload of `pod`, whose `replicas` fail together, can survive that. `places` is
 /// a plural, such as `nodes`.
 pub(crate) fn redundancy(
-    snapshot: &Snapshot,
+    roles: &Roles<'_>,
     pod: &PodSnapshot,
     replicas: usize,
     places: &str,
@@ -54,13 +41,19 @@ pub(crate) fn redundancy(
     if replicas > 1 {
         return format!("spread the pods across {places} (`topologySpreadConstraints`)");
     }
-    if has_data(pod) || is_database(snapshot, pod) {
+    if roles.is_volatile_database(pod) {
+        return add_volume(places);
+    }
+    if has_data(pod) || matches!(roles.of(pod), Role::Store(_)) {
         return replicate_data(pod, places);
     }
-    let reason = match owner.and_then(|owner| snapshot.singletons.get(owner)) {
+    let add_pods =
+        format!("run two or more pods on different {places} (`topologySpreadConstraints`)");
+    let reason = match owner.and_then(|owner| roles.snapshot.singletons.get(owner)) {
+        None if roles.can_have_replicas(pod) => return add_pods,
         None => {
             return format!(
-                "run two or more pods on different {places} (`topologySpreadConstraints`)"
+                "if the application keeps no state in memory and may run twice, {add_pods}"
             );
         }
         Some(Singleton::FixedId(variable)) => format!("replicas would share one `{variable}`"),

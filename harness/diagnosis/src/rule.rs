@@ -31,6 +31,8 @@ named! {
         Unready = "unready",
         /// The remaining nodes cannot run all replacement pods.
         Capacity = "capacity",
+        /// Data is deleted with its pods, because it is on no persistent volume.
+        DataLoss = "data-loss",
         /// A PodDisruptionBudget blocks a drain.
         DrainBlocked = "drain-blocked",
     }

@@ -19,6 +19,7 @@ use crate::case::Case;
 use crate::finding::REMOVE_CAUSE;
 use crate::observed::{is_dead, is_lost, is_not_ready};
 use crate::observed::{node_of, settings};
+use crate::role::Roles;
 use crate::text::{application, list};
 use crate::{Finding, FindingKind, data, eviction, remedy};
 
@@ -177,7 +178,7 @@ pub(crate) fn redundancy(history: &History, owner: &Owner, replicas: usize) -> S
         ..PodSnapshot::default()
     };
     let pod = settings(history, owner).unwrap_or(&unknown);
-    remedy::redundancy(&history.first_snapshot, pod, replicas, "nodes")
+    remedy::redundancy(&Roles::new(&history.first_snapshot), pod, replicas, "nodes")
 }
 
 fn out_of_memory(case: &Case<'_>, owner: &Owner) -> Option<Finding> {

@@ -50,22 +50,34 @@ pub struct Source {
 impl Source {
     /// Creates a source from `text` without reading `path`. Secrets in it are masked from now on.
     pub fn new(path: &Path, text: &str) -> Arc<Self> {
+        let source = Self::normalized(path, text);
+        secret::learn(&source.text);
+        Arc::new(source)
+    }
+
+    /// Creates a source whose text is never quoted, so that its secrets need no masking.
+    pub fn opaque(path: &Path, text: &str) -> Arc<Self> {
+        Arc::new(Self::normalized(path, text)).into_secret()
+    }
+
+    fn normalized(path: &Path, text: &str) -> Self {
         let text = text
             .strip_prefix('\u{feff}')
             .unwrap_or(text)
             .replace("\r\n", "\n")
-            .replace('\r', "\n");
-        secret::learn(&text);
+            .replace('\r', "\n")
+            // Files that were joined with `cat` keep their byte order marks.
+            .replace("\n\u{feff}", "\n");
         let line_starts = iter::once(0)
             .chain(text.match_indices('\n').map(|(at, _)| at + 1))
             .collect();
-        Arc::new(Self {
+        Self {
             path: path.to_owned(),
             directory: path.parent().unwrap_or(Path::new("")).to_owned(),
             is_secret: has_secret_object(&text),
             text,
             line_starts,
-        })
+        }
     }
 
     /// Marks the file as containing credentials.

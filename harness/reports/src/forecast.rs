@@ -234,16 +234,13 @@ fn site_gaps(snapshot: &Snapshot) -> Vec<(String, Gap)> {
     sites.dedup_by(|site, earlier| {
         (&site.entry, &site.address) == (&earlier.entry, &earlier.address)
     });
+    let listeners = snapshot.node_listeners();
     for site in sites.iter().filter(|site| site.front().is_none()) {
         // Any other address belongs to a load balancer outside the cluster, which does not apply.
         let reason = match &site.address {
             SiteAddress::Unassigned => "the route's status has no address",
             SiteAddress::External(address)
-                if snapshot
-                    .nodes
-                    .iter()
-                    .any(|node| node.addresses.contains(address))
-                    && snapshot.listeners_on_nodes(site).is_empty() =>
+                if listeners.is_node(address) && listeners.of(site).is_empty() =>
             {
                 "the route's status has the address of a node, where no pod has that host port"
             }

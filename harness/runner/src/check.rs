@@ -30,6 +30,8 @@ use crate::cluster::persistent::PersistentCluster;
 
 /// The timeout for one API request. It exceeds the default admission webhook timeout of 10 s.
 const API_TIMEOUT: Duration = Duration::from_secs(12);
+/// The longest time for which a busy API server may put off one request.
+const API_PATIENCE: Duration = Duration::from_mins(5);
 /// The timeout for reading all machines.
 const MACHINES_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -232,7 +234,8 @@ async fn read(
     let client = client_for(config)?;
     let inspection = Inspection {
         url: url.trim_end_matches('/').to_owned(),
-        api: ApiServers::new(vec![client], API_TIMEOUT * timeout_multiplier()),
+        api: ApiServers::new(vec![client], API_TIMEOUT * timeout_multiplier())
+            .with_patience(API_PATIENCE),
         namespaces: BTreeSet::new(),
         machines: machines.map(|(all, layout)| Machines {
             all,

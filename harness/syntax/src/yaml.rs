@@ -187,6 +187,8 @@ enum Dialect {
     Quorate,
     /// kubectl or Helm interprets the file, so whatever they accept is valid.
     Kubernetes,
+    /// kubectl wrote the file, perhaps by appending to it several times without a `---`.
+    Dump,
 }
 
 /// Parses a file that must contain exactly one document.
@@ -219,6 +221,12 @@ pub fn kubernetes_documents(source: &Arc<Source>, problems: &mut Problems) -> Op
     read(source, Dialect::Kubernetes, problems)
 }
 
+/// Like [`kubernetes_documents`], for the output of kubectl. A top-level key that repeats starts a
+/// new document. No secrets are learned, because a cluster's settings would mask its host names.
+pub fn dump_documents(source: &Arc<Source>, problems: &mut Problems) -> Option<Vec<Node>> {
+    read(source, Dialect::Dump, problems)
+}
+
 fn read(source: &Arc<Source>, dialect: Dialect, problems: &mut Problems) -> Option<Vec<Node>> {
     let parser = Parser::new_from_str_with_options(
         &source.text,
@@ -229,6 +237,8 @@ fn read(source: &Arc<Source>, dialect: Dialect, problems: &mut Problems) -> Opti
         dialect,
         parser,
         anchors: HashMap::new(),
+        depth: 0,
+        appended: Vec::new(),
         size: Size {
             values: 0,
             bytes: 0,
@@ -240,7 +250,7 @@ fn read(source: &Arc<Source>, dialect: Dialect, problems: &mut Problems) -> Opti
         Ok(documents) => documents,
         Err(error) => {
             let may_be_json =
-                dialect == Dialect::Kubernetes && !matches!(error.kind(), ErrorKind::Custom(_));
+                dialect != Dialect::Quorate && !matches!(error.kind(), ErrorKind::Custom(_));
             let stream = may_be_json
                 .then(|| kubernetes::json_stream(source))
                 .flatten();
@@ -251,7 +261,12 @@ fn read(source: &Arc<Source>, dialect: Dialect, problems: &mut Problems) -> Opti
         }
     };
     documents.retain(|document| !matches!(document.value, Value::Null));
-    documents.iter().for_each(secrets::learn);
+    if dialect == Dialect::Dump {
+        documents.extend(reader.appended);
+        documents.sort_by_key(|document| document.place.start);
+    } else {
+        documents.iter().for_each(secrets::learn);
+    }
     Some(documents)
 }
 
@@ -345,6 +360,10 @@ struct Reader<'a> {
     parser: Parser<'a, StrInput<'a>>,
     /// The anchored values that aliases can refer to, each with its size.
     anchors: HashMap<usize, (Node, Size)>,
+    /// The number of mappings that are open.
+    depth: usize,
+    /// The documents of a dump that ended without a `---`.
+    appended: Vec<Node>,
     /// The size of all values so far.
     size: Size,
     problems: &'a mut Problems,
@@ -423,7 +442,7 @@ impl Reader<'_> {
             || ["bool", "float", "int", "null"].iter().any(has_tag);
         let value = match self.dialect {
             _ if is_plain && ["", "~", "null", "Null", "NULL"].contains(&text) => Value::Null,
-            Dialect::Kubernetes => {
+            Dialect::Kubernetes | Dialect::Dump => {
                 let is_binary = tag.is_some_and(|tag| tag.original() == "!!binary");
                 Value::Scalar(kubernetes::scalar(text, is_plain, is_binary))
             }
@@ -466,8 +485,8 @@ impl Reader<'_> {
         );
         let diagnostic = match self.dialect {
             Dialect::Quorate => self.problems.error(place, problem),
-            Dialect::Kubernetes if written == "!!binary" => return,
-            Dialect::Kubernetes => self.problems.warning(place, problem),
+            _ if written == "!!binary" => return,
+            Dialect::Kubernetes | Dialect::Dump => self.problems.warning(place, problem),
         };
         diagnostic.fix("put the whole value in quotes, as in `\"! kubectl get namespace shop\"`, or remove the tag");
     }
@@ -490,11 +509,22 @@ impl Reader<'_> {
     /// Reads the entries of the current mapping.
     fn entries(&mut self) -> Result<Vec<MapEntry>, ScanError> {
         let mut entries: IndexMap<String, MapEntry> = IndexMap::new();
+        self.depth += 1;
         while let Some(key) = self.value()?
             && let Some(value) = self.value()?
         {
+            if (self.dialect, self.depth) == (Dialect::Dump, 1)
+                && key.scalar().is_some_and(|key| entries.contains_key(key))
+            {
+                self.appended.push(Node {
+                    place: entries[0].place.clone(),
+                    value: Value::Map(std::mem::take(&mut entries).into_values().collect()),
+                    is_plain: true,
+                });
+            }
             self.add_entry(&mut entries, key, value);
         }
+        self.depth -= 1;
         Ok(entries.into_values().collect())
     }
 
@@ -511,7 +541,7 @@ impl Reader<'_> {
                 .fix(fix);
             return;
         };
-        if self.dialect == Dialect::Kubernetes && is_plain && key == "<<" {
+        if self.dialect != Dialect::Quorate && is_plain && key == "<<" {
             // Of several mappings, the first wins. Like later keys, they replace earlier ones.
             let maps = value.items().unwrap_or(std::slice::from_ref(&value));
             let merged = maps.iter().rev().filter_map(Node::entries).flatten();

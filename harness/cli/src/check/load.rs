@@ -1,9 +1,13 @@
-//! Reads the input of `quorate check --load`: a saved snapshot, or the output of `kubectl get`.
+//! Reads the input of `quorate check --load`: a saved snapshot, or a dump of a cluster's objects.
+
+mod files;
+mod noise;
 
 use std::error::Error;
-use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::fmt::Display;
+use std::path::Path;
 
+use quorate_model::gap::Gap;
 use quorate_model::problem::Problem;
 use quorate_model::snapshot::Snapshot;
 use quorate_model::source::{self, Source};
@@ -15,123 +19,133 @@ use quorate_syntax::yaml;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-/// The limits for one file. Parsed YAML takes many times its size in memory.
-const MAX_JSON_BYTES: u64 = 2 << 30;
+pub(super) use self::files::refuse_overwrite;
+
+/// The limit for one YAML file, because parsed YAML takes many times its size in memory.
 const MAX_YAML_BYTES: u64 = 64 << 20;
-/// `kubectl cluster-info dump` writes a directory for each namespace.
-const MAX_DEPTH: usize = 2;
 
 pub(super) enum Loaded {
     Snapshot(Box<Snapshot>),
     Dump(Dump),
 }
 
-/// The keys that tell kubectl's output from a snapshot.
-#[derive(Deserialize)]
-struct Keys {
-    kind: Option<String>,
-    items: Option<IgnoredAny>,
-}
-
 /// Reads a file, a directory, or standard input for `-`.
 pub(super) fn load(path: &Path) -> Result<Loaded, Box<dyn Error>> {
     let mut dump = Dump::default();
-    for file in files(path, MAX_DEPTH).map_err(|error| problem(path, &error))? {
-        let bytes = read(&file).map_err(|error| problem(&file, &error))?;
-        let text = source::decode(&bytes).map_err(|error| problem(&file, &error))?;
-        let name = file.file_stem().unwrap_or_default().to_string_lossy();
-        let first = serde_json::Deserializer::from_str(&text)
-            .into_iter::<Keys>()
-            .next();
-        let added = match first {
-            Some(Ok(keys))
-                if file == path
-                    && keys.items.is_none()
-                    && keys
-                        .kind
-                        .as_ref()
-                        .is_none_or(|kind| kind.ends_with("snapshot")) =>
-            {
-                let snapshot =
-                    stored::decode(text.as_bytes()).map_err(|error| problem(&file, &error))?;
-                return Ok(Loaded::Snapshot(Box::new(snapshot)));
-            }
-            _ if text.trim_start().starts_with('{') => dump.add(&name, &text),
-            _ => dump.add(&name, &yaml_as_json(&file, &text)?),
-        };
-        // The error may quote a secret value.
-        added.map_err(|error| {
-            problem(
-                &file,
-                &format!("line {} is not part of a Kubernetes object", error.line()),
-            )
-        })?;
+    if path.is_dir() {
+        add_directory(&mut dump, path)?;
+    } else {
+        let bytes = files::read(path).map_err(|error| problem(path, &error))?;
+        let text = source::decode(&bytes).map_err(|error| problem(path, &error))?;
+        let has_objects = add(&mut dump, path, &text).map_err(|error| problem(path, &error))?;
+        if !has_objects && is_snapshot(&text) {
+            let snapshot =
+                stored::decode(text.as_bytes()).map_err(|error| problem(path, &error))?;
+            return Ok(Loaded::Snapshot(Box::new(snapshot)));
+        }
     }
-    if dump.is_empty() {
-        return Err(problem(path, &"it contains no Kubernetes objects").into());
+    if !dump.has_pods() {
+        let cause = match dump.gaps.first() {
+            Some(gap) => format!("it has no pods that Quorate can read ({gap})"),
+            None => "it has no pods".to_owned(),
+        };
+        return Err(problem(path, &cause).into());
     }
     Ok(Loaded::Dump(dump))
 }
 
-fn problem(file: &Path, error: &dyn std::fmt::Display) -> Problem {
+fn problem(file: &Path, error: &dyn Display) -> Problem {
     Problem::new(
         format!("cannot load {}: {error}", file.display()),
-        "pass a file from `quorate check --save FILE`, or the output of `kubectl get … --output json`",
+        format!(
+            "pass a file from `quorate check --save FILE`, or the output of `{}`",
+            Dump::command()
+        ),
     )
 }
 
-fn files(path: &Path, depth: usize) -> std::io::Result<Vec<PathBuf>> {
-    if !path.is_dir() {
-        return Ok(vec![path.to_owned()]);
+fn is_snapshot(text: &str) -> bool {
+    #[derive(Deserialize)]
+    struct Keys {
+        kind: Option<String>,
+        items: Option<IgnoredAny>,
     }
-    let mut found = Vec::new();
-    for entry in path.read_dir()? {
-        let path = entry?.path();
-        let is_data = path
-            .extension()
-            .is_some_and(|end| end == "json" || end == "yaml" || end == "yml");
-        if if path.is_dir() { depth > 1 } else { is_data } {
-            found.extend(files(&path, depth - 1)?);
+    serde_json::from_str(text).is_ok_and(|Keys { kind, items }| {
+        items.is_none() && kind.is_none_or(|kind| kind.ends_with("snapshot"))
+    })
+}
+
+/// Adds every file below `root`. A file that yields no objects is named in a note or in a gap.
+fn add_directory(dump: &mut Dump, root: &Path) -> Result<(), Problem> {
+    let mut unread = Vec::new();
+    let mut unrelated = Vec::new();
+    for file in files::below(root).map_err(|error| problem(root, &error))? {
+        let name = file.strip_prefix(root).unwrap_or(&file).display();
+        if !files::is_data(&file) {
+            unread.push(name.to_string());
+            continue;
+        }
+        match add_member(dump, &file) {
+            Ok(true) => {}
+            Ok(false) => unrelated.push(name.to_string()),
+            Err(error) => dump.gaps.push(Gap::new(
+                format!("dump:file:{name}"),
+                format!("the file {name}"),
+                error,
+                "write the file again, or remove it if it is not part of the dump",
+            )),
         }
     }
-    found.sort();
-    Ok(found)
+    dump.note_files(&unread, "not JSON or YAML");
+    dump.note_files(&unrelated, "no Kubernetes objects in them");
+    Ok(())
 }
 
-fn read(file: &Path) -> std::io::Result<Vec<u8>> {
-    let too_large =
-        || std::io::Error::other(format!("it is larger than {}", format_size(MAX_JSON_BYTES)));
-    let reader: Box<dyn Read> = if file == "-" {
-        Box::new(std::io::stdin())
-    } else if file.metadata()?.len() > MAX_JSON_BYTES {
-        return Err(too_large());
-    } else {
-        Box::new(std::fs::File::open(file)?)
-    };
-    let mut bytes = Vec::new();
-    if reader.take(MAX_JSON_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_JSON_BYTES {
-        return Err(too_large());
+/// Adds a file of a directory. Bundles also hold other files, which need not even be valid.
+fn add_member(dump: &mut Dump, file: &Path) -> Result<bool, Box<dyn Error>> {
+    let bytes = files::read(file)?;
+    let text = source::decode(&bytes)?;
+    let has_key = |key| text.contains(key);
+    match add(dump, file, &text) {
+        Err(_) if !["apiVersion", "items", "metadata"].into_iter().any(has_key) => Ok(false),
+        result => result,
     }
-    Ok(bytes)
 }
 
-fn yaml_as_json(file: &Path, text: &str) -> Result<String, Box<dyn Error>> {
+/// Adds the objects in a file's text, and returns whether it has any object or list.
+fn add(dump: &mut Dump, file: &Path, text: &str) -> Result<bool, Box<dyn Error>> {
+    let (text, gaps) = noise::remove(file, text);
+    dump.gaps.extend(gaps);
+    if text.trim_start().starts_with(['{', '[']) {
+        return add_json(dump, file, &text);
+    }
     if text.len() as u64 > MAX_YAML_BYTES {
-        return Err(problem(
-            file,
-            &format!(
-                "it is YAML, and larger than {}",
-                format_size(MAX_YAML_BYTES)
-            ),
-        )
-        .into());
+        let limit = format_size(MAX_YAML_BYTES);
+        return Err(format!("it is YAML, and larger than {limit}").into());
     }
-    let source = Source::new(file, text).into_secret();
-    let (documents, _) = finish(|problems| yaml::kubernetes_documents(&source, problems))?;
-    let objects = documents
-        .iter()
-        .filter(|document| document.entries().is_some());
-    Ok(objects
-        .map(|document| document.to_json().to_string())
-        .collect())
+    let source = Source::opaque(file, &text);
+    let (documents, _) = finish(|problems| yaml::dump_documents(&source, problems))?;
+    let mut has_objects = false;
+    for document in documents {
+        // kubectl sorts the keys, so YAML that is cut off lacks the `kind` after the `items`.
+        let has = |key| document.get(key).is_some();
+        if has("apiVersion") && has("items") && !has("kind") {
+            let line = document.place.line();
+            return Err(format!("the list that starts on line {line} is cut off").into());
+        }
+        has_objects |= add_json(dump, file, &document.to_json().to_string())?;
+    }
+    Ok(has_objects)
+}
+
+fn add_json(dump: &mut Dump, file: &Path, json: &str) -> Result<bool, Box<dyn Error>> {
+    // The parser's own message may quote a secret value.
+    dump.add(file, json).map_err(|error| {
+        let line = error.line();
+        if error.is_eof() {
+            format!("it is cut off at line {line}").into()
+        } else {
+            format!("line {line} is not valid JSON").into()
+        }
+    })
 }

@@ -1,5 +1,9 @@
 //! Runs `quorate check` against a fake API server on the loopback interface.
 
+mod cluster;
+mod dumps;
+mod predictions;
+
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -48,6 +52,8 @@ struct Trouble {
     /// The number of requests for the list that succeed first, and the number that then fail.
     after: usize,
     times: usize,
+    /// A line for the head of each failure.
+    header: &'static str,
 }
 
 /// Simulates a two-node cluster with a managed control plane. The `web` Deployment has one pod
@@ -158,8 +164,14 @@ fn serve(mut stream: &TcpStream, access: Access, trouble: Trouble, log: &Mutex<V
     };
     let response = response.to_string();
     let length = response.len();
-    let head =
-        format!("HTTP/1.1 {code} X\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n");
+    let header = if code == trouble.code {
+        trouble.header
+    } else {
+        ""
+    };
+    let head = format!(
+        "HTTP/1.1 {code} X\r\n{header}connection: close\r\ncontent-length: {length}\r\n\r\n"
+    );
     stream.write_all((head + &response).as_bytes()).unwrap();
 }
 
@@ -391,7 +403,7 @@ fn check_tells_a_viewer_what_to_grant_or_accept() {
     let lines = error.lines().filter(|line| line.contains("- { id"));
     fs::write(
         api.directory.path().join("accepted.yaml"),
-        Vec::from_iter(lines).join("\n"),
+        Vec::from_iter(lines).join("\n").replace("WHY", "a viewer"),
     )
     .unwrap();
     assert_eq!(
@@ -411,11 +423,37 @@ fn check_retries_like_kubectl() {
                 code,
                 after,
                 times: 1,
+                header: "",
             },
         );
         let (exit_code, report) = api.json(&[]);
         assert_eq!((exit_code, &report["pods"]), (1, &json!(3)), "{code}");
         assert_eq!(finding(&report)["severity"], "critical");
+    }
+}
+
+#[test]
+fn check_follows_retry_after_ten_times_like_client_go() {
+    for (header, times, expected) in [
+        ("retry-after: 0\r\n", 10, (1, 11)),
+        ("retry-after: 0\r\n", 11, (2, 11)),
+        ("retry-after: 86400\r\n", 1, (2, 1)),
+    ] {
+        let trouble = Trouble {
+            resource: "services",
+            code: 429,
+            after: 0,
+            times,
+            header,
+        };
+        let api = FakeApi::with_trouble(Access::ReadOnly, trouble);
+        let (exit_code, _) = api.json(&[]);
+        let requests = api.requests.lock().unwrap();
+        let tries = requests
+            .iter()
+            .filter(|it| it.contains("/services?"))
+            .count();
+        assert_eq!((exit_code, tries), expected, "{header}");
     }
 }
 
@@ -442,6 +480,7 @@ fn check_is_never_green_if_any_one_list_fails() {
                 code,
                 after: 0,
                 times: 1000,
+                header: "",
             };
             scope.spawn(move || {
                 let api = FakeApi::with_trouble(Access::Administrator, trouble);
@@ -530,19 +569,15 @@ fn dump_gives_the_findings_of_the_live_cluster_and_names_missing_kinds() {
     )
     .unwrap();
     fs::write(directory.join("windows.json"), utf16).unwrap();
-    for (input, lacks_leases) in [("all", false), ("dump.yaml", true), ("windows.json", true)] {
+    for input in ["all", "dump.yaml", "windows.json"] {
         let (code, report) = api.json(&["--load", input]);
         assert_eq!(
             (code, &report["findings"]),
-            (2, &live["findings"]),
+            (1, &live["findings"]),
             "{input}"
         );
-        let gaps = report["gaps"].to_string();
-        assert!(
-            gaps.contains("list:ingresses") && gaps.contains("kubectl get"),
-            "{gaps}"
-        );
-        assert_eq!(gaps.contains("list:leases"), lacks_leases, "{gaps}");
+        let notes = report["not-checked"].to_string();
+        assert!(notes.contains("ingresses, leases"), "{notes}");
     }
 }
 

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::snapshot::{PodSnapshot, Snapshot};
-use quorate_model::{Owner, Site, SiteAddress};
+use quorate_model::{NodeListeners, Owner, Site, SiteAddress};
 
 use super::{Graph, Id, Need, Thing};
 use crate::component::Component;
 
-const EDGES: [fn(&Snapshot, &mut Graph); 5] = [pods, services, calls, dns, webhooks];
+const EDGES: [fn(&Snapshot, &mut Graph); 6] = [pods, services, aliases, calls, dns, webhooks];
 
 impl Graph {
     /// Returns the graph of a cluster's applications, without sites and the control plane.
@@ -20,8 +20,8 @@ impl Graph {
         graph
     }
 
-    /// Adds a site, which needs its ingress controller and its backends.
-    pub(crate) fn add_site(&mut self, snapshot: &Snapshot, site: &Site) -> Id {
+    /// Adds a site, which needs its ingress controller, its authentication and its backends.
+    pub(crate) fn add_site(&mut self, listeners: &NodeListeners<'_>, site: &Site) -> Id {
         let thing = Thing::Site(self.nodes.len());
         let id = self.add(thing.clone());
         let is_local = site.is_local && matches!(site.address, SiteAddress::External(_));
@@ -30,7 +30,7 @@ impl Graph {
         } else {
             Need::Share
         };
-        let listeners = snapshot.listeners_on_nodes(site);
+        let listeners = listeners.of(site);
         if !listeners.is_empty() {
             let names: Vec<String> = listeners.iter().map(|pod| pod.name.clone()).collect();
             let listeners = Thing::Listeners(names.clone());
@@ -46,9 +46,12 @@ impl Graph {
         if let Some(controller) = &site.controller {
             self.require(thing.clone(), front, [Thing::Service(controller.clone())]);
         }
+        for service in &site.rule.authenticators {
+            self.require(thing.clone(), Need::All, [Thing::Service(service.clone())]);
+        }
         let backends = site.backends.iter().enumerate().map(|(index, name)| {
             let weight = site.weights.get(index).copied().unwrap_or(1);
-            (Thing::Service(name.clone()), weight, None)
+            (Thing::Service(name.clone()), weight)
         });
         let need = if site.controller.is_none() {
             front
@@ -80,8 +83,8 @@ fn pods(snapshot: &Snapshot, graph: &mut Graph) {
     }
 }
 
-/// A Service shares its requests among its pods. Other pods of their workloads are standbys, as
-/// when a Service selects only the primary of a database.
+/// A Service shares its requests among its pods. If it selects them by a role that can move, such
+/// as that of a database's primary, the other pods of their workloads are standbys.
 fn services(snapshot: &Snapshot, graph: &mut Graph) {
     let mut by_service: BTreeMap<&String, Vec<&PodSnapshot>> = BTreeMap::new();
     let mut by_owner: BTreeMap<&Owner, Vec<&PodSnapshot>> = BTreeMap::new();
@@ -96,13 +99,25 @@ fn services(snapshot: &Snapshot, graph: &mut Graph) {
     for (service, selected) in by_service {
         let owners: BTreeSet<&Owner> = selected.iter().flat_map(|pod| &pod.owner).collect();
         let siblings = owners.into_iter().flat_map(|owner| &by_owner[owner]);
-        let standbys = siblings.filter(|pod| !pod.services.contains(service));
+        let has_standbys = !snapshot.fixed_services.contains(service);
+        let standbys = siblings.filter(|pod| has_standbys && !pod.services.contains(service));
         let weighted = selected
             .iter()
             .map(|pod| (pod, 1))
             .chain(standbys.map(|pod| (pod, 0)));
-        let edges = weighted.map(|(pod, weight)| (Thing::Pod(pod.name.clone()), weight, None));
+        let edges = weighted.map(|(pod, weight)| (Thing::Pod(pod.name.clone()), weight));
         graph.connect(Thing::Service(service.clone()), Need::Share, edges);
+    }
+}
+
+/// An ExternalName Service is another name for its target.
+fn aliases(snapshot: &Snapshot, graph: &mut Graph) {
+    for (alias, target) in &snapshot.aliases {
+        graph.require(
+            Thing::Service(alias.clone()),
+            Need::All,
+            [Thing::Service(target.clone())],
+        );
     }
 }
 
@@ -111,13 +126,9 @@ fn services(snapshot: &Snapshot, graph: &mut Graph) {
 fn calls(snapshot: &Snapshot, graph: &mut Graph) {
     let mut controllers = BTreeSet::new();
     let mut proxies: BTreeSet<&Owner> = BTreeSet::new();
+    let listeners = snapshot.node_listeners();
     for site in snapshot.sites() {
-        proxies.extend(
-            snapshot
-                .listeners_on_nodes(&site)
-                .into_iter()
-                .flat_map(|pod| &pod.owner),
-        );
+        proxies.extend(listeners.of(&site).into_iter().flat_map(|pod| &pod.owner));
         controllers.extend(site.controller);
     }
     let mut services: BTreeMap<&Owner, BTreeSet<&String>> = BTreeMap::new();
@@ -132,15 +143,15 @@ fn calls(snapshot: &Snapshot, graph: &mut Graph) {
             proxies.insert(owner);
         }
     }
+    let mut calls = Vec::new();
     for call in &snapshot.dependencies {
         if proxies.contains(&call.workload) || is_dns(&call.service) {
             continue;
         }
-        for service in services.get(&call.workload).into_iter().flatten() {
-            let edge = (Thing::Service(call.service.clone()), 1, Some(call.clone()));
-            graph.connect(Thing::Service((*service).clone()), Need::All, [edge]);
-        }
+        let own = services.get(&call.workload).into_iter().flatten();
+        calls.extend(own.map(|service| (*service, call)));
     }
+    graph.add_calls(calls);
 }
 
 fn dns(snapshot: &Snapshot, graph: &mut Graph) {

@@ -1,11 +1,13 @@
 //! Follows failures up the graph. The work depends only on the things that they affect.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::hash::{BuildHasherDefault, Hasher};
+use std::rc::Rc;
 
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::{Edge, Graph, Id, Need};
+use super::{Certainty, Edge, Graph, Id, Need};
 
 /// Smaller shares of failed requests are ignored.
 const MIN_SHARE: f64 = 0.01;
@@ -33,8 +35,11 @@ pub(crate) struct State {
     pub(crate) effect: Effect,
     /// The share of requests that fail.
     pub(crate) share: f64,
-    /// The things whose own replicas failed, each with whether this thing certainly needs it.
-    pub(crate) causes: BTreeMap<Id, bool>,
+    /// Whether all requests wait for a standby, which is worse than the failure of some.
+    awaits_standby: bool,
+    /// The things whose own replicas failed, each with how certainly this thing needs it. Most of
+    /// the things that one failure affects share the same map.
+    pub(crate) causes: Rc<BTreeMap<Id, Certainty>>,
 }
 
 impl State {
@@ -42,38 +47,74 @@ impl State {
         Self {
             effect,
             share,
-            causes: BTreeMap::from([(cause, true)]),
+            awaits_standby: false,
+            causes: Rc::new(BTreeMap::from([(cause, Certainty::Certain)])),
         }
+    }
+
+    pub(crate) fn is_down(&self) -> bool {
+        self.effect == Effect::Down
+    }
+
+    pub(crate) fn is_pause(&self) -> bool {
+        self.awaits_standby
+    }
+
+    fn harm(&self) -> (bool, bool, Effect) {
+        (self.is_down(), self.awaits_standby, self.effect)
     }
 
     /// Combines states with the worst effect among them. A request must survive each one.
     fn worst(states: impl IntoIterator<Item = Self>) -> Option<Self> {
         states.into_iter().reduce(|mut worst, mut other| {
-            if other.effect > worst.effect {
+            if other.harm() > worst.harm() {
                 return other;
             }
-            if other.effect == worst.effect {
+            if other.harm() == worst.harm() {
                 if other.share > worst.share {
                     std::mem::swap(&mut worst, &mut other);
                 }
                 // A minor cause must not lend its duration to the share of a major one.
-                if other.share < MINOR_CAUSE * worst.share {
-                    other.causes.clear();
+                if other.share >= MINOR_CAUSE * worst.share
+                    && !Rc::ptr_eq(&worst.causes, &other.causes)
+                {
+                    for (cause, certainty) in other.causes.iter() {
+                        if worst.causes.get(cause) < Some(certainty) {
+                            Rc::make_mut(&mut worst.causes).insert(*cause, *certainty);
+                        }
+                    }
                 }
                 worst.share = 1.0 - (1.0 - worst.share) * (1.0 - other.share);
-                for (cause, is_certain) in other.causes {
-                    *worst.causes.entry(cause).or_default() |= is_certain;
-                }
             }
             worst
         })
     }
 }
 
+/// Hashes an [`Id`] with one multiplication. Looking states up is most of an evaluation's work.
+#[derive(Default)]
+struct IdHasher(u64);
+
+impl Hasher for IdHasher {
+    fn write_usize(&mut self, number: usize) {
+        self.0 = (self.0 ^ number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    }
+
+    fn write(&mut self, bytes: &[u8]) {
+        for &byte in bytes {
+            self.write_usize(byte.into());
+        }
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
+
 /// The state of each thing that does not work.
 #[derive(Default)]
 pub(crate) struct Outcome {
-    states: HashMap<Id, State>,
+    states: HashMap<Id, State, BuildHasherDefault<IdHasher>>,
     /// The states that things have because of their own replicas, whatever they call.
     own: BTreeMap<Id, State>,
 }
@@ -88,8 +129,7 @@ impl Outcome {
     }
 
     pub(crate) fn is_down(&self, id: Id) -> bool {
-        self.state(id)
-            .is_some_and(|state| state.effect == Effect::Down)
+        self.state(id).is_some_and(State::is_down)
     }
 
     /// Returns the things that suffer from their own replicas.
@@ -115,7 +155,7 @@ impl Graph {
             .copied()
             .chain(absent.iter().map(|(service, _)| *service));
         let mut queue: BTreeSet<_> = seeds.map(position).collect();
-        // A state only gets worse, and calls pass on only outages, so cycles of calls end.
+        // A state only gets worse, and calls pass on only outages and pauses, so cycles of calls end.
         while let Some((_, id)) = queue.pop_first() {
             let mut states = Vec::new();
             if dead.contains(&id) {
@@ -156,14 +196,18 @@ impl Graph {
                 return Some(State::new(state.effect, state.share, id));
             }
             // How a caller copes with a partly failing Service is unknown.
-            if edge.call.is_some() && state.effect != Effect::Down {
+            let is_call = edge.call.is_some() || edge.certainty < Certainty::Certain;
+            if is_call && !state.is_down() && !state.is_pause() {
                 return None;
             }
             let mut state = state.clone();
-            state
-                .causes
-                .values_mut()
-                .for_each(|is_certain| *is_certain &= edge.is_certain());
+            if edge.certainty < Certainty::Certain
+                && state.causes.values().any(|it| *it > edge.certainty)
+            {
+                for certainty in Rc::make_mut(&mut state.causes).values_mut() {
+                    *certainty = edge.certainty.min(*certainty);
+                }
+            }
             Some(state)
         };
         match need {
@@ -187,7 +231,7 @@ impl Graph {
                     let state = outcome.state(edge.to);
                     total += weight;
                     failing += state.map_or(0.0, |state| weight * state.share);
-                    down += if outcome.is_down(edge.to) {
+                    down += if state.is_some_and(State::is_down) {
                         weight
                     } else {
                         0.0
@@ -201,7 +245,10 @@ impl Graph {
                     } else {
                         Effect::Down
                     };
-                    return Some(State::new(effect, 1.0, id));
+                    return Some(State {
+                        awaits_standby: has_standby,
+                        ..State::new(effect, 1.0, id)
+                    });
                 }
                 if failing < MIN_SHARE * total {
                     return None;

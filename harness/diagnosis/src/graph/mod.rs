@@ -3,9 +3,11 @@
 //! `quorate check` evaluates the graph once for each failure domain, and a run evaluates it with the
 //! pods that it observed to be dead or absent. `edges` has one function for each kind of dependency.
 
+mod cycles;
 mod edges;
 mod evaluate;
 
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use quorate_model::snapshot::{Dependency, Evidence};
@@ -25,7 +27,12 @@ pub(crate) enum Thing {
     Component(Component),
     /// These pods, at the addresses of their nodes.
     Listeners(Vec<String>),
+    /// The majority of an application's members, by the name of the first.
+    Quorum(String),
     Service(String),
+    /// Services that all need each other through a cycle of calls. Evaluating them through this one
+    /// thing costs as much as their number, however many calls they make.
+    Cycle(usize),
     /// A site, by a number that [`Graph::add_site`] assigns.
     Site(usize),
     Api,
@@ -56,19 +63,42 @@ pub(crate) enum Need {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Id(usize);
 
+/// How sure it is that a thing stops without another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Certainty {
+    /// No setting states the link.
+    Guessed,
+    /// An application calls a Service, but may keep working without it.
+    Likely,
+    Certain,
+}
+
+impl Certainty {
+    pub(crate) fn of(call: &Dependency) -> Self {
+        match call.evidence {
+            Evidence::Declared | Evidence::OnlyUpstream => Self::Certain,
+            Evidence::PartOf(_) => Self::Guessed,
+            _ => Self::Likely,
+        }
+    }
+}
+
 pub(crate) struct Edge {
     pub(crate) to: Id,
     pub(crate) weight: u32,
     /// The call of an application that the edge stands for. `None` if Kubernetes defines the edge.
     pub(crate) call: Option<Dependency>,
+    certainty: Certainty,
 }
 
 impl Edge {
-    /// An application may keep working without a Service that it calls, unless its owner says not.
-    fn is_certain(&self) -> bool {
-        self.call
-            .as_ref()
-            .is_none_or(|call| call.evidence == Evidence::Declared)
+    fn new(to: Id, certainty: Certainty) -> Self {
+        Self {
+            to,
+            weight: 1,
+            call: None,
+            certainty,
+        }
     }
 }
 
@@ -76,7 +106,12 @@ struct Node {
     thing: Thing,
     /// All of these must hold.
     needs: Vec<(Need, Vec<Edge>)>,
+    /// The calls that a need for a [`Thing::Cycle`] stands for.
+    calls_in_cycle: Vec<Edge>,
+    /// The things to evaluate again when this one changes.
     needed_by: Vec<Id>,
+    /// The things whose [`Graph::edges`] lead here.
+    above: Vec<(Id, Certainty)>,
 }
 
 #[derive(Default)]
@@ -88,23 +123,75 @@ pub(crate) struct Graph {
 impl Graph {
     /// Adds that `from` needs `to`, each with the same weight.
     pub(crate) fn require(&mut self, from: Thing, need: Need, to: impl IntoIterator<Item = Thing>) {
-        self.connect(from, need, to.into_iter().map(|thing| (thing, 1, None)));
+        self.connect(from, need, to.into_iter().map(|thing| (thing, 1)));
     }
 
-    fn connect(
-        &mut self,
-        from: Thing,
-        need: Need,
-        to: impl IntoIterator<Item = (Thing, u32, Option<Dependency>)>,
-    ) {
+    /// Adds that `from` probably needs `to`, although no setting says so.
+    pub(crate) fn presume(&mut self, from: Thing, to: Thing) {
+        let edge = Edge::new(self.add(to), Certainty::Guessed);
         let from = self.add(from);
-        let mut edges = Vec::new();
-        for (thing, weight, call) in to {
-            let to = self.add(thing);
-            self.nodes[to.0].needed_by.push(from);
-            edges.push(Edge { to, weight, call });
+        self.link(from, Need::All, vec![edge]);
+    }
+
+    fn connect(&mut self, from: Thing, need: Need, to: impl IntoIterator<Item = (Thing, u32)>) {
+        let from = self.add(from);
+        let edges = to.into_iter().map(|(thing, weight)| Edge {
+            weight,
+            ..Edge::new(self.add(thing), Certainty::Certain)
+        });
+        let edges = edges.collect();
+        self.link(from, need, edges);
+    }
+
+    fn link(&mut self, from: Id, need: Need, edges: Vec<Edge>) {
+        for edge in &edges {
+            let is_direct = !self.is_cycle(from) && !self.is_cycle(edge.to);
+            let to = &mut self.nodes[edge.to.0];
+            to.needed_by.push(from);
+            to.above.extend(is_direct.then_some((from, edge.certainty)));
         }
         self.nodes[from.0].needs.push((need, edges));
+    }
+
+    /// Adds the calls of applications, each with the Service whose pods make it.
+    fn add_calls(&mut self, calls: Vec<(&String, &Dependency)>) {
+        let mut edges = Vec::new();
+        for (service, call) in calls {
+            let from = self.add(Thing::Service(service.clone()));
+            let to = self.add(Thing::Service(call.service.clone()));
+            let edge = Edge::new(to, Certainty::of(call));
+            edges.push((
+                from,
+                Edge {
+                    call: Some(call.clone()),
+                    ..edge
+                },
+            ));
+        }
+        let stated = edges
+            .iter()
+            .filter(|(_, edge)| edge.certainty > Certainty::Guessed);
+        let cycles = cycles::find(&Vec::from_iter(stated.map(|(from, edge)| (*from, edge.to))));
+        for (from, edge) in edges {
+            let is_in_cycle = cycles
+                .get(&from)
+                .is_some_and(|it| cycles.get(&edge.to) == Some(it));
+            if is_in_cycle && edge.certainty == Certainty::Likely {
+                self.nodes[edge.to.0].above.push((from, edge.certainty));
+                self.nodes[from.0].calls_in_cycle.push(edge);
+            } else {
+                self.link(from, Need::All, vec![edge]);
+            }
+        }
+        for (member, number) in BTreeMap::from_iter(cycles) {
+            let cycle = self.add(Thing::Cycle(number));
+            self.link(member, Need::All, vec![Edge::new(cycle, Certainty::Likely)]);
+            self.link(cycle, Need::All, vec![Edge::new(member, Certainty::Likely)]);
+        }
+    }
+
+    fn is_cycle(&self, id: Id) -> bool {
+        matches!(self.thing(id), Thing::Cycle(_))
     }
 
     pub(crate) fn add(&mut self, thing: Thing) -> Id {
@@ -112,7 +199,9 @@ impl Graph {
             self.nodes.push(Node {
                 thing: thing.clone(),
                 needs: Vec::new(),
+                calls_in_cycle: Vec::new(),
                 needed_by: Vec::new(),
+                above: Vec::new(),
             });
             Id(self.nodes.len() - 1)
         })
@@ -127,7 +216,55 @@ impl Graph {
     }
 
     pub(crate) fn edges(&self, id: Id) -> impl Iterator<Item = &Edge> {
-        self.nodes[id.0].needs.iter().flat_map(|(_, edges)| edges)
+        let node = &self.nodes[id.0];
+        let edges = node.needs.iter().flat_map(|(_, edges)| edges);
+        edges
+            .filter(|edge| !self.is_cycle(edge.to))
+            .chain(&node.calls_in_cycle)
+    }
+
+    /// Returns whether anything needs `id`.
+    pub(crate) fn is_needed(&self, id: Id) -> bool {
+        !self.nodes[id.0].above.is_empty()
+    }
+
+    /// Returns the calls on the shortest paths to `things` from the nearest `count` sites. Follows
+    /// only edges that have at least the given certainty.
+    pub(crate) fn calls_above(
+        &self,
+        things: &[Id],
+        certainty: Certainty,
+        count: usize,
+    ) -> Vec<&Dependency> {
+        let mut next: HashMap<Id, Option<Id>> = things.iter().map(|id| (*id, None)).collect();
+        let mut queue = VecDeque::from_iter(things.iter().copied());
+        let mut sites = Vec::new();
+        while sites.len() < count
+            && let Some(id) = queue.pop_front()
+        {
+            for &(from, own) in &self.nodes[id.0].above {
+                if own >= certainty
+                    && let Entry::Vacant(entry) = next.entry(from)
+                {
+                    entry.insert(Some(id));
+                    queue.push_back(from);
+                    sites.extend(matches!(self.thing(from), Thing::Site(_)).then_some(from));
+                }
+            }
+        }
+        let mut calls = Vec::new();
+        for mut from in sites.into_iter().take(count) {
+            while let Some(to) = next[&from] {
+                let edges = self.edges(from).filter(|edge| edge.to == to);
+                calls.extend(
+                    edges
+                        .max_by_key(|edge| edge.certainty)
+                        .and_then(|it| it.call.as_ref()),
+                );
+                from = to;
+            }
+        }
+        calls
     }
 
     /// Returns the pods that receive the requests of a Service or of listeners.

@@ -102,10 +102,11 @@ impl<'a> RequestPath<'a> {
         }
         let snapshot = whole_run(history);
         let mut graph = Graph::of(&snapshot);
+        let listeners = objects(history).node_listeners();
         let ids: Vec<Id> = sites
             .iter()
             .map(|(site, uses_dns)| {
-                let id = graph.add_site(objects(history), site);
+                let id = graph.add_site(&listeners, site);
                 if *uses_dns {
                     graph.require(
                         graph.thing(id).clone(),

@@ -5,6 +5,7 @@
 //! [`cluster`] are views of that result.
 
 mod cluster;
+mod data;
 #[cfg(test)]
 mod graph_tests;
 mod impact;
@@ -12,7 +13,9 @@ mod index;
 mod loss;
 mod present;
 mod quorums;
+mod reach;
 mod replacement;
+mod standbys;
 #[cfg(test)]
 mod tests;
 mod workloads;
@@ -29,7 +32,7 @@ pub use self::impact::Impact;
 use self::index::Index;
 
 use self::loss::Loss;
-use super::{Component, Forecast, Prediction, Rule, Severity, Trigger};
+use super::{Component, Forecast, Prediction, Rule, Severity, Target, Trigger};
 
 /// The predicted effects of losing one failure domain.
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
@@ -60,10 +63,11 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         }
         return;
     }
-    let index = Index::new(snapshot);
+    let mut index = Index::new(snapshot);
+    quorums::add_edges(&mut index);
     let domains = snapshot.failure_domains();
     let losses = Vec::from_iter(domains.iter().map(|domain| Loss::new(&index, domain)));
-    forecast.targets = Vec::from_iter(index.dependents.iter().map(|it| it.target.clone()));
+    forecast.targets = Vec::from_iter(index.dependents.iter().map(|it| Target::clone(&it.target)));
     forecast.failures = Vec::from_iter(losses.iter().map(|loss| Failure {
         domain: loss.domain.clone(),
         impacts: impact::of(loss),
@@ -83,6 +87,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     }
     for loss in &losses {
         forecast.findings.extend(workloads::of_loss(loss));
+        forecast.findings.extend(standbys::of_loss(loss));
         forecast.findings.extend(quorums::of_loss(loss));
     }
     cluster::predict(&index, &losses, forecast);

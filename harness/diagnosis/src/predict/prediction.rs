@@ -1,11 +1,11 @@
 //! The result types of the prediction rules. They are part of the JSON output of `quorate check`.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use quorate_model::{EntryPoint, Owner, Scheme};
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use crate::component::Component;
 use crate::rule::Rule;
@@ -30,8 +30,12 @@ pub struct Prediction {
     /// The component or workload that breaks.
     pub subject: Subject,
     /// The sites and cluster services that are affected.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub targets: Vec<Target>,
+    #[serde(
+        skip_serializing_if = "Vec::is_empty",
+        serialize_with = "serialize_targets"
+    )]
+    #[schemars(with = "Vec<Target>")]
+    pub targets: Vec<Arc<Target>>,
     /// The consequence, in one line. The wording may change between releases.
     pub summary: String,
     /// The settings and observations that support the prediction.
@@ -47,6 +51,13 @@ pub struct Prediction {
     pub phases: Option<String>,
 }
 
+fn serialize_targets<S: Serializer>(
+    targets: &[Arc<Target>],
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(targets.iter().map(Arc::as_ref))
+}
+
 impl Prediction {
     /// Creates a prediction without machines, evidence or a fix. Predictions that differ only in
     /// their machines are merged, so the text should not name the trigger's machine.
@@ -59,10 +70,11 @@ impl Prediction {
         Self {
             severity,
             rank: Rank {
-                ends: true,
+                is_incidental: false,
+                damage: Damage::Passing,
                 concern: Concern::Platform,
+                sites: Reverse(0),
                 is_possible: false,
-                targets: Reverse(0),
                 callers: Reverse(0),
             },
             targets: Vec::new(),
@@ -98,10 +110,19 @@ impl Prediction {
         }
     }
 
-    pub(super) fn concern(mut self, concern: Concern, targets: Vec<Target>) -> Self {
-        self.rank.ends = concern >= Concern::Requests;
+    pub(super) fn concern(mut self, concern: Concern, targets: Vec<Arc<Target>>) -> Self {
+        self.rank.damage = match concern {
+            Concern::DataLoss if !targets.is_empty() => Damage::Permanent,
+            _ if concern < Concern::Service => Damage::Lasting,
+            _ => Damage::Passing,
+        };
         self.rank.concern = concern;
-        self.rank.targets = Reverse(targets.len());
+        // Every site needs DNS.
+        let has_dns = targets.iter().any(|target| matches!(**target, Target::Dns));
+        let sites = targets
+            .iter()
+            .filter(|target| matches!(***target, Target::Site { .. }));
+        self.rank.sites = Reverse(if has_dns { usize::MAX } else { sites.count() });
         self.targets = targets;
         self
     }
@@ -129,49 +150,34 @@ impl Prediction {
 
     pub(super) fn downtime(mut self, seconds: u64) -> Self {
         self.downtime_seconds = Some(seconds);
-        self.rank.ends = true;
+        self.rank.damage = Damage::Passing;
         self
     }
 
-    /// Adds `other` to this finding if both describe one outage with one fix, and returns whether
-    /// it did.
+    /// Adds `other` to this finding if both describe one outage of the same sites with one fix, or
+    /// if `other` is the outage that comes with a loss of data. Returns whether it did.
     pub fn absorb(&mut self, other: &Self) -> bool {
-        let key = |finding: &Self| {
-            let Rank {
-                concern,
-                is_possible,
-                ..
-            } = finding.rank;
-            (
-                concern,
-                is_possible,
-                finding.downtime_seconds,
-                finding.subject.component(),
-            )
-        };
-        let shares_target = other
-            .targets
-            .iter()
-            .any(|target| self.targets.contains(target));
-        let is_one = self.rank.concern == Concern::Outage
-            && key(self) == key(other)
-            && (&self.trigger, &self.machines, &self.fix)
-                == (&other.trigger, &other.machines, &other.fix)
-            && (shares_target || self.downtime_seconds.is_none());
-        if !is_one {
+        if other.rank.concern != Concern::Outage
+            || (&self.machines, &self.trigger) != (&other.machines, &other.trigger)
+        {
             return false;
         }
-        let owners = [self.subject.owners(), other.subject.owners()].concat();
-        self.subject = Subject::Workloads { owners };
-        extend_unique(&mut self.targets, &other.targets);
+        if self.rule == Rule::DataLoss && self.subject == other.subject {
+            self.summary += &format!(", and {}", other.summary);
+        } else if self.rank.concern == Concern::Outage
+            && (&self.summary, &self.fix, &self.targets)
+                == (&other.summary, &other.fix, &other.targets)
+        {
+            // A short report shows only the first lines, so each workload's own line goes there.
+            let position = self.subject.owners().len().min(self.evidence.len());
+            self.evidence
+                .splice(position..position, other.evidence.first().cloned());
+            let owners = [self.subject.owners(), other.subject.owners()].concat();
+            self.subject = Subject::Workloads { owners };
+        } else {
+            return false;
+        }
         extend_unique(&mut self.evidence, &other.evidence);
-        let names: BTreeSet<String> = self
-            .targets
-            .iter()
-            .map(|target| target.name().to_owned())
-            .collect();
-        let names: Vec<String> = names.into_iter().collect();
-        self.summary = outage_summary(&names, self.downtime_seconds, self.rank.is_possible);
         true
     }
 }
@@ -184,7 +190,7 @@ fn extend_unique<T: Clone + PartialEq>(items: &mut Vec<T>, more: &[T]) {
     }
 }
 
-pub(super) fn outage_summary(names: &[String], seconds: Option<u64>, is_possible: bool) -> String {
+pub(super) fn outage_summary(names: &[&str], seconds: Option<u64>, is_possible: bool) -> String {
     let verb = match names {
         _ if is_possible => "may be",
         [_] => "is",
@@ -200,21 +206,33 @@ pub(super) fn outage_summary(names: &[String], seconds: Option<u64>, is_possible
 /// The harm of a problem, worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
-    /// False for damage to applications that lasts until someone acts.
-    ends: bool,
+    /// Whether the loss of the subject, such as a bare pod, usually matters less than it seems.
+    pub(super) is_incidental: bool,
+    damage: Damage,
     concern: Concern,
+    sites: Reverse<usize>,
     /// Whether the damage depends on a call that may be optional.
     pub(super) is_possible: bool,
-    targets: Reverse<usize>,
     /// The number of workloads that call the subject.
     pub(super) callers: Reverse<usize>,
+}
+
+/// How long the damage to applications lasts, worst first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Damage {
+    /// A site loses its data.
+    Permanent,
+    /// It lasts until someone acts.
+    Lasting,
+    Passing,
 }
 
 /// How serious a problem is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Severity {
-    /// A site, the API, cluster DNS or the creation of pods stops, or a node does not recover.
+    /// A site, the API, cluster DNS or the creation of pods stops, a database loses its data, or a
+    /// node does not recover.
     Critical,
     /// Requests partly fail, a workload with clients or data stops, redundancy that the owner asked
     /// for is missing, or the evidence shows only a risk.
@@ -228,6 +246,8 @@ pub enum Severity {
 pub(super) enum Concern {
     /// A site, cluster DNS or the admission of pods is down.
     Outage,
+    /// A database loses its data.
+    DataLoss,
     /// A site calls a Service that is down.
     Dependency,
     /// Pods are not ready now.

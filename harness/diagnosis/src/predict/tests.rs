@@ -2,8 +2,8 @@
 //! and expects exactly the findings for that change.
 
 use quorate_model::snapshot::{
-    EtcdMember, Instance, LeaseSnapshot, MachineSnapshot, NodeSnapshot, PodSnapshot,
-    ServiceSnapshot,
+    Dependency, EtcdMember, Evidence, Instance, LeaseSnapshot, MachineSnapshot, NodeSnapshot,
+    PodSnapshot, ServiceSnapshot,
 };
 
 use super::inventory::{API_SERVER, CONTROLLER_MANAGER, ETCD, SCHEDULER};
@@ -80,11 +80,16 @@ pub(super) fn pod(owner: &str, service: &str, node: &str) -> PodSnapshot {
     }
 }
 
-/// Returns a healthy cluster with a Deployment that has one pod on each given node.
+/// Returns a healthy cluster with a Deployment that has one pod on each given node, and a caller.
 pub(super) fn with_web(nodes: &[&str]) -> Snapshot {
     let mut snapshot = healthy();
     let pods = nodes.iter().map(|node| pod(WEB, "shop/web", node));
     snapshot.pods.extend(pods);
+    snapshot.dependencies.push(Dependency {
+        workload: "deployment/shop/client".into(),
+        service: "shop/web".to_owned(),
+        evidence: Evidence::Arguments,
+    });
     snapshot
 }
 

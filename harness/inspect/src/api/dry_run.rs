@@ -35,7 +35,7 @@ pub(crate) async fn recreate_pods(api: &ApiServers, objects: &Objects, snapshot:
         add_missing_config_maps(objects, &config_maps.keys().cloned().collect(), snapshot);
     }
     let what = "admission of replacement pods";
-    if api.is_dump() {
+    if api.dump().is_some() {
         return snapshot
             .unknown
             .push(Unknown::new(what, "dry runs need a live cluster"));

@@ -1,155 +1,259 @@
-//! The output of `kubectl get`, which stands in for the API.
+//! A cluster's objects as kubectl or a support tool wrote them, which stand in for the API.
+
+mod kinds;
+mod wholeness;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use kube::api::ApiResource;
+use quorate_diagnosis::predict::abbreviated;
+use quorate_model::gap::Gap;
+use quorate_model::snapshot::Unknown;
 use serde::Deserialize;
-use serde_json::Value;
 use serde_json::value::RawValue;
 
-/// The kinds that `quorate check` reads from every cluster.
-const KINDS: &str = "nodes,namespaces,pods,deployments,services,endpoints,ingresses,configmaps,persistentvolumes,\
-poddisruptionbudgets,leases,apiservices,mutatingwebhookconfigurations,validatingwebhookconfigurations";
+use self::kinds::Kind;
+use super::objects::UNFINISHED;
 
-/// An API group and a kind, or a namespace and a name.
-type Key = (String, String);
+/// A namespace and a name.
+type Name = (String, String);
 
 /// The objects of a cluster, as JSON text.
 #[derive(Debug, Default)]
 pub struct Dump {
-    /// The objects by API group and kind, and then by namespace and name.
-    objects: BTreeMap<Key, BTreeMap<Key, Box<str>>>,
-    /// The names of files, such as `ingresses`, that hold a list without a type or items.
-    empty: BTreeSet<String>,
+    objects: BTreeMap<Kind, BTreeMap<Name, Object>>,
+    /// The kind and `resourceVersion` of each list that has a next page, and of each that has none.
+    continued: BTreeSet<(Kind, String)>,
+    ended: BTreeSet<(Kind, String)>,
+    /// The number of lists of pods, including empty ones.
+    pod_lists: usize,
+    /// The objects that appear with several UIDs.
+    recreated: BTreeSet<(Kind, Name)>,
+    /// The latest `creationTimestamp`.
+    newest: String,
+    /// The parts of the input that could not be read.
+    pub gaps: Vec<Gap>,
+    notes: Vec<Unknown>,
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Header<'a> {
-    api_version: Option<String>,
-    kind: Option<String>,
-    #[serde(default)]
-    metadata: Name,
-    #[serde(borrow)]
-    items: Option<Vec<&'a RawValue>>,
+#[derive(Debug)]
+struct Object {
+    json: Box<str>,
+    uid: Option<String>,
+    /// The `resourceVersion`. Only an object that was written by hand has none.
+    version: Option<u64>,
+    phase: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
-#[serde(default)]
-struct Name {
-    namespace: String,
-    name: String,
+#[serde(default, rename_all = "camelCase")]
+struct Header<'a> {
+    api_version: Option<String>,
+    kind: Option<String>,
+    metadata: Option<Metadata>,
+    #[serde(borrow)]
+    items: Option<Vec<&'a RawValue>>,
+    #[serde(borrow)]
+    status: Option<&'a RawValue>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Metadata {
+    namespace: Option<String>,
+    name: Option<String>,
+    uid: Option<String>,
+    resource_version: Option<String>,
+    creation_timestamp: Option<String>,
+    #[serde(rename = "continue")]
+    next_page: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Status {
+    phase: Option<String>,
 }
 
 impl Dump {
-    /// Adds the objects and lists in a stream of JSON values. `file` is the file's name without its
-    /// extension.
+    /// Returns the command that writes a whole dump.
+    pub fn command() -> String {
+        let kinds = kinds::USUAL.map(|(plural, ..)| plural).join(",");
+        format!("kubectl get {kinds} --all-namespaces --output json")
+    }
+
+    /// Adds the objects, lists and arrays in a stream of JSON values, and returns whether it has any
+    /// Kubernetes object or list. The path of `file` gives the kind of objects that do not state it.
     ///
     /// # Errors
-    /// Fails if a value is not valid JSON, or not an object.
-    pub fn add(&mut self, file: &str, json: &str) -> serde_json::Result<()> {
+    /// Fails if a value is not valid JSON.
+    pub fn add(&mut self, file: &Path, json: &str) -> serde_json::Result<bool> {
+        let implied = Kind::of_file(file);
+        let mut has_objects = false;
         for value in serde_json::Deserializer::from_str(json).into_iter::<&RawValue>() {
-            self.add_value(file, value?, None)?;
+            let value = value?.get();
+            has_objects |= if value.starts_with('[') {
+                let items: Vec<_> = serde_json::from_str(value)?;
+                let is_empty_list = items.is_empty() && implied.is_some();
+                self.add_items(file, &items, implied.as_ref()).is_some() || is_empty_list
+            } else {
+                self.add_value(file, value, implied.as_ref()).is_some()
+            };
         }
-        Ok(())
+        Ok(has_objects)
     }
 
-    /// The API omits the type of a list's items, which is then `inherited`.
-    fn add_value(
-        &mut self,
-        file: &str,
-        value: &RawValue,
-        inherited: Option<&Key>,
-    ) -> serde_json::Result<()> {
-        let header: Header<'_> = serde_json::from_str(value.get())?;
-        let group = header
-            .api_version
-            .as_deref()
-            .and_then(|version| version.split_once('/'));
-        let group = group.map_or("", |(group, _)| group).to_owned();
-        let kind = header.kind.as_deref().unwrap_or_default();
-        if header.items.is_none() && !kind.ends_with("List") {
-            let key = header
-                .kind
-                .map(|kind| (group, kind))
-                .or_else(|| inherited.cloned());
-            // Nothing reads Secrets, so do not keep them.
-            if let Some(key) = key.filter(|(_, kind)| kind != "Secret") {
-                let Name { namespace, name } = header.metadata;
-                self.objects
-                    .entry(key)
-                    .or_default()
-                    .insert((namespace, name), value.get().into());
+    /// Notes that `files` were left out.
+    pub fn note_files(&mut self, files: &[String], reason: &str) {
+        if !files.is_empty() {
+            let what = format!("the files {}", abbreviated(files));
+            self.notes.push(Unknown::new(what, reason));
+        }
+    }
+
+    /// Adds an object or a list, and returns its kind. Returns `None` for any other value.
+    fn add_value(&mut self, file: &Path, json: &str, implied: Option<&Kind>) -> Option<Kind> {
+        let header: Header<'_> = serde_json::from_str(json).ok()?;
+        let version = header.api_version.as_deref();
+        let mut metadata = header.metadata.unwrap_or_default();
+        if let (Some(name), None) = (metadata.name.take(), &header.items) {
+            let stated = header.kind.map(|kind| Kind::new(version, &kind));
+            let kind = stated.or_else(|| implied.cloned())?;
+            let status = header.status.map(|it| serde_json::from_str(it.get()));
+            let object = Object {
+                json: kind.as_current(version, json),
+                uid: metadata.uid,
+                version: metadata.resource_version.and_then(|it| it.parse().ok()),
+                phase: status
+                    .and_then(Result::ok)
+                    .and_then(|Status { phase }| phase),
+            };
+            if let Some(time) = metadata.creation_timestamp.filter(|it| *it > self.newest) {
+                self.newest = time;
             }
-            return Ok(());
+            self.insert(
+                &kind,
+                (metadata.namespace.unwrap_or_default(), name),
+                object,
+            );
+            return Some(kind);
         }
+
+        let of_items = header
+            .kind
+            .as_deref()
+            .and_then(|it| it.strip_suffix("List"));
+        if of_items.is_none() && header.items.is_none() {
+            return None;
+        }
+        // The API omits the kind of a list's items.
+        let stated = of_items.filter(|kind| !kind.is_empty());
+        let stated = stated.map(|kind| Kind::new(version, kind));
+        let implied = stated.as_ref().or(implied);
         let items = header.items.unwrap_or_default();
-        let typed = kind
-            .strip_suffix("List")
-            .filter(|kind| !kind.is_empty())
-            .map(|kind| (group, kind.to_owned()));
-        match &typed {
-            Some(key) => _ = self.objects.entry(key.clone()).or_default(),
-            None if items.is_empty() => _ = self.empty.insert(file.to_owned()),
-            None => {}
-        }
-        items
-            .into_iter()
-            .try_for_each(|item| self.add_value(file, item, typed.as_ref()))
-    }
-
-    /// Returns whether the dump has no object at all.
-    pub fn is_empty(&self) -> bool {
-        self.objects.values().all(BTreeMap::is_empty)
-    }
-
-    /// Returns the objects of a kind that match a field selector, or `None` if the dump lacks the kind.
-    pub(super) fn list(&self, kind: &ApiResource, fields: &str) -> Option<Vec<&str>> {
-        let Some(objects) = self.objects.get(&(kind.group.clone(), kind.kind.clone())) else {
-            return self.empty.contains(&kind.plural).then(Vec::new);
+        let kind = match self.add_items(file, &items, implied) {
+            None if items.is_empty() => implied.cloned().unwrap_or_default(),
+            kind => kind?,
         };
-        let objects = objects.values().map(|json| &**json);
-        Some(
-            objects
-                .filter(|json| fields.is_empty() || matches(json, fields))
-                .collect(),
-        )
+        self.pod_lists += usize::from(kind.is("Pod"));
+        let list = (kind.clone(), metadata.resource_version.unwrap_or_default());
+        if metadata.next_page.is_some_and(|token| !token.is_empty()) {
+            self.continued.insert(list);
+        } else if !list.1.is_empty() {
+            self.ended.insert(list);
+        }
+        Some(kind)
+    }
+
+    /// Returns the kind of the last item, or `None` if no item is a Kubernetes object.
+    fn add_items(
+        &mut self,
+        file: &Path,
+        items: &[&RawValue],
+        implied: Option<&Kind>,
+    ) -> Option<Kind> {
+        let mut last = None;
+        let mut invalid = 0;
+        for item in items {
+            match self.add_value(file, item.get(), implied) {
+                Some(kind) => last = Some(kind),
+                None => invalid += 1,
+            }
+        }
+        if invalid > 0 && last.is_some() {
+            let name = file.file_name().unwrap_or_default().display();
+            self.gaps.push(Gap::new(
+                format!("dump:file:{name}"),
+                format!("{invalid} of the items in {name}"),
+                "they lack a kind or a name",
+                "take the dump again",
+            ));
+        }
+        last
+    }
+
+    /// Bundles can hold an object several times. The latest version counts.
+    fn insert(&mut self, kind: &Kind, name: Name, object: Object) {
+        // Nothing reads these. Secrets must not be kept, and Events can be most of a dump.
+        if kind.is("Secret") || kind.is("Event") {
+            return;
+        }
+        let objects = self.objects.entry(kind.clone()).or_default();
+        if let Some(known) = objects.get(&name) {
+            if known.uid.is_some() && object.uid.is_some() && known.uid != object.uid {
+                self.recreated.insert((kind.clone(), name.clone()));
+            }
+            if known.version > object.version {
+                return;
+            }
+        }
+        objects.insert(name, object);
+    }
+
+    /// Returns whether the dump has a pod that has not finished.
+    pub fn has_pods(&self) -> bool {
+        self.of_kind("Pod")
+            .any(|(name, pod)| matches(name, pod, UNFINISHED))
+    }
+
+    fn has(&self, kind: &str) -> bool {
+        self.of_kind(kind).next().is_some()
+    }
+
+    /// Returns the objects of one of Kubernetes' own kinds.
+    fn of_kind(&self, kind: &str) -> impl Iterator<Item = (&Name, &Object)> + use<'_> {
+        self.objects
+            .get(&Kind::new(None, kind))
+            .into_iter()
+            .flatten()
+    }
+
+    /// Returns the objects of a kind that match a field selector, or `None` if it has no object.
+    pub(super) fn list(&self, kind: &ApiResource, fields: &str) -> Option<Vec<&str>> {
+        let objects = self.objects.get(&Kind::from(kind))?.iter();
+        let matching = objects.filter(|(name, object)| matches(name, object, fields));
+        Some(matching.map(|(_, object)| &*object.json).collect())
     }
 
     /// Returns whether the dump shows that the cluster serves an API group. Each has an APIService.
     pub(super) fn serves(&self, group: &str) -> bool {
-        let services = self
-            .objects
-            .get(&("apiregistration.k8s.io".to_owned(), "APIService".to_owned()));
-        let mut names = services.into_iter().flat_map(BTreeMap::keys);
-        names.any(|(_, name)| {
+        self.of_kind("APIService").any(|((_, name), _)| {
             name.split_once('.')
                 .is_some_and(|(_, served)| served == group)
         })
     }
-
-    /// Returns the command whose output includes the kind called `name`.
-    pub(super) fn command(name: &str) -> String {
-        let plural = name.split('.').next().unwrap_or(name);
-        let extra = if KINDS.split(',').any(|kind| kind == plural) {
-            String::new()
-        } else {
-            format!(",{name}")
-        };
-        format!("kubectl get {KINDS}{extra} --all-namespaces --output json")
-    }
 }
 
-fn matches(json: &str, fields: &str) -> bool {
-    let object: Value = serde_json::from_str(json).unwrap_or_default();
-    fields
-        .split(',')
-        .filter_map(|term| term.split_once('='))
-        .all(|(path, wanted)| {
-            let field = path
-                .trim_end_matches('!')
-                .split('.')
-                .fold(&object, |value, key| &value[key]);
-            (field == wanted) != path.ends_with('!')
-        })
+/// Evaluates a field selector on the fields that Quorate selects by.
+fn matches((namespace, name): &Name, object: &Object, fields: &str) -> bool {
+    let mut terms = fields.split(',').filter_map(|term| term.split_once('='));
+    terms.all(|(path, wanted)| {
+        let field = match path.trim_end_matches('!') {
+            "metadata.namespace" => Some(namespace),
+            "metadata.name" => Some(name),
+            "status.phase" => object.phase.as_ref(),
+            _ => None,
+        };
+        field.is_some_and(|field| field == wanted) != path.ends_with('!')
+    })
 }

@@ -5,6 +5,7 @@
 use k8s_openapi::{Metadata, NamespaceResourceScope, Resource};
 use kube::api::ObjectMeta;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 /// The `spec` of one Gateway API kind.
 pub(super) trait Spec {
@@ -75,6 +76,20 @@ pub(super) struct HttpRouteSpec {
 pub(super) struct Rule {
     pub(super) matches: Vec<Match>,
     pub(super) backend_refs: Vec<Reference>,
+    pub(super) filters: Vec<Filter>,
+    pub(super) retry: Option<IgnoredAny>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Filter {
+    pub(super) external_auth: Option<ExternalAuth>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ExternalAuth {
+    pub(super) backend_ref: Reference,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]

@@ -2,6 +2,7 @@
 
 pub(crate) mod applications;
 mod control_plane;
+mod disks;
 mod dry_run;
 mod dump;
 mod foreign_routes;
@@ -16,6 +17,7 @@ mod request_path;
 mod selectors;
 mod servers;
 mod settings;
+mod signs;
 mod simulation;
 #[cfg(test)]
 mod tests;

@@ -11,6 +11,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{
     ConfigMap, Endpoints, Namespace, Node, PersistentVolume, Pod, Service,
 };
+use k8s_openapi::api::networking::v1::Ingress;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::APIService;
 use kube::ResourceExt;
@@ -27,9 +28,12 @@ use super::mentions::ServiceNames;
 use super::outline::Outline;
 use super::pods::{PodRecord, Reducer};
 use super::servers::{known, known_as};
-use super::settings::{self, ConfigMaps};
+use super::settings::{self, ConfigMapFacts, ConfigMaps};
 use super::webhooks::Webhook;
 use super::{ApiServers, is_visible, items, request_path, webhooks};
+
+/// Selects the pods that are not in a terminal phase.
+pub(super) const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
 
 /// Free-form fields, which may contain secrets under any key.
 const FREE_TEXT: [&str; 6] = [
@@ -49,6 +53,7 @@ pub struct Objects {
     pub(super) pods: Vec<PodRecord>,
     pub(super) services: Vec<Service>,
     pub(super) endpoints: Vec<Endpoints>,
+    pub(super) ingresses: Vec<Ingress>,
     pub(super) routes: Vec<Route>,
     pub(super) foreign_routes: Vec<ForeignRoute>,
     pub(super) volumes: Vec<PersistentVolume>,
@@ -77,11 +82,10 @@ impl Objects {
         let names = ServiceNames::new(services.as_deref().unwrap_or_default());
         let mut reducer = Reducer::new(visible, &names);
         let deployment_kind = ApiResource::erase::<Deployment>(&());
-        let unfinished = "status.phase!=Succeeded,status.phase!=Failed";
         let (nodes, namespaces, pods, deployments, endpoints, routes, volumes, budgets, others) = tokio::join!(
             api.list::<Node>(""),
             api.list::<Namespace>(""),
-            api.list_reduced(unfinished, |pod| reducer.reduce(pod)),
+            api.list_reduced(UNFINISHED, |pod| reducer.reduce(pod)),
             api.list_kind(&deployment_kind, "", |deployment| settings::singleton(
                 &deployment
             )),
@@ -109,6 +113,7 @@ impl Objects {
             pods: known_as::<Pod, _>(pods, &mut gaps),
             services: known(services, &mut gaps),
             endpoints: known(endpoints, &mut gaps),
+            ingresses: routes.ingresses,
             routes: routes.routes,
             foreign_routes: routes.foreign,
             volumes: known(volumes, &mut gaps),
@@ -146,12 +151,14 @@ impl Objects {
             if used.contains(&(&map.namespace().unwrap_or_default(), &map.name_any())) {
                 settings::reduce_config_map(&map, &names)
             } else {
-                (full_name(&map), BTreeSet::new())
+                (full_name(&map), ConfigMapFacts::default())
             }
         };
         let kind = ApiResource::erase::<ConfigMap>(&());
         let listed = api.list_kind(&kind, "", reduce).await;
-        let is_complete = listed.is_ok();
+        // A dump without any ConfigMap does not show that they were deleted.
+        let is_complete =
+            (listed.as_ref()).is_ok_and(|all| !all.is_empty() || api.dump().is_none());
         let listed = known_as::<ConfigMap, _>(listed, &mut self.gaps);
         self.config_maps = is_complete.then(|| listed.into_iter().collect());
     }

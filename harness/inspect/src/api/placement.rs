@@ -12,8 +12,8 @@ use kube::ResourceExt;
 use quorate_model::OwnerKind;
 use quorate_model::snapshot::{NodeConstraint, Obstacle, PodSnapshot, Volume};
 
-use super::Objects;
 use super::pods::{PodRecord, toleration};
+use super::{Objects, disks};
 
 const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 /// The default limit on the number of images in a node's status.
@@ -73,7 +73,11 @@ impl<'a> Placement<'a> {
             let zone = only_value(volume_affinity(volume)?, |label| label.ends_with("/zone"))?;
             Some((claim, Some(zone.clone())))
         });
-        let first = pod.claims.first().map(|claim| (claim.as_str(), None));
+        let first = pod
+            .claims
+            .first()
+            .or(pod.disks.first().map(|(name, _)| name));
+        let first = first.map(|claim| (claim.as_str(), None));
         summary.volume = zonal.or(first).map(|(claim, zone)| Volume {
             claim: claim.to_owned(),
             zone,
@@ -86,6 +90,11 @@ impl<'a> Placement<'a> {
             if let (Some(directory), None) = (&volume.host_path, volume_affinity(volume)) {
                 summary.host_path = Some(directory.path.clone());
             }
+        }
+        for (name, disk) in &pod.disks {
+            summary
+                .attachments
+                .insert(name.clone(), disk.attachment(self.attached.iter().copied()));
         }
         let owner = summary.owner.as_ref();
         if self.objects.nodes.is_empty() || owner.is_none_or(|it| it.kind == OwnerKind::DaemonSet) {
@@ -139,6 +148,8 @@ impl<'a> Placement<'a> {
             // Some drivers mount volumes without attaching them.
             let name = format!("kubernetes.io/csi/{}^{}", csi.driver, csi.volume_handle);
             self.attached.contains(name.as_str()).then_some(name)?
+        } else if let Some(disk) = disks::of_persistent_volume(volume) {
+            disk.attachment(self.attached.iter().copied())
         } else if let Some(iscsi) = &volume.iscsi {
             format!(
                 "kubernetes.io/iscsi/{}:{}:{}",

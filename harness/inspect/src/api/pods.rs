@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::{
-    Container, Pod, PodCondition, PodSpec, ResourceRequirements, Taint, Toleration, Volume,
+    Container, Pod, PodCondition, PodSpec, ResourceRequirements, Taint, Toleration,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
@@ -13,9 +13,10 @@ use quorate_model::snapshot::{PodSnapshot, Resources, quantity};
 use quorate_observers::probe::watch;
 use serde_json::{Value, json};
 
-use super::is_visible;
 use super::mentions::ServiceNames;
 use super::settings::{self, Settings};
+use super::signs::{self, is_ephemeral};
+use super::{disks, is_visible};
 
 /// The retained fields of a pod.
 #[derive(Debug)]
@@ -23,11 +24,15 @@ pub(super) struct PodRecord {
     /// The fields that depend only on the pod itself. `node` is the full name of the node.
     pub(super) summary: PodSnapshot,
     pub(super) namespace: String,
+    /// The name of the ReplicaSet that owns the pod.
+    pub(super) replica_set: Option<String>,
     pub(super) labels: BTreeMap<String, String>,
     /// The fields that the scheduler reads, except volumes. Replicas share one copy.
     pub(super) scheduling: Arc<PodSpec>,
     /// The names of the PersistentVolumeClaims that the pod mounts.
     pub(super) claims: Vec<String>,
+    /// The cloud disks that the pod mounts without a claim: the name of each volume, and its disk.
+    pub(super) disks: Vec<(String, disks::Disk)>,
     pub(super) config_maps: Vec<ConfigMapUse>,
     /// The images with `imagePullPolicy: Never`.
     pub(super) local_images: Vec<String>,
@@ -85,9 +90,15 @@ impl<'a> Reducer<'a> {
         PodRecord {
             summary,
             namespace: pod.namespace().unwrap_or_default(),
+            replica_set: (pod.owner_references().iter())
+                .find(|owner| owner.kind == "ReplicaSet")
+                .map(|owner| owner.name.clone()),
             labels: pod.labels().clone(),
             scheduling: Arc::clone(scheduling),
             claims: claims.map(|claim| claim.claim_name.clone()).collect(),
+            disks: (spec.volumes.iter().flatten())
+                .filter_map(|volume| Some((volume.name.clone(), disks::of_volume(volume)?)))
+                .collect(),
             config_maps: config_maps(spec),
             local_images: never_pulled.filter_map(|it| it.image.clone()).collect(),
             settings: Settings::of(&pod, spec, self.services),
@@ -138,6 +149,7 @@ fn summary(pod: &Pod, spec: &PodSpec, is_visible: bool) -> PodSnapshot {
             .flat_map(|container| &container.lifecycle)
             .any(|hooks| hooks.pre_stop.is_some()),
         priority: spec.priority.unwrap_or_default(),
+        signs: signs::of(&pod.name_any(), spec),
         ..PodSnapshot::default()
     }
 }
@@ -225,17 +237,6 @@ fn placement(spec: &PodSpec) -> Option<String> {
     let kept = ["nodeSelector", "affinity", "topologySpreadConstraints"];
     fields.retain(|key, _| kept.contains(&key.as_str()));
     (!fields.is_empty()).then(|| Value::from(fields).to_string())
-}
-
-/// Returns whether a volume's data is deleted with the pod.
-fn is_ephemeral(volume: &Volume) -> bool {
-    volume.config_map.is_some()
-        || volume.downward_api.is_some()
-        || volume.empty_dir.is_some()
-        || volume.ephemeral.is_some()
-        || volume.image.is_some()
-        || volume.projected.is_some()
-        || volume.secret.is_some()
 }
 
 fn containers(spec: &PodSpec) -> impl Iterator<Item = &Container> {

@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::ApiResource;
 use kube::{Resource, ResourceExt};
 use quorate_model::gap::Gap;
-use quorate_model::snapshot::{ServicePort, ServiceSnapshot, Snapshot};
+use quorate_model::snapshot::{STORE_PROTOCOLS, ServicePort, ServiceSnapshot, Snapshot};
 use quorate_model::{ForeignRoute, Route, Scheme};
 use quorate_remote::access::decode_object;
 use serde::de::DeserializeOwned;
@@ -25,17 +25,7 @@ use super::gateway_api::HttpRoute;
 use super::servers::known;
 use super::{ApiError, ApiServers, full_name};
 
-/// The default ports of databases and brokers. Some of them log an HTTP request as an attack.
-const DATABASE_PORTS: [i32; 16] = [
-    1433, 1521, 1883, 3306, 4222, 5432, 5672, 6379, 6432, 7687, 9042, 9092, 11211, 26257, 26379,
-    27017,
-];
-/// The beginnings of the names that such ports usually have.
-const DATABASE_NAMES: [&str; 14] = [
-    "amqp", "cql", "db", "kafka", "mariadb", "memcache", "mongo", "mqtt", "mysql", "nats", "pg",
-    "postgres", "redis", "valkey",
-];
-const MYSQL_PORTS: [i32; 1] = [3306];
+const MYSQL_PORTS: [u16; 1] = [3306];
 const MYSQL_NAMES: [&str; 2] = ["mariadb", "mysql"];
 
 /// Reads only the Services and routes of a cluster, which is enough for [`Snapshot::sites`].
@@ -77,6 +67,7 @@ pub fn planned_request_path(objects: &[Value]) -> Snapshot {
 pub(super) struct Routes {
     /// The rules of all Ingresses and HTTPRoutes.
     pub(super) routes: Vec<Route>,
+    pub(super) ingresses: Vec<Ingress>,
     pub(super) foreign: Vec<ForeignRoute>,
     /// The lists that failed.
     pub(super) gaps: Vec<Gap>,
@@ -91,7 +82,8 @@ pub(super) async fn routes(api: &ApiServers) -> Routes {
         api.list_custom::<HttpRoute>(&kind),
         foreign_routes::list(api, &mut gaps),
     );
-    let mut routes = Vec::from_iter(known(ingresses, &mut gaps).iter().flat_map(of_ingress));
+    let ingresses = known(ingresses, &mut gaps);
+    let mut routes = Vec::from_iter(ingresses.iter().flat_map(of_ingress));
     // Without permission for either kind, report both at once.
     if !http_routes.as_ref().is_ok_and(Vec::is_empty) {
         let parents =
@@ -102,6 +94,7 @@ pub(super) async fn routes(api: &ApiServers) -> Routes {
     }
     Routes {
         routes,
+        ingresses,
         foreign,
         gaps,
     }
@@ -159,19 +152,24 @@ fn port(port: &core::ServicePort) -> Option<ServicePort> {
         (_, 80) => Scheme::Http,
         _ => Scheme::Tcp,
     };
+    // Some databases log an HTTP request as an attack.
+    let is_database = is_known_as(port, &[], &["db"])
+        || STORE_PROTOCOLS
+            .iter()
+            .any(|it| is_known_as(port, it.ports, it.names));
     Some(ServicePort {
         name: port.name.clone(),
         port: port.port.try_into().ok()?,
         node_port: port.node_port.and_then(|port| port.try_into().ok()),
         scheme,
-        is_database: scheme != Scheme::Http && is_known_as(port, &DATABASE_PORTS, &DATABASE_NAMES),
+        is_database: scheme != Scheme::Http && is_database,
         is_mysql: scheme != Scheme::Http && is_known_as(port, &MYSQL_PORTS, &MYSQL_NAMES),
     })
 }
 
 /// Returns whether a port or its target has one of `numbers`, or a name that starts with one of
 /// `beginnings`.
-fn is_known_as(port: &core::ServicePort, numbers: &[i32], beginnings: &[&str]) -> bool {
+fn is_known_as(port: &core::ServicePort, numbers: &[u16], beginnings: &[&str]) -> bool {
     let (target, target_name) = match &port.target_port {
         Some(IntOrString::Int(number)) => (*number, None),
         Some(IntOrString::String(name)) => (port.port, Some(name)),
@@ -185,7 +183,7 @@ fn is_known_as(port: &core::ServicePort, numbers: &[i32], beginnings: &[&str]) -
     let mut words = names.flat_map(|name| name.split(['-', '/']));
     [port.port, target]
         .iter()
-        .any(|number| numbers.contains(number))
+        .any(|number| u16::try_from(*number).is_ok_and(|number| numbers.contains(&number)))
         || words.any(|word| beginnings.iter().any(|name| word.starts_with(name)))
 }
 

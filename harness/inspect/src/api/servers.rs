@@ -1,5 +1,6 @@
 //! Sends list and dry-run requests, the only API requests that an inspection makes.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -7,10 +8,12 @@ use std::time::Duration;
 use futures::future::select_ok;
 use kube::api::{ApiResource, DynamicObject};
 use kube::api::{GetParams, ListMeta, ListParams, PostParams};
-use kube::core::Request;
+use kube::client::Body;
+use kube::core::{Request, Status};
 use kube::{Client, Resource};
 use quorate_diagnosis::predict::abbreviated;
 use quorate_model::gap::Gap;
+use quorate_model::snapshot::Unknown;
 use quorate_remote::access::decode_object;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -27,8 +30,10 @@ const PAGE_SIZE: u32 = 500;
 
 /// The delay before the first retry, unless the server asks for another. It doubles each time.
 const FIRST_RETRY: Duration = Duration::from_millis(250);
-/// The most retries of one request.
+/// The most retries of one request, if the server does not say when to retry.
 const MAX_RETRIES: u32 = 4;
+/// The most retries of one request that the server asks for, as in client-go.
+const MAX_INVITED_RETRIES: u32 = 10;
 
 /// An error from a Kubernetes API request.
 #[derive(Debug, thiserror::Error)]
@@ -52,16 +57,12 @@ pub enum ApiError {
     /// The response to a list request has another format, such as a proxy's login page.
     #[error("the response is not a list of objects")]
     NotAList,
-    /// A dump has no object of the kind, and does not show whether the cluster has any.
-    #[error("not in the dump")]
-    NotInDump,
 }
 
 impl ApiError {
     /// Returns the gap that this error leaves if it ends the list of `kind`.
     pub(super) fn gap(&self, kind: &ApiResource) -> Gap {
-        let name = format!("{}.{}", kind.plural, kind.group);
-        let name = name.trim_end_matches('.');
+        let name = resource_name(kind);
         let mut reason = self.to_string();
         let fix = match self {
             Self::Status { code: 403, .. } => {
@@ -69,14 +70,19 @@ impl ApiError {
                 "no permission to list them".clone_into(&mut reason);
                 "grant the verb `list` on these resources in a ClusterRole, as examples/check/role.yaml does".to_owned()
             }
-            Self::NotInDump => format!("use the output of `{}`, and accept the kinds of which the cluster has none", Dump::command(name)),
             Self::Connection(cause) if cause.contains("peer certificate") => {
                 "set the kubeconfig's `certificate-authority` to the CA that signed the API server's certificate, not to that certificate itself".to_owned()
             }
             _ => "check that `kubectl get` can list them, and try again".to_owned(),
         };
-        Gap::new(format!("list:{name}"), name, reason, fix)
+        Gap::new(format!("list:{name}"), &name, reason, fix)
     }
+}
+
+/// Returns the name by which kubectl knows a kind, such as `ingresses.networking.k8s.io`.
+fn resource_name(kind: &ApiResource) -> String {
+    let name = format!("{}.{}", kind.plural, kind.group);
+    name.trim_end_matches('.').to_owned()
 }
 
 /// A kind of object that can be listed.
@@ -117,7 +123,11 @@ impl From<kube::Error> for ApiError {
 pub struct ApiServers {
     clients: Vec<Client>,
     timeout: Duration,
+    /// The longest time for which one request is retried at the server's invitation.
+    patience: Duration,
     skipped: Mutex<Vec<Gap>>,
+    /// The kinds that were listed, and of which the dump has no object.
+    absent: Mutex<BTreeSet<String>>,
     /// The objects to list instead of asking a server.
     dump: Option<Dump>,
 }
@@ -128,9 +138,17 @@ impl ApiServers {
         Self {
             clients,
             timeout,
+            patience: timeout,
             skipped: Mutex::default(),
+            absent: Mutex::default(),
             dump: None,
         }
+    }
+
+    /// Follows `Retry-After` for up to `patience` per request, instead of only until the timeout.
+    #[must_use]
+    pub fn with_patience(self, patience: Duration) -> Self {
+        Self { patience, ..self }
     }
 
     /// Creates a set that lists the objects of a dump.
@@ -141,8 +159,16 @@ impl ApiServers {
         }
     }
 
-    pub(super) fn is_dump(&self) -> bool {
-        self.dump.is_some()
+    pub(crate) fn dump(&self) -> Option<&Dump> {
+        self.dump.as_ref()
+    }
+
+    /// Names the kinds of which the dump has no object. kubectl writes the same for a kind that it
+    /// may not list as for one that the cluster does not use.
+    pub(crate) fn absent_kinds(&self) -> Option<Unknown> {
+        let absent = self.absent.lock().unwrap_or_else(PoisonError::into_inner);
+        let kinds = Vec::from_iter(absent.iter().map(String::as_str));
+        (!kinds.is_empty()).then(|| Unknown::new(kinds.join(", "), "the dump has none"))
     }
 
     /// Lists the objects in all namespaces that match a field selector. If etcd has lost quorum,
@@ -174,11 +200,12 @@ impl ApiServers {
     ) -> Result<Vec<T>, ApiError> {
         if let Some(dump) = &self.dump {
             let mut objects = Vec::new();
-            for items in dump
-                .list(kind, fields)
-                .ok_or(ApiError::NotInDump)?
-                .chunks(PAGE_SIZE as usize)
-            {
+            let listed = dump.list(kind, fields).unwrap_or_else(|| {
+                let mut absent = self.absent.lock().unwrap_or_else(PoisonError::into_inner);
+                absent.insert(kind.plural.clone());
+                Vec::new()
+            });
+            for items in listed.chunks(PAGE_SIZE as usize) {
                 let page = format!(r#"{{"metadata":{{}},"items":[{}]}}"#, items.join(","));
                 objects.extend(
                     self.decode(kind, &page)?
@@ -210,6 +237,12 @@ impl ApiServers {
         &self,
         kind: &ApiResource,
     ) -> Result<Vec<K>, ApiError> {
+        if let Some(dump) = &self.dump
+            && !dump.serves(&kind.group)
+            && dump.list(kind, "").is_none()
+        {
+            return Ok(Vec::new());
+        }
         if let Some(objects) = self.list_if_served(kind).await? {
             return Ok(objects);
         }
@@ -234,10 +267,6 @@ impl ApiServers {
     ) -> Result<Option<Vec<K>>, ApiError> {
         match self.list_kind(kind, "", |object| object).await {
             Err(ApiError::Status { code: 404, .. }) => Ok(None),
-            // A dump has the objects of every version.
-            Err(ApiError::NotInDump) if self.dump.iter().all(|dump| !dump.serves(&kind.group)) => {
-                Ok(Some(Vec::new()))
-            }
             // The API checks permissions first, so it also forbids kinds that do not exist.
             Err(ApiError::Status { code: 403, .. }) if self.lacks(kind).await => Ok(None),
             listed => listed.map(Some),
@@ -248,9 +277,7 @@ impl ApiServers {
     async fn versions(&self, group: &str) -> Result<Vec<String>, ApiError> {
         let request = |client: Client| async move {
             let request = Request::new("/apis").get(group, &GetParams::default());
-            client
-                .request::<Value>(request.map_err(kube::Error::BuildRequest)?)
-                .await
+            fetch_json(&client, request.map_err(kube::Error::BuildRequest)?).await
         };
         match self.send(request).await {
             Ok(group) => Ok(Vec::from_iter(
@@ -264,7 +291,7 @@ impl ApiServers {
     /// Returns true if discovery, which every user may read, shows that a kind is not installed.
     async fn lacks(&self, kind: &ApiResource) -> bool {
         let request = |client: Client| async move {
-            client.list_api_group_resources(&kind.api_version).await
+            Ok(client.list_api_group_resources(&kind.api_version).await?)
         };
         match self.send(request).await {
             Ok(group) => {
@@ -292,7 +319,7 @@ impl ApiServers {
                     path.list(current)
                 };
                 let request = request.map_err(kube::Error::BuildRequest)?;
-                client.request_text(request).await
+                fetch(&client, request).await
             };
             let page = self.decode::<K>(kind, &self.send(request).await?)?;
             objects.extend(page.items.into_iter().flatten().map(trim).map(&mut *reduce));
@@ -355,18 +382,17 @@ impl ApiServers {
             let request = Request::new(K::url_path(&(), namespace))
                 .create(&parameters, object.to_string().into_bytes())
                 .map_err(kube::Error::BuildRequest)?;
-            client.request::<Value>(request).await
+            fetch_json(&client, request).await
         };
         self.send(request).await
     }
 
-    /// Sends a request, and retries while the API is overloaded or reports an error of its own. The
-    /// waits add up to at most the timeout of one request.
+    /// Sends a request, and retries while the API is overloaded or reports an error of its own.
     async fn send<T, F>(&self, request: impl Fn(Client) -> F) -> Result<T, ApiError>
     where
-        F: Future<Output = kube::Result<T>>,
+        F: Future<Output = Result<T, ApiError>>,
     {
-        let deadline = Instant::now() + self.timeout;
+        let started = Instant::now();
         let mut retries = 0;
         loop {
             let response = self.send_hedged(&request).await;
@@ -378,8 +404,11 @@ impl ApiServers {
             else {
                 return response;
             };
-            let delay = retry_after.unwrap_or(FIRST_RETRY * 2_u32.pow(retries));
-            if retries == MAX_RETRIES || Instant::now() + delay > deadline {
+            let (delay, max_retries, limit) = match retry_after {
+                Some(delay) => (*delay, MAX_INVITED_RETRIES, self.patience),
+                None => (FIRST_RETRY * 2_u32.pow(retries), MAX_RETRIES, self.timeout),
+            };
+            if retries >= max_retries || started.elapsed() + delay > limit {
                 return response;
             }
             sleep(delay).await;
@@ -389,7 +418,7 @@ impl ApiServers {
 
     async fn send_hedged<T, F>(&self, request: impl Fn(Client) -> F) -> Result<T, ApiError>
     where
-        F: Future<Output = kube::Result<T>>,
+        F: Future<Output = Result<T, ApiError>>,
     {
         if self.clients.is_empty() {
             return Err(ApiError::Connection(
@@ -409,11 +438,38 @@ impl ApiServers {
     }
 }
 
+/// Returns the body of a successful response. kube's own methods drop the `Retry-After` header.
+async fn fetch(client: &Client, request: http::Request<Vec<u8>>) -> Result<String, ApiError> {
+    let (head, body) = client.send(request.map(Body::from)).await?.into_parts();
+    let body = body.collect_bytes().await?;
+    let text = String::from_utf8(body.into()).map_err(kube::Error::FromUtf8)?;
+    if !head.status.is_client_error() && !head.status.is_server_error() {
+        return Ok(text);
+    }
+    let status = serde_json::from_str(&text).unwrap_or_else(|_| Status::failure(text.trim(), ""));
+    let mut error = kube::Error::Api(status.with_code(head.status.as_u16()).boxed()).into();
+    let header = head.headers.get(http::header::RETRY_AFTER);
+    if let ApiError::Status { retry_after, .. } = &mut error
+        && let Some(seconds) = header.and_then(|value| value.to_str().ok()?.parse::<u32>().ok())
+    {
+        *retry_after = Some(Duration::from_secs(seconds.into()));
+    }
+    Err(error)
+}
+
+async fn fetch_json(client: &Client, request: http::Request<Vec<u8>>) -> Result<Value, ApiError> {
+    let body = fetch(client, request).await?;
+    Ok(serde_json::from_str(&body).map_err(kube::Error::SerdeError)?)
+}
+
 /// Removes large fields that nothing reads.
 fn trim<K: Resource>(mut object: K) -> K {
     object.meta_mut().managed_fields = None;
     if let Some(annotations) = &mut object.meta_mut().annotations {
-        annotations.retain(|key, _| key.starts_with("quorate/"));
+        // Ingress controllers take their settings from annotations.
+        annotations.retain(|key, _| {
+            key.starts_with("quorate/") || key.contains("ingress") || key.ends_with("/auth-url")
+        });
     }
     object
 }

@@ -1,42 +1,42 @@
 //! Reads what a pod's settings say about its application: what it calls, where it keeps its data,
 //! and whether it can have replicas.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{Pod, PodSpec};
+use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use kube::ResourceExt;
 use quorate_model::event::names::{DOES_NOT_NEED, NEEDS};
 use quorate_model::snapshot::{Evidence, Singleton};
 use quorate_model::{Owner, OwnerKind};
 
-use super::full_name;
-use super::mentions::ServiceNames;
+use super::mentions::{Mentions, Purpose, ServiceNames, is_optional, names_address};
 use super::outline::Outline;
+use super::{full_name, signs};
 
-/// Pods mount these directories to reach the node itself, not to store data.
-const SYSTEM_PATHS: [&str; 10] = [
-    "/dev",
-    "/etc",
-    "/lib",
-    "/opt/cni",
-    "/proc",
-    "/run",
-    "/sys",
-    "/var/lib/kubelet",
-    "/var/log",
-    "/var/run",
-];
 /// The endings of the variables that give a member of a cluster its identity.
 const ID_VARIABLES: [&str; 4] = ["BROKER_ID", "MEMBER_ID", "NODE_ID", "SERVER_ID"];
 
 /// The facts that remain of a pod's environment, arguments and annotations.
 #[derive(Debug, Default)]
 pub(super) struct Settings {
-    pub(super) calls: Vec<(String, Evidence)>,
+    pub(super) calls: Vec<(String, Purpose, Evidence)>,
     pub(super) dismissed: Vec<String>,
     /// The names in the annotations that belong to no Service.
     pub(super) unknown: Vec<String>,
     pub(super) fixed_id: Option<String>,
+    pub(super) secrets: Vec<SecretUse>,
+    /// The ingress classes and controller names that the pod is told to serve.
+    pub(super) ingress_classes: Vec<String>,
+}
+
+/// A Secret from which a pod takes variables.
+#[derive(Debug)]
+pub(super) struct SecretUse {
+    pub(super) name: String,
+    /// `None` if every key of the Secret becomes a variable.
+    pub(super) variable: Option<String>,
+    /// False if the variable's name shows that it is no address, or one that is optional.
+    pub(super) may_hold_address: bool,
 }
 
 impl Settings {
@@ -51,10 +51,13 @@ impl Settings {
                 let (name, Some(value)) = (&variable.name, &variable.value) else {
                     continue;
                 };
-                for service in services.mentioned(&namespace, name, value) {
+                for (service, purpose) in services.mentioned(&namespace, name, value) {
                     settings
                         .calls
-                        .push((service, Evidence::Variable(name.clone())));
+                        .push((service, purpose, Evidence::Variable(name.clone())));
+                }
+                if name.ends_with("INGRESS_CLASS") {
+                    settings.ingress_classes.push(value.clone());
                 }
                 if ID_VARIABLES.iter().any(|end| name.ends_with(end))
                     && value.parse::<u32>().is_ok()
@@ -64,9 +67,11 @@ impl Settings {
             }
             let words = container.command.iter().chain(&container.args).flatten();
             let line = words.map(String::as_str).collect::<Vec<_>>().join(" ");
-            for service in services.mentioned(&namespace, "", &line) {
-                settings.calls.push((service, Evidence::Arguments));
+            for (service, purpose) in services.mentioned(&namespace, "", &line) {
+                settings.calls.push((service, purpose, Evidence::Arguments));
             }
+            settings.secrets.extend(secrets(container));
+            settings.ingress_classes.extend(ingress_classes(&line));
         }
         for key in [NEEDS, DOES_NOT_NEED] {
             let list = pod.annotations().get(key).map_or("", String::as_str);
@@ -79,7 +84,9 @@ impl Settings {
                 if key == DOES_NOT_NEED {
                     settings.dismissed.push(service);
                 } else if services.contains(&service) {
-                    settings.calls.push((service, Evidence::Declared));
+                    settings
+                        .calls
+                        .push((service, Purpose::Call, Evidence::Declared));
                 } else {
                     settings.unknown.push(service);
                 }
@@ -89,25 +96,69 @@ impl Settings {
     }
 }
 
-/// The Services that each ConfigMap mentions, by `NAMESPACE/NAME`.
-pub(super) type ConfigMaps = BTreeMap<String, BTreeSet<String>>;
+fn secrets(container: &Container) -> impl Iterator<Item = SecretUse> {
+    let single = container.env.iter().flatten().filter_map(|variable| {
+        let name = &variable.name;
+        let secret = variable.value_from.as_ref()?.secret_key_ref.as_ref()?;
+        let is_address = names_address(name) || name.to_uppercase().contains("CONNECTION");
+        Some(SecretUse {
+            name: secret.name.clone(),
+            variable: Some(name.clone()),
+            may_hold_address: is_address && !is_optional(name),
+        })
+    });
+    let whole = container
+        .env_from
+        .iter()
+        .flatten()
+        .flat_map(|it| &it.secret_ref);
+    single.chain(whole.map(|secret| SecretUse {
+        name: secret.name.clone(),
+        variable: None,
+        may_hold_address: true,
+    }))
+}
+
+/// Returns the values of flags such as `--ingress-class` and `--controller-class`.
+fn ingress_classes(line: &str) -> impl Iterator<Item = String> {
+    let words = line.split([' ', '=']);
+    let pairs = words.clone().zip(words.skip(1));
+    pairs.filter_map(|(flag, value)| {
+        let flag = flag.strip_prefix('-')?.to_lowercase();
+        let subject = flag.strip_suffix("class")?.trim_end_matches(['-', '.']);
+        (subject.ends_with("ingress") || subject.ends_with("controller")).then(|| value.to_owned())
+    })
+}
+
+/// The facts that remain of a ConfigMap.
+#[derive(Debug, Default)]
+pub(super) struct ConfigMapFacts {
+    pub(super) mentions: Mentions,
+    pub(super) mentions_retries: bool,
+}
+
+/// The ConfigMaps, by `NAMESPACE/NAME`.
+pub(super) type ConfigMaps = BTreeMap<String, ConfigMapFacts>;
 
 pub(super) fn reduce_config_map(
     map: &Outline,
     services: &ServiceNames,
-) -> (String, BTreeSet<String>) {
+) -> (String, ConfigMapFacts) {
     let namespace = map.namespace().unwrap_or_default();
-    let entries = map.entries();
-    let mentioned = entries.iter().flat_map(|(key, text)| {
+    let mut facts = ConfigMapFacts::default();
+    for (key, text) in map.entries() {
         // The name of a file says nothing about its lines.
         let key = if text.trim_end().contains('\n') {
             ""
         } else {
-            key
+            &key
         };
-        services.mentioned(&namespace, key, text)
-    });
-    (full_name(map), mentioned.collect())
+        facts
+            .mentions
+            .extend(services.mentioned(&namespace, key, &text));
+        facts.mentions_retries |= signs::mentions_retries(key) || signs::mentions_retries(&text);
+    }
+    (full_name(map), facts)
 }
 
 pub(super) fn singleton(deployment: &Outline) -> Option<(Owner, Singleton)> {
@@ -138,9 +189,6 @@ pub(super) fn host_path(spec: &PodSpec) -> Option<String> {
             .find(|volume| volume.name == mount.name)?
             .host_path
             .as_ref()?;
-        let path = std::path::Path::new(&source.path);
-        let is_system =
-            path.parent().is_none() || SYSTEM_PATHS.iter().any(|system| path.starts_with(system));
-        (!is_system).then(|| source.path.clone())
+        (!signs::is_system_path(&source.path)).then(|| source.path.clone())
     })
 }

@@ -32,6 +32,8 @@ impl Dependency {
 pub enum Evidence {
     /// The annotation `quorate/needs` lists the Service.
     Declared,
+    /// The workload is a proxy whose settings name no other destination.
+    OnlyUpstream,
     /// A pod had a connection to the Service.
     Connections,
     /// The environment variable with this name mentions the Service.
@@ -40,16 +42,29 @@ pub enum Evidence {
     Arguments,
     /// The ConfigMap with this name mentions the Service.
     ConfigMap(String),
+    /// The workload reads the Secret with this name, which belongs to the Service's database.
+    SharedSecret(String),
+    /// The variable with this name comes from a Secret, and suits only this Service of the namespace.
+    SecretVariable(String),
+    /// The workload names no backend, and shares this `app.kubernetes.io/part-of` with the Service's pods.
+    PartOf(String),
 }
 
 impl fmt::Display for Evidence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Declared => f.write_str("declared"),
+            Self::OnlyUpstream => f.write_str("its only upstream"),
             Self::Connections => f.write_str("connections observed"),
             Self::Variable(name) => write!(f, "named in `{name}`"),
             Self::Arguments => f.write_str("named in the arguments"),
             Self::ConfigMap(name) => write!(f, "named in ConfigMap {name}"),
+            Self::SharedSecret(name) => write!(f, "it reads that server's Secret, {name}"),
+            Self::SecretVariable(name) => write!(
+                f,
+                "`{name}` comes from a Secret, and suits no other Service in the namespace"
+            ),
+            Self::PartOf(name) => write!(f, "it names no backend, and both are part of {name}"),
         }
     }
 }

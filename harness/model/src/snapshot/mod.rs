@@ -4,6 +4,7 @@ mod dependency;
 mod machine;
 mod migration;
 pub(crate) mod request_path;
+mod role;
 mod scheduling;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,7 @@ pub use self::dependency::*;
 pub use self::machine::*;
 use self::migration::non_empty;
 use self::request_path::{ForeignRoute, Route, Scheme};
+pub use self::role::*;
 pub use self::scheduling::*;
 use crate::Owner;
 use crate::gap::Gap;
@@ -44,6 +46,10 @@ pub struct Snapshot {
     pub obstacles: BTreeMap<Owner, BTreeSet<Obstacle>>,
     /// The Services.
     pub services: Vec<ServiceSnapshot>,
+    /// The Service that each ExternalName Service points to, if it is in the cluster.
+    pub aliases: BTreeMap<String, String>,
+    /// The Services whose selector names no role, so that a standby never joins them.
+    pub fixed_services: BTreeSet<String>,
     /// The Services that each workload calls.
     pub dependencies: Vec<Dependency>,
     /// The workloads that cannot simply run more replicas.
@@ -197,6 +203,9 @@ pub struct PodSnapshot {
     /// Those of [`Snapshot::pod_webhooks`] whose selectors exclude the pod.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub exempt_from: Vec<String>,
+    /// What the pod's settings show about its role.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub signs: BTreeSet<Sign>,
     /// The constraint that pins the pod to its node, if any.
     pub tie: Option<NodeConstraint>,
     /// The Services that select the pod.

@@ -7,6 +7,7 @@
 //! A LoadBalancer or NodePort Service is a path without a controller or a route. Probes use a
 //! [`Site`] to connect, and the diagnosis and `quorate check` use it to find what requests need.
 
+mod listeners;
 mod rule;
 
 use std::collections::BTreeSet;
@@ -15,9 +16,9 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::listeners::NodeListeners;
 use self::rule::is_default;
 pub use self::rule::{BackendPort, HeaderMatch, PathMatch, RouteRule};
-use super::PodSnapshot;
 use super::{ServicePort, ServiceSnapshot, Snapshot, host_and_port};
 use crate::gap::Gap;
 use crate::named::named;
@@ -351,35 +352,6 @@ impl Snapshot {
         sites
     }
 
-    /// Returns the ready pods that receive a route's requests at the addresses of their nodes, as an
-    /// ingress controller does with `hostPort` or `hostNetwork`.
-    pub fn listeners_on_nodes(&self, site: &Site) -> Vec<&PodSnapshot> {
-        let is_its_route = |route: &&Route| site.front().is_none() && route.entry == site.entry;
-        let Some(route) = self.routes.iter().find(is_its_route) else {
-            return Vec::new();
-        };
-        let published: BTreeSet<&String> = route.addresses.iter().collect();
-        let mut nodes = BTreeSet::new();
-        for node in &self.nodes {
-            if node
-                .addresses
-                .iter()
-                .any(|address| published.contains(address))
-            {
-                nodes.insert(&node.name);
-            }
-        }
-        if nodes.is_empty() {
-            return Vec::new();
-        }
-        let listens = |pod: &&PodSnapshot| {
-            pod.ready
-                && pod.host_ports.contains(&site.port)
-                && pod.node.as_ref().is_some_and(|node| nodes.contains(node))
-        };
-        self.pods.iter().filter(listens).collect()
-    }
-
     /// Returns the Service called `NAMESPACE/NAME`.
     pub fn service(&self, name: &str) -> Option<&ServiceSnapshot> {
         self.services.iter().find(|service| service.name == name)
@@ -441,7 +413,8 @@ impl ServiceSnapshot {
         self.external_addresses.iter().chain(&self.address)
     }
 
-    fn is_exposed(&self) -> bool {
+    /// Returns whether clients outside the cluster can reach the Service.
+    pub fn is_exposed(&self) -> bool {
         self.is_load_balancer
             || self.awaits_node_ports
             || !self.external_addresses.is_empty()

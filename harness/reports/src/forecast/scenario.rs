@@ -23,7 +23,8 @@ impl Scenario {
     /// Returns `None` if no fault and check can expose the finding.
     pub(super) fn testing(finding: &Finding, failures: &[Failure]) -> Option<Self> {
         let prediction = &finding.prediction;
-        if prediction.severity == Severity::Note {
+        // Only a client that writes to the database can tell whether it has lost data.
+        if prediction.severity == Severity::Note || prediction.rule == Rule::DataLoss {
             return None;
         }
         let invariant = prediction.targets.iter().find_map(|target| {
@@ -31,7 +32,7 @@ impl Scenario {
                 Rule::SlowFailover => "error-rate-below: 5%",
                 _ => "outage-below: 10s",
             };
-            Some((target, probe(target, threshold)?))
+            Some((&**target, probe(target, threshold)?))
         });
         // Of several machines, pick one that the site depends on.
         let affects_site = |machine: &&String| {
@@ -40,7 +41,10 @@ impl Scenario {
             impacts.any(|impact| invariant.iter().any(|(site, _)| impact.target == **site))
         };
         let machines = &prediction.machines;
-        let machine = machines.iter().find(affects_site).or(machines.first())?;
+        let machine = match &machines[..] {
+            [only] => only,
+            _ => machines.iter().find(affects_site).or(machines.first())?,
+        };
 
         let all = format!("[{}]", machines.join(", "));
         let (fault, on) = match &prediction.trigger {

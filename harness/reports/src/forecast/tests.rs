@@ -2,7 +2,8 @@ use serde_json::{Value, json};
 
 use super::*;
 
-/// Returns a cluster with one single-pod Deployment per node. The last one is a site.
+/// Returns a cluster with one single-pod Deployment per node. The last one is a site, and the
+/// others have a caller.
 fn cluster(nodes: usize, namespace_of_site: &str) -> Snapshot {
     let pod = |name: &str, index: usize| {
         json!({
@@ -22,7 +23,10 @@ fn cluster(nodes: usize, namespace_of_site: &str) -> Snapshot {
         "external-addresses": ["192.0.2.1"],
         "ports": [{ "port": 80, "scheme": "http" }],
     });
-    serde_json::from_value(json!({ "pods": pods, "services": [service] })).unwrap()
+    let call = |index| json!({ "workload": "deployment/a/client", "service": format!("a/app{index}"), "evidence": "arguments" });
+    let calls = Value::from_iter((1..nodes).map(call));
+    serde_json::from_value(json!({ "pods": pods, "services": [service], "dependencies": calls }))
+        .unwrap()
 }
 
 fn report(snapshot: &Snapshot) -> CheckReport {

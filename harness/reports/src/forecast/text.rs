@@ -105,10 +105,9 @@ impl CheckReport {
                     && first.downtime_seconds.is_some() == new.downtime_seconds.is_some()
             };
             let mut earlier = entries.iter().map(|entry| &entry[0].prediction);
-            let is_news =
-                !earlier.any(|it| it.targets == new.targets && it.machines == new.machines);
-            let is_prominent =
-                new.severity == Severity::Critical && is_news && entries.len() < PROMINENT;
+            let is_prominent = new.severity == Severity::Critical
+                && entries.len() < PROMINENT
+                && !earlier.any(|it| it.machines == new.machines && it.targets == new.targets);
             match entries.iter_mut().find(is_alike) {
                 Some(entry) if !is_prominent => entry.push(finding),
                 _ => entries.push(vec![finding]),
@@ -295,15 +294,25 @@ fn entry_lines(entry: &Entry<'_>, shows_phases: bool) -> Vec<String> {
     lines
 }
 
-/// Names a finding's workload, and where it runs if that differs from the `first` of its entry.
+/// Names a finding's workload with its sites, and where it runs if that differs from the `first` of
+/// its entry.
 fn short_name(prediction: &Prediction, first: &Prediction) -> String {
     let owners = prediction.subject.owners().iter();
     let name = String::from_iter(owners.map(Owner::qualified_name));
-    match &prediction.trigger {
-        _ if prediction.machines == first.machines => name,
-        Trigger::ZoneFails { zone } => format!("{name} ({zone})"),
-        _ => format!("{name} ({})", machines(&prediction.machines, "or")),
+    let mut details = Vec::from_iter(match &prediction.trigger {
+        _ if prediction.machines == first.machines => None,
+        Trigger::ZoneFails { zone } => Some(zone.clone()),
+        _ => Some(machines(&prediction.machines, "or")),
+    });
+    match &prediction.targets[..] {
+        [] => {}
+        [site] => details.push(site.name().to_owned()),
+        [site, others @ ..] => details.push(format!("{} and {} more", site.name(), others.len())),
     }
+    if details.is_empty() {
+        return name;
+    }
+    format!("{name} ({})", details.join(": "))
 }
 
 fn at_most(count: usize, mut items: Vec<String>) -> Vec<String> {

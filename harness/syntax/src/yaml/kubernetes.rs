@@ -149,6 +149,15 @@ mod tests {
     }
 
     #[test]
+    fn each_document_may_start_with_a_byte_order_mark() {
+        let text = "\u{feff}a: 1\r\n\u{feff}---\nb: 2\n---\n\u{feff}c: 3\n";
+        assert_eq!(
+            read(text),
+            [json!({ "a": 1 }), json!({ "b": 2 }), json!({ "c": 3 })]
+        );
+    }
+
+    #[test]
     fn json_may_be_concatenated_and_use_surrogate_pairs() {
         let expected = [json!({ "a": "🚀", "n": "no" }), json!({ "b": 1 })];
         assert_eq!(

@@ -1,8 +1,9 @@
 //! Reports the causes that several workloads share: zones, capacity, slow detection and budgets.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use quorate_model::snapshot::{Budget, PodSnapshot, Resources, ZONE_LABEL};
+use quorate_model::snapshot::{Budget, PodSnapshot, Resources, Sign, ZONE_LABEL};
 use quorate_model::{Owner, OwnerKind};
 use quorate_model::{Site, SiteAddress};
 
@@ -44,11 +45,9 @@ pub(super) fn predict(index: &Index<'_>, losses: &[Loss<'_>], forecast: &mut For
         forecast.unknown("whether replacement pods really fit", "pass `--simulate`");
     }
     let sites = index.snapshot.user_sites();
+    let listeners = index.snapshot.node_listeners();
     let is_external = |site: &&Site| match &site.address {
-        SiteAddress::External(address) => {
-            let mut nodes = index.snapshot.nodes.iter();
-            !nodes.any(|node| node.addresses.contains(address))
-        }
+        SiteAddress::External(address) => !listeners.is_node(address),
         SiteAddress::Nodes | SiteAddress::Unassigned => false,
     };
     let unrouted = sites
@@ -208,7 +207,12 @@ fn failed_requests(index: &Index<'_>, failures: &[Failure]) -> Option<Prediction
         .iter()
         .filter(|dependent| !dependent.is_node_port());
     let sites: BTreeMap<_, _> = published
-        .filter_map(|dependent| Some((&dependent.target, dependent.site.as_ref()?)))
+        .filter_map(|dependent| {
+            Some((
+                &*dependent.target,
+                (&dependent.target, dependent.site.as_ref()?),
+            ))
+        })
         .collect();
     let mut affected = BTreeMap::new();
     let mut machines = BTreeSet::new();
@@ -218,9 +222,9 @@ fn failed_requests(index: &Index<'_>, failures: &[Failure]) -> Option<Prediction
             if let (Effect::Degraded, Some(duration)) = (impact.effect, impact.seconds)
                 && impact.failing_percent >= NOTICEABLE_PERCENT
                 && impact.is_certain
-                && let Some(site) = sites.get(&impact.target)
+                && let Some(&(target, site)) = sites.get(&impact.target)
             {
-                affected.insert(&impact.target, site);
+                affected.insert(target, site);
                 machines.insert(&failure.domain.name);
                 percent = percent.max(impact.failing_percent);
                 seconds = seconds.max(duration);
@@ -242,17 +246,44 @@ fn failed_requests(index: &Index<'_>, failures: &[Failure]) -> Option<Prediction
         abbreviated(&Vec::from_iter(names)),
         about(seconds)
     );
-    let fix = if affected.values().all(|site| site.is_local) {
-        "let the proxy in front of the pods retry, unless it already does"
+    let mut advice = Vec::new();
+    if !affected.values().all(|site| is_retried(index, site)) {
+        advice.push("let the proxy in front of the pods retry");
+    }
+    if affected
+        .values()
+        .any(|site| site.front().is_some() && !site.is_local)
+    {
+        advice.push("use `externalTrafficPolicy: Local`");
+    }
+    let (severity, summary, fix) = if advice.is_empty() {
+        let summary = format!("{summary}, unless the proxy's retries cover them");
+        (
+            Severity::Note,
+            summary,
+            "measure the effect of the retries with a scenario".to_owned(),
+        )
     } else {
-        "let the proxy in front of the pods retry, and use `externalTrafficPolicy: Local`"
+        (Severity::Warning, summary, advice.join(", and "))
     };
-    let finding = Prediction::new(Severity::Warning, Rule::SlowFailover, subject, summary)
+    let finding = Prediction::new(severity, Rule::SlowFailover, subject, summary)
         .when(Trigger::Fails, machines)
-        .concern(Concern::Requests, affected.into_keys().cloned().collect())
+        .concern(
+            Concern::Requests,
+            affected.into_keys().map(Arc::clone).collect(),
+        )
         .evidence(["lost pods receive requests until their node is NotReady"])
         .fix(fix);
     Some(finding.downtime(seconds))
+}
+
+/// Whether a site's route or its ingress controller has a setting for retries.
+fn is_retried(index: &Index<'_>, site: &Site) -> bool {
+    let pods = site
+        .controller
+        .iter()
+        .filter_map(|name| index.endpoints.get(name.as_str()));
+    site.rule.has_retries || pods.flatten().any(|pod| pod.signs.contains(&Sign::Retries))
 }
 
 /// Reports a budget that never allows all evictions from some node, even while all pods are ready.

@@ -13,7 +13,7 @@ use super::tests::{WORKERS, service, site_impact, volume, with_site};
 use crate::graph::Thing;
 use crate::predict::Effect::{Degraded, Down};
 use crate::predict::tests::{WEB, healthy, pod, web, with_web};
-use crate::predict::{Prediction, Severity, Target, Trigger, predict};
+use crate::predict::{Prediction, Rule, Severity, Target, Trigger, predict};
 
 const MASTERS: [&str; 2] = ["master2", "master3"];
 
@@ -247,9 +247,12 @@ fn endless_outage_and_called_workload_come_first() {
         .pods
         .push(pod("deployment/shop/zone", "shop/zone", "worker1"));
     assert_eq!(first(&snapshot).id(), "single-instance:deployment/shop/web");
-    snapshot
-        .dependencies
-        .push(calls(WEB, "shop/zone", Evidence::Arguments));
+    for caller in [WEB, "deployment/shop/client"] {
+        snapshot
+            .dependencies
+            .push(calls(caller, "shop/zone", Evidence::Arguments));
+    }
+    snapshot.pods[3].host_path = Some("/srv".to_owned());
     assert_eq!(
         first(&snapshot).id(),
         "single-instance:deployment/shop/zone"
@@ -301,7 +304,27 @@ proptest! {
                 (finding.severity, &finding.trigger) == (Severity::Critical, &Trigger::Fails)
                     && finding.machines.contains(&failure.domain.name)
             });
-            prop_assert_eq!(in_matrix, critical.flat_map(|finding| &finding.targets).collect());
+            prop_assert_eq!(in_matrix, critical.flat_map(|finding| &finding.targets).map(AsRef::as_ref).collect());
+        }
+    }
+
+    #[test]
+    fn findings_of_any_severity_and_matrix_agree_about_calls_in_cycles(mut snapshot in clusters()) {
+        let certain = predict(&snapshot).failures;
+        snapshot.dependencies.iter_mut().for_each(|call| call.evidence = Evidence::Arguments);
+        let forecast = predict(&snapshot);
+        for (failure, certain) in forecast.failures.iter().zip(&certain) {
+            let down = |failure: &super::Failure| {
+                let impacts = failure.impacts.iter().filter(|impact| impact.effect == Down);
+                BTreeSet::from_iter(impacts.map(|impact| (impact.target.clone(), impact.seconds)))
+            };
+            // Declared calls are evaluated one by one, and the others cycle by cycle.
+            prop_assert_eq!(down(failure), down(certain));
+            let outages = forecast.findings.iter().filter(|finding| {
+                finding.rule != Rule::SlowFailover && finding.machines.contains(&failure.domain.name)
+            });
+            let in_findings: BTreeSet<_> = outages.flat_map(|it| &it.targets).map(|it| Target::clone(it)).collect();
+            prop_assert_eq!(in_findings, down(failure).into_iter().map(|(target, _)| target).collect());
         }
     }
 

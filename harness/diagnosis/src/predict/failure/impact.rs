@@ -1,10 +1,12 @@
 //! The matrix of `quorate check`: the effect of each failure on each site and cluster service.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::loss::Loss;
-use crate::graph::{Effect, Id, State, Thing};
+use crate::graph::{Certainty, Effect, Thing};
 use crate::predict::Target;
 
 /// The time in which a layer 2 address moves to another node, as measured with MetalLB.
@@ -27,34 +29,30 @@ pub struct Impact {
 
 /// Returns the impacts of a loss, in the order of the index's dependents.
 pub(super) fn of(loss: &Loss<'_>) -> Vec<Impact> {
+    // The seconds until each cause is over, and whether it is a Service whose address can move.
+    let mut durations = BTreeMap::new();
+    for (cause, own) in loss.outcome.causes() {
+        let is_service = matches!(loss.index.graph.thing(cause), Thing::Service(_));
+        let has_pods_left = is_service && own.effect == Effect::Degraded;
+        durations.insert(cause, (loss.seconds(cause), has_pods_left));
+    }
     let impacts = loss.index.dependents.iter().filter_map(|dependent| {
         let state = loss.outcome.state(dependent.id)?;
-        let durations: Option<Vec<u64>> = state
-            .causes
-            .keys()
-            .map(|cause| seconds(loss, state, *cause))
-            .collect();
-        let longest = durations.and_then(|all| all.into_iter().max());
-        let certain = state.causes.iter().filter(|(_, is_certain)| **is_certain);
-        let is_certain = certain
-            .map(|(cause, _)| seconds(loss, state, *cause))
-            .any(|seconds| seconds == longest);
+        let each = dependent.causes(state).map(|(cause, certainty)| {
+            let seconds = match durations.get(&cause).copied().unwrap_or_default() {
+                (_, true) if state.effect == Effect::Failover => Some(ADDRESS_MOVE_SECONDS),
+                (seconds, _) => seconds,
+            };
+            (seconds.is_none(), seconds, certainty)
+        });
+        let (_, seconds, certainty) = each.max()?;
         Some(Impact {
-            target: dependent.target.clone(),
+            target: Target::clone(&dependent.target),
             effect: state.effect,
             failing_percent: (100.0 * state.share).round() as u8,
-            seconds: longest,
-            is_certain,
+            seconds,
+            is_certain: certainty == Certainty::Certain,
         })
     });
     impacts.collect()
-}
-
-fn seconds(loss: &Loss<'_>, state: &State, cause: Id) -> Option<u64> {
-    let is_service = matches!(loss.index.graph.thing(cause), Thing::Service(_));
-    let has_pods_left = loss.outcome.own(cause)?.effect == Effect::Degraded;
-    if state.effect == Effect::Failover && is_service && has_pods_left {
-        return Some(ADDRESS_MOVE_SECONDS);
-    }
-    loss.seconds(cause)
 }

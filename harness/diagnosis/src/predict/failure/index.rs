@@ -1,17 +1,18 @@
 //! Lookup tables over a snapshot, so that the cost of a failure depends only on the pods it affects.
 
-use std::collections::HashMap;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 
 use quorate_model::snapshot::Dependency;
 use quorate_model::snapshot::{PodSnapshot, Resources, ServiceSnapshot, Snapshot};
-use quorate_model::{EntryKind, Owner, Site, SiteAddress};
+use quorate_model::{EntryKind, Owner, OwnerKind, Site, SiteAddress};
 
-use crate::graph::{Graph, Id, Thing};
+use crate::graph::{Certainty, Graph, Id, State, Thing};
 use crate::predict::etcd_peers;
 use crate::predict::timers::grace_seconds;
 use crate::predict::{Component, Subject, Target};
 use crate::predict::{balancer, clients, control_plane, quorum};
+use crate::role::Roles;
 
 pub(super) type Pods<'a> = Vec<&'a PodSnapshot>;
 
@@ -45,11 +46,26 @@ const PLATFORM: [fn(&Snapshot, &mut Graph); 5] = [
 /// A site or cluster service.
 pub(super) struct Dependent {
     pub(super) id: Id,
-    pub(super) target: Target,
+    /// Every finding lists its targets, so they are shared.
+    pub(super) target: Arc<Target>,
+    /// The position of the target's name among the sorted names of all targets.
+    pub(super) name_order: usize,
+    /// Whether a backend of the site has several pods.
+    pub(super) is_replicated: bool,
     pub(super) site: Option<Site>,
 }
 
 impl Dependent {
+    /// Returns the causes of `state` that count. Pod creation and DNS have many callers, but rarely
+    /// need what their pods call.
+    pub(super) fn causes(&self, state: &State) -> impl Iterator<Item = (Id, Certainty)> {
+        let causes = state
+            .causes
+            .iter()
+            .map(|(cause, certainty)| (*cause, *certainty));
+        causes.filter(|(_, certainty)| self.site.is_some() || *certainty == Certainty::Certain)
+    }
+
     /// Whether the site is only a node port. Those often expose dashboards to administrators.
     pub(super) fn is_node_port(&self) -> bool {
         self.site.as_ref().is_some_and(|site| {
@@ -71,6 +87,7 @@ pub(super) struct Index<'a> {
     pub(super) budgets: BTreeMap<&'a str, Pods<'a>>,
     pub(super) dependents: Vec<Dependent>,
     pub(super) graph: Graph,
+    pub(super) roles: Roles<'a>,
     pub(super) pods: HashMap<&'a str, &'a PodSnapshot>,
     /// The workloads that call each Service.
     pub(super) callers: BTreeMap<&'a str, Vec<&'a Dependency>>,
@@ -99,6 +116,7 @@ impl<'a> Index<'a> {
             budgets: BTreeMap::new(),
             dependents: Vec::new(),
             graph: Graph::of(snapshot),
+            roles: Roles::new(snapshot),
             pods: HashMap::new(),
             callers: BTreeMap::new(),
             room: BTreeMap::new(),
@@ -110,7 +128,12 @@ impl<'a> Index<'a> {
             add_edges(snapshot, &mut index.graph);
         }
         for call in &snapshot.dependencies {
-            index.callers.entry(&call.service).or_default().push(call);
+            // A bare pod that serves nothing is somebody's debugging session.
+            let is_idle =
+                |it: &Workload<'_>| it.owner.kind == OwnerKind::Pod && it.services.is_empty();
+            if !index.workloads.get(&call.workload).is_some_and(is_idle) {
+                index.callers.entry(&call.service).or_default().push(call);
+            }
         }
         index.add_dependents();
         index.add_room();
@@ -149,11 +172,15 @@ impl<'a> Index<'a> {
 
     fn add_dependents(&mut self) {
         let snapshot = self.snapshot;
+        let listeners = snapshot.node_listeners();
         let sites = snapshot.user_sites();
         for routes in sites.chunk_by(|one, other| one.entry == other.entry) {
             // Routes to the same backends fail together, so the first one represents them all.
             let mut seen = BTreeSet::new();
-            for route in routes.iter().filter(|route| seen.insert(&route.backends)) {
+            for route in routes
+                .iter()
+                .filter(|route| seen.insert((&route.backends, &route.rule.authenticators)))
+            {
                 let target = Target::Site {
                     name: route.to_string(),
                     entry: route.entry.clone(),
@@ -162,12 +189,8 @@ impl<'a> Index<'a> {
                     host: route.host_header().filter(|_| route.host != routes[0].host),
                     path: route.path.clone(),
                 };
-                let id = self.graph.add_site(snapshot, route);
-                self.dependents.push(Dependent {
-                    id,
-                    target,
-                    site: Some(route.clone()),
-                });
+                let id = self.graph.add_site(&listeners, route);
+                self.add_dependent(id, target, Some(route));
             }
         }
         for (target, thing) in [
@@ -176,12 +199,33 @@ impl<'a> Index<'a> {
             (Target::PodCreation, Thing::PodCreation),
         ] {
             let id = self.graph.add(thing);
-            self.dependents.push(Dependent {
-                id,
-                target,
-                site: None,
-            });
+            self.add_dependent(id, target, None);
         }
+        let names =
+            BTreeSet::from_iter(self.dependents.iter().map(|it| it.target.name().to_owned()));
+        let names = Vec::from_iter(names);
+        for dependent in &mut self.dependents {
+            dependent.name_order =
+                names.partition_point(|name| name.as_str() < dependent.target.name());
+        }
+    }
+
+    fn add_dependent(&mut self, id: Id, target: Target, site: Option<&Site>) {
+        let backends = site.iter().flat_map(|site| &site.backends);
+        let mut endpoints = backends.filter_map(|name| self.endpoints.get(name.as_str()));
+        self.dependents.push(Dependent {
+            id,
+            target: Arc::new(target),
+            name_order: 0,
+            is_replicated: endpoints.any(|pods| pods.len() > 1),
+            site: site.cloned(),
+        });
+    }
+
+    /// Whether a site, a cluster service or a workload uses a Service.
+    pub(super) fn is_used(&self, id: Id) -> bool {
+        self.graph.is_needed(id)
+            || matches!(self.graph.thing(id), Thing::Service(name) if self.callers.contains_key(name.as_str()))
     }
 
     fn add_room(&mut self) {

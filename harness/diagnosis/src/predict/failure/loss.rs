@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_model::Owner;
 use quorate_model::snapshot::{FailureDomain, PodSnapshot, Resources};
 
-use super::index::{Index, Pods};
-use crate::graph::{Id, Outcome, Thing};
+use super::index::{Dependent, Index, Pods};
+use crate::graph::{Certainty, Id, Outcome, State, Thing};
 use crate::predict::timers::takeover_seconds;
 use crate::predict::{Component, Trigger};
 
@@ -20,6 +20,8 @@ pub(super) struct Loss<'a> {
     pub(super) takeover_seconds: Option<u64>,
     /// The evaluated dependency graph.
     pub(super) outcome: Outcome,
+    /// The dependents that each cause takes down or pauses, with how certainly they need it.
+    pub(super) stopped_by: BTreeMap<Id, Vec<(&'a Dependent, Certainty)>>,
     /// The name and Service of each webhook for pods that stays down.
     pub(super) stuck_webhooks: Vec<(&'a String, &'a String, Id)>,
     /// The lost nodes from which Kubernetes evicts no pods.
@@ -54,6 +56,7 @@ impl<'a> Loss<'a> {
             domain,
             stopped: None,
             outcome: Outcome::default(),
+            stopped_by: BTreeMap::new(),
             stuck_webhooks: Vec::new(),
             evictions_stopped: BTreeSet::new(),
             takeover_seconds: nodes().find_map(|node| takeover_seconds(index.snapshot, node)),
@@ -93,7 +96,43 @@ impl<'a> Loss<'a> {
         loss.stopped = stopped.min();
         loss.evictions_stopped = nodes().filter(|node| loss.stops_evictions(node)).collect();
         loss.find_stuck_webhooks();
+        for dependent in &index.dependents {
+            let state = loss.outcome.state(dependent.id);
+            if let Some(state) = state.filter(|it| it.is_down() || it.is_pause()) {
+                for (cause, certainty) in dependent.causes(state) {
+                    loss.stopped_by
+                        .entry(cause)
+                        .or_default()
+                        .push((dependent, certainty));
+                }
+            }
+        }
         loss
+    }
+
+    /// Returns the Services and listeners whose own pods leave them in a matching state, by the
+    /// workloads of those pods.
+    pub(super) fn causes_by_owner(
+        &self,
+        matches: fn(&State) -> bool,
+    ) -> BTreeMap<&'a Owner, BTreeSet<Id>> {
+        let mut causes: BTreeMap<_, BTreeSet<Id>> = BTreeMap::new();
+        for (id, state) in self.outcome.causes() {
+            if matches(state) && !matches!(self.index.graph.thing(id), Thing::Quorum(_)) {
+                for owner in self.pods_of(id).into_iter().flat_map(|pod| &pod.owner) {
+                    causes.entry(owner).or_default().insert(id);
+                }
+            }
+        }
+        causes
+    }
+
+    /// Returns the plural for places like the lost one.
+    pub(super) fn places(&self) -> &'static str {
+        match self.domain.label {
+            Some(_) => "zones or racks",
+            None => "nodes",
+        }
     }
 
     /// Returns the pods of a Service or of listeners.

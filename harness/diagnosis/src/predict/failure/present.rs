@@ -6,13 +6,13 @@ use quorate_model::OwnerKind;
 use quorate_model::snapshot::{Obstacle, PodSnapshot};
 
 use super::index::Index;
-use super::replacement::{Blocker, obstacle_blocker};
+use super::replacement::{Blocker, endless_toleration, is_never_evicted, obstacle_blocker};
 use crate::predict::prediction::Concern;
-use crate::predict::{Prediction, Rule, Severity, Trigger};
+use crate::predict::{Prediction, Rule, Severity, Subject, Trigger, abbreviated};
 use crate::text::application;
 
 pub(super) fn problems(index: &Index<'_>) -> Vec<Prediction> {
-    let mut findings = Vec::new();
+    let mut findings = Vec::from_iter(never_evicted(index));
     for workload in index.workloads.values() {
         let name = application(workload.owner);
         let nodes =
@@ -70,6 +70,37 @@ pub(super) fn problems(index: &Index<'_>) -> Vec<Prediction> {
         }
     }
     findings
+}
+
+/// Reports the workloads that survive a node, but never get its pod back. One that runs on a single
+/// node has a finding about its outage instead.
+fn never_evicted(index: &Index<'_>) -> Option<Prediction> {
+    let mut owners = Vec::new();
+    let mut nodes = BTreeSet::new();
+    for workload in index.workloads.values() {
+        let pods = &workload.ready;
+        if pods.iter().any(|pod| pod.node != pods[0].node)
+            && pods.iter().all(|pod| is_never_evicted(pod))
+        {
+            owners.push(workload.owner.clone());
+            nodes.extend(pods.iter().flat_map(|pod| &pod.node));
+        }
+    }
+    if owners.is_empty() {
+        return None;
+    }
+    let names = abbreviated(&Vec::from_iter(owners.iter().map(application)));
+    let summary = format!("the lost pods of {names} are never replaced");
+    let Blocker { reason, fix } = endless_toleration();
+    let finding = Prediction::new(
+        Severity::Warning,
+        Rule::NotReplaced,
+        Subject::Workloads { owners },
+        summary,
+    )
+    .when(Trigger::Fails, nodes)
+    .concern(Concern::Platform, Vec::new());
+    Some(finding.evidence([reason]).fix(fix))
 }
 
 pub(super) fn describe_unready(pod: &PodSnapshot) -> String {

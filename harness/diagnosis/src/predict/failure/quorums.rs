@@ -3,31 +3,61 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::OwnerKind;
-use quorate_model::snapshot::PodSnapshot;
+use quorate_model::snapshot::{PodSnapshot, Sign};
 
 use super::index::{Index, Pods, Workload};
 use super::loss::Loss;
 use super::present::describe_unready;
+use super::reach::Reach;
+use crate::graph::{Need, Thing};
 use crate::predict::prediction::Concern;
 use crate::predict::{Prediction, Rule, Severity, abbreviated};
+use crate::role::has_data;
 use crate::text::application;
 
 /// The usual sizes of a group that decides by majority.
 const QUORUM_SIZES: [usize; 3] = [3, 5, 7];
 
-pub(super) fn of_loss(loss: &Loss<'_>) -> Vec<Prediction> {
-    let mut quorums = BTreeMap::new();
-    for owner in loss.by_owner.keys() {
-        if let Some((members, evidence)) = quorum(loss.index, &loss.index.workloads[owner]) {
-            quorums
-                .entry(&members[0].name)
-                .or_insert((members, evidence));
+/// Adds that the Services of a quorum's members need a majority of them.
+pub(super) fn add_edges(index: &mut Index<'_>) {
+    for (name, (members, _)) in quorums(index, index.workloads.values()) {
+        let quorum = Thing::Quorum(name.clone());
+        let ready = members.iter().filter(|pod| pod.ready);
+        let pods = ready.map(|pod| Thing::Pod(pod.name.clone()));
+        index
+            .graph
+            .require(quorum.clone(), Need::AtLeast(members.len() / 2 + 1), pods);
+        for service in BTreeSet::from_iter(members.iter().flat_map(|pod| &pod.services)) {
+            index
+                .graph
+                .presume(Thing::Service(service.clone()), quorum.clone());
         }
     }
-    let quorums = quorums.into_values();
+}
+
+pub(super) fn of_loss(loss: &Loss<'_>) -> Vec<Prediction> {
+    let workloads = loss
+        .by_owner
+        .keys()
+        .map(|owner| &loss.index.workloads[owner]);
+    let quorums = quorums(loss.index, workloads).into_values();
     quorums
         .filter_map(|(members, evidence)| lost_quorum(loss, &members, &evidence))
         .collect()
+}
+
+/// Returns the quorums that `workloads` belong to, by the name of their first member.
+fn quorums<'a: 'b, 'b>(
+    index: &Index<'a>,
+    workloads: impl Iterator<Item = &'b Workload<'a>>,
+) -> BTreeMap<&'a String, (Pods<'a>, String)> {
+    let mut quorums = BTreeMap::new();
+    for (members, evidence) in workloads.filter_map(|workload| quorum(index, workload)) {
+        quorums
+            .entry(&members[0].name)
+            .or_insert((members, evidence));
+    }
+    quorums
 }
 
 /// Returns the members of the quorum that a workload seems to belong to, and the evidence. No API
@@ -55,6 +85,10 @@ fn quorum<'a>(index: &Index<'a>, workload: &Workload<'a>) -> Option<(Pods<'a>, S
     by_budget.or_else(|| {
         if !has_identity || !QUORUM_SIZES.contains(&(workload.ready.len() + workload.unready.len()))
         {
+            return None;
+        }
+        // Every StatefulSet has a headless Service, so that alone shows nothing.
+        if !has_data(pod) && !pod.signs.contains(&Sign::NamesPeers) {
             return None;
         }
         let members = [&workload.ready[..], &workload.unready].concat();
@@ -87,6 +121,8 @@ fn lost_quorum(loss: &Loss<'_>, members: &[&PodSnapshot], evidence: &str) -> Opt
     let owners = BTreeSet::from_iter(members.iter().flat_map(|it| &it.owner).map(application));
     let name = abbreviated(&Vec::from_iter(owners));
     let summary = format!("{name} may lose quorum: {remaining} of {total} members remain");
+    let cause = loss.index.graph.id(&Thing::Quorum(members[0].name.clone()));
+    let reach = Reach::new(loss, cause, |_, _| true);
     let finding = Prediction::new(
         Severity::Warning,
         Rule::Quorum,
@@ -94,8 +130,9 @@ fn lost_quorum(loss: &Loss<'_>, members: &[&PodSnapshot], evidence: &str) -> Opt
         summary,
     )
     .when(loss.trigger(), &loss.domain.nodes)
-    .concern(Concern::Quorum, Vec::new())
-    .evidence([format!("the evidence for a quorum is indirect: {evidence}")]);
+    .concern(Concern::Quorum, reach.targets())
+    .evidence([format!("the evidence for a quorum is indirect: {evidence}")])
+    .evidence(reach.describe_others(false));
     Some(match members.iter().find(|pod| !pod.ready) {
         Some(pod) => finding
             .evidence([describe_unready(pod)])

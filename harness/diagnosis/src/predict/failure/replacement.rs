@@ -37,10 +37,11 @@ impl Blocker {
 impl<'a> Loss<'a> {
     /// Returns the seconds until something with pods works again, or `None` if someone must act.
     pub(super) fn seconds(&self, cause: Id) -> Option<u64> {
-        let Thing::Service(name) = self.index.graph.thing(cause) else {
-            return None;
+        let service = match self.index.graph.thing(cause) {
+            Thing::Service(name) => self.index.services.get(name.as_str()),
+            Thing::Quorum(_) => None,
+            _ => return None,
         };
-        let service = self.index.services.get(name.as_str());
         match self.outcome.own(cause)?.effect {
             Effect::Down => Some(
                 self.recovery(&self.pods_of(cause))?
@@ -239,10 +240,7 @@ impl<'a> Loss<'a> {
 fn controller_blocker(pod: &PodSnapshot) -> Option<Blocker> {
     Some(match pod.owner.as_ref().map(|owner| &owner.kind) {
         _ if pod.is_recreated() => return None,
-        Some(kind) if kind.is_stateless() => Blocker::new(
-            "the pod tolerates an unreachable node indefinitely",
-            "narrow the pod's `tolerations` or set `tolerationSeconds`",
-        ),
+        Some(kind) if kind.is_stateless() => endless_toleration(),
         Some(OwnerKind::StatefulSet) => Blocker::new(
             "a StatefulSet does not replace a pod while its node is unreachable",
             OUT_OF_SERVICE,
@@ -288,6 +286,23 @@ pub(super) fn obstacle_blocker(obstacle: &Obstacle) -> Blocker {
             OUT_OF_SERVICE,
         ),
     }
+}
+
+pub(super) fn endless_toleration() -> Blocker {
+    Blocker::new(
+        "the pod tolerates an unreachable node indefinitely",
+        "narrow the pod's `tolerations` or set `tolerationSeconds`",
+    )
+}
+
+/// Whether only its toleration keeps a pod on a failed node for ever.
+pub(super) fn is_never_evicted(pod: &PodSnapshot) -> bool {
+    pod.toleration_seconds.is_none()
+        && pod.tie.is_none()
+        && pod
+            .owner
+            .as_ref()
+            .is_some_and(|owner| owner.kind.has_replicas())
 }
 
 fn no_other_node() -> Blocker {

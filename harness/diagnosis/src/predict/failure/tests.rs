@@ -208,6 +208,7 @@ fn dns_and_webhooks_for_pods_are_critical() {
     assert_findings(&snapshot, &["Critical NotSpread Dns Fails worker1 355"]);
 
     let mut snapshot = with_web(&["worker1"]);
+    snapshot.dependencies.clear();
     let webhook = "policy.test".to_owned();
     snapshot
         .webhooks
@@ -247,14 +248,15 @@ fn pod_that_is_not_replaced_has_no_downtime_estimate() {
         |pod| pod.owner = Some("virtualmachine/shop/web".into()),
         |pod| pod.owner = Some("pod/shop/web".into()),
     ];
-    for change in changes {
+    for (index, change) in changes.into_iter().enumerate() {
         let mut snapshot = with_web(&["worker1"]);
         change(web(&mut snapshot));
         assert_findings(&snapshot, &["Warning NotReplaced Fails worker1"]);
 
         let mut twin = with_web(&WORKERS);
         twin.pods[2..].iter_mut().for_each(change);
-        assert_findings(&twin, &[]);
+        let never_evicted = (index == 0).then_some("Warning NotReplaced Fails worker1 worker2");
+        assert_findings(&twin, never_evicted.as_slice());
     }
 }
 
@@ -280,7 +282,7 @@ fn obstacles_depend_on_whether_other_pods_remain() {
 #[test]
 fn workload_with_data_is_not_told_to_add_replicas() {
     let mut snapshot = with_web(&["worker1"]);
-    let adds_pods = |it: &Snapshot| predict(it).findings[0].fix.starts_with("run two or more");
+    let adds_pods = |it: &Snapshot| predict(it).findings[0].fix.contains("run two or more");
     assert!(adds_pods(&snapshot));
     web(&mut snapshot).volume = volume(None);
     assert!(!adds_pods(&snapshot));
@@ -329,7 +331,10 @@ fn quorum_needs_a_majority_on_one_node_and_peer_discovery() {
     ] {
         let mut snapshot = healthy();
         let members = ["worker1", "worker2", third];
-        let pods = members.map(|node| pod("statefulset/shop/db", "shop/db", node));
+        let pods = members.map(|node| PodSnapshot {
+            volume: volume(None),
+            ..pod("statefulset/shop/db", "shop/db", node)
+        });
         snapshot.pods.extend(pods);
         snapshot.services.push(service("shop/db", address));
         assert_findings(&snapshot, expected.as_slice());

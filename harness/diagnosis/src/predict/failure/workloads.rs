@@ -3,21 +3,20 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::Owner;
 use quorate_model::OwnerKind;
-use quorate_model::snapshot::{Dependency, Evidence};
 use quorate_model::snapshot::{NodeConstraint, PodSnapshot};
 
-use super::index::Dependent;
-use super::index::Workload;
+use super::data;
+use super::index::{Dependent, Workload};
 use super::loss::Loss;
 use super::present::describe_unready;
-use super::replacement::Blocker;
-use crate::graph::{Effect, Id, Thing};
-use crate::predict::prediction::Concern;
-use crate::predict::prediction::outage_summary;
+use super::reach::Reach;
+use super::replacement::{Blocker, is_never_evicted};
+use crate::graph::{Certainty, Id, State, Thing};
+use crate::predict::prediction::{Concern, outage_summary};
 use crate::predict::{Component, Prediction, Rule, Severity, Target};
 use crate::remedy;
+use crate::role::Role;
 use crate::text::application;
 
 /// The priority of `system-cluster-critical`, which marks the cluster's own components.
@@ -25,20 +24,13 @@ const SYSTEM_PRIORITY: i32 = 2_000_000_000;
 
 /// Returns a finding for each workload that loses all its pods, or all that a Service or site uses.
 pub(super) fn of_loss(loss: &Loss<'_>) -> Vec<Prediction> {
-    let mut causes: BTreeMap<&Owner, BTreeSet<Id>> = BTreeMap::new();
-    for (id, state) in loss.outcome.causes() {
-        if state.effect == Effect::Down {
-            for owner in loss.pods_of(id).into_iter().flat_map(|pod| &pod.owner) {
-                causes.entry(owner).or_default().insert(id);
-            }
-        }
-    }
+    let mut causes = loss.causes_by_owner(State::is_down);
     let mut findings = Vec::new();
     for (owner, lost) in &loss.by_owner {
         let workload = &loss.index.workloads[owner];
         let causes = causes.remove(owner).unwrap_or_default();
         if lost.len() == workload.ready.len() || !causes.is_empty() {
-            findings.extend(Outage::new(loss, workload, &causes).finding());
+            findings.extend(Outage::new(loss, workload, &causes).findings());
         }
     }
     findings
@@ -57,9 +49,9 @@ struct Outage<'a> {
     /// The duration and name of each phase of the outage, or `None` if it has no end.
     phases: Option<Vec<(u64, &'static str)>>,
     /// The sites and cluster services that go down.
-    targets: Vec<Target>,
-    /// The calls through which the targets may need the workload.
-    calls: BTreeSet<&'a Dependency>,
+    reach: Reach<'a>,
+    /// Whether a site, a cluster service or another workload uses one of `services`.
+    is_used: bool,
     is_critical: bool,
 }
 
@@ -67,82 +59,82 @@ impl<'a> Outage<'a> {
     fn new(loss: &'a Loss<'a>, workload: &'a Workload<'a>, causes: &BTreeSet<Id>) -> Self {
         let index = loss.index;
         let lost = &loss.by_owner[workload.owner];
-        let mut outage = Self {
+        let mut services = Vec::new();
+        let mut is_at_node_address = false;
+        for cause in causes {
+            match index.graph.thing(*cause) {
+                Thing::Service(name) => services.push(name.as_str()),
+                _ => is_at_node_address = true,
+            }
+        }
+        let phases = loss.recovery(lost).filter(|_| !is_at_node_address);
+        // Nobody expects a bare pod to come back.
+        let stays_down = phases.is_none() && workload.owner.kind != OwnerKind::Pod;
+        let keeps_data = index.roles.keeps_data(lost[0]);
+        let is_critical = |dependent: &Dependent, certainty| {
+            let is_certain = certainty == Certainty::Certain;
+            // Replicas show that the owner wants a node port to stay up.
+            let matters =
+                !dependent.is_node_port() || dependent.is_replicated || is_certain && stays_down;
+            // About half of all calls are optional, but few of those go to something with data.
+            matters && (is_certain || certainty == Certainty::Likely && keeps_data)
+        };
+        let reach = Reach::new(loss, causes.iter().copied(), is_critical);
+        Self {
             loss,
             workload,
             pod: lost[0],
-            services: Vec::new(),
-            is_at_node_address: false,
-            phases: loss.recovery(lost),
-            targets: Vec::new(),
-            calls: BTreeSet::new(),
-            is_critical: false,
-        };
-        for cause in causes {
-            match index.graph.thing(*cause) {
-                Thing::Service(name) => outage.services.push(name),
-                _ => (outage.is_at_node_address, outage.phases) = (true, None),
-            }
+            services,
+            is_at_node_address,
+            phases,
+            is_used: causes.iter().any(|cause| index.is_used(*cause)),
+            is_critical: reach
+                .first()
+                .is_some_and(|(dependent, certainty)| is_critical(dependent, certainty)),
+            reach,
         }
-        if !causes.is_empty() {
-            for dependent in &index.dependents {
-                outage.add_target(dependent, causes);
-            }
-        }
-        outage
     }
 
-    /// Adds `dependent` if it goes down because of `causes`.
-    fn add_target(&mut self, dependent: &Dependent, causes: &BTreeSet<Id>) {
-        let Loss { index, outcome, .. } = self.loss;
-        let Some(state) = outcome
-            .state(dependent.id)
-            .filter(|state| state.effect == Effect::Down)
-        else {
-            return;
+    /// Returns the finding about the outage, and the one about the data that it destroys.
+    fn findings(&self) -> Vec<Prediction> {
+        let is_repeated = self.loss.domain.label.is_some() && self.is_on_one_node();
+        let lost_data = data::lost(self.loss, self.workload, self.is_used).filter(|_| !is_repeated);
+        let Some(mut lost_data) = lost_data else {
+            return Vec::from_iter(self.finding());
         };
-        let Some(&is_certain) = causes
-            .iter()
-            .filter_map(|cause| state.causes.get(cause))
-            .max()
-        else {
-            return;
-        };
-        // Pod creation and DNS have many callers, but rarely need what their pods call.
-        if !is_certain && dependent.site.is_none() {
-            return;
+        let mut outage = self.finding();
+        if lost_data.severity == Severity::Critical {
+            lost_data = lost_data.concern(Concern::DataLoss, self.reach.targets());
+            // Without a site, the outage adds nothing to the loss.
+            if let Some(outage) = outage.as_mut().filter(|it| it.targets.is_empty()) {
+                outage.severity = Severity::Note;
+            }
         }
-        self.targets.push(dependent.target.clone());
-        if self
-            .services
+        outage.into_iter().chain([lost_data]).collect()
+    }
+
+    fn is_on_one_node(&self) -> bool {
+        self.workload
+            .ready
             .iter()
-            .any(|name| index.callers.contains_key(name))
-        {
-            let mut below = index.graph.below(dependent.id).into_iter();
-            let (_, calls) = below.find(|(id, _)| causes.contains(id)).unzip();
-            self.calls.extend(calls.into_iter().flatten());
-        }
-        // Replicas show that the owner wants a node port to stay up.
-        let mut backends = dependent.site.iter().flat_map(|site| &site.backends);
-        let is_replicated = backends.any(|name| {
-            index
-                .endpoints
-                .get(name.as_str())
-                .is_some_and(|pods| pods.len() > 1)
-        });
-        let matters =
-            !dependent.is_node_port() || is_replicated || is_certain && self.phases.is_none();
-        // About half of all calls are optional, but few of those go to something with data.
-        self.is_critical |= matters && (is_certain || remedy::has_data(self.pod));
+            .all(|pod| pod.node == self.pod.node)
+    }
+
+    fn has_targets(&self) -> bool {
+        self.reach.first().is_some()
+    }
+
+    /// Whether the headline is about the sites. Otherwise, it is about the workload itself.
+    fn names_sites(&self) -> bool {
+        self.is_critical || self.reach.certainty() == Some(Certainty::Likely)
     }
 
     fn finding(&self) -> Option<Prediction> {
         let Self { loss, workload, .. } = self;
         let concern = self.concern()?;
         let is_zonal = self.pod.volume.iter().any(|volume| volume.zone.is_some());
-        let is_on_one_node = workload.ready.iter().all(|pod| pod.node == self.pod.node);
         // A zone repeats the finding of its node, unless the zone adds a cause.
-        let is_repeated = loss.domain.label.is_some() && is_on_one_node && !is_zonal;
+        let is_repeated = loss.domain.label.is_some() && self.is_on_one_node() && !is_zonal;
         let is_preempted = loss.by_owner[workload.owner]
             .iter()
             .any(|pod| !loss.hits(pod));
@@ -170,7 +162,7 @@ impl<'a> Outage<'a> {
             _ => Severity::Warning,
         };
         let (rule, fix) = self.remedy(blockers.first());
-        let provides = self.targets.iter().find_map(|target| match target {
+        let provides = self.reach.all.iter().find_map(|(it, _)| match *it.target {
             Target::Dns => Some(Component::Dns),
             Target::PodCreation => Some(Component::Webhook),
             _ => None,
@@ -188,9 +180,11 @@ impl<'a> Outage<'a> {
             self.summary(seconds),
         )
         .when(loss.trigger(), &loss.domain.nodes)
-        .concern(concern, self.targets.clone())
+        .concern(concern, self.reach.targets())
         .evidence([self.placement()])
-        .evidence(self.calls.iter().map(|call| describe_call(call)))
+        .evidence(self.authenticated())
+        .evidence(self.reach.describe_calls())
+        .evidence(self.reach.describe_others(self.names_sites()))
         .evidence(workload.unready.first().map(|pod| describe_unready(pod)))
         .evidence(blockers.into_iter().map(|blocker| blocker.reason))
         .evidence(loss.with_runbook(self.pod))
@@ -201,12 +195,33 @@ impl<'a> Outage<'a> {
             .services
             .iter()
             .filter_map(|name| loss.index.callers.get(name));
-        finding.rank.callers = Reverse(callers.flatten().count());
+        let callers = callers.map(Vec::len).sum();
+        finding.rank.callers = Reverse(callers);
+        finding.rank.is_incidental = self.is_incidental(callers);
         finding.rank.is_possible = self.is_possible();
         Some(match seconds {
             Some(seconds) => finding.downtime(seconds),
             None => finding,
         })
+    }
+
+    /// Whether the workload is a bare pod, a dashboard at a node port, or a helper. A helper has
+    /// several callers, but neither data nor backends, and applications usually work without it.
+    fn is_incidental(&self, callers: usize) -> bool {
+        let roles = &self.loss.index.roles;
+        let is_helper = callers > 1
+            && self.reach.certainty() < Some(Certainty::Certain)
+            && roles.of(self.pod) == Role::Unknown
+            && roles.calls(self.pod).is_empty()
+            && !remedy::has_data(self.pod);
+        let is_dashboard = self.has_targets()
+            && (self.reach.all.iter()).all(|(it, certainty)| {
+                it.is_node_port() && !it.is_replicated && *certainty == Certainty::Certain
+            });
+        is_helper
+            || is_dashboard
+            || self.workload.owner.kind == OwnerKind::Pod
+                && !(self.is_critical && roles.keeps_data(self.pod))
     }
 
     /// Decides how much the outage matters. Returns `None` for a pod that nothing depends on.
@@ -220,31 +235,38 @@ impl<'a> Outage<'a> {
             && pod.has_persistent_volume == Some(true);
         let is_pinned = is_node_agent || matches!(pod.tie, Some(NodeConstraint::Field(_)));
         let is_system = pod.priority >= SYSTEM_PRIORITY;
+        // The cluster itself is the caller of its own components.
+        let is_needed = self.is_used || is_system || workload.owner.namespace == "kube-system";
         // The cluster's own operators can be trusted to recreate their pods.
-        let is_stuck = obstacles.is_some()
-            || *kind == OwnerKind::StatefulSet
-            || matches!(kind, OwnerKind::Other(_)) && !is_system;
+        let waits_for_node =
+            *kind == OwnerKind::StatefulSet || matches!(kind, OwnerKind::Other(_)) && !is_system;
+        let keeps_data = self.loss.index.roles.keeps_data(pod);
         Some(if self.is_critical {
             Concern::Outage
-        } else if *kind == OwnerKind::DaemonSet && self.targets.is_empty() {
-            return None;
-        } else if self.has_surviving_peer() || is_pinned && self.targets.is_empty() {
-            Concern::Pause
-        } else if !self.calls.is_empty() {
+        } else if self.names_sites() {
             Concern::Dependency
+        } else if *kind == OwnerKind::DaemonSet && !self.has_targets() {
+            return None;
+        } else if *kind == OwnerKind::Pod && self.services.is_empty() {
+            return keeps_data.then_some(Concern::Pause);
+        } else if (self.has_surviving_peer() || is_pinned)
+            && !self.has_targets()
+            && !is_never_evicted(pod)
+        {
+            Concern::Pause
         } else if !workload.unready.is_empty() {
             Concern::Health
-        } else if remedy::has_data(pod) {
+        } else if keeps_data {
             Concern::Data
-        } else if workload.ready.len() > 1 {
+        } else if workload.ready.len() > 1
+            && self.loss.by_owner[workload.owner].len() == workload.ready.len()
+        {
             Concern::Redundancy
-        } else if *kind == OwnerKind::Pod && self.services.is_empty() {
-            return None;
-        } else if is_stuck {
+        } else if obstacles.is_some() || is_never_evicted(pod) || waits_for_node && is_needed {
             Concern::Stuck
-        } else if !self.targets.is_empty() || self.aggregated_api().is_some() {
+        } else if self.has_targets() || self.aggregated_api().is_some() {
             Concern::Service
-        } else if is_system || pod.is_leader || !self.has_clients() {
+        } else if is_system || pod.is_leader || !self.is_used {
             Concern::Pause
         } else {
             Concern::Service
@@ -258,14 +280,17 @@ impl<'a> Outage<'a> {
         peers.any(|peer| peer.ready && peer.owner != self.pod.owner && !self.loss.hits(peer))
     }
 
-    /// Whether a Service goes down that serves more than metrics, webhooks or peer discovery.
-    fn has_clients(&self) -> bool {
-        let index = self.loss.index;
-        self.webhook().is_none()
-            && self.services.iter().any(|name| {
-                let service = index.services.get(name);
-                service.is_none_or(|it| !it.is_for_metrics && it.address.is_some())
-            })
+    fn authenticated(&self) -> Option<String> {
+        let sites = self
+            .reach
+            .all
+            .iter()
+            .flat_map(|(dependent, _)| &dependent.site);
+        let mut all = sites.flat_map(|site| &site.rule.authenticators);
+        let service = all.find(|name| self.services.contains(&name.as_str()))?;
+        Some(format!(
+            "the ingress controller asks Service {service} about every request"
+        ))
     }
 
     fn webhook(&self) -> Option<&'a String> {
@@ -291,28 +316,23 @@ impl<'a> Outage<'a> {
             .webhook()
             .map(|it| format!("it serves the required webhook {it}"));
         // The webhook of an ingress controller matters less than its sites.
-        let has_site = self
-            .targets
-            .iter()
-            .any(|it| matches!(it, Target::Site { .. }));
+        let has_site = self.reach.all.iter().any(|(it, _)| it.site.is_some());
         if has_site { api } else { api.or(webhook) }
     }
 
     fn summary(&self, seconds: Option<u64>) -> String {
-        let mut names = Vec::from_iter(self.targets.iter().map(|it| it.name().to_owned()));
-        names.sort();
-        names.dedup();
-        if !self.is_critical && self.calls.is_empty() {
-            names = vec![application(self.workload.owner)];
-        }
+        let name = application(self.workload.owner);
+        let names = if self.names_sites() {
+            self.reach.names()
+        } else {
+            vec![name.as_str()]
+        };
         outage_summary(&names, seconds, self.is_possible())
     }
 
     /// Whether the outage rests on a call that may be optional, or may end by itself.
     fn is_possible(&self) -> bool {
-        self.calls
-            .iter()
-            .any(|call| call.evidence != Evidence::Declared)
+        self.names_sites() && self.reach.certainty() < Some(Certainty::Certain)
             || self.phases.is_none() && self.loss.may_replace(self.pod)
     }
 
@@ -331,7 +351,7 @@ impl<'a> Outage<'a> {
             2 => "both pods".to_owned(),
             count => format!("all {count} pods"),
         };
-        let owner = if self.is_critical || !self.calls.is_empty() {
+        let owner = if self.names_sites() {
             format!(" of {}", application(workload.owner))
         } else {
             String::new()
@@ -356,11 +376,7 @@ impl<'a> Outage<'a> {
     /// Returns the cause of the outage, and a fix that suits the workload.
     fn remedy(&self, blocker: Option<&Blocker>) -> (Rule, String) {
         let Self { loss, workload, .. } = self;
-        let places = if loss.domain.label.is_some() {
-            "zones or racks"
-        } else {
-            "nodes"
-        };
+        let places = loss.places();
         let rule = match blocker {
             _ if !workload.unready.is_empty() => Rule::Unready,
             _ if workload.ready.len() > 1 => Rule::NotSpread,
@@ -374,12 +390,19 @@ impl<'a> Outage<'a> {
                 .room(self.pod)
                 .is_none_or(|all| all.iter().any(|it| !loss.contains(it.node)));
         let is_stateless = workload.owner.kind.is_stateless();
-        let snapshot = loss.index.snapshot;
-        let redundancy = remedy::redundancy(snapshot, self.pod, workload.ready.len(), places);
+        let roles = &loss.index.roles;
+        let redundancy = remedy::redundancy(roles, self.pod, workload.ready.len(), places);
         let fix = match (rule, blocker) {
             (_, Some(blocker)) if self.is_at_node_address => blocker.fix.to_owned(),
             (Rule::Unready, _) => "get the other pods ready".to_owned(),
+            // More pods do not help a Service that selects only some of them.
+            _ if loss.by_owner[workload.owner].len() < workload.ready.len() => {
+                format!(
+                    "let the Service select pods on several {places}, or send its clients to one that does"
+                )
+            }
             (Rule::NotSpread, _) if can_move => redundancy,
+            _ if roles.is_volatile_database(self.pod) => remedy::add_volume(places),
             _ if remedy::has_data(self.pod) && loss.hits(self.pod) => {
                 remedy::replicate_data(self.pod, places)
             }
@@ -392,18 +415,4 @@ impl<'a> Outage<'a> {
         };
         (rule, fix)
     }
-}
-
-fn describe_call(call: &Dependency) -> String {
-    let verb = if call.evidence == Evidence::Declared {
-        "needs"
-    } else {
-        "may need"
-    };
-    format!(
-        "{} {verb} Service {} ({})",
-        application(&call.workload),
-        call.service,
-        call.evidence
-    )
 }

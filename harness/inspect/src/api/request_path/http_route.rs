@@ -248,6 +248,10 @@ fn of_match(route: &HttpRoute, rule: &Rule, matched: &Match, entrance: &Entrance
                 .map(|it| it.port.map(BackendPort::Number))
                 .collect(),
             foreign_backends: backends.filter_map(Reference::foreign_backend).collect(),
+            authenticators: (rule.filters.iter())
+                .filter_map(|it| Some(it.external_auth.as_ref()?.backend_ref.full_name(&namespace)))
+                .collect(),
+            has_retries: rule.retry.is_some(),
         },
     }
 }

@@ -25,6 +25,12 @@ pub struct RouteRule {
     /// The backends that are not Services, each as its kind and name.
     #[serde(skip_serializing_if = "is_default")]
     pub foreign_backends: Vec<String>,
+    /// The Services that the ingress controller asks about every request, as `NAMESPACE/NAME`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub authenticators: Vec<String>,
+    /// Whether the rule has a setting for retries.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_retries: bool,
 }
 
 /// How a rule matches paths.
