@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{ACCEPT, HOST};
+use http::header::{ACCEPT, HOST, USER_AGENT};
 use http::request::Builder;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Full};
@@ -197,7 +197,7 @@ impl Connector {
             TlsConnector::from(Arc::new(config))
         };
         let host = uri.host().unwrap_or_default().to_owned();
-        let server_name = server_name.unwrap_or(&host).to_owned();
+        let server_name = server_name.unwrap_or(without_brackets(&host)).to_owned();
         let server_name =
             ServerName::try_from(server_name).map_err(|_| InvalidAddress(uri.to_string()))?;
         let port = uri.port_u16().unwrap_or(443);
@@ -384,7 +384,7 @@ impl Connector {
                 .map_err(RequestError::Connect);
         }
         let timeout = CONNECT_TIMEOUT * timeout_multiplier();
-        let connecting = TcpStream::connect((self.host.as_str(), self.port));
+        let connecting = TcpStream::connect((without_brackets(&self.host), self.port));
         let tcp = tokio::time::timeout(timeout, connecting)
             .await
             .map_err(|_| RequestError::ConnectTimeout(timeout))?
@@ -461,6 +461,7 @@ impl HttpConnection {
         let mut request = request
             .header(HOST, &self.authority)
             .header(ACCEPT, "application/json, */*")
+            .header(USER_AGENT, concat!("quorate/", env!("CARGO_PKG_VERSION")))
             .body(Full::new(body))?;
         request.headers_mut().extend(headers.clone());
         Ok(ResponseHead(self.sender.send_request(request).await?))
@@ -522,6 +523,11 @@ impl ReusedConnection {
     fn lock_connection(&self) -> MutexGuard<'_, Option<Http2Connection>> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Removes the brackets that an IPv6 address has in a URL.
+fn without_brackets(host: &str) -> &str {
+    host.trim_matches(['[', ']'])
 }
 
 /// Returns the server's certificate in DER format, or an empty vector if none was sent.

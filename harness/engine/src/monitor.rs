@@ -19,6 +19,11 @@ use crate::tracker::CheckTracker;
 const TICK: Duration = Duration::from_millis(250);
 /// A longer gap between updates means that the host stalled Quorate, for example under heavy load.
 const STALL: Duration = Duration::from_secs(1);
+/// From this number of clients, events are processed in batches. Each client adds both events and
+/// work per evaluation, so the cost would otherwise grow with the square of their number.
+const MANY_CLIENTS: usize = 50;
+/// The time between such batches.
+const BATCH_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A tracker that the monitor keeps up to date until it is dropped.
 pub(super) type Tracked = Rc<RefCell<CheckTracker>>;
@@ -79,6 +84,9 @@ impl Monitor {
             let next = std::future::poll_fn(|context| self.events.borrow_mut().poll_recv(context));
             self.update(tokio::time::timeout(TICK, next).await.ok().flatten());
             self.changed.notify_waiters();
+            if has_many_clients(&self.history.borrow()) {
+                tokio::time::sleep(BATCH_INTERVAL).await;
+            }
         }
     }
 
@@ -103,7 +111,8 @@ impl Monitor {
     }
 
     /// Applies `first` and all other pending events to the history. Trackers are evaluated after
-    /// every event, because a check may be false for just one of them.
+    /// every event, because a check may be false for just one of them. With many clients, a check
+    /// that need not hold yet is evaluated only after the last event.
     fn update(&self, first: Option<Event>) {
         let now = self.recorder.now();
         let mut history = self.history.borrow_mut();
@@ -120,13 +129,15 @@ impl Monitor {
             self.updated.set(Some(now));
         }
         let mut trackers = self.trackers.borrow_mut();
-        let mut evaluate = |history: &History| {
-            trackers.retain(|tracker| {
-                tracker
-                    .upgrade()
-                    .map(|tracked| tracked.borrow_mut().update(&self.cluster, history))
-                    .is_some()
-            });
+        trackers.retain(|tracker| tracker.strong_count() > 0);
+        let is_batch = has_many_clients(&history);
+        let evaluate = |history: &History, is_last: bool| {
+            for tracked in trackers.iter().filter_map(Weak::upgrade) {
+                let mut tracker = tracked.borrow_mut();
+                if is_last || !is_batch || !tracker.awaits_first_pass() {
+                    tracker.update(&self.cluster, history);
+                }
+            }
         };
         let mut events = self.events.borrow_mut();
         for event in first
@@ -134,11 +145,15 @@ impl Monitor {
             .chain(std::iter::from_fn(|| events.try_recv().ok()))
         {
             history.apply(&event);
-            evaluate(&history);
+            evaluate(&history, false);
         }
-        if history.now < now {
-            history.now = now;
-            evaluate(&history);
+        if history.now < now || is_batch {
+            history.now = history.now.max(now);
+            evaluate(&history, true);
         }
     }
+}
+
+fn has_many_clients(history: &History) -> bool {
+    history.clients.logs().len() >= MANY_CLIENTS
 }

@@ -72,6 +72,11 @@ impl CheckTracker {
         }
     }
 
+    /// Returns true if the check need not hold yet, so that no single event can be a breach.
+    pub(super) fn awaits_first_pass(&self) -> bool {
+        !self.applies_at_once && self.first_passed_at.is_none()
+    }
+
     /// Re-evaluates the check. Does nothing after a breach.
     pub(super) fn update(&mut self, cluster: &Cluster, history: &History) {
         if self.breach.is_some() {
@@ -82,8 +87,7 @@ impl CheckTracker {
             check::evaluate(&self.check, cluster, history, self.since),
             now,
         );
-        let applies = (self.applies_at_once || self.first_passed_at.is_some())
-            && !self.check.awaits_selection(cluster, history);
+        let applies = !self.awaits_first_pass() && !self.check.awaits_selection(cluster, history);
         if !applies {
             self.applies_since = now;
         }

@@ -129,6 +129,12 @@ pub struct SiteProbe {
     pub port: Option<u16>,
     /// Whether this is one of the clients of [`Destination::AllSites`].
     pub is_discovered: bool,
+    /// Whether to send `OPTIONS *` instead of a request for `path`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_ping: bool,
+    /// What tells a discovered route from the others with its path, such as `POST`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rule: Option<String>,
 }
 
 impl fmt::Display for SiteProbe {
@@ -137,9 +143,14 @@ impl fmt::Display for SiteProbe {
         if let Some(port) = self.port {
             write!(f, ":{port}")?;
         }
-        match &self.path {
-            Some(path) => write!(f, " {path}"),
-            None => Ok(()),
+        if let Some(path) = &self.path {
+            write!(f, " {path}")?;
+        }
+        match (&self.rule, self.is_ping) {
+            (Some(rule), true) => write!(f, " ({rule}, ping)"),
+            (Some(rule), false) => write!(f, " ({rule})"),
+            (None, true) => f.write_str(" (ping)"),
+            (None, false) => Ok(()),
         }
     }
 }
@@ -198,6 +209,13 @@ impl Probe {
             settings.push(setting);
         }
         settings
+    }
+
+    /// Returns the rate if it is part of the client's name. That of a discovered site depends on the
+    /// number of sites, which must not invalidate baselines.
+    fn distinguishing_rate(&self) -> Option<u32> {
+        let is_discovered = matches!(&self.to, Destination::Site(site) if site.is_discovered);
+        self.rate.filter(|_| !is_discovered)
     }
 
     /// Returns a copy of this probe that runs in a pod on `node`.
@@ -272,7 +290,11 @@ impl ClientId {
                 };
                 let settings = probe.settings().into_iter();
                 id.extend(settings.map(|(name, value)| format!("+{name}={value}")));
-                id.extend(probe.rate.map(|rate| format!("+rate={rate}")));
+                id.extend(
+                    probe
+                        .distinguishing_rate()
+                        .map(|rate| format!("+rate={rate}")),
+                );
                 id.extend(probe.from.iter().map(|node| format!("@{node}")));
                 id
             }
@@ -414,7 +436,7 @@ impl fmt::Display for Probe {
         for (name, value) in self.settings() {
             write!(f, " ({name} {value})")?;
         }
-        if let Some(rate) = self.rate {
+        if let Some(rate) = self.distinguishing_rate() {
             write!(f, " ({rate} per second)")?;
         }
         if self.is_reused {

@@ -32,7 +32,6 @@ pub mod jobs;
 mod options;
 pub mod outline;
 
-mod planned_sites;
 mod render;
 pub mod results;
 mod session;
@@ -46,6 +45,6 @@ mod workload;
 pub use execute::{Link, Ready};
 pub use options::{Ending, Options};
 
-pub use planned_sites::planned_sites;
 pub use render::Preview;
 pub use session::Session;
+pub use sites::planned_sites;

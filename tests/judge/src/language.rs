@@ -32,7 +32,9 @@ pub const THRESHOLDS: [(&str, &[&str]); 9] = [
 const REQUEST_THRESHOLDS: &[&str] = &["outage-below", "error-rate-below", "latency-p99-below"];
 
 /// Keys that select the clients to which a threshold applies.
-pub const CLIENT_KEYS: [&str; 24] = [
+pub const CLIENT_KEYS: [&str; 26] = [
+    "include",
+    "exclude",
     "namespace",
     "rate",
     "headers",

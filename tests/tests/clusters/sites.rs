@@ -11,17 +11,27 @@ use quorate_scenarios::{Bench, Finished, fixture};
 
 crate::case::cases! {
     Ci, Workers, Images, Traefik: outage_of_https_site_is_traced_to_its_proxy;
+    Ci, Workers, Images, Traefik: frozen_backend_fails_its_sites_although_the_proxy_answers;
     Verdicts, Workers, Images, Traefik: unusable_site_is_an_error_before_any_fault;
     Verdicts, Workers, Images, Traefik: discovery_probes_working_sites_and_reports_the_others;
 }
 
 /// Installs Traefik, gives its address to worker1, and runs a scenario with the given keys.
 fn run(bench: &Bench, keys: &str) -> Finished {
+    run_with(bench, "", keys)
+}
+
+/// Like [`run`], with one more manifest in the workload.
+fn run_with(bench: &Bench, manifest: &str, keys: &str) -> Finished {
     let directory = bench.directory();
     let address = bench.network().hosts().nth(239).unwrap();
     let stack = fs::read_to_string(fixture("sites/stack.yaml")).unwrap();
     let stack = stack.replace("ADDRESS", &address.to_string());
-    fs::write(directory.join("stack.yaml"), stack).unwrap();
+    fs::write(
+        directory.join("stack.yaml"),
+        format!("{stack}---\n{manifest}"),
+    )
+    .unwrap();
     if !directory.join("ca.pem").exists() {
         let script = duct::cmd!(fixture("sites/certificate.sh"));
         script.dir(directory).stderr_null().run().unwrap();
@@ -67,6 +77,27 @@ fn outage_of_https_site_is_traced_to_its_proxy(bench: Bench) {
     assert_eq!(waits, [Wait::NodeDetection], "{}", run.details());
 }
 
+fn frozen_backend_fails_its_sites_although_the_proxy_answers(bench: Bench) {
+    let run = run_with(
+        &bench,
+        &fs::read_to_string(fixture("sites/wiki.yaml")).unwrap(),
+        "always: [{ sites: { include: [password.*, redirect.*], outage-below: 5s } }]\n\
+         steps: [{ expect: { sites: reachable, within: 30s } }, { pause: { pods: app=wiki } },\n\
+         \x20 { hold: 15s }, { restore: chosen }]",
+    );
+    run.assert(Verdict::Failed).assert_reason(&["ingress/"]);
+    let summary = run.summary();
+    assert_eq!(summary.gaps, []);
+    for id in ["ingress/password", "ingress/redirect"] {
+        let app = summary.apps.iter().find(|app| app.id == id).unwrap();
+        let requests = &app.requests;
+        assert!(
+            0 < requests.failed && requests.failed < requests.samples,
+            "{app:?}"
+        );
+    }
+}
+
 fn unusable_site_is_an_error_before_any_fault(bench: Bench) {
     for (probe, fix) in [
         ("ingress: shopp", "`shop`"),
@@ -110,5 +141,6 @@ fn discovery_probes_working_sites_and_reports_the_others(bench: Bench) {
             ("site:service/pending:443", false)
         ]
     );
-    assert!(ids.contains(&"ingress/shop /index.html"), "{ids:?}");
+    // Both of its paths lead to one backend.
+    assert!(!ids.contains(&"ingress/shop /index.html"), "{ids:?}");
 }

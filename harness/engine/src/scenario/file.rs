@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use quorate_model::source::Source;
 use quorate_model::{Cluster, Requirements, Role};
-use quorate_steps::check::{invariant, journey};
+use quorate_steps::check::{SiteSelection, invariant, journey};
 use quorate_steps::procedure::Procedure;
 use quorate_steps::{clients, load};
 use quorate_syntax::accept;
@@ -277,6 +277,7 @@ pub fn decode_scenario(
         at_most(node, MAX_INVARIANTS, "invariants", problems)?;
         invariant::decode(node, &scope, problems)
     });
+    let sites = fields.read("always", problems, SiteSelection::decode);
     let steps = fields.read("steps", problems, |n, p| step::decode(n, &scope, p));
     let rounds = fields.read("repeat", problems, |n, p| decode_rounds(n, &scope, p));
     let steps = steps.and_then(|steps| {
@@ -308,6 +309,7 @@ pub fn decode_scenario(
         closures: BTreeMap::new(),
         load: load.unwrap_or_default(),
         always: always.unwrap_or_default(),
+        sites: sites.unwrap_or_default(),
         steps: steps?,
         finally: finally.unwrap_or_default(),
         accepted,

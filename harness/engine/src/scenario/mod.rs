@@ -36,7 +36,7 @@ use quorate_observers::client::ClientSpec;
 use quorate_observers::probe::ObserverTargets;
 use quorate_observers::probe::journey::JourneyClosure;
 use quorate_remote::capability::Capability;
-use quorate_steps::check::{Check, DeclaredInvariant, Invariant, Requirement};
+use quorate_steps::check::{Check, DeclaredInvariant, Invariant, Requirement, SiteSelection};
 use quorate_steps::fault::{self, Fault};
 use quorate_steps::load::Load;
 use quorate_steps::procedure::{Procedure, UpgradeStep};
@@ -65,6 +65,8 @@ pub struct Scenario {
     pub load: Load,
     /// The invariants, which must hold from the first step to the end.
     pub always: Vec<DeclaredInvariant>,
+    /// The sites that `sites` probes, and their rate.
+    pub sites: SiteSelection,
     /// The steps, in order. Never empty. For Rust tests and `quorate up`, these steps are not run
     /// and only determine how the cluster is built.
     pub steps: Vec<Step>,

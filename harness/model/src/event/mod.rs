@@ -814,6 +814,11 @@ pub enum EventKind {
         /// The site's address and hops.
         site: Site,
     },
+    /// A client of the scenario is measured in place of a site that Quorate cannot probe itself.
+    StandIn {
+        /// The client.
+        client: ClientId,
+    },
     /// A site's address moved, according to the ARP cache of a client.
     AddressHolder {
         /// The IP address.

@@ -389,6 +389,7 @@ impl History {
 
             // Clients.
             EventKind::Site { client, site } => self.sites.record_site(client, site),
+            EventKind::StandIn { client } => self.sites.record_stand_in(client),
             EventKind::ClientService { of, service } => self.sites.record_service(of, service),
             EventKind::AddressHolder { address, machine } => {
                 self.sites.record_holder(at, address, machine.clone());

@@ -1,6 +1,6 @@
 //! The sites that clients probe by name, and the machines that announced their addresses.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{ClientId, Moment, Site};
 
@@ -8,6 +8,7 @@ use crate::{ClientId, Moment, Site};
 #[derive(Debug, Default, Clone)]
 pub struct SiteHistory {
     by_client: BTreeMap<ClientId, Site>,
+    stand_ins: BTreeSet<ClientId>,
     by_application: BTreeMap<String, String>,
     holders: BTreeMap<String, Vec<(Moment, Option<String>)>>,
 }
@@ -23,14 +24,18 @@ impl SiteHistory {
         self.by_application.get(application)
     }
 
-    /// Replaces [`ClientId::ALL_SITES`] with the client of each site that was discovered. Until
-    /// then the placeholder stays, and counts as a client that has sent no request.
+    /// Replaces [`ClientId::ALL_SITES`] with the client of each site that was discovered, or the
+    /// one that stands in for it. Until then the placeholder stays, and counts as a client that has
+    /// sent no request.
     pub fn expand(&self, clients: &[ClientId]) -> Vec<ClientId> {
         let mut clients = clients.to_vec();
+        if !clients.contains(&ClientId::ALL_SITES) {
+            return clients;
+        }
         let all = self.by_client.keys();
         let discovered = all.filter(|client| client.site().is_some_and(|site| site.is_discovered));
-        let discovered = Vec::from_iter(discovered.cloned());
-        if clients.contains(&ClientId::ALL_SITES) && !discovered.is_empty() {
+        let discovered = Vec::from_iter(discovered.chain(&self.stand_ins).cloned());
+        if !discovered.is_empty() {
             clients.retain(|client| *client != ClientId::ALL_SITES);
             clients.extend(discovered);
         }
@@ -45,6 +50,10 @@ impl SiteHistory {
 
     pub(super) fn record_site(&mut self, client: &ClientId, site: &Site) {
         self.by_client.insert(client.clone(), site.clone());
+    }
+
+    pub(super) fn record_stand_in(&mut self, client: &ClientId) {
+        self.stand_ins.insert(client.clone());
     }
 
     pub(super) fn record_service(&mut self, application: &str, service: &str) {

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use futures::FutureExt;
 use quorate_connector::{Connector, ReusedConnection};
@@ -17,6 +18,7 @@ use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::answer::{NoAnswer, answer_within};
+use super::backend::{BackendCheck, Inside, ReachedBackend};
 use super::certificates::ServerCertificates;
 use super::entrance::Entrance;
 use super::holder::HolderFinder;
@@ -41,6 +43,7 @@ pub struct AppClients {
     holders: Mutex<BTreeMap<Ipv4Addr, AbortOnDropHandle<()>>>,
     fleet: Arc<Fleet>,
     nodes: HealthyNodes,
+    inside: Inside,
     context: ObserverContext,
 }
 
@@ -59,6 +62,7 @@ impl AppClients {
             relays: Mutex::default(),
             holders: Mutex::default(),
             fleet: Arc::clone(fleet),
+            inside: Inside::new(fleet, nodes.clone()),
             nodes,
             context,
         }
@@ -119,13 +123,26 @@ impl AppClients {
         }
     }
 
+    /// Connects to a site, and returns what its server sends by itself within `time`.
+    pub async fn greeting(&self, site: &Site, time: Duration) -> Result<Vec<u8>, NoAnswer> {
+        self.admit_site(site)
+            .map_err(|error| NoAnswer::own(&error))?;
+        site::greeting(site, &self.nodes, time).await
+    }
+
+    /// The place from which the backends of sites are asked.
+    pub fn inside(&self) -> &Inside {
+        &self.inside
+    }
+
     /// Starts the client of a site, unless it is already running. With a `usual` response, any worse
-    /// one is a failure.
+    /// one is a failure. With `backends`, a request succeeds only if they answer too.
     pub fn start_site(
         &self,
         probe: &Probe,
         site: &Site,
         usual: Option<UsualResponse>,
+        backends: Vec<ReachedBackend>,
     ) -> Result<(), AccessError> {
         let client = ClientId::Probe(probe.clone());
         if lock(&self.tasks).contains_key(&client) {
@@ -133,6 +150,7 @@ impl AppClients {
         }
         let sampler = Sampler {
             usual_status: usual.as_ref().map(|usual| usual.status),
+            backends: BackendCheck::new(&self.inside, backends),
             ..Sampler::new(&client, probe.clone(), &self.context)
         };
         let mut request = self.site_request(probe, site)?;

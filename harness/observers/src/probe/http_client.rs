@@ -124,6 +124,13 @@ impl HttpClient {
         self
     }
 
+    /// Makes the client send `OPTIONS *`, which HTTP defines as a request that does nothing.
+    pub(super) fn pinging(mut self) -> Self {
+        self.request.method = Method::OPTIONS;
+        "*".clone_into(&mut self.request.path);
+        self
+    }
+
     /// Sends the request over a new connection, and returns the status.
     pub(super) async fn ask_once(&self) -> Result<u16, RequestError> {
         let response = self.fetch().await?;
@@ -135,7 +142,17 @@ impl HttpClient {
 
     /// Sends the request over a new connection.
     pub(super) async fn fetch(&self) -> Result<Response, RequestError> {
-        let mut connection = self.connector.connect().await?;
+        self.fetch_with(&self.connector).await
+    }
+
+    /// Sends the request over a new connection that starts at a relay.
+    pub(super) async fn fetch_through(&self, relay: &Relay) -> Result<Response, RequestError> {
+        self.fetch_with(&relay.wrap_connector(&self.connector))
+            .await
+    }
+
+    async fn fetch_with(&self, connector: &Connector) -> Result<Response, RequestError> {
+        let mut connection = connector.connect().await?;
         let head = self.request.send(&mut connection).await?;
         self.request.receive(head).await
     }

@@ -6,6 +6,7 @@
 mod answer;
 mod apps;
 mod audit;
+mod backend;
 mod certificates;
 mod entrance;
 mod etcd;
@@ -45,6 +46,7 @@ use std::time::Duration;
 
 pub use answer::{NoAnswer, answer_within, chain, within};
 pub use apps::AppClients;
+pub use backend::{Backend, Inside, ReachedBackend};
 use certificates::ServerCertificates;
 pub use entrance::Entrance;
 use etcd::{Member, Poller};

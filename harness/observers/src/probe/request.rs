@@ -21,7 +21,7 @@ use crate::Relay;
 /// An object that always exists, and that the API server must read from etcd with a quorum.
 pub(super) const PATH: &str = "/api/v1/namespaces/default";
 /// The timeout for starting a relay.
-const START_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A request that can be sent repeatedly.
 pub(super) enum Request {

@@ -11,6 +11,7 @@ use quorate_model::{ClientId, Probe};
 use tokio::task::JoinSet;
 
 use super::answer::{NoAnswer, answer_within};
+use super::backend::BackendCheck;
 use super::http_client::HttpClient;
 use super::http_client::is_as_good;
 use super::request::Request;
@@ -34,6 +35,8 @@ pub(super) struct Sampler {
     pub(super) relay: Option<Relay>,
     /// The status that the site returns when healthy. Any worse one is a failure.
     pub(super) usual_status: Option<u16>,
+    /// The backends that must answer too, because a proxy may answer for them.
+    pub(super) backends: Option<BackendCheck>,
     pub(super) context: ObserverContext,
 }
 
@@ -45,6 +48,7 @@ impl Sampler {
             probe,
             relay: None,
             usual_status: None,
+            backends: None,
             context: context.clone(),
         }
     }
@@ -106,7 +110,8 @@ impl Sampler {
                         started += interval;
                     }
                 };
-                self.record_with_waiting(started, &answer.map_err(|error| NoAnswer::of(&error)));
+                let answer = answer.map_err(|error| NoAnswer::of(&error));
+                self.record_with_waiting(started, &self.confirm(answer).await);
                 let started = Instant::now();
                 if let Err(error) = client.stay_connected().await {
                     self.record_with_waiting(started, &Err(NoAnswer::of(&error)));
@@ -136,13 +141,32 @@ impl Sampler {
         let _in_flight = self.context.in_flight.add(&self.client);
         let started = Instant::now();
         let mut server = None;
-        let attempt = answer_within(ANSWER_TIMEOUT, request.send(&mut server));
+        let attempt = async {
+            let answer = answer_within(ANSWER_TIMEOUT, request.send(&mut server)).await;
+            self.confirm(answer).await
+        };
         let answer = match self.context.cancel.run_until_cancelled(attempt).await {
             Some(answer) => answer,
             None if started.elapsed() < OVERDUE * timeout_multiplier() => return,
             None => Err(NoAnswer::other("no answer before the observers stopped")),
         };
         self.record(started, server, answer);
+    }
+
+    /// Turns a good answer into a failure if the site's backend fails.
+    async fn confirm(&self, answer: Result<u16, NoAnswer>) -> Result<u16, NoAnswer> {
+        let status = answer?;
+        if let Some(backends) = self.backends.as_ref().filter(|_| self.is_good(status)) {
+            Box::pin(backends.ask()).await?;
+        }
+        Ok(status)
+    }
+
+    fn is_good(&self, status: u16) -> bool {
+        match self.usual_status {
+            Some(usual) => is_as_good(status, usual),
+            None => self.probe.accepts(status),
+        }
     }
 
     pub(super) fn record(
@@ -170,12 +194,8 @@ impl Sampler {
             });
         }
         let latency_ms = milliseconds(started.elapsed());
-        let is_good = |status| match self.usual_status {
-            Some(usual) => is_as_good(status, usual),
-            None => self.probe.accepts(status),
-        };
         let (status, error) = match answer {
-            Ok(status) if is_good(status) => (Some(status), None),
+            Ok(status) if self.is_good(status) => (Some(status), None),
             Ok(status) => (Some(status), Some(format!("HTTP status {status}"))),
             Err(error) if error.is_untrusted() && !app.is_api() => {
                 (None, Some(format!("{error}; {UNTRUSTED_FIX}")))

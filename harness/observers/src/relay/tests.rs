@@ -8,10 +8,14 @@ use super::*;
 
 const LOOPBACK: &str = "127.0.0.1";
 
-fn on_host() -> Relay {
+pub(crate) fn on_host() -> Relay {
     Relay::new("this host", || {
         Ok(Command::new("perl").args(["-e", PROGRAM, "/proc/self"]))
     })
+}
+
+pub(crate) fn broken() -> Relay {
+    Relay::new("this host", || Ok(Command::new("false")))
 }
 
 async fn connection(relay: &Relay) -> (Channel, TcpStream) {

@@ -191,6 +191,7 @@ impl Describer {
                 let has = if *held { "holds" } else { "does not hold" };
                 format!("{machine} {has} the virtual IP")
             }
+            EventKind::StandIn { client } => format!("the thresholds of `sites` apply to {client}"),
             EventKind::Site { site, .. } => format!("probing {}: {}", site.entry, site.url()),
             EventKind::AddressHolder { address, machine } => {
                 let machine = machine.as_deref().unwrap_or("no machine");

@@ -1,43 +1,94 @@
 //! Starts the clients of `sites`: one for each site that works before the first step.
 
+use std::fmt::Display;
+use std::time::Duration;
+
 use futures::future::join_all;
-use quorate_model::gap::Gap;
+use quorate_model::event::EventKind;
+use quorate_model::gap::{self, Gap};
 use quorate_model::problem::Problem;
 use quorate_model::snapshot::Snapshot;
 use quorate_model::{Destination, EntryKind, SiteAddress};
-use quorate_observers::probe::{AppClients, Response, UsualResponse};
+use quorate_observers::probe::{AppClients, ReachedBackend, Response, UsualResponse};
 use tokio::time::{Instant, sleep};
 
-use super::discovery::{Discovered, Protocol, discover};
-use super::{RETRY_INTERVAL, STATUS_TIMEOUT, TIMEOUT, read, require_address, retry};
+use super::approach::Approach;
+use super::coverage::Coverage;
+use super::discovery::{Discovered, discover};
+use super::doubt::Doubt;
+use super::harm::Fragile;
+use super::proof::Examiner;
+use super::{RETRY_INTERVAL, STATUS_TIMEOUT, TIMEOUT, read, retry};
 use crate::testbed::Testbed;
 
 /// A host name that no route has.
 const UNKNOWN_HOST: &str = "quorate.invalid";
 /// The bodies with which Traefik, ingress-nginx and Envoy answer a request that matches no route.
 const DEFAULT_PAGES: [&str; 3] = ["404 page not found", "default backend - 404", ""];
+/// How long a server usually needs to greet a client, if its protocol has a greeting.
+const GREETING_TIME: Duration = Duration::from_secs(1);
+/// How long MySQL may need, because it first looks up the client's address in DNS.
+const SLOW_GREETING_TIME: Duration = Duration::from_secs(12);
 
 /// Starts a client for each site that works now, and records a gap for each of the others.
-pub(super) async fn start(testbed: &Testbed, apps: &AppClients) -> Result<(), Problem> {
-    let (discovered, mut gaps) = discover(&await_addresses(testbed).await?);
-    let attempts = discovered.iter().map(|site| start_one(testbed, apps, site));
-    let results = join_all(attempts).await;
-    let has_client = results.iter().any(Result::is_ok);
-    gaps.extend(results.into_iter().filter_map(Result::err).map(|gap| *gap));
-    if has_client {
-        for gap in gaps {
-            testbed.record_gap(gap);
-        }
-        return Ok(());
+pub(super) async fn start(examiner: &Examiner<'_>) -> Result<(), Problem> {
+    let testbed = examiner.testbed;
+    let snapshot = await_addresses(testbed).await?;
+    let discovery = discover(&snapshot, &testbed.scenario.sites);
+    // A mistyped exclusion would send requests to the site that it was meant to protect.
+    if let Some(problem) = discovery.unknown_name {
+        return Err(problem);
     }
-    // Without any site, there is nothing left to test, so the gaps cannot be accepted.
-    Err(match gaps.last() {
-        Some(gap) => Problem::new(format!("no site can be probed: {gap}"), &gap.fix),
-        None => Problem::new(
-            "the cluster has no Ingress, HTTPRoute, LoadBalancer Service or NodePort Service",
-            "install an application with one, or run `kill-each-master`",
-        ),
-    })
+    let attempts = discovery.sites.iter().map(async |found| {
+        let doubt = start_one(examiner, &snapshot, found).await.err()?;
+        Some((found, doubt))
+    });
+    let doubts = Vec::from_iter(join_all(attempts).await.into_iter().flatten());
+    let coverage = Coverage::of(&testbed.scenario, &snapshot, &discovery, &doubts);
+    if doubts.len() == discovery.sites.len() && coverage.stand_ins.is_empty() {
+        return Err(nothing_to_probe(&coverage));
+    }
+    for client in coverage.stand_ins {
+        testbed.recorder.record(EventKind::StandIn { client });
+    }
+    for message in coverage.notes {
+        testbed.recorder.record(EventKind::Caveat { message });
+    }
+    announce(testbed, coverage.gaps);
+    Ok(())
+}
+
+/// Records gaps, and prints their fixes while the user can still save the time of a whole run.
+pub(super) fn announce(testbed: &Testbed, gaps: Vec<Gap>) {
+    let gaps = Vec::from_iter(gaps.into_iter().map(|gap| testbed.record_gap(gap)));
+    if let Some(explanation) = gap::explain(&gaps) {
+        let advice = "the run continues, but it cannot pass until you close or accept these gaps";
+        testbed.recorder.notice(format!("{advice}:\n{explanation}"));
+    }
+}
+
+/// Without any site, there is nothing left to test, so the gaps cannot be accepted.
+pub(crate) fn nothing_to_probe(coverage: &Coverage) -> Problem {
+    let Some((last, others)) = coverage.gaps.split_last() else {
+        return match coverage.notes.as_slice() {
+            [] => Problem::new(
+                "the cluster has no Ingress, HTTPRoute, LoadBalancer Service or NodePort Service",
+                "install an application with one, or run `kill-each-master`",
+            ),
+            notes => Problem::new(
+                format!("no site is left to probe: {}", notes.join("; ")),
+                "select a site with a TCP port, or run `kill-each-master`",
+            ),
+        };
+    };
+    let mut message = "no site can be probed:".to_owned();
+    for gap in others {
+        message += &format!("\n{}: {}\n  fix: {}", gap.what, gap.reason, gap.fix);
+    }
+    Problem::new(
+        format!("{message}\n{}: {}", last.what, last.reason),
+        &last.fix,
+    )
 }
 
 /// Reads the sites, and gives those that the run has just installed time to get an address.
@@ -46,10 +97,10 @@ async fn await_addresses(testbed: &Testbed) -> Result<Snapshot, Problem> {
     let deadline = Instant::now() + testbed.fleet.timeout(STATUS_TIMEOUT);
     loop {
         let snapshot = retry(testbed, TIMEOUT, async || read(testbed).await).await?;
-        let is_pending = snapshot
-            .sites()
+        let sites = discover(&snapshot, &testbed.scenario.sites).sites;
+        let is_pending = sites
             .iter()
-            .any(|site| site.address == SiteAddress::Unassigned);
+            .any(|it| it.site.address == SiteAddress::Unassigned);
         if !is_installing || !is_pending || Instant::now() >= deadline {
             return Ok(snapshot);
         }
@@ -58,60 +109,103 @@ async fn await_addresses(testbed: &Testbed) -> Result<Snapshot, Problem> {
 }
 
 async fn start_one(
-    testbed: &Testbed,
-    apps: &AppClients,
+    examiner: &Examiner<'_>,
+    snapshot: &Snapshot,
     found: &Discovered,
-) -> Result<(), Box<Gap>> {
-    require_address(&found.site).map_err(|problem| found.gap("it has no address", &problem.fix))?;
-    let is_down = |error: String| {
-        let reason = format!("it does not work from this host before the first step: {error}");
-        found.gap(
-            &reason,
-            "repair the site, or make it reachable from this host",
-        )
-    };
-
-    let mut is_http = found.protocol == Protocol::Http;
-    if !is_http {
-        retry(testbed, TIMEOUT, async || request(apps, found, false).await)
-            .await
-            .map_err(is_down)?;
-        is_http = found.protocol == Protocol::Unknown && request(apps, found, true).await.is_ok();
+) -> Result<(), Doubt> {
+    if let Approach::Avoid(server) = found.approach {
+        return Err(Doubt::Fragile(server));
     }
+    if found.site.address == SiteAddress::Unassigned {
+        return Err(Doubt::NoAddress);
+    }
+    let is_http = speaks_http(examiner, found).await?;
     let mut usual = None;
+    let mut backends = Vec::new();
     if is_http {
-        let response = retry(testbed, TIMEOUT, async || usual_response(apps, found).await).await;
-        usual = Some(response.map_err(is_down)?);
+        let examine = async || examine(examiner, snapshot, found).await;
+        let (response, reached) = retry(examiner.testbed, TIMEOUT, examine).await?;
+        usual = Some(response);
+        backends = reached;
     }
-    let started = apps.start_site(&found.probe(is_http), &found.as_probed(is_http), usual);
-    Ok(started.map_err(|error| is_down(error.to_string()))?)
+    let site = found.as_probed(is_http);
+    let started = examiner
+        .apps
+        .start_site(&found.probe(is_http), &site, usual, backends);
+    started.map_err(down)
 }
 
-async fn request(apps: &AppClients, found: &Discovered, is_http: bool) -> Result<Response, String> {
-    let response = apps
-        .try_site(&found.probe(is_http), &found.as_probed(is_http))
-        .await;
-    response.map_err(|error| error.to_string())
+fn down(error: impl Display) -> Doubt {
+    Doubt::Down(format!("{error}"))
 }
 
-/// Returns how a working site responds. Fails if the response may not come from the application.
-async fn usual_response(apps: &AppClients, found: &Discovered) -> Result<UsualResponse, String> {
-    let response = request(apps, found, true).await?;
-    let status = response.status;
-    if status >= 500 {
-        return Err(format!("HTTP status {status}"));
+/// Finds out a port's protocol. Listens first, because a fragile server may have any port.
+async fn speaks_http(examiner: &Examiner<'_>, found: &Discovered) -> Result<bool, Doubt> {
+    if !matches!(found.approach, Approach::Detect | Approach::Connect) {
+        return Ok(true);
     }
-    let unrouted = if status < 300 || found.site.entry.kind == EntryKind::Service {
-        None
-    } else {
-        unrouted_response(apps, found, &response).await
+    let listen = async |time| {
+        let greeting = async || examiner.apps.greeting(&found.site, time).await;
+        let greeting = retry(examiner.testbed, TIMEOUT, greeting)
+            .await
+            .map_err(down)?;
+        match Fragile::of_greeting(&greeting) {
+            Some(server) => Err(Doubt::Fragile(server)),
+            None => Ok(!greeting.is_empty()),
+        }
     };
-    if unrouted.as_ref() == Some(&response) {
-        return Err(format!(
-            "only the ingress controller answers, with its own {status}"
-        ));
+    // An HTTP server never speaks first.
+    if listen(GREETING_TIME).await? {
+        return Ok(false);
     }
-    Ok(UsualResponse { status, unrouted })
+    if found.approach == Approach::Detect && request(examiner.apps, found).await.is_ok() {
+        return Ok(true);
+    }
+    listen(SLOW_GREETING_TIME).await?;
+    Ok(false)
+}
+
+async fn request(apps: &AppClients, found: &Discovered) -> Result<Response, Doubt> {
+    let response = apps
+        .try_site(&found.probe(true), &found.as_probed(true))
+        .await;
+    response.map_err(down)
+}
+
+/// Returns how a working site responds, and the backends to ask if that response proves nothing.
+async fn examine(
+    examiner: &Examiner<'_>,
+    snapshot: &Snapshot,
+    found: &Discovered,
+) -> Result<(UsualResponse, Vec<ReachedBackend>), Doubt> {
+    let response = request(examiner.apps, found).await?;
+    let status = response.status;
+    let path = (found.approach != Approach::Ping).then_some(found.site.path.as_str());
+    let mut usual = UsualResponse {
+        status,
+        unrouted: None,
+    };
+    if status >= 500 && path.is_some() {
+        return Err(down(format!("HTTP status {status}")));
+    }
+    if status < 300 && matches!(found.approach, Approach::Get | Approach::Detect) {
+        return Ok((usual, Vec::new()));
+    }
+    let backends = examiner
+        .backends_to_ask(snapshot, &found.site, path, &response)
+        .await;
+    if status == 404 && path.is_some() && found.site.entry.kind != EntryKind::Service {
+        usual.unrouted = unrouted_response(examiner.apps, found, &response).await;
+    }
+    if usual.unrouted.as_ref() == Some(&response) {
+        // A Go server without a handler for the path sends the same page as Traefik.
+        let is_their_page = |all: &Vec<ReachedBackend>| all.iter().any(|it| it.usual == response);
+        if !backends.as_ref().is_ok_and(is_their_page) {
+            return Err(Doubt::Unrouted);
+        }
+        usual.unrouted = None;
+    }
+    Ok((usual, backends.map_err(Doubt::Hidden)?))
 }
 
 /// Returns the ingress controller's own response to a request that matches no route, if known.
@@ -120,19 +214,17 @@ async fn unrouted_response(
     found: &Discovered,
     usual: &Response,
 ) -> Option<Response> {
-    let mut site = found.as_probed(true);
     // Such a route matches every request, so only the text can give the controller away.
-    if site.host.is_none() && site.path == "/" {
+    if found.has_catch_all {
         let text = String::from_utf8_lossy(&usual.body);
         let is_default =
             DEFAULT_PAGES.contains(&text.trim()) || text.contains("<center>nginx</center>");
-        return (usual.status == 404 && is_default).then(|| usual.clone());
+        return is_default.then(|| usual.clone());
     }
     let mut probe = found.probe(true);
     probe.set_header("Host", UNKNOWN_HOST);
     if let Destination::Site(wanted) = &mut probe.to {
-        wanted.path = None;
+        wanted.path = Some("/".to_owned());
     }
-    "/".clone_into(&mut site.path);
-    apps.try_site(&probe, &site).await.ok()
+    apps.try_site(&probe, &found.as_probed(true)).await.ok()
 }

@@ -1,7 +1,13 @@
 //! Looks up the sites that a scenario names or asks to discover, and starts their clients.
 
 mod all;
-pub(crate) mod discovery;
+mod approach;
+mod coverage;
+mod discovery;
+mod doubt;
+mod harm;
+mod planned;
+mod proof;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,13 +19,16 @@ use quorate_model::event::Phase;
 use quorate_model::problem::Problem;
 use quorate_model::snapshot::Snapshot;
 use quorate_model::{
-    ClientId, Destination, EntryKind, EntryPoint, ErrorKind, MachineName, Obstacle, Probe, Scheme,
-    Site, SiteAddress, SiteProbe, Unknown,
+    ClientId, Destination, EntryKind, EntryPoint, ErrorKind, HeaderMatch, MachineName, Obstacle,
+    Probe, Scheme, Site, SiteAddress, SiteProbe, Unknown,
 };
-use quorate_observers::probe::{AppClients, UNTRUSTED_FIX};
+use quorate_observers::probe::{AppClients, ReachedBackend, Response, UNTRUSTED_FIX};
 use quorate_syntax::did_you_mean;
 use tokio::time::{Instant, sleep};
 
+use self::doubt::{Doubt, address_fix};
+pub use self::planned::planned_sites;
+use self::proof::Examiner;
 use crate::testbed::Testbed;
 
 /// How long a site gets to appear, to load its certificate, or to send its first response.
@@ -38,8 +47,8 @@ pub(crate) async fn start(
 ) -> Result<()> {
     let is_new = |client: &&ClientId| {
         let sites = &testbed.monitor.history().sites;
-        let expanded = sites.expand(std::slice::from_ref(client));
-        names_sites(client) && expanded.iter().any(|client| sites.of(client).is_none())
+        let is_expanded = !sites.expand(std::slice::from_ref(client)).contains(client);
+        names_sites(client) && !is_expanded && sites.of(client).is_none()
     };
     let clients = Vec::from_iter(clients.into_iter().filter(is_new));
     let selected = BTreeSet::from_iter(steps.iter().filter_map(Step::selected_site));
@@ -52,10 +61,11 @@ pub(crate) async fn start(
             let probe = probe_of(entry, false);
             await_address(testbed, &probe).await?;
         }
+        let examiner = Examiner::new(testbed, apps);
         for probe in clients.into_iter().filter_map(ClientId::probe) {
             match probe.to {
-                Destination::AllSites => all::start(testbed, apps).await?,
-                _ => start_named(testbed, apps, &probe).await?,
+                Destination::AllSites => all::start(&examiner).await?,
+                _ => start_named(&examiner, &probe).await?,
             }
         }
         Ok(())
@@ -74,7 +84,8 @@ pub(crate) fn names_sites(client: &ClientId) -> bool {
     client.site().is_some() && client.journey().is_none() || *client == ClientId::ALL_SITES
 }
 
-async fn start_named(testbed: &Testbed, apps: &AppClients, probe: &Probe) -> Result<(), Problem> {
+async fn start_named(examiner: &Examiner<'_>, probe: &Probe) -> Result<(), Problem> {
+    let Examiner { testbed, apps, .. } = examiner;
     let site = await_address(testbed, probe).await?;
     let verify = async || match apps.try_site(probe, &site).await {
         Err(error) if error.is_untrusted() => {
@@ -82,16 +93,56 @@ async fn start_named(testbed: &Testbed, apps: &AppClients, probe: &Probe) -> Res
             Err(Problem::new(problem, UNTRUSTED_FIX))
         }
         // The scenario decides whether the site must already work.
-        _ => Ok(()),
+        response => Ok(response.ok()),
     };
-    retry(testbed, TIMEOUT, verify).await?;
-    apps.start_site(probe, &site, None).map_err(|error| {
-        let problem = format!("cannot probe {}: {error}", site.entry);
-        Problem::new(
-            problem,
-            "correct the object, or the cluster's `service-addresses`",
-        )
-    })
+    let mut backends = Vec::new();
+    if let Some(response) = retry(testbed, TIMEOUT, verify).await?
+        && response.status >= 300
+        && probe.accepts(response.status)
+    {
+        backends = backends_of_named(examiner, probe, &site, &response).await?;
+    }
+    apps.start_site(probe, &site, None, backends)
+        .map_err(|error| {
+            let problem = format!("cannot probe {}: {error}", site.entry);
+            Problem::new(
+                problem,
+                "correct the object, or the cluster's `service-addresses`",
+            )
+        })
+}
+
+/// Returns the backends to ask with each request of a probe that a proxy may answer by itself. If
+/// that is impossible, the site is a gap, unless the scenario says which response it expects.
+async fn backends_of_named(
+    examiner: &Examiner<'_>,
+    probe: &Probe,
+    site: &Site,
+    response: &Response,
+) -> Result<Vec<ReachedBackend>, Problem> {
+    let testbed = examiner.testbed;
+    let snapshot = retry(testbed, TIMEOUT, async || read(testbed).await).await?;
+    let exchange = probe.exchange.clone().unwrap_or_default();
+    let path = match &probe.to {
+        _ if exchange.method() != "GET" => None,
+        Destination::Site(SiteProbe {
+            path: Some(path), ..
+        }) => Some(path.as_str()),
+        _ => Some(site.path.as_str()),
+    };
+    let examine = async || {
+        examiner
+            .backends_to_ask(&snapshot, site, path, response)
+            .await
+    };
+    let backends = retry(testbed, TIMEOUT, examine).await;
+    Ok(backends.unwrap_or_else(|hindrance| {
+        if exchange.status.is_none() && exchange.contains.is_none() {
+            let gap = Doubt::Hidden(hindrance).gap(&discovery::gap_id(site), site);
+            all::announce(testbed, vec![gap]);
+        }
+        Vec::new()
+    }))
 }
 
 /// Waits until a probe's site exists and has an address.
@@ -111,6 +162,8 @@ fn probe_of(entry: &EntryPoint, is_http: bool) -> Probe {
         path: None,
         port: None,
         is_discovered: false,
+        is_ping: false,
+        rule: None,
     }))
 }
 
@@ -168,15 +221,31 @@ pub(crate) fn select(snapshot: &Snapshot, probe: &Probe) -> Result<Site, Problem
     let is_suitable = |site: &&Site| {
         let host = probe.host_header().or(site.host.as_deref());
         site.scheme != Scheme::Other
-            && wanted.port.is_none_or(|port| port == site.port)
+            && wanted
+                .port
+                .is_none_or(|port| port == site.port || Some(port) == discovery::port_number(site))
             && site.serves(host, wanted.path.as_ref().unwrap_or(&site.path))
     };
-    let mut suitable = own.iter().filter(is_suitable);
-    // Routers choose the longest matching path.
-    let site = match wanted.path {
-        Some(_) => suitable.rev().max_by_key(|site| site.path.len()),
-        None => suitable.next(),
-    };
+    let suitable = own.iter().filter(is_suitable);
+    // Routers choose the longest matching path, and then the rule with the most conditions.
+    let site = suitable.rev().max_by_key(|site| {
+        let length = site.path.len().cast_signed();
+        let is_met = meets_conditions(probe, site);
+        let conditions = if is_met {
+            site.rule.conditions().len()
+        } else {
+            0
+        };
+        (
+            is_met,
+            if wanted.path.is_some() {
+                length
+            } else {
+                -length
+            },
+            conditions,
+        )
+    });
     site.cloned().ok_or_else(|| {
         let urls = Vec::from_iter(own.iter().map(Site::url)).join(", ");
         let fix = format!("set `port`, `path` or the `Host` header to match one of {urls}");
@@ -184,22 +253,35 @@ pub(crate) fn select(snapshot: &Snapshot, probe: &Probe) -> Result<Site, Problem
     })
 }
 
+/// Returns whether a probe's request has the method, headers and parameters that a rule demands.
+fn meets_conditions(probe: &Probe, site: &Site) -> bool {
+    let exchange = probe.exchange.clone().unwrap_or_default();
+    let path = match &probe.to {
+        Destination::Site(wanted) => wanted.path.as_deref().unwrap_or_default(),
+        _ => "",
+    };
+    let has_header = |wanted: &HeaderMatch| {
+        probe.headers.iter().any(|(name, header)| {
+            name.eq_ignore_ascii_case(&wanted.name)
+                && wanted.value.iter().all(|it| *it == header.value)
+        })
+    };
+    let has_parameter = |name: &String| path.split(['?', '&', '=']).any(|word| word == name);
+    site.rule
+        .method
+        .iter()
+        .all(|method| method == exchange.method())
+        && site.rule.headers.iter().all(has_header)
+        && site.rule.query.iter().all(has_parameter)
+}
+
 fn require_address(site: &Site) -> Result<(), Problem> {
     if site.address != SiteAddress::Unassigned {
         return Ok(());
     }
-    let fix = match site.entry.kind {
-        EntryKind::Service => {
-            "install a load balancer such as MetalLB with a free address in its pool, or use `type: NodePort`"
-        }
-        EntryKind::Ingress => {
-            "check that a controller serves its `ingressClassName`, and that the controller's Service has an address"
-        }
-        EntryKind::HttpRoute => "check that its `parentRefs` name a Gateway that has an address",
-    };
     let EntryPoint { kind, name } = &site.entry;
     let problem = format!("the {} `{name}` has no address", kind.title());
-    Err(Problem::new(problem, fix))
+    Err(Problem::new(problem, address_fix(site)))
 }
 
 /// Returns the machine that announces the address of a site.
@@ -247,7 +329,6 @@ mod tests {
     use quorate_inspect::planned_request_path;
     use serde_json::json;
 
-    use super::discovery::{Protocol, discover};
     use super::*;
 
     /// An Ingress with two hosts, a pending LoadBalancer Service, and a NodePort Service for UDP.
@@ -271,11 +352,6 @@ mod tests {
                 "kind": "Service",
                 "metadata": { "namespace": "default", "name": "db" },
                 "spec": { "type": "LoadBalancer", "ports": [{ "port": 5432 }, { "port": 3000 }] },
-            }),
-            json!({
-                "apiVersion": "traefik.io/v1alpha1",
-                "kind": "IngressRoute",
-                "metadata": { "namespace": "default", "name": "admin" },
             }),
             json!({
                 "kind": "Service",
@@ -306,25 +382,23 @@ mod tests {
     }
 
     #[test]
-    fn discover_covers_every_path_and_port_or_names_a_gap() {
-        let (found, gaps) = discover(&cluster());
-        let found = found.iter().map(|found| {
-            let probe = found.probe(found.protocol != Protocol::Database);
-            (ClientId::Probe(probe).metric_id(), found.protocol)
-        });
-        let expected = [
-            ("ingress/shop/web+Host=a.example.com", Protocol::Http),
-            ("ingress/shop/web+Host=b.example.com", Protocol::Http),
-            ("ingress/shop/web /api+Host=a.example.com", Protocol::Http),
-            ("tcp:service/db", Protocol::Database),
-            ("service/db:3000", Protocol::Unknown),
-        ];
-        assert_eq!(
-            Vec::from_iter(found),
-            expected.map(|(id, protocol)| (id.to_owned(), protocol))
-        );
-        let gaps: Vec<&str> = gaps.iter().map(|gap| gap.id.as_str()).collect();
-        assert_eq!(gaps, ["site:ingressroute/admin", "site:service/dns:53/udp"]);
+    fn select_follows_the_conditions_of_rules() {
+        let rule =
+            |matches, name| json!({ "matches": [matches], "backendRefs": [{ "name": name }] });
+        let snapshot = planned_request_path(&[json!({
+            "kind": "HTTPRoute",
+            "metadata": { "namespace": "shop", "name": "web" },
+            "spec": { "rules": [
+                rule(json!({ "method": "POST" }), "writer"),
+                rule(json!({ "headers": [{ "name": "x-tenant", "value": "big" }] }), "big"),
+                rule(json!({}), "front"),
+            ] },
+        })]);
+        for (tenant, backend) in [("small", "shop/front"), ("big", "shop/big")] {
+            let mut probe = probe_of(&EntryPoint::new(EntryKind::HttpRoute, "shop/web"), true);
+            probe.set_header("X-Tenant", tenant);
+            assert_eq!(select(&snapshot, &probe).unwrap().backends, [backend]);
+        }
     }
 
     #[test]

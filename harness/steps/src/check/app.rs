@@ -128,6 +128,8 @@ pub(crate) fn decode_destination(
         path,
         port: fields.read("port", problems, port_number),
         is_discovered: false,
+        is_ping: false,
+        rule: None,
     }))
 }
 

@@ -14,6 +14,7 @@ use serde_json::{Value as Json, json};
 use super::exchange::{BODY, CONTAINS, METHOD, STATUS};
 use super::journey;
 use super::key::CheckYaml;
+use super::site_selection;
 
 /// The maximum request rate of a client, per second.
 pub(super) const MAX_REQUESTS: u32 = 20;
@@ -245,7 +246,14 @@ pub(super) static SITES: ClientSyntax = ClientSyntax {
     },
     thresholds: Table {
         display_name: "`sites`",
-        fields: &[OUTAGE, ERROR_RATE, LATENCY],
+        fields: &[
+            OUTAGE,
+            ERROR_RATE,
+            LATENCY,
+            site_selection::INCLUDE,
+            site_selection::EXCLUDE,
+            site_selection::RATE,
+        ],
     },
 };
 

@@ -200,6 +200,27 @@ impl Requests<kind::Sites> {
     pub fn sites() -> Self {
         Self(json!({ "sites": {} }), PhantomData)
     }
+
+    /// Probes only the sites with these names, in which `*` matches any text.
+    ///
+    /// YAML: `sites: { include: [shop.example.com], outage-below: 2s }`
+    pub fn include(self, names: &[&str]) -> Self {
+        Self(with_parameter(self.0, "include", names), PhantomData)
+    }
+
+    /// Sends no request to the sites with these names.
+    ///
+    /// YAML: `sites: { exclude: [service/mail], outage-below: 2s }`
+    pub fn exclude(self, names: &[&str]) -> Self {
+        Self(with_parameter(self.0, "exclude", names), PhantomData)
+    }
+
+    /// Sets the request rate of each site, from 1 to 20 per second.
+    ///
+    /// YAML: `sites: { rate: 10, outage-below: 2s }`
+    pub fn rate(self, rate: Rate) -> Self {
+        Self(with_parameter(self.0, "rate", rate), PhantomData)
+    }
 }
 
 impl Requests<kind::Lookup> {
@@ -497,6 +518,18 @@ mod tests {
                 .outage_below(time)
                 .sample(),
             Requests::sites().outage_below(time).sample(),
+            Requests::sites()
+                .include(&["shop.example.com"])
+                .outage_below(time)
+                .sample(),
+            Requests::sites()
+                .exclude(&["service/mail"])
+                .outage_below(time)
+                .sample(),
+            Requests::sites()
+                .rate(Rate::per_second(10))
+                .outage_below(time)
+                .sample(),
             Requests::lookup("shop.example.com")
                 .outage_below(time)
                 .sample(),
