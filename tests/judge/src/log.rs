@@ -259,6 +259,9 @@ impl Log {
     }
 
     fn named_clients(&self, subject: &str, keys: &Json) -> Option<Vec<Client>> {
+        if subject == "journey" {
+            return self.journey_clients(&keys["name"]);
+        }
         let from = self.machines(&keys["from"])?;
         if let Some(application) = keys["of"].as_str() {
             let mut nodes = self.machines(&self.scenario["clients"][application]["from"])?;
@@ -296,6 +299,11 @@ impl Log {
                 probe[key] = value.clone();
             }
         }
+        for key in ["method", "body", "status", "contains"] {
+            if let Some(value) = keys.get(key) {
+                probe["exchange"][key] = value.clone();
+            }
+        }
         if keys["connection"] == "reused" {
             probe["reused"] = true.into();
         }
@@ -314,12 +322,24 @@ impl Log {
         Some(in_pods.chain(host).collect())
     }
 
+    /// Returns the clients that ran the journey `name`, or `None` if none did.
+    fn journey_clients(&self, name: &Json) -> Option<Vec<Client>> {
+        let all = self.requests.keys();
+        let named = all.filter(|client| client["probe"]["journey"] == *name);
+        let clients = Vec::from_iter(named.map(|client| Client {
+            name: client.clone(),
+            machine: client["probe"]["from"].as_str().map(str::to_owned),
+        }));
+        (!clients.is_empty()).then_some(clients)
+    }
+
     /// Returns the client of the site that `keys` name under `kind`, or all discovered clients.
     fn site_clients(&self, kind: Option<&str>, keys: &Json) -> Option<Vec<Client>> {
         let clients = self.all("site").iter().map(|event| &event["client"]);
         let clients = clients.filter(|client| {
             let site = &client["probe"]["to"]["site"];
             site["is-discovered"] == kind.is_none()
+                && client["probe"]["journey"].is_null()
                 && kind
                     .is_none_or(|kind| site["entry"] == json!({ "kind": kind, "name": keys[kind] }))
         });

@@ -129,7 +129,8 @@ impl Threshold<'_> {
                 "outage-below" => {
                     let outages = self.outages(&traffic.requests, &self.bridges(client)?);
                     let longest = self.longest(&outages, &self.subtracted(&traffic, &clients));
-                    let is_too_short = self.is_lenient && longest < MIN_OUTAGE + self.bias();
+                    let is_too_short =
+                        self.is_lenient && longest < shortest_certain_outage(client) + self.bias();
                     Some(if is_too_short { 0.0 } else { longest })
                 }
                 "staleness-below" => {
@@ -716,6 +717,16 @@ fn between_successes(traffic: &Traffic, period: Period) -> Period {
     let before = successes.clone().rfind(|end| *end <= period.start);
     let after = successes.find(|end| *end >= period.end);
     Period::new(before.unwrap_or(-FOREVER), after.unwrap_or(FOREVER))
+}
+
+/// Returns the length from which every wait of a client counts as an outage. For a journey, a wait
+/// of less than two intervals may be normal.
+fn shortest_certain_outage(client: &Client) -> f64 {
+    let probe = &client.name["probe"];
+    if probe["journey"].is_null() {
+        return MIN_OUTAGE;
+    }
+    MIN_OUTAGE.max(2.0 / probe["rate"].as_f64().unwrap_or(1.0))
 }
 
 /// Returns the nearest-rank 99th percentile, skipping the slowest 1% of `count` requests.
