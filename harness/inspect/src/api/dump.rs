@@ -1,7 +1,6 @@
 //! A cluster's objects as kubectl or a support tool wrote them, which stand in for the API.
 
 mod kinds;
-mod wholeness;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -14,36 +13,36 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use self::kinds::Kind;
-use super::objects::UNFINISHED;
+use super::pods::UNFINISHED;
 
 /// A namespace and a name.
-type Name = (String, String);
+pub(super) type Name = (String, String);
 
 /// The objects of a cluster, as JSON text.
 #[derive(Debug, Default)]
 pub struct Dump {
-    objects: BTreeMap<Kind, BTreeMap<Name, Object>>,
+    pub(super) objects: BTreeMap<Kind, BTreeMap<Name, Object>>,
     /// The kind and `resourceVersion` of each list that has a next page, and of each that has none.
-    continued: BTreeSet<(Kind, String)>,
-    ended: BTreeSet<(Kind, String)>,
+    pub(super) continued: BTreeSet<(Kind, String)>,
+    pub(super) ended: BTreeSet<(Kind, String)>,
     /// The number of lists of pods, including empty ones.
-    pod_lists: usize,
+    pub(super) pod_lists: usize,
     /// The objects that appear with several UIDs.
-    recreated: BTreeSet<(Kind, Name)>,
+    pub(super) recreated: BTreeSet<(Kind, Name)>,
     /// The latest `creationTimestamp`.
-    newest: String,
+    pub(super) newest: String,
     /// The parts of the input that could not be read.
     pub gaps: Vec<Gap>,
-    notes: Vec<Unknown>,
+    pub(super) notes: Vec<Unknown>,
 }
 
 #[derive(Debug)]
-struct Object {
-    json: Box<str>,
-    uid: Option<String>,
+pub(super) struct Object {
+    pub(super) json: Box<str>,
+    pub(super) uid: Option<String>,
     /// The `resourceVersion`. Only an object that was written by hand has none.
-    version: Option<u64>,
-    phase: Option<String>,
+    pub(super) version: Option<u64>,
+    pub(super) phase: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -216,12 +215,12 @@ impl Dump {
             .any(|(name, pod)| matches(name, pod, UNFINISHED))
     }
 
-    fn has(&self, kind: &str) -> bool {
+    pub(super) fn has(&self, kind: &str) -> bool {
         self.of_kind(kind).next().is_some()
     }
 
     /// Returns the objects of one of Kubernetes' own kinds.
-    fn of_kind(&self, kind: &str) -> impl Iterator<Item = (&Name, &Object)> + use<'_> {
+    pub(super) fn of_kind(&self, kind: &str) -> impl Iterator<Item = (&Name, &Object)> + use<'_> {
         self.objects
             .get(&Kind::new(None, kind))
             .into_iter()

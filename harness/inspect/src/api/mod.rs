@@ -22,6 +22,7 @@ mod simulation;
 #[cfg(test)]
 mod tests;
 mod webhooks;
+mod wholeness;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -26,14 +26,11 @@ use serde_json::{Value, json};
 use super::full_name;
 use super::mentions::ServiceNames;
 use super::outline::Outline;
-use super::pods::{PodRecord, Reducer};
+use super::pods::{PodRecord, Reducer, UNFINISHED};
 use super::servers::{known, known_as};
 use super::settings::{self, ConfigMapFacts, ConfigMaps};
 use super::webhooks::Webhook;
 use super::{ApiServers, is_visible, items, request_path, webhooks};
-
-/// Selects the pods that are not in a terminal phase.
-pub(super) const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
 
 /// Free-form fields, which may contain secrets under any key.
 const FREE_TEXT: [&str; 6] = [

@@ -18,6 +18,9 @@ use super::settings::{self, Settings};
 use super::signs::{self, is_ephemeral};
 use super::{disks, is_visible};
 
+/// Selects the pods that are not in a terminal phase.
+pub(super) const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
+
 /// The retained fields of a pod.
 #[derive(Debug)]
 pub(super) struct PodRecord {

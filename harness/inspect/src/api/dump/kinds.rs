@@ -45,9 +45,9 @@ const FURTHER: [(&str, &str, &str); 3] = [
 
 /// A kind of object, in any version of its API group.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Kind {
+pub(in crate::api) struct Kind {
     group: String,
-    pub(super) name: String,
+    pub(in crate::api) name: String,
 }
 
 impl Kind {
@@ -84,7 +84,7 @@ impl Kind {
     }
 
     /// Returns whether Quorate reads objects of this kind from every dump.
-    pub(super) fn is_usual(&self) -> bool {
+    pub(in crate::api) fn is_usual(&self) -> bool {
         USUAL
             .iter()
             .any(|(_, group, name)| self.group == *group && self.is(name))

@@ -12,9 +12,8 @@ use quorate_model::snapshot::{Snapshot, Unknown};
 use quorate_model::{Owner, OwnerKind};
 use serde::Deserialize;
 
-use super::Dump;
-use crate::api::pods::PodRecord;
-use crate::api::{Objects, full_name};
+use super::pods::PodRecord;
+use super::{Dump, Objects, full_name};
 
 /// A healthy node reports every five minutes, and collecting a large bundle can take an hour.
 const MAX_TIME_SPAN: SignedDuration = SignedDuration::from_hours(6);
