@@ -267,17 +267,12 @@ fn merge_excludes_earlier_nights_and_copies() {
     let root = directory.path();
     let passed = recorded("passed");
     host(
-        &root.join("whole"),
+        &root.join("c"),
         "20270101-020000-0001",
         "1/1",
         &[&recorded("failed")],
     );
-    host(
-        &root.join("yesterday"),
-        LAST_NIGHT,
-        "1/2",
-        &[&recorded("failed")],
-    );
+    host(&root.join("c"), LAST_NIGHT, "1/2", &[&recorded("failed")]);
     host(&root.join("a"), TONIGHT[0], "1/2", &[&passed]);
     host(&root.join("b"), TONIGHT[0], "1/2", &[&passed, &passed]);
     host(&root.join("c"), TONIGHT[2], "2/2", &[&passed]);
@@ -346,6 +341,56 @@ fn host_without_results_from_the_latest_night_is_a_gap() {
     assert_eq!(gap_ids(&merged(root)), [format!("run:{LAST_NIGHT}")]);
     add_run("b", TONIGHT[2]);
     assert_eq!(merged(root).gaps, []);
+}
+
+#[test]
+fn complete_parts_do_not_hide_a_host_from_an_earlier_night() {
+    let directory = tempfile::tempdir().unwrap();
+    let root = directory.path();
+    host(&root.join("a"), TONIGHT[0], "1/2", &[]);
+    host(&root.join("b"), TONIGHT[1], "2/2", &[]);
+    host(&root.join("c"), LAST_NIGHT, "1/1", &[]);
+    let run = root.join("d/runs").join(LAST_NIGHT);
+    std::fs::create_dir_all(&run).unwrap();
+    std::fs::write(run.join(EVENT_LOG_FILE), jsonl(&recorded("failed"))).unwrap();
+    let report = merged(root);
+    assert_eq!(
+        gap_ids(&report),
+        ["batch", "run"].map(|kind| format!("{kind}:{LAST_NIGHT}"))
+    );
+    assert!(!text(&report).contains("accept"));
+    assert_eq!(exit_code(root), 2);
+}
+
+#[test]
+fn host_that_tested_only_another_commit_is_a_gap() {
+    for (batches, rejected) in [
+        (&[("a", "1/1", "c1"), ("b", "1/1", "c2")][..], Some(0)),
+        (
+            &[("a", "1/2", "c1"), ("b", "2/2", "c1"), ("c", "1/1", "c2")],
+            Some(2),
+        ),
+        (&[("a", "1/1", "c1"), ("a", "1/1", "c2")], None),
+        (
+            &[("a", "1/1", "c1"), ("a", "1/1", "c2"), ("b", "1/1", "c2")],
+            None,
+        ),
+        (
+            &[("a", "1/2", "c1"), ("b", "2/2", "c1"), ("a", "1/1", "c2")],
+            None,
+        ),
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path();
+        for (&(name, partition, commit), id) in batches.iter().zip(TONIGHT) {
+            host(&root.join(name), id, partition, &[]);
+            edit_plan(&root.join(name), id, |plan| {
+                plan.commit = Some(commit.to_owned());
+            });
+        }
+        let expected = rejected.map(|index| format!("batch:{}", TONIGHT[index]));
+        assert_eq!(gap_ids(&merged(root)), expected.as_slice(), "{batches:?}");
+    }
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Merges batches and runs from several state directories, for `quorate report --batch`.
 
+mod hosts;
 mod parts;
 
 use std::cmp::Reverse;
@@ -95,6 +96,10 @@ fn comparisons(results: &Results) -> Vec<Comparison> {
         );
     }
     by_first_run.into_values().collect()
+}
+
+fn is_part(ledger: &Ledger) -> bool {
+    ledger.plan.partition.of > 1
 }
 
 fn damaged(kind: &str, directory: &Path, reason: &str) -> Gap {

@@ -3,14 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use jiff::SignedDuration;
 use quorate_model::gap::Gap;
 
+use super::hosts::{self, earlier_night_reason, host_of, is_earlier_night, other_commit_reason};
+use super::is_part;
 use crate::plan::Partition;
-use crate::store::{Ledger, id, started, state_of};
-
-/// Results that started this long before the newest ones are from another night.
-const NIGHT: SignedDuration = SignedDuration::from_hours(12);
+use crate::store::{Ledger, id};
 
 const RUN_AGAIN: &str = "run all parts again, with the same files and options";
 
@@ -20,22 +18,26 @@ pub(super) struct Selection {
     pub(super) gaps: Vec<Gap>,
     /// The IDs of the batches and runs that newer ones have replaced.
     pub(super) excluded: Vec<String>,
+    /// The state directories whose results the gap of a part already rejects.
+    rejected_hosts: BTreeSet<PathBuf>,
 }
 
 /// Keeps the `ledgers` and standalone `runs` that count. The ledgers must be sorted oldest first.
+pub(super) fn select(ledgers: &mut Vec<Ledger>, runs: &mut Vec<PathBuf>) -> Selection {
+    let mut host_gaps = hosts::gaps(ledgers, runs);
+    let mut selection = select_parts(ledgers, runs);
+    host_gaps.retain(|host, _| !selection.rejected_hosts.contains(host));
+    selection.gaps.extend(host_gaps.into_values());
+    selection
+}
+
+/// Removes the results that newer parts replace, and finds the parts that are missing.
 ///
 /// The newest part defines the night. Every command that ran a part in that night must have run
 /// all of its parts, so no other batch can stand in for a missing one.
-pub(super) fn select(ledgers: &mut Vec<Ledger>, runs: &mut Vec<PathBuf>) -> Selection {
+fn select_parts(ledgers: &mut Vec<Ledger>, runs: &mut Vec<PathBuf>) -> Selection {
     let Some(newest) = ledgers.iter().rfind(|ledger| is_part(ledger)) else {
-        let batches = ledgers
-            .iter()
-            .map(|ledger| ("batch", ledger.directory.as_path()));
-        let runs = runs.iter().map(|run| ("run", run.as_path()));
-        return Selection {
-            gaps: stale_hosts(batches.chain(runs)),
-            excluded: Vec::new(),
-        };
+        return Selection::default();
     };
     let newest = newest.directory.clone();
     let is_current = |directory: &Path| !is_earlier_night(directory, &newest);
@@ -60,17 +62,20 @@ pub(super) fn select(ledgers: &mut Vec<Ledger>, runs: &mut Vec<PathBuf>) -> Sele
                 .iter()
                 .rfind(|ledger| ledger.plan.partition == partition)
             else {
-                selection
-                    .gaps
-                    .push(missing_part(partition, ledgers, &newest));
+                let unfit = ledgers
+                    .iter()
+                    .rfind(|ledger| ledger.plan.partition == partition);
+                selection.gaps.push(missing_part(partition, unfit, &newest));
+                selection.rejected_hosts.extend(unfit.map(host_of));
                 continue;
             };
             selected.insert(found.directory.clone());
             if let (Some(expected), Some(actual)) = (commit, &found.plan.commit)
                 && expected != actual
             {
-                let reason = format!("it tested commit {actual:.12}, not {expected:.12}");
+                let reason = other_commit_reason(actual, expected);
                 selection.gaps.push(part_gap(partition, reason, RUN_AGAIN));
+                selection.rejected_hosts.insert(host_of(found));
             }
         }
     }
@@ -89,30 +94,9 @@ pub(super) fn select(ledgers: &mut Vec<Ledger>, runs: &mut Vec<PathBuf>) -> Sele
     selection
 }
 
-fn is_part(ledger: &Ledger) -> bool {
-    ledger.plan.partition.of > 1
-}
-
-fn is_earlier_night(directory: &Path, newest: &Path) -> bool {
-    let times = started(directory).zip(started(newest));
-    times.is_some_and(|(time, newest)| newest.duration_since(time) > NIGHT)
-}
-
-fn earlier_night_reason(directory: &Path, newest: &Path) -> String {
-    format!(
-        "its latest results, {}, started more than {} hours before {}",
-        id(directory),
-        NIGHT.as_hours(),
-        id(newest)
-    )
-}
-
-/// Explains why none of the `ledgers` can serve as this part.
-fn missing_part(partition: Partition, ledgers: &[Ledger], newest: &Path) -> Gap {
-    match ledgers
-        .iter()
-        .rfind(|ledger| ledger.plan.partition == partition)
-    {
+/// Explains why a part is missing. `unfit` is the newest batch with its number, if there is one.
+fn missing_part(partition: Partition, unfit: Option<&Ledger>, newest: &Path) -> Gap {
+    match unfit {
         None => part_gap(
             partition,
             "its results are missing".to_owned(),
@@ -134,30 +118,4 @@ fn missing_part(partition: Partition, ledgers: &[Ledger], newest: &Path) -> Gap 
 fn part_gap(partition: Partition, reason: String, fix: &str) -> Gap {
     let what = format!("part {} of {}", partition.part, partition.of);
     Gap::new(format!("part:{partition}"), what, reason, fix).transient()
-}
-
-/// Returns a gap for each state directory that has nothing from the latest night. This covers
-/// nextest's parts, which do not tell Quorate their numbers. Each result comes with its kind.
-fn stale_hosts<'a>(results: impl Iterator<Item = (&'a str, &'a Path)>) -> Vec<Gap> {
-    let mut results = Vec::from_iter(results);
-    results.sort_by_key(|(_, directory)| started(directory));
-    let Some(&(_, newest)) = results.last() else {
-        return Vec::new();
-    };
-    let latest_by_host: BTreeMap<_, _> = results
-        .into_iter()
-        .map(|result| (state_of(result.1), result))
-        .collect();
-    let mut gaps = Vec::new();
-    for (state, (kind, directory)) in latest_by_host {
-        if is_earlier_night(directory, newest) {
-            gaps.push(Gap::new(
-                format!("{kind}:{}", id(directory)),
-                state.display(),
-                earlier_night_reason(directory, newest),
-                "check the job of that host, or leave its directory out",
-            ));
-        }
-    }
-    gaps
 }
