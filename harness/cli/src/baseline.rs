@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use quorate_model::history::log;
@@ -21,25 +21,27 @@ pub(crate) fn save(path: &Path, runs: &[String], force: bool) -> Exit {
         save_file(path, runs, force)?;
         return Ok(ExitCode::SUCCESS);
     }
-    let mut by_scenario: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut by_file: BTreeMap<PathBuf, Vec<String>> = BTreeMap::new();
     for run in runs {
-        let started = log::first(&run_lookup::find(run)?.log)?;
-        by_scenario
-            .entry(Summary::of(&[started]).run.scenario)
+        by_file
+            .entry(file_in(path, run)?)
             .or_default()
             .push(run.clone());
     }
     std::fs::create_dir_all(path)
         .map_err(|error| format!("cannot create {}: {error}", path.display()))?;
-    for (scenario, runs) in by_scenario {
-        // The name comes from an untrusted event log, so it must not escape the directory.
-        save_file(
-            &Baseline::file(path, &scenario.replace('/', "-")),
-            &runs,
-            force,
-        )?;
+    for (file, runs) in by_file {
+        save_file(&file, &runs, force)?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the baseline file in `directory` for the scenario of `run`.
+pub(crate) fn file_in(directory: &Path, run: &str) -> Result<PathBuf, Box<dyn Error>> {
+    let started = log::first(&run_lookup::find(run)?.log)?;
+    // The name comes from an untrusted event log, so it must not escape the directory.
+    let scenario = Summary::of(&[started]).run.scenario.replace('/', "-");
+    Ok(Baseline::file_in(directory, &scenario))
 }
 
 fn save_file(file: &Path, runs: &[String], force: bool) -> Result<(), Box<dyn Error>> {

@@ -35,7 +35,7 @@ Exit codes:
   2  the comparison is impossible, incomplete or undecided
   3  a metric regressed")]
 pub(crate) struct Args {
-    /// Baseline file (.yaml), or a comma-separated list of earlier runs
+    /// Baseline file (.yaml), directory of baselines, or a comma-separated list of earlier runs
     #[arg(value_name = "BASELINE")]
     before: String,
     /// Comma-separated list of runs: IDs, ID prefixes, `last`, or run directories
@@ -78,8 +78,10 @@ pub(crate) fn run(args: &Args) -> Exit {
         || path
             .extension()
             .is_some_and(|extension| extension == "yaml" || extension == "yml");
-    let mut comparison = if is_file {
-        with_file(args)?
+    let mut comparison = if path.is_dir() && !run_lookup::has_log(path) {
+        with_file(&crate::baseline::file_in(path, &args.after[0])?, args)?
+    } else if is_file {
+        with_file(path, args)?
     } else {
         with_runs(args)?
     };
@@ -96,11 +98,11 @@ pub(crate) fn run(args: &Args) -> Exit {
     Ok(Conclusion::of([], &[comparison], &[]).exit_code().into())
 }
 
-fn with_file(args: &Args) -> Result<Comparison, Box<dyn Error>> {
-    let before = Baseline::read(Path::new(&args.before))?;
+fn with_file(file: &Path, args: &Args) -> Result<Comparison, Box<dyn Error>> {
+    let before = Baseline::read(file)?;
     let runs = args.after.iter().map(String::as_str);
     let (after, excluded) = run_lookup::baseline(runs, before.quorate_baseline)?;
-    let mut comparison = evaluate::compare(&before, Some(args.before.clone()), &after)?;
+    let mut comparison = evaluate::compare(&before, Some(file.display().to_string()), &after)?;
     comparison.excluded = excluded;
     Ok(comparison)
 }

@@ -83,7 +83,8 @@ pub(super) fn baseline<'a>(
     Ok((Baseline::of(&summaries, format)?, excluded))
 }
 
-fn has_log(directory: &Path) -> bool {
+/// Whether `directory` holds a run.
+pub(super) fn has_log(directory: &Path) -> bool {
     directory.join(EVENT_LOG_FILE).is_file()
 }
 

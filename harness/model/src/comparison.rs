@@ -57,6 +57,13 @@ pub struct Side {
     pub runs: Vec<String>,
 }
 
+impl Side {
+    /// Whether each run contributed one of the `values`.
+    fn always_has(&self, values: Option<Spread>) -> bool {
+        values.is_some_and(|spread| spread.count == self.runs.len())
+    }
+}
+
 /// A setting that differs between the two sides.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
@@ -174,7 +181,8 @@ pub enum Conclusion {
 }
 
 impl Comparison {
-    /// Returns what the comparison failed to cover.
+    /// Returns what the comparison failed to cover. All gaps are transient, because accepting one
+    /// would also hide later regressions.
     pub fn gaps(&self) -> Vec<Gap> {
         let scenario = &self.scenario;
         let what = format!("the comparison of {scenario}");
@@ -190,15 +198,8 @@ impl Comparison {
         if self.is_gate() {
             if !self.excluded.is_empty() {
                 let reason = format!("these runs did not pass: {}", self.excluded.join(", "));
-                gaps.push(
-                    Gap::new(
-                        format!("failed-runs:{scenario}"),
-                        &what,
-                        reason,
-                        "see their reports",
-                    )
-                    .transient(),
-                );
+                let id = format!("failed-runs:{scenario}");
+                gaps.push(Gap::new(id, &what, reason, "see their reports"));
             }
             if self.is_undecided() {
                 gaps.extend(self.undecided_gaps(&what));
@@ -209,8 +210,11 @@ impl Comparison {
                     .filter_map(|result| self.client_gap(result)),
             );
         }
+        gaps.extend(self.metric_gaps());
         let accepted = Accepted(self.accepted.clone());
-        gaps.into_iter().map(|gap| accepted.apply(gap)).collect()
+        gaps.into_iter()
+            .map(|gap| accepted.apply(gap.transient()))
+            .collect()
     }
 
     /// Records which of the comparison's gaps the user accepts.
@@ -229,7 +233,7 @@ impl Comparison {
         if let Some(needed) = self.needed {
             let reason = format!("it needs at least {needed} new runs that pass");
             let id = format!("too-few-runs:{scenario}");
-            return vec![Gap::new(id, what, reason, "compare more runs").transient()];
+            return vec![Gap::new(id, what, reason, "compare more runs")];
         }
         let gap = |MetricResult { metric, .. }: &MetricResult| {
             Gap::new(
@@ -241,7 +245,6 @@ impl Comparison {
                 ),
                 "look for the cause in the runs' reports, compare more runs, or save a larger baseline",
             )
-            .transient()
         };
         self.unclear().map(gap).collect()
     }
@@ -268,24 +271,52 @@ impl Comparison {
         Some(Gap::new(format!("client:{client}"), what, reason, fix))
     }
 
+    /// Returns a gap for each metric that every baseline run has and no new run has, unless the gap
+    /// of its client or of the whole baseline explains that.
+    ///
+    /// Some metrics exist only by chance, such as an election after a fault that hit the leader.
+    /// They are very unlikely to occur in every baseline run and then in none of [`MAX_RUNS`].
+    fn metric_gaps(&self) -> Vec<Gap> {
+        if !self.is_gate() || self.mismatch().is_some() {
+            return Vec::new();
+        }
+        let clients = Vec::from_iter(self.vanished().filter_map(MetricResult::client));
+        let is_explained = |result: &&MetricResult| {
+            let parts = result.metric.rsplit_once('.');
+            parts.is_some_and(|(owner, _)| clients.contains(&owner))
+        };
+        let scenario = &self.scenario;
+        let gap = |MetricResult { metric, .. }: &MetricResult| {
+            Gap::new(
+                format!("metric:{scenario}/{metric}"),
+                format!("{metric} in {scenario}"),
+                "measured in every run of the baseline, but in no new run",
+                format!("look for the cause in the runs' reports, or {SAVE}"),
+            )
+        };
+        self.vanished()
+            .filter(|result| !is_explained(result))
+            .map(gap)
+            .collect()
+    }
+
+    /// Returns the metrics that every baseline run has and no new run has.
+    fn vanished(&self) -> impl Iterator<Item = &MetricResult> {
+        let findings = self.findings.iter();
+        findings.filter(|result| result.after.is_none() && self.before.always_has(result.before))
+    }
+
     /// Returns the reason why the baseline is not comparable with the new runs, if any.
     fn mismatch(&self) -> Option<&'static str> {
         if self.findings.iter().all(|result| result.change.is_none()) {
             return Some("the baseline has no metrics in common with these runs");
         }
-        let is_in_all = |values: Option<Spread>, side: &Side| {
-            values.is_some_and(|spread| spread.count == side.runs.len())
-        };
-        let mut old = self
-            .findings
-            .iter()
-            .filter(|result| result.after.is_none() && is_in_all(result.before, &self.before));
         let new = self
             .findings
             .iter()
-            .filter(|result| result.before.is_none() && is_in_all(result.after, &self.after));
+            .filter(|result| result.before.is_none() && self.after.always_has(result.after));
         let new: Vec<_> = new.filter_map(MetricResult::without_step).collect();
-        let has_moved = old.any(|result| {
+        let has_moved = self.vanished().any(|result| {
             result
                 .without_step()
                 .is_some_and(|name| new.contains(&name))
@@ -315,7 +346,11 @@ impl Comparison {
     /// Returns true if the scenario should run again. After a run that did not pass, no further run
     /// can make the result green.
     pub fn needs_more_runs(&self) -> bool {
-        self.is_undecided() && self.excluded.is_empty() && self.after.runs.len() < MAX_RUNS
+        let is_open = |gap: &Gap| !self.accepted.contains_key(&gap.id);
+        let lacks_metric = self.metric_gaps().iter().any(is_open) && !self.regressed();
+        (self.is_undecided() || lacks_metric)
+            && self.excluded.is_empty()
+            && self.after.runs.len() < MAX_RUNS
     }
 
     /// Returns true if any metric regressed.

@@ -97,7 +97,7 @@ impl Job {
             let directory = file.parent().unwrap_or(&file);
             let directory = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
             let name = &self.scenario.name;
-            self.missing_baseline = Some(self.scenario.accepted.apply(Gap::new(
+            let gap = Gap::new(
                 format!("baseline:{name}"),
                 format!("the comparison of {name}"),
                 format!("{} is missing", file.display()),
@@ -106,7 +106,8 @@ impl Job {
                     self.scenario.path.display(),
                     directory.display()
                 ),
-            )));
+            );
+            self.missing_baseline = Some(self.scenario.accepted.apply(gap.transient()));
         }
     }
 

@@ -195,8 +195,32 @@ fn four_runs_on_each_side_are_too_few_and_five_are_enough() {
         ];
         state.output(&args, exit_code)
     };
-    assert!(compare(4, 2).contains("5 on each side"));
+    let text = compare(4, 2);
+    assert!(
+        text.contains("at least 5 new runs") && !text.contains("each side"),
+        "{text}"
+    );
     compare(5, 3);
+
+    assert!(compare(1, 0).contains("5 on each side"));
+    for unchanged in [&before[..1], &before[..4]] {
+        let text = state.output(&["compare", &unchanged.join(","), &before[4]], 0);
+        assert!(!text.contains("each side"), "{text}");
+    }
+}
+
+#[test]
+fn compare_finds_the_baseline_in_a_directory() {
+    let state = State::new();
+    let before = state.runs("01", "kill", &BEFORE);
+    let slower = state.runs("02", "kill", &[90.0, 91.0, 92.0]);
+    let other = state.runs("03", "other", &[60.0]);
+    state.output(&["compare", "--save", "all/", &before.join(",")], 0);
+    state.output(&["compare", "all", &slower.join(",")], 3);
+    let text = state.output(&["compare", "all", &other[0]], 2);
+    assert!(text.contains("all/other.yaml"), "{text}");
+    // The directory of a run still stands for that run.
+    state.output(&["compare", &format!("runs/{}", before[0]), &before[1]], 0);
 }
 
 #[test]

@@ -24,6 +24,8 @@ use crate::report::Summary;
 /// that the baseline's format defines.
 pub const FORMAT: u32 = 2;
 
+const RECORD: &str = "record a baseline with `quorate run SCENARIO --save-baseline DIRECTORY`";
+
 const FILE_HEADER: &str = "# Metrics of earlier runs, used by `quorate compare` and `quorate run --baseline`.\n\
                     # You may edit `allow` and `worse`; saving again keeps them, and your comments.\n";
 
@@ -48,10 +50,15 @@ impl Baseline {
     /// otherwise `path` itself.
     pub fn file(path: &Path, scenario: &str) -> PathBuf {
         if path.is_dir() {
-            path.join(format!("{scenario}.yaml"))
+            Self::file_in(path, scenario)
         } else {
             path.to_owned()
         }
+    }
+
+    /// Returns a scenario's file in a directory of baselines, which need not exist yet.
+    pub fn file_in(directory: &Path, scenario: &str) -> PathBuf {
+        directory.join(format!("{scenario}.yaml"))
     }
 
     /// Builds a baseline from the runs that passed. Other runs are excluded, because they ended
@@ -191,7 +198,17 @@ impl Baseline {
 
     /// Reads a baseline file. Fails if the file is unreadable, malformed or of a newer format.
     pub fn read(path: &Path) -> Result<Self, String> {
-        Self::parse(&read_text(path)?).map_err(|problem| file_error(path, &problem))
+        Self::parse(&read_text(path)?).map_err(|error| match error {
+            ParseError::Newer(format) => {
+                let problem = stored::newer_format(format as usize, FORMAT as usize);
+                unusable(path, &problem, "upgrade Quorate on this host")
+            }
+            // Saving keeps the tolerances of an existing file, so it refuses an invalid one.
+            ParseError::Invalid(problem) => {
+                let fix = format!("correct the file, or delete it and {RECORD}");
+                unusable(path, &problem, &fix)
+            }
+        })
     }
 
     /// Writes the baseline to `path`, keeping the tolerances and comments of a baseline that is
@@ -241,7 +258,7 @@ impl Baseline {
         Ok(format!("{FILE_HEADER}{}", self.yaml()?))
     }
 
-    fn parse(text: &str) -> Result<Self, String> {
+    fn parse(text: &str) -> Result<Self, ParseError> {
         /// A newer format may have keys that this version would report as mistakes.
         #[derive(Deserialize)]
         #[serde(rename_all = "kebab-case")]
@@ -250,31 +267,55 @@ impl Baseline {
         }
         let format = deserialize::<Numbered>(text)?.quorate_baseline;
         if format > FORMAT {
-            return Err(stored::newer_format(format as usize, FORMAT as usize));
+            return Err(ParseError::Newer(format));
         }
         if format == 0 {
-            return Err("there is no format 0".to_owned());
+            return Err(ParseError::Invalid("there is no format 0".to_owned()));
         }
         let baseline: Self = deserialize(text)?;
-        let runs = baseline.runs.len();
-        match baseline
-            .metrics
-            .iter()
-            .find(|(_, entry)| entry.samples.0.len() != runs)
-        {
-            Some((id, entry)) => Err(format!(
-                "{id} has {} samples for {runs} runs",
-                entry.samples.0.len()
-            )),
-            None => Ok(baseline),
+        for (id, entry) in &baseline.metrics {
+            check_entry(id, entry, baseline.runs.len()).map_err(ParseError::Invalid)?;
         }
+        Ok(baseline)
     }
 }
 
-fn deserialize<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+/// Why a text cannot be used as a baseline.
+#[derive(Debug)]
+enum ParseError {
+    /// It has this format, which a later version of Quorate defines.
+    Newer(u32),
+    Invalid(String),
+}
+
+/// Fails unless the metric has one sample per run, and only numbers that can be compared.
+fn check_entry(id: &str, entry: &BaselineEntry, runs: usize) -> Result<(), String> {
+    let samples = &entry.samples.0;
+    if samples.len() != runs {
+        return Err(format!(
+            "{id} has {} samples for {runs} runs",
+            samples.len()
+        ));
+    }
+    let tolerances = [
+        ("percent", entry.allow.percent),
+        ("at-least", entry.allow.at_least),
+    ];
+    let samples = samples.iter().flatten().map(|value| ("samples", *value));
+    for (key, value) in samples.chain(tolerances) {
+        if !value.is_finite() || value < 0.0 {
+            return Err(format!(
+                "{id} has {value} in `{key}`, but needs a finite number of 0 or more"
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn deserialize<T: DeserializeOwned>(text: &str) -> Result<T, ParseError> {
     let options = serde_saphyr::options! { coerce_quoted_scalars: true };
     serde_saphyr::from_str_with_options(text, options)
-        .map_err(|error| error.without_snippet().to_string())
+        .map_err(|error| ParseError::Invalid(error.without_snippet().to_string()))
 }
 
 fn read_text(path: &Path) -> Result<String, String> {
@@ -284,7 +325,10 @@ fn read_text(path: &Path) -> Result<String, String> {
 }
 
 fn file_error(path: &Path, problem: &str) -> String {
-    let fix = "check the file, or record a baseline with `quorate run SCENARIO --save-baseline DIRECTORY`";
+    unusable(path, problem, &format!("check the file, or {RECORD}"))
+}
+
+fn unusable(path: &Path, problem: &str, fix: &str) -> String {
     Problem::new(
         format!("cannot use the baseline {}: {problem}", path.display()),
         fix,
@@ -377,13 +421,15 @@ mod tests {
     }
 
     #[test]
-    fn parse_rejects_malformed_baselines() {
+    fn read_rejects_malformed_baselines() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("kill.yaml");
         let text = baseline().text().unwrap();
         for (from, to, problem) in [
             (
                 "quorate-baseline: 2",
                 "quorate-baseline: 3\nlater: 1",
-                "a newer version",
+                "fix: upgrade Quorate",
             ),
             (
                 "scenario: kill",
@@ -392,9 +438,17 @@ mod tests {
             ),
             ("71.25,", "", "time-to-healthy"),
             ("unit: s", "unit: parsec", "parsec"),
+            ("71.25", ".nan", "NaN in `samples`"),
+            ("71.25", ".inf", "inf in `samples`"),
+            ("71.25", "-1", "-1 in `samples`"),
+            ("percent: 25.0", "percent: .inf", "inf in `percent`"),
+            ("percent: 25.0", "percent: -25", "-25 in `percent`"),
+            ("at-least: 1.0", "at-least: .nan", "NaN in `at-least`"),
         ] {
             assert!(text.contains(from), "{text}");
-            let error = Baseline::parse(&text.replacen(from, to, 1)).unwrap_err();
+            std::fs::write(&file, text.replacen(from, to, 1)).unwrap();
+            let error = Baseline::read(&file).unwrap_err();
+            assert!(error.contains("kill.yaml"), "{error}");
             assert!(error.contains(problem), "{error} lacks {problem}");
         }
     }

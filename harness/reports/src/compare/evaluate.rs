@@ -15,6 +15,9 @@ use super::permutation::{lowest_p_value, p_values};
 pub(crate) const ALPHA: f64 = 0.02;
 /// The upper bound of the search in [`runs_needed`].
 const SEARCH_LIMIT: usize = 1000;
+/// This many extreme runs look worse, however many normal runs there are. Two would be too few,
+/// because a healthy cluster can have slow runs that its baseline happens to lack.
+const EXTREME_RUNS: usize = 3;
 
 /// Compares the new runs `after` with the baseline `before`, which was read from `file`. Fails if
 /// they are of different scenarios.
@@ -133,20 +136,22 @@ fn is_suspect(worse: WorseDirection, before: &[f64], after: &[f64], allowed: f64
     }
 }
 
-/// Whether all new values are above the usual range, or two thirds of them are far above it.
+/// Whether all new values are above the usual range, two thirds of them are far above it, or
+/// [`EXTREME_RUNS`] are far above it and also above every baseline run.
 ///
 /// The usual range covers the tolerance, and every baseline run but the highest. If it included
 /// the highest, one slow run would hide every regression up to that run's value.
 fn looks_higher(before: &[f64], after: &[f64], allowed: f64) -> bool {
-    let Some(Spread { median, .. }) = Spread::of(before.to_vec()) else {
+    let Some(Spread { median, max, .. }) = Spread::of(before.to_vec()) else {
         return false;
     };
     let mut sorted = before.to_vec();
     sorted.sort_by(f64::total_cmp);
     let limit = sorted[sorted.len().saturating_sub(2)].max(median + allowed);
     let above = |limit: f64| after.iter().filter(|value| **value > limit).count();
-    let far_above = above(limit + limit.abs());
-    !after.is_empty() && (above(limit) == after.len() || 3 * far_above >= 2 * after.len())
+    let far = limit + limit.abs();
+    let is_consistent = above(limit) == after.len() || 3 * above(far) >= 2 * after.len();
+    !after.is_empty() && (is_consistent || above(far.max(max)) >= EXTREME_RUNS)
 }
 
 /// Estimates how much higher `after` is than `before`, using the median of all pairwise differences

@@ -109,7 +109,17 @@ pub fn verdict(comparison: &Comparison) -> Vec<String> {
         };
         lines.push(result.to_owned());
     }
-    if comparison.needed.is_some() && comparison.before.file.is_none() {
+    let is_unconfirmed = |finding: &MetricResult| {
+        matches!(
+            finding.conclusion,
+            Conclusion::Unclear | Conclusion::Promising
+        )
+    };
+    // If a gate needs more runs, its gap says how many.
+    if !comparison.is_gate()
+        && comparison.needed.is_some()
+        && comparison.findings.iter().any(is_unconfirmed)
+    {
         lines.push(format!(
             "These runs are too few to confirm a change. That takes {RUNS_ON_EACH_SIDE} on each side."
         ));

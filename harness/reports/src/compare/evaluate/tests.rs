@@ -1,6 +1,7 @@
 //! Tests the false-positive rate and statistical power of comparisons.
 
 use quorate_model::comparison::{MAX_RUNS, RUNS_ON_EACH_SIDE, Unit};
+use quorate_model::gap;
 
 use super::*;
 use crate::compare::testing::{Noise, baseline, of_rows};
@@ -16,6 +17,15 @@ fn evaluated(before: &[f64], after: &[f64]) -> MetricResult {
         .unwrap()
         .findings
         .remove(0)
+}
+
+/// Returns the IDs of the gaps. Checks that Quorate suggests accepting none of them, because the
+/// entry would hide later regressions.
+fn gap_ids(comparison: &Comparison) -> Vec<String> {
+    let gaps = comparison.gaps();
+    let message = gap::explain(&gaps).unwrap_or_default();
+    assert!(!message.contains("accept"), "{message}");
+    gaps.into_iter().map(|gap| gap.id).collect()
 }
 
 /// Returns the fraction of random comparisons for which `condition` holds.
@@ -229,15 +239,43 @@ fn compare_lists_differing_settings_and_rejects_other_scenarios() {
 fn mismatch_detects_moved_steps_and_disjoint_metrics() {
     let rows = vec![vec![1.0, 2.0]; 5];
     let before = of_rows(&["time-to-healthy", "step-2.fault-to-not-ready"], &rows, 1);
-    for (ids, fits) in [
-        (["time-to-healthy", "step-2.fault-to-not-ready"], true),
-        (["time-to-healthy", "step-3.fault-to-new-leader"], true),
-        (["time-to-healthy", "step-3.fault-to-not-ready"], false),
-        (["a", "b"], false),
+    for (ids, expected) in [
+        (["time-to-healthy", "step-2.fault-to-not-ready"], &[][..]),
+        (
+            ["time-to-healthy", "step-3.fault-to-new-leader"],
+            &["metric:kill/step-2.fault-to-not-ready"],
+        ),
+        (
+            ["time-to-healthy", "step-3.fault-to-not-ready"],
+            &["baseline:kill"],
+        ),
+        (["a", "b"], &["baseline:kill"]),
     ] {
         let found = compare(&before, None, &of_rows(&ids, &rows, 2)).unwrap();
-        assert_eq!(found.gaps().is_empty(), fits, "{ids:?}");
+        assert_eq!(gap_ids(&found), expected, "{ids:?}");
     }
+}
+
+#[test]
+fn metric_of_every_baseline_run_is_a_gap_until_a_new_run_has_it() {
+    let runs = |count| vec![vec![1.0, 2.0]; count];
+    let mut before = of_rows(&["a", "lease-renewal"], &runs(5), 1);
+    let without = |count| of_rows(&["a"], &runs(count), 2);
+    for count in 3..=MAX_RUNS {
+        let mut found = compare(&before, None, &without(count)).unwrap();
+        assert_eq!(gap_ids(&found), ["metric:kill/lease-renewal"]);
+        assert_eq!(found.needs_more_runs(), count < MAX_RUNS);
+        found
+            .accepted
+            .insert(gap_ids(&found).remove(0), "known".to_owned());
+        assert!(!found.needs_more_runs());
+    }
+
+    let mut after = without(3);
+    after.add(&of_rows(&["a", "lease-renewal"], &runs(1), 3));
+    assert_eq!(compare(&before, None, &after).unwrap().gaps(), []);
+    before.metrics["lease-renewal"].samples.0[0] = None;
+    assert_eq!(compare(&before, None, &without(1)).unwrap().gaps(), []);
 }
 
 #[test]
@@ -261,6 +299,22 @@ fn one_slow_baseline_run_does_not_hide_a_regression() {
 }
 
 #[test]
+fn normal_runs_do_not_outweigh_three_extreme_ones() {
+    for (slowest, is_green) in [(10.3, false), (30.0, false), (41.0, true)] {
+        let before = baseline(&[10.0, 10.1, 9.9, 10.2, slowest], 1);
+        for normal in 2..8 {
+            let after = [vec![40.0; 3], vec![10.0; normal]].concat();
+            let found = compare(&before, None, &baseline(&after, 2)).unwrap();
+            assert_eq!(
+                !found.regressed() && found.gaps().is_empty(),
+                is_green,
+                "{slowest} {after:?}"
+            );
+        }
+    }
+}
+
+#[test]
 fn one_fast_baseline_run_does_not_hide_a_drop() {
     for worse in [WorseDirection::Lower, WorseDirection::Either] {
         let mut before = baseline(&[50.0, 49.0, 51.0, 50.0, 15.0], 1);
@@ -272,15 +326,16 @@ fn one_fast_baseline_run_does_not_hide_a_drop() {
 
 #[test]
 fn client_on_only_one_side_is_a_gap() {
-    let rows = vec![vec![1.0, 2.0]; 5];
-    let with = of_rows(&["a", "shop.longest-outage"], &rows, 1);
+    let rows = vec![vec![1.0, 2.0, 3.0]; 5];
+    let with = of_rows(
+        &["a", "shop.longest-outage", "shop.failed-requests"],
+        &rows,
+        1,
+    );
     let without = of_rows(&["a"], &rows, 2);
     for (before, after) in [(&with, &without), (&without, &with)] {
-        let gaps = compare(before, None, after).unwrap().gaps();
-        assert_eq!(
-            Vec::from_iter(gaps.iter().map(|gap| &gap.id)),
-            ["client:shop"]
-        );
+        let found = compare(before, None, after).unwrap();
+        assert_eq!(gap_ids(&found), ["client:shop"]);
     }
 }
 
