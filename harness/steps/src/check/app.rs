@@ -15,7 +15,8 @@ use quorate_syntax::diagnostic::listed;
 use quorate_syntax::table::{Field, Fields, Table, at_most, boolean, number, port_number, text};
 use quorate_syntax::{Node, Problems, Scope, file, name};
 
-use super::clients::{self, IS_REUSED, MAX_REQUESTS};
+use super::clients::{self, IS_REUSED};
+use super::exchange::MAX_REQUESTS;
 use super::{exchange, journey};
 
 const MAX_HEADERS: usize = 10;

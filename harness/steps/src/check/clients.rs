@@ -11,13 +11,10 @@ use quorate_syntax::{
 };
 use serde_json::{Value as Json, json};
 
-use super::exchange::{BODY, CONTAINS, METHOD, STATUS};
+use super::exchange::{BODY, CONTAINS, MAX_REQUESTS, METHOD, STATUS};
 use super::journey;
 use super::key::CheckYaml;
 use super::site_selection;
-
-/// The maximum request rate of a client, per second.
-pub(super) const MAX_REQUESTS: u32 = 20;
 
 pub(super) const OUTAGE: Field = Field::optional(
     "outage-below: 15s",

@@ -5,6 +5,9 @@ use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Fields, number, number_schema, text, text_schema};
 use serde_json::json;
 
+/// The maximum request rate of a client, per second.
+pub(super) const MAX_REQUESTS: u32 = 20;
+
 pub(super) const METHOD: Field = Field::optional(
     "method: PUT",
     "HTTP method. Default: `GET`, or `POST` if there is a `body`",

@@ -12,6 +12,7 @@ use quorate_syntax::table::{Field, Fields, at_most, number_schema, text_schema};
 use quorate_syntax::{MapEntry, Node, Problems, Scope, Value, did_you_mean, duration, flow, name};
 use serde_json::json;
 
+use super::exchange::MAX_REQUESTS;
 use crate::secret_key;
 
 /// The key of a journey's check or thresholds.
@@ -59,7 +60,7 @@ pub(super) const TIMEOUT: Field = Field::optional(
 pub(super) const RATE: Field = Field::optional(
     "rate: 2",
     "Executions to start per second. Default: 1",
-    || number_schema(1, super::clients::MAX_REQUESTS),
+    || number_schema(1, MAX_REQUESTS),
 );
 
 /// Registers the first definition of each journey in `node`, which holds invariants or steps.

@@ -10,7 +10,7 @@ use quorate_syntax::table::{Field, at_most, list, number, number_schema, text_sc
 use quorate_syntax::{Node, Problems, duration};
 use serde_json::{Value as Json, json};
 
-use super::clients::MAX_REQUESTS;
+use super::exchange::MAX_REQUESTS;
 
 const MAX_NAMES: usize = 200;
 
