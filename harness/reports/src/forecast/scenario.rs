@@ -90,21 +90,19 @@ fn probe(target: &Target, threshold: &str) -> Option<String> {
         let lookup = "lookup: { name: kubernetes.default.svc, from: nodes, outage-below: 10s }";
         return (*target == Target::Dns).then(|| lookup.to_owned());
     };
-    let (protocol, options) = match scheme {
-        Scheme::Http => ("http", ""),
-        // The scenario tests availability, so a private certificate must not stop it.
-        Scheme::Https => ("http", ", insecure: true"),
-        Scheme::Tcp => ("tcp", ""),
+    let options = match scheme {
         Scheme::Other => return None,
+        Scheme::Http if path == "/" => "",
+        // The scenario tests availability, so a private certificate must not stop it.
+        Scheme::Https if path == "/" => ", insecure: true",
+        // A path may be an action, and a port may punish connections. `sites` probes both safely.
+        _ => return Some(format!("sites: {{ include: {entry}, {threshold} }}")),
     };
     let mut site = format!("{}: {}", entry.kind, entry.name);
     if let Some(host) = host {
         site += &format!(", headers: {{ Host: {host} }}");
     }
-    if path != "/" {
-        site += &format!(", path: {path:?}");
-    }
-    Some(format!("{protocol}: {{ {site}{options}, {threshold} }}"))
+    Some(format!("http: {{ {site}{options}, {threshold} }}"))
 }
 
 /// Returns the steps that notice the failure of something that cannot be probed.
@@ -133,4 +131,37 @@ fn checks(Finding { prediction, .. }: &Finding) -> Option<Vec<String>> {
     );
     let check = format!("expect: {{ {workload}, pods: at-least 1, within: 10s }}");
     Some(vec!["hold: 90s".to_owned(), check])
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_model::{EntryKind, EntryPoint};
+
+    use super::*;
+
+    #[test]
+    fn only_a_front_page_gets_a_request_of_its_own() {
+        for (scheme, path, expected) in [
+            (Scheme::Http, "/", "http: { ingress: shop/web, LIMIT }"),
+            (
+                Scheme::Http,
+                "/hooks/redeploy",
+                "sites: { include: ingress/shop/web, LIMIT }",
+            ),
+            (
+                Scheme::Tcp,
+                "/",
+                "sites: { include: ingress/shop/web, LIMIT }",
+            ),
+        ] {
+            let site = Target::Site {
+                name: "shop.example.com".to_owned(),
+                entry: EntryPoint::new(EntryKind::Ingress, "shop/web"),
+                scheme,
+                host: None,
+                path: path.to_owned(),
+            };
+            assert_eq!(probe(&site, "LIMIT").unwrap(), expected);
+        }
+    }
 }

@@ -341,3 +341,22 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn route_on_a_second_controller_is_predicted_too() {
+    let mut snapshot = with_site(&MASTERS, &MASTERS);
+    let is_down = |snapshot: &Snapshot| {
+        let findings = predict(snapshot).findings;
+        findings.iter().any(|it| it.severity == Severity::Critical)
+    };
+    assert!(!is_down(&snapshot));
+    let mut route = snapshot.routes[0].clone();
+    route.addresses = vec!["192.0.2.241".to_owned()];
+    let mut internal = service("shop/internal", "10.96.0.3");
+    internal.external_addresses = route.addresses.clone();
+    snapshot.routes.push(route);
+    snapshot.services.push(internal);
+    let only_pod = pod("deployment/shop/internal", "shop/internal", "worker1");
+    snapshot.pods.push(only_pod);
+    assert!(is_down(&snapshot));
+}

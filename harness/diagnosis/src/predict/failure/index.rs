@@ -175,12 +175,18 @@ impl<'a> Index<'a> {
         let listeners = snapshot.node_listeners();
         let sites = snapshot.user_sites();
         for routes in sites.chunk_by(|one, other| one.entry == other.entry) {
-            // Routes to the same backends fail together, so the first one represents them all.
+            // Routes through the same controller to the same backends fail together, so the first
+            // one represents them all.
             let mut seen = BTreeSet::new();
-            for route in routes
-                .iter()
-                .filter(|route| seen.insert((&route.backends, &route.rule.authenticators)))
-            {
+            for route in routes {
+                let way = (
+                    &route.controller,
+                    &route.backends,
+                    &route.rule.authenticators,
+                );
+                if !seen.insert(way) {
+                    continue;
+                }
                 let target = Target::Site {
                     name: route.to_string(),
                     entry: route.entry.clone(),
