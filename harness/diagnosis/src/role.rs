@@ -68,6 +68,9 @@ impl<'a> Roles<'a> {
             return Role::Proxy;
         }
         let served = pod.services.iter().find_map(|name| self.storage(name));
+        // An image is better evidence than the name of a port.
+        let runs_database = has(Sign::RunsDatabase) && !pod.services.is_empty();
+        let served = runs_database.then_some(Storage::Database).or(served);
         let Some(storage) = served.or(has(Sign::ServesDirectory).then_some(Storage::Database))
         else {
             return Role::Unknown;
@@ -114,6 +117,7 @@ impl<'a> Roles<'a> {
     pub(crate) fn can_have_replicas(&self, pod: &PodSnapshot) -> bool {
         self.of(pod) == Role::Proxy
             || pod.is_leader
+            || pod.signs.contains(&Sign::ServesIngresses)
             || pod.signs.contains(&Sign::ElectsLeader)
             || pod.services.iter().any(|name| is_dns(name))
     }

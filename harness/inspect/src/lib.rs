@@ -75,10 +75,10 @@ impl Inspection<'_> {
             objects
         };
         let (mut snapshot, objects) = self.read_with(objects).await;
-        Box::pin(api::applications::infer(&self.api, &objects, &mut snapshot)).await;
+        let missing = Box::pin(api::applications::infer(&self.api, &objects, &mut snapshot)).await;
         snapshot.unknown.extend(self.api.absent_kinds());
         if let Some(dump) = self.api.dump() {
-            dump.check_wholeness(&objects, &mut snapshot);
+            dump.check_wholeness(&objects, &missing, &mut snapshot);
         }
         if !snapshot.pods.is_empty() {
             Box::pin(api::recreate_pods(&self.api, &objects, &mut snapshot)).await;

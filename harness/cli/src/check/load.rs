@@ -2,6 +2,7 @@
 
 mod files;
 mod noise;
+mod nulls;
 
 use std::error::Error;
 use std::fmt::Display;
@@ -47,7 +48,7 @@ pub(super) fn load(path: &Path) -> Result<Loaded, Box<dyn Error>> {
     if !dump.has_pods() {
         let cause = match dump.gaps.first() {
             Some(gap) => format!("it has no pods that Quorate can read ({gap})"),
-            None => "it has no pods".to_owned(),
+            None => "it has no pods that Quorate can read".to_owned(),
         };
         return Err(problem(path, &cause).into());
     }
@@ -81,7 +82,7 @@ fn add_directory(dump: &mut Dump, root: &Path) -> Result<(), Problem> {
     let mut unrelated = Vec::new();
     for file in files::below(root).map_err(|error| problem(root, &error))? {
         let name = file.strip_prefix(root).unwrap_or(&file).display();
-        if !files::is_data(&file) {
+        if !files::is_data(&file) && !files::starts_like_dump(&file) {
             unread.push(name.to_string());
             continue;
         }
@@ -105,6 +106,21 @@ fn add_directory(dump: &mut Dump, root: &Path) -> Result<(), Problem> {
 fn add_member(dump: &mut Dump, file: &Path) -> Result<bool, Box<dyn Error>> {
     let bytes = files::read(file)?;
     let text = source::decode(&bytes)?;
+    // Support bundles record their failed requests beside the lists, as in `pods-errors.json`.
+    if file
+        .to_string_lossy()
+        .trim_suffix(".gz")
+        .ends_with("-errors.json")
+    {
+        return match text.trim() {
+            "" | "[]" | "{}" | "null" => Ok(false),
+            _ => Err("it lists errors that occurred while the dump was taken".into()),
+        };
+    }
+    // A shell creates the file even if the command fails.
+    if text.trim().is_empty() {
+        return Err("it is empty".into());
+    }
     let has_key = |key| text.contains(key);
     match add(dump, file, &text) {
         Err(_) if !["apiVersion", "items", "metadata"].into_iter().any(has_key) => Ok(false),
@@ -133,7 +149,7 @@ fn add(dump: &mut Dump, file: &Path, text: &str) -> Result<bool, Box<dyn Error>>
             let line = document.place.line();
             return Err(format!("the list that starts on line {line} is cut off").into());
         }
-        has_objects |= add_json(dump, file, &document.to_json().to_string())?;
+        has_objects |= add_json(dump, file, &nulls::restore(document.to_json()).to_string())?;
     }
     Ok(has_objects)
 }

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::snapshot::{PodSnapshot, Snapshot};
+use quorate_model::snapshot::{PodSnapshot, Sign, Snapshot};
 use quorate_model::{NodeListeners, Owner, Site, SiteAddress};
 
 use super::{Graph, Id, Need, Thing};
 use crate::component::Component;
+use crate::role::has_data;
 
 const EDGES: [fn(&Snapshot, &mut Graph); 6] = [pods, services, aliases, calls, dns, webhooks];
 
@@ -99,7 +100,11 @@ fn services(snapshot: &Snapshot, graph: &mut Graph) {
     for (service, selected) in by_service {
         let owners: BTreeSet<&Owner> = selected.iter().flat_map(|pod| &pod.owner).collect();
         let siblings = owners.into_iter().flat_map(|owner| &by_owner[owner]);
-        let has_standbys = !snapshot.fixed_services.contains(service);
+        let has_standbys = !snapshot.fixed_services.contains(service)
+            && (selected.iter().any(|pod| can_hand_over(pod))
+                || snapshot
+                    .service(service)
+                    .is_some_and(|it| it.store_protocol().is_some()));
         let standbys = siblings.filter(|pod| has_standbys && !pod.services.contains(service));
         let weighted = selected
             .iter()
@@ -108,6 +113,14 @@ fn services(snapshot: &Snapshot, graph: &mut Graph) {
         let edges = weighted.map(|(pod, weight)| (Thing::Pod(pod.name.clone()), weight));
         graph.connect(Thing::Service(service.clone()), Need::Share, edges);
     }
+}
+
+/// Whether a pod has data, an identity or an election. Nothing promotes a pod without them.
+fn can_hand_over(pod: &PodSnapshot) -> bool {
+    has_data(pod)
+        || pod.is_leader
+        || pod.signs.contains(&Sign::ElectsLeader)
+        || pod.owner.as_ref().is_some_and(|it| !it.kind.is_stateless())
 }
 
 /// An ExternalName Service is another name for its target.

@@ -49,6 +49,9 @@ pub struct Prediction {
     /// The parts of the downtime, such as `50 s until NotReady + 300 s toleration + 5 s startup`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub phases: Option<String>,
+    /// The Service that stops, if its workload does not. It tells the findings of a workload apart.
+    #[serde(skip)]
+    pub(super) service: Option<String>,
 }
 
 fn serialize_targets<S: Serializer>(
@@ -87,6 +90,7 @@ impl Prediction {
             fix: String::new(),
             downtime_seconds: None,
             phases: None,
+            service: None,
         }
     }
 
@@ -95,7 +99,10 @@ impl Prediction {
     pub fn id(&self) -> String {
         let rule = self.rule;
         let subject = match &self.subject {
-            Subject::Workload { owner, .. } => owner.to_string(),
+            Subject::Workload { owner, .. } => match &self.service {
+                Some(service) => format!("{owner}:{service}"),
+                None => owner.to_string(),
+            },
             Subject::Workloads { .. } => "cluster".to_owned(),
             Subject::Component { component, .. } if self.machines.is_empty() => {
                 component.to_string()

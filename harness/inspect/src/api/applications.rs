@@ -1,6 +1,7 @@
 //! Combines the settings of all pods into the dependencies, roles and singletons of their workloads.
 
 mod ingresses;
+mod missing;
 mod parts;
 mod secrets;
 mod services;
@@ -11,6 +12,7 @@ use quorate_model::event::names::NEEDS;
 use quorate_model::gap::Gap;
 use quorate_model::snapshot::{Evidence, PodSnapshot, Sign, Singleton, Snapshot};
 
+pub(crate) use self::missing::MissingServices;
 use super::mentions::Purpose;
 use super::pods::{ConfigMapUse, PodRecord};
 use super::{ApiServers, Objects};
@@ -51,11 +53,16 @@ pub(crate) fn describe(objects: &Objects, snapshot: &mut Snapshot) -> Dependenci
 
 /// Adds the links that no setting of a pod states. A prediction has nothing better to go by,
 /// whereas a run observes its requests.
-pub(crate) async fn infer(api: &ApiServers, objects: &Objects, snapshot: &mut Snapshot) {
-    ingresses::describe(api, objects, snapshot).await;
+pub(crate) async fn infer(
+    api: &ApiServers,
+    objects: &Objects,
+    snapshot: &mut Snapshot,
+) -> MissingServices {
+    let authenticators = ingresses::describe(api, objects, snapshot).await;
     secrets::infer_calls(objects, snapshot);
     parts::infer_calls(objects, snapshot);
     snapshot.dependencies.sort();
+    missing::describe(objects, authenticators, snapshot)
 }
 
 /// Adds the calls in a pod's own settings and in its ConfigMaps, and the signs that they give.

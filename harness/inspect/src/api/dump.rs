@@ -5,6 +5,7 @@ mod kinds;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use k8s_openapi::api::core::v1::Pod;
 use kube::api::ApiResource;
 use quorate_diagnosis::predict::abbreviated;
 use quorate_model::gap::Gap;
@@ -113,6 +114,14 @@ impl Dump {
     /// Adds an object or a list, and returns its kind. Returns `None` for any other value.
     fn add_value(&mut self, file: &Path, json: &str, implied: Option<&Kind>) -> Option<Kind> {
         let header: Header<'_> = serde_json::from_str(json).ok()?;
+        if header.kind.as_deref() == Some("Status") {
+            self.file_gap(
+                file,
+                "the objects",
+                "the API answered with an error instead",
+            );
+            return Some(Kind::default());
+        }
         let version = header.api_version.as_deref();
         let mut metadata = header.metadata.unwrap_or_default();
         if let (Some(name), None) = (metadata.name.take(), &header.items) {
@@ -180,15 +189,20 @@ impl Dump {
             }
         }
         if invalid > 0 && last.is_some() {
-            let name = file.file_name().unwrap_or_default().display();
-            self.gaps.push(Gap::new(
-                format!("dump:file:{name}"),
-                format!("{invalid} of the items in {name}"),
-                "they lack a kind or a name",
-                "take the dump again",
-            ));
+            let what = format!("{invalid} of the items");
+            self.file_gap(file, &what, "they lack a kind or a name");
         }
         last
+    }
+
+    fn file_gap(&mut self, file: &Path, what: &str, reason: &str) {
+        let name = file.file_name().unwrap_or_default().display();
+        self.gaps.push(Gap::new(
+            format!("dump:file:{name}"),
+            format!("{what} in {name}"),
+            reason,
+            "take the dump again",
+        ));
     }
 
     /// Bundles can hold an object several times. The latest version counts.
@@ -209,10 +223,11 @@ impl Dump {
         objects.insert(name, object);
     }
 
-    /// Returns whether the dump has a pod that has not finished.
+    /// Returns whether the dump has a pod that has not finished, and can be decoded.
     pub fn has_pods(&self) -> bool {
-        self.of_kind("Pod")
-            .any(|(name, pod)| matches(name, pod, UNFINISHED))
+        self.of_kind("Pod").any(|(name, pod)| {
+            matches(name, pod, UNFINISHED) && serde_json::from_str::<Pod>(&pod.json).is_ok()
+        })
     }
 
     pub(super) fn has(&self, kind: &str) -> bool {

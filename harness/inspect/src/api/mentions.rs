@@ -6,31 +6,28 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use k8s_openapi::api::core::v1::Service;
 use kube::ResourceExt;
+use quorate_model::snapshot::{STORE_PROTOCOLS, Storage, StoreProtocol};
 
 /// A bare name such as `db` counts as a host only after a key with one of these words.
 const ADDRESS_WORDS: [&str; 12] = [
     "addr", "backend", "broker", "connect", "dsn", "endpoint", "host", "nodes", "server",
     "upstream", "uri", "url",
 ];
-/// An application keeps working without the hosts of a key that has one of these words.
-const OPTIONAL_WORDS: [&str; 22] = [
+/// An application does not call the hosts of a key that has one of these words.
+const LIST_WORDS: [&str; 6] = ["allowed", "cors", "no", "origins", "san", "scrape"];
+/// An application keeps working without the hosts of such a key, unless they are databases.
+const TELEMETRY_WORDS: [&str; 16] = [
     "alert",
     "alerts",
-    "allowed",
     "collector",
-    "cors",
     "log",
     "logging",
     "logs",
     "metric",
     "metrics",
     "monitoring",
-    "no",
-    "origins",
     "otel",
     "otlp",
-    "san",
-    "scrape",
     "statsd",
     "telemetry",
     "trace",
@@ -71,6 +68,12 @@ struct Known {
 }
 
 impl Known {
+    /// Returns whether `port`, or any port if the setting names none, is that of a database.
+    fn is_database(&self, port: Option<i32>) -> bool {
+        let mut defaults = databases().flat_map(|it| it.ports).map(|it| i32::from(*it));
+        defaults.any(|it| port.is_none_or(|port| port == it) && self.ports.contains(&(it, true)))
+    }
+
     /// Returns whether a client waits for `port`, or for any port if the setting names none.
     fn is_awaited(&self, port: Option<i32>) -> bool {
         let ports = self.ports.iter();
@@ -145,7 +148,12 @@ impl ServiceNames {
                 let is_udp = before.ends_with("udp://") && port != Some(DNS_PORT);
                 let own_keys = [key, key_before(before)];
                 let mut keys = sections.iter().map(|(_, key)| *key).chain(own_keys);
-                if is_address && !is_udp && service.is_awaited(port) && !keys.any(is_optional) {
+                let is_database = service.is_database(port) || has_database_scheme(before);
+                if is_address
+                    && !is_udp
+                    && service.is_awaited(port)
+                    && !keys.any(|key| is_optional(key, is_database))
+                {
                     let is_upstream = own_keys
                         .into_iter()
                         .flat_map(words)
@@ -173,6 +181,26 @@ impl ServiceNames {
     /// Returns the Service, as `NAMESPACE/NAME`, that a pod in `namespace` reaches at `host`.
     pub(super) fn resolve(&self, namespace: &str, host: &str) -> Option<&String> {
         Some(&self.find(namespace, host)?.name)
+    }
+
+    /// Returns the Services that do not exist, although `text` has their full host names.
+    pub(super) fn missing(&self, text: &str) -> Vec<String> {
+        if !text.contains(".svc") {
+            return Vec::new();
+        }
+        let lines = text
+            .lines()
+            .filter(|line| !line.trim_start().starts_with('#'));
+        let missing = lines.flat_map(hosts).filter_map(|(_, host)| {
+            let host = host.trim_suffix(".").trim_suffix(".cluster.local");
+            let mut labels = host.strip_suffix(".svc")?.rsplit('.');
+            let namespace = labels.next()?;
+            let name = labels.next()?;
+            self.get(namespace, name)
+                .is_none()
+                .then(|| format!("{namespace}/{name}"))
+        });
+        missing.collect()
     }
 
     /// Resolves `[POD.]NAME[.NAMESPACE[.svc[.DOMAIN]]]` as cluster DNS does.
@@ -278,8 +306,30 @@ pub(super) fn names_address(context: &str) -> bool {
     stems.any(|stem| ADDRESS_WORDS.iter().any(|word| stem.ends_with(word)))
 }
 
-pub(super) fn is_optional(text: &str) -> bool {
-    words(text).any(|word| OPTIONAL_WORDS.contains(&word.as_str()))
+pub(super) fn is_optional(key: &str, is_database: bool) -> bool {
+    words(key).any(|word| {
+        LIST_WORDS.contains(&word.as_str())
+            || !is_database && TELEMETRY_WORDS.contains(&word.as_str())
+    })
+}
+
+fn databases() -> impl Iterator<Item = &'static StoreProtocol> {
+    STORE_PROTOCOLS
+        .iter()
+        .filter(|it| it.storage == Storage::Database)
+}
+
+/// Returns whether the text before a host is the start of a URL such as `postgres://user@`.
+fn has_database_scheme(before: &str) -> bool {
+    let url = before.rsplit([' ', ',']).next().unwrap_or_default();
+    let scheme = url
+        .rsplit_once("://")
+        .and_then(|(start, _)| words(start).last());
+    scheme.is_some_and(|scheme| {
+        databases()
+            .flat_map(|it| it.names)
+            .any(|name| scheme.starts_with(name))
+    })
 }
 
 #[cfg(test)]

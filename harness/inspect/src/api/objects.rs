@@ -28,7 +28,7 @@ use super::mentions::ServiceNames;
 use super::outline::Outline;
 use super::pods::{PodRecord, Reducer, UNFINISHED};
 use super::servers::{known, known_as};
-use super::settings::{self, ConfigMapFacts, ConfigMaps};
+use super::settings::{self, ConfigMaps};
 use super::webhooks::Webhook;
 use super::{ApiServers, is_visible, items, request_path, webhooks};
 
@@ -145,11 +145,11 @@ impl Objects {
             .collect();
         let reduce = |map: Outline| {
             // Most of the text, such as dashboards, belongs to no pod.
-            if used.contains(&(&map.namespace().unwrap_or_default(), &map.name_any())) {
-                settings::reduce_config_map(&map, &names)
-            } else {
-                (full_name(&map), ConfigMapFacts::default())
-            }
+            let is_used = used.contains(&(&map.namespace().unwrap_or_default(), &map.name_any()));
+            (
+                full_name(&map),
+                settings::reduce_config_map(&map, is_used, &names),
+            )
         };
         let kind = ApiResource::erase::<ConfigMap>(&());
         let listed = api.list_kind(&kind, "", reduce).await;

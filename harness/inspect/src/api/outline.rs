@@ -40,6 +40,12 @@ impl Outline {
         decoded.and_then(Result::ok).unwrap_or_default()
     }
 
+    /// Returns one entry of a ConfigMap. Decodes the entries only if it may be among them.
+    pub(super) fn entry(&self, key: &str) -> Option<String> {
+        self.data.as_ref().filter(|data| data.get().contains(key))?;
+        self.entries().remove(key)
+    }
+
     /// Returns the type of a Deployment's strategy.
     pub(super) fn strategy(&self) -> Option<&str> {
         self.spec.as_ref()?.strategy.as_ref()?.kind.as_deref()

@@ -9,12 +9,25 @@ use quorate_model::event::names::{DOES_NOT_NEED, NEEDS};
 use quorate_model::snapshot::{Evidence, Singleton};
 use quorate_model::{Owner, OwnerKind};
 
-use super::mentions::{Mentions, Purpose, ServiceNames, is_optional, names_address};
+use super::mentions::{Mentions, Purpose, ServiceNames, is_optional, names_address, words};
 use super::outline::Outline;
-use super::{full_name, signs};
+use super::signs;
 
 /// The endings of the variables that give a member of a cluster its identity.
 const ID_VARIABLES: [&str; 4] = ["BROKER_ID", "MEMBER_ID", "NODE_ID", "SERVER_ID"];
+
+/// The endings of the words that mark a mounted Secret as a key or a certificate.
+const KEY_WORDS: [&str; 9] = [
+    "cert",
+    "certificate",
+    "key",
+    "keystore",
+    "pki",
+    "ssh",
+    "ssl",
+    "tls",
+    "token",
+];
 
 /// The facts that remain of a pod's environment, arguments and annotations.
 #[derive(Debug, Default)]
@@ -23,6 +36,12 @@ pub(super) struct Settings {
     pub(super) dismissed: Vec<String>,
     /// The names in the annotations that belong to no Service.
     pub(super) unknown: Vec<String>,
+    /// The Services that do not exist, although a setting has their full host names.
+    pub(super) missing: Vec<String>,
+    /// Whether the pod mounts a Secret that may hold configuration.
+    pub(super) mounts_secret: bool,
+    /// The name of the ConfigMap from which an ingress controller takes its settings.
+    pub(super) controller_config: Option<String>,
     pub(super) fixed_id: Option<String>,
     pub(super) secrets: Vec<SecretUse>,
     /// The ingress classes and controller names that the pod is told to serve.
@@ -42,7 +61,10 @@ pub(super) struct SecretUse {
 impl Settings {
     pub(super) fn of(pod: &Pod, spec: &PodSpec, services: &ServiceNames) -> Self {
         let namespace = pod.namespace().unwrap_or_default();
-        let mut settings = Self::default();
+        let mut settings = Self {
+            mounts_secret: mounts_secret(spec),
+            ..Self::default()
+        };
         // Init containers that exit need their Services only for a start.
         let sidecars = spec.init_containers.iter().flatten();
         let sidecars = sidecars.filter(|container| container.restart_policy.is_some());
@@ -55,6 +77,9 @@ impl Settings {
                     settings
                         .calls
                         .push((service, purpose, Evidence::Variable(name.clone())));
+                }
+                if !is_optional(name, false) {
+                    settings.missing.extend(services.missing(value));
                 }
                 if name.ends_with("INGRESS_CLASS") {
                     settings.ingress_classes.push(value.clone());
@@ -69,6 +94,11 @@ impl Settings {
             let line = words.map(String::as_str).collect::<Vec<_>>().join(" ");
             for (service, purpose) in services.mentioned(&namespace, "", &line) {
                 settings.calls.push((service, purpose, Evidence::Arguments));
+            }
+            settings.missing.extend(services.missing(&line));
+            let mut flags = line.split([' ', '=']).skip_while(|it| *it != "--configmap");
+            if let Some(map) = flags.nth(1) {
+                settings.controller_config = map.rsplit('/').next().map(str::to_owned);
             }
             settings.secrets.extend(secrets(container));
             settings.ingress_classes.extend(ingress_classes(&line));
@@ -101,10 +131,11 @@ fn secrets(container: &Container) -> impl Iterator<Item = SecretUse> {
         let name = &variable.name;
         let secret = variable.value_from.as_ref()?.secret_key_ref.as_ref()?;
         let is_address = names_address(name) || name.to_uppercase().contains("CONNECTION");
+        let is_database = words(name).any(|word| word == "db" || word == "database");
         Some(SecretUse {
             name: secret.name.clone(),
             variable: Some(name.clone()),
-            may_hold_address: is_address && !is_optional(name),
+            may_hold_address: is_address && !is_optional(name, is_database),
         })
     });
     let whole = container
@@ -117,6 +148,28 @@ fn secrets(container: &Container) -> impl Iterator<Item = SecretUse> {
         variable: None,
         may_hold_address: true,
     }))
+}
+
+fn mounts_secret(spec: &PodSpec) -> bool {
+    let names_key = |text: &str| {
+        words(text).any(|word| {
+            word == "ca"
+                || KEY_WORDS
+                    .iter()
+                    .any(|key| word.ends_with(key) || word.trim_suffix("s").ends_with(key))
+        })
+    };
+    spec.volumes.iter().flatten().any(|volume| {
+        let sources = volume.projected.iter().flat_map(|it| &it.sources).flatten();
+        let projected = sources.flat_map(|it| &it.secret).map(|it| &it.name);
+        let mut names = volume
+            .secret
+            .iter()
+            .flat_map(|it| &it.secret_name)
+            .chain(projected);
+        names.any(|name| !names_key(name))
+            && signs::mount_paths(spec, volume).any(|path| !names_key(path))
+    })
 }
 
 /// Returns the values of flags such as `--ingress-class` and `--controller-class`.
@@ -135,6 +188,10 @@ fn ingress_classes(line: &str) -> impl Iterator<Item = String> {
 pub(super) struct ConfigMapFacts {
     pub(super) mentions: Mentions,
     pub(super) mentions_retries: bool,
+    /// The Services that do not exist, although an entry has their full host names.
+    pub(super) missing: Vec<String>,
+    /// The URL at which an ingress controller authenticates the requests of all its Ingresses.
+    pub(super) auth_url: Option<String>,
 }
 
 /// The ConfigMaps, by `NAMESPACE/NAME`.
@@ -142,10 +199,17 @@ pub(super) type ConfigMaps = BTreeMap<String, ConfigMapFacts>;
 
 pub(super) fn reduce_config_map(
     map: &Outline,
+    is_used: bool,
     services: &ServiceNames,
-) -> (String, ConfigMapFacts) {
+) -> ConfigMapFacts {
     let namespace = map.namespace().unwrap_or_default();
-    let mut facts = ConfigMapFacts::default();
+    let mut facts = ConfigMapFacts {
+        auth_url: map.entry("global-auth-url"),
+        ..ConfigMapFacts::default()
+    };
+    if !is_used {
+        return facts;
+    }
     for (key, text) in map.entries() {
         // The name of a file says nothing about its lines.
         let key = if text.trim_end().contains('\n') {
@@ -156,9 +220,10 @@ pub(super) fn reduce_config_map(
         facts
             .mentions
             .extend(services.mentioned(&namespace, key, &text));
+        facts.missing.extend(services.missing(&text));
         facts.mentions_retries |= signs::mentions_retries(key) || signs::mentions_retries(&text);
     }
-    (full_name(map), facts)
+    facts
 }
 
 pub(super) fn singleton(deployment: &Outline) -> Option<(Owner, Singleton)> {

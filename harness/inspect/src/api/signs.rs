@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use k8s_openapi::api::core::v1::{Container, PodSpec, Volume};
+use k8s_openapi::api::core::v1::{Container, PodSpec, Volume, VolumeMount};
 use quorate_model::snapshot::Sign;
 
 use super::mentions::words;
@@ -27,6 +27,44 @@ const PROXY_WORDS: [&str; 8] = [
     "balancer", "bouncer", "gateway", "pool", "proxy", "relay", "router", "tunnel",
 ];
 
+/// The last parts of the names of images.
+const DATABASE_IMAGES: [&str; 16] = [
+    "cassandra",
+    "clickhouse",
+    "clickhouse-server",
+    "cockroach",
+    "couchdb",
+    "influxdb",
+    "mariadb",
+    "mongo",
+    "mongodb",
+    "mysql",
+    "neo4j",
+    "pgvector",
+    "postgis",
+    "postgres",
+    "postgresql",
+    "timescaledb",
+];
+const SEARCH_IMAGES: [&str; 5] = [
+    "elasticsearch",
+    "meilisearch",
+    "opensearch",
+    "solr",
+    "typesense",
+];
+/// The words in the paths of the volumes that a database has beside its data.
+const BACKUP_WORDS: [&str; 5] = ["backup", "backups", "dump", "dumps", "initdb"];
+/// The endings of the paths at which databases keep their data.
+const DATA_PATHS: [&str; 5] = ["data", "data/db", "lib/mysql", "lib/postgresql", "pgdata"];
+/// The beginnings of the flags that only ingress controllers have.
+const INGRESS_FLAGS: [&str; 4] = [
+    "--controller-class",
+    "--ingress-class",
+    "--providers.kubernetes",
+    "--publish-service",
+];
+
 /// Returns the signs that do not depend on other objects.
 pub(super) fn of(name: &str, spec: &PodSpec) -> BTreeSet<Sign> {
     let any = |test: fn(&Container) -> bool| spec.containers.iter().any(test);
@@ -36,8 +74,18 @@ pub(super) fn of(name: &str, spec: &PodSpec) -> BTreeSet<Sign> {
     let signs = [
         (
             Sign::KeepsNothing,
-            !spec.volumes.iter().flatten().any(can_keep_data),
+            lasting_volumes(spec).all(|volume| is_beside_data(spec, volume)),
         ),
+        (Sign::HasVolatileDirectory, has_volatile_directory(spec)),
+        (
+            Sign::RunsDatabase,
+            any(|it| runs_server(it, &DATABASE_IMAGES)),
+        ),
+        (
+            Sign::RunsSearchEngine,
+            any(|it| runs_server(it, &SEARCH_IMAGES)),
+        ),
+        (Sign::ServesIngresses, any(serves_ingresses)),
         (Sign::ServesDirectory, any(serves_directory)),
         (Sign::NamesDataDirectory, any(names_data_directory)),
         (Sign::NamedAsProxy, is_named_as_proxy),
@@ -84,6 +132,65 @@ fn can_keep_data(volume: &Volume) -> bool {
             .host_path
             .as_ref()
             .is_some_and(|it| is_system_path(&it.path))
+}
+
+fn lasting_volumes(spec: &PodSpec) -> impl Iterator<Item = &Volume> {
+    spec.volumes.iter().flatten().filter(|it| can_keep_data(it))
+}
+
+/// Returns the paths at which a pod's containers mount a volume.
+pub(super) fn mount_paths<'a>(
+    spec: &'a PodSpec,
+    volume: &'a Volume,
+) -> impl Iterator<Item = &'a str> {
+    let mounts = spec
+        .containers
+        .iter()
+        .flat_map(|it| &it.volume_mounts)
+        .flatten();
+    mounts.filter_map(
+        |VolumeMount {
+             name, mount_path, ..
+         }| (*name == volume.name).then_some(mount_path.as_str()),
+    )
+}
+
+/// Returns whether a volume is mounted only for backups or logs.
+fn is_beside_data(spec: &PodSpec, volume: &Volume) -> bool {
+    let mut paths = mount_paths(spec, volume).peekable();
+    paths.peek().is_some()
+        && paths.all(|path| {
+            Path::new(path).starts_with("/var/log")
+                || words(path).any(|word| BACKUP_WORDS.contains(&word.as_str()))
+        })
+}
+
+fn has_volatile_directory(spec: &PodSpec) -> bool {
+    let is_data = |path: &str| DATA_PATHS.iter().any(|end| Path::new(path).ends_with(end));
+    let lasting = || lasting_volumes(spec).flat_map(|volume| mount_paths(spec, volume));
+    let volatile = spec.volumes.iter().flatten().filter(|it| is_ephemeral(it));
+    let mut paths = volatile.flat_map(|volume| mount_paths(spec, volume));
+    paths.any(|path| {
+        is_data(path) && !lasting().any(|it| is_data(it) || Path::new(it).starts_with(path))
+    })
+}
+
+/// Clients and backup jobs use a server's image too, but with another command and without a port.
+fn runs_server(container: &Container, images: &[&str]) -> bool {
+    let image = container.image.as_deref().unwrap_or_default();
+    let name = image
+        .rsplit('/')
+        .next()
+        .and_then(|it| it.split([':', '@']).next());
+    name.is_some_and(|name| images.contains(&name))
+        && (container.ports.iter().flatten().next().is_some()
+            || arguments(container)
+                .next()
+                .is_none_or(|it| it.starts_with('-')))
+}
+
+fn serves_ingresses(container: &Container) -> bool {
+    arguments(container).any(|word| INGRESS_FLAGS.iter().any(|flag| word.starts_with(flag)))
 }
 
 fn names_proxy(name: &str) -> bool {

@@ -375,7 +375,13 @@ fn with_calls(annotations: &Value) -> (Snapshot, crate::dependencies::Dependenci
     );
     let objects = Objects {
         pods: vec![pods::Reducer::new(&BTreeSet::new(), &names).reduce(parse(pod))],
-        config_maps: Some([settings::reduce_config_map(&map, &names)].into()),
+        config_maps: Some(
+            [(
+                full_name(&map),
+                settings::reduce_config_map(&map, true, &names),
+            )]
+            .into(),
+        ),
         services,
         ..Objects::default()
     };

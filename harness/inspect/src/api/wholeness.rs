@@ -12,6 +12,7 @@ use quorate_model::snapshot::{Snapshot, Unknown};
 use quorate_model::{Owner, OwnerKind};
 use serde::Deserialize;
 
+use super::applications::MissingServices;
 use super::pods::PodRecord;
 use super::{Dump, Objects, full_name};
 
@@ -25,7 +26,12 @@ const MIXED: &str = "the dump mixes objects from different times";
 
 impl Dump {
     /// Adds a gap to `snapshot` for each part that the dump lacks, and the notes about its files.
-    pub(crate) fn check_wholeness(&self, objects: &Objects, snapshot: &mut Snapshot) {
+    pub(crate) fn check_wholeness(
+        &self,
+        objects: &Objects,
+        missing: &MissingServices,
+        snapshot: &mut Snapshot,
+    ) {
         let mut audit = Audit {
             dump: self,
             objects,
@@ -41,7 +47,7 @@ impl Dump {
         audit.budgets();
         audit.endpoints();
         audit.needs_of_pods();
-        audit.services();
+        audit.services(missing);
         let Audit { gaps, notes, .. } = audit;
         snapshot.gaps.extend(gaps);
         snapshot.unknown.extend(notes);
@@ -342,7 +348,19 @@ impl<'a> Audit<'a> {
         );
     }
 
-    fn services(&mut self) {
+    fn services_of_stateful_sets(&self) -> impl Iterator<Item = String> {
+        self.dump
+            .of_kind("StatefulSet")
+            .filter_map(|((namespace, _), object)| {
+                let set: serde_json::Value = serde_json::from_str(&object.json).ok()?;
+                Some(format!(
+                    "{namespace}/{}",
+                    set["spec"]["serviceName"].as_str()?
+                ))
+            })
+    }
+
+    fn services(&mut self, missing: &MissingServices) {
         let snapshot = self.snapshot;
         if !self.dump.has("Service") && self.is_recorded() {
             let reason = "every cluster has some, but the dump has none";
@@ -354,9 +372,15 @@ impl<'a> Audit<'a> {
             .chain(snapshot.webhooks.values())
             .chain(snapshot.api_services.values());
         let absent = named.filter(|name| !name.is_empty() && !known.contains(name));
-        let absent: BTreeSet<String> = absent.cloned().collect();
+        let mut absent: BTreeSet<String> = absent.cloned().collect();
         // Real clusters refer to deleted Services. A Service that only the dump lacks leaves endpoints.
         if !self.dump.has("Endpoints") && !self.dump.has("EndpointSlice") {
+            absent.extend(missing.required.iter().cloned());
+            // StatefulSets often name a Service that never existed, but then nobody calls it.
+            absent.extend(
+                self.services_of_stateful_sets()
+                    .filter(|it| missing.mentioned.contains(it)),
+            );
             self.missing("Service", absent, INCOMPLETE);
         } else if !absent.is_empty() {
             let what = format!("the Services {}", abbreviated(&Vec::from_iter(absent)));

@@ -8,8 +8,16 @@ use super::ServiceSnapshot;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Sign {
-    /// Whatever the pod writes is deleted with it.
+    /// Whatever the pod writes is deleted with it, except for backups and logs.
     KeepsNothing,
+    /// The pod's data directory is deleted with it, although it may have another volume that is not.
+    HasVolatileDirectory,
+    /// A container runs the image of a database.
+    RunsDatabase,
+    /// A container runs the image of a search engine, whose index may be a copy of other data.
+    RunsSearchEngine,
+    /// The pod's arguments are those of an ingress controller.
+    ServesIngresses,
     /// The pod's command is to be the server of a directory.
     ServesDirectory,
     /// A setting or a mount is named as the directory for data.

@@ -84,6 +84,8 @@ impl CheckReport {
             nodes => format!("{} and {pods}", format_count(nodes, "node")),
         };
         match self.machines {
+            // A dump has no URL.
+            0 if self.api.is_empty() => format!("Read {objects}"),
             0 => format!("Read {objects} from {api}"),
             count => format!(
                 "Read {objects} from {api}, and {} over ssh",

@@ -12,6 +12,8 @@ use quorate_model::text::format_size;
 
 /// The limit for one file, before and after decompression.
 const MAX_BYTES: u64 = 2 << 30;
+/// The number of bytes that show whether a file with an unusual name is part of a dump.
+const HEAD_BYTES: u64 = 4096;
 const GZIP_SIGNATURE: &[u8] = b"\x1f\x8b";
 /// Other formats that users pass by mistake: the offset of a signature, the signature, and the cause.
 const OTHER_FORMATS: [(usize, &[u8], &str); 3] = [
@@ -62,6 +64,28 @@ pub(super) fn is_data(file: &Path) -> bool {
     let name = name.to_lowercase();
     let extension = name.trim_end_matches(".gz").rsplit('.').next();
     matches!(extension, Some("json" | "yaml" | "yml")) && !name.starts_with("._")
+}
+
+/// Returns whether a file starts like Kubernetes objects, whatever its name. Logs can quote them.
+pub(super) fn starts_like_dump(file: &Path) -> bool {
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    if !file.is_file() || name.split('.').any(|part| ["log", "logs"].contains(&part)) {
+        return false;
+    }
+    let read_head = || -> io::Result<Vec<u8>> {
+        let mut reader: Box<dyn Read> = Box::new(File::open(file)?);
+        if file.extension().is_some_and(|it| it == "gz") {
+            reader = Box::new(MultiGzDecoder::new(reader));
+        }
+        read_limited(reader.take(HEAD_BYTES))
+    };
+    let head = read_head().unwrap_or_default();
+    let head = String::from_utf8_lossy(&head);
+    let (head, _) = super::noise::remove(file, &head);
+    let head = head.replace(|c: char| !c.is_ascii_alphanumeric() && c != ':', "");
+    ["apiVersion:", "items:", "kind:", "metadata:"]
+        .iter()
+        .any(|key| head.starts_with(key))
 }
 
 /// Reads a file, or standard input for `-`, and decompresses gzip.

@@ -126,6 +126,77 @@ fn bundle_is_read_at_any_depth_and_every_other_file_is_named() {
 }
 
 #[test]
+fn file_of_a_directory_is_read_by_its_content_or_is_a_gap() {
+    let routes = Vec::from_iter(shop().0.into_iter().filter(|it| it["kind"] == "Ingress"));
+    let check = |name: &str, contents: &str| {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path();
+        write(
+            &root.join("all.json"),
+            list(&shop().without("Ingress", "").0).to_string(),
+        );
+        write(&root.join("pods-errors.json"), "[]");
+        write(&root.join("logs.txt"), r#"{"kind": "#);
+        write(&root.join(name), contents);
+        check_path(root, &[])
+    };
+    assert_whole(&check("ingresses.txt", &list(&routes).to_string()));
+    assert_whole(&check("ingresses", &yaml(&routes)));
+    for (name, contents) in [
+        ("ingresses.json", ""),
+        ("ingresses.yaml", "\n"),
+        (
+            "ingresses.json",
+            r#"{"kind": "Status", "status": "Failure", "code": 403}"#,
+        ),
+        ("ingress-errors.json", r#"["forbidden"]"#),
+    ] {
+        assert_eq!(check(name, contents).gaps(), [format!("dump:file:{name}")]);
+    }
+}
+
+#[test]
+fn bundle_may_write_empty_values_as_the_string_null() {
+    let ready = json!([{ "type": "Ready", "status": "True", "lastProbeTime": "null" }]);
+    let cluster = shop().patch("Pod", "", &json!({ "status": { "conditions": ready } }));
+    assert_whole(&check_text(yaml(&cluster.0)));
+    assert_whole(&check_text(
+        yaml(&shop().0) + "metadata:\n  continue: \"null\"\n",
+    ));
+}
+
+#[test]
+fn missing_service_with_a_full_name_is_a_gap_unless_endpoints_would_show_it() {
+    let host = "gone.shop.svc.cluster.local";
+    let alias = json!({ "spec": { "type": "ExternalName", "externalName": host } });
+    let login = json!({ "metadata": { "annotations": { "nginx.ingress.kubernetes.io/auth-url": format!("http://{host}/") } } });
+    let caller = || Cluster::of([app("shop/till", &["n1"]).env(&[("DB_HOST", host)])]);
+    let set = json!({ "spec": { "serviceName": "gone" } });
+    for (cluster, gaps) in [
+        (
+            shop().with(object("v1", "Service", "shop/alias", &alias)),
+            &["dump:service/shop/gone"][..],
+        ),
+        (
+            shop().patch("Ingress", "till", &login),
+            &["dump:service/shop/gone"],
+        ),
+        (
+            caller().with(object("apps/v1", "StatefulSet", "shop/gone", &set)),
+            &["dump:service/shop/gone"],
+        ),
+        (caller(), &[]),
+    ] {
+        let checked = cluster.check();
+        assert!(
+            checked.gaps().is_empty() && checked.notes().contains("shop/gone"),
+            "{checked:?}"
+        );
+        assert_eq!(cluster.without("Endpoints", "").check().gaps(), gaps);
+    }
+}
+
+#[test]
 fn ingress_of_an_old_api_version_keeps_its_backend() {
     let path = json!({ "backend": { "serviceName": "till", "servicePort": 80 } });
     let rules = json!([{ "host": "till.example", "http": { "paths": [path] } }]);
@@ -170,6 +241,7 @@ fn dump_without_running_pods_fails_whatever_is_accepted() {
     for cluster in [
         shop().without("Pod", ""),
         shop().patch("Pod", "", &finished),
+        shop().patch("Pod", "", &json!({ "spec": { "priority": "high" } })),
     ] {
         let file = directory.path().join("dump.json");
         write(&file, list(&cluster.0).to_string());

@@ -74,6 +74,7 @@ fn site_needs_its_authentication_service() {
     ));
     for annotation in [
         json!({ "nginx.ingress.kubernetes.io/auth-url": url }),
+        json!({ "haproxy-ingress.github.io/auth-url": "svc://edge/porter:80/verify" }),
         json!({ "traefik.ingress.kubernetes.io/router.middlewares": "edge-login@kubernetescrd" }),
     ] {
         let checked = cluster
@@ -110,6 +111,119 @@ fn site_needs_its_authentication_service() {
         .patch("Ingress", "till", &public)
         .check();
     assert!(checked.headlines("critical")[0].contains("porter.example and till.example are down"));
+}
+
+#[test]
+fn global_authentication_applies_to_the_sites_of_its_controller() {
+    let data = json!({ "data": { "global-auth-url": "http://porter.edge.svc/verify" } });
+    let container = json!({ "name": "main", "args": ["--configmap=$(POD_NAMESPACE)/options"] });
+    for (map, is_enabled, expected) in [
+        ("edge/options", "true", &[DOWN][..]),
+        ("edge/options", "false", &[]),
+        ("edge/other", "true", &[]),
+    ] {
+        let annotation = json!({ "nginx.ingress.kubernetes.io/enable-global-auth": is_enabled });
+        let cluster = shop([till(), app("edge/porter", &["n1"])])
+            .patch(
+                "Pod",
+                "door",
+                &json!({ "spec": { "containers": [container] } }),
+            )
+            .patch("Ingress", "till", &annotations(&annotation))
+            .with(object("v1", "ConfigMap", map, &data));
+        assert_eq!(cluster.check().headlines("critical"), expected, "{map}");
+    }
+}
+
+#[test]
+fn mounted_secret_is_named_until_the_calls_are_declared() {
+    let mounting = |secret: &str| {
+        let volume = json!({ "name": "conf", "secret": { "secretName": secret } });
+        till()
+            .container(&json!({ "volumeMounts": [{ "name": "conf", "mountPath": "/etc/till" }] }))
+            .pod(&json!({ "spec": { "volumes": [volume] } }))
+    };
+    let needs = annotations(&json!({ "quorate/needs": "ledger" }));
+    for (site, is_named) in [
+        (mounting("settings"), true),
+        (mounting("till-tls"), false),
+        (mounting("settings").pod(&needs), false),
+        (
+            till().container(&from_secret("PAYMENT_URL")).pod(&needs),
+            false,
+        ),
+    ] {
+        let notes = shop([site, ledger()]).check().notes();
+        assert_eq!(notes.contains("quorate/needs"), is_named, "{notes}");
+    }
+}
+
+#[test]
+fn call_to_a_database_is_not_telemetry() {
+    for (variable, value, port, expected) in [
+        ("LOG_DB_HOST", "ledger", 5432, &[MAY_STAY_DOWN][..]),
+        (
+            "METRICS_URL",
+            "postgres://me@ledger:5433/a",
+            5433,
+            &[MAY_STAY_DOWN],
+        ),
+        ("METRICS_URL", "http://ledger:9187", 5432, &[]),
+        ("NO_PROXY", "ledger.shop.svc", 5432, &[]),
+    ] {
+        let checked = shop([till().env(&[(variable, value)]), ledger().port(port)]).check();
+        assert_eq!(checked.headlines("critical"), expected, "{value}");
+    }
+}
+
+/// Returns a database with a claim at `claimed`, and an emptyDir at its data directory.
+fn with_claim_at(claimed: &str) -> App {
+    let claim = json!({ "name": "data", "persistentVolumeClaim": { "claimName": "store-0" } });
+    let mounts = json!([
+        { "name": "data", "mountPath": claimed },
+        { "name": "scratch", "mountPath": "/var/lib/postgresql/data" },
+    ]);
+    app("shop/store", &["n1"])
+        .database()
+        .kind("Deployment")
+        .container(&json!({ "volumeMounts": mounts }))
+        .pod(&json!({ "spec": { "volumes": [claim, { "name": "scratch", "emptyDir": {} }] } }))
+}
+
+#[test]
+fn uncertain_loss_of_data_is_a_warning() {
+    let pair = || app("shop/store", &["n1", "n2"]).port(5432);
+    let search = json!({ "image": "registry.example/elasticsearch:8" });
+    for (app, is_reported) in [
+        (with_claim_at("/mnt/disk"), true),
+        (with_claim_at("/var/lib/postgresql/data/pgdata"), false),
+        (
+            app("shop/store", &["n1"]).port(9200).container(&search),
+            true,
+        ),
+        (pair(), true),
+        (pair().env(&[("PEERS", "store:5432")]), false),
+    ] {
+        let checked = Cluster::of([app]).check();
+        let warnings = checked.headlines("warning").join("\n");
+        assert_eq!(
+            warnings.contains("may lose its data"),
+            is_reported,
+            "{warnings}"
+        );
+        assert_eq!(checked.code, 0);
+    }
+}
+
+#[test]
+fn stateless_pod_has_no_standby() {
+    for role in ["web", "primary"] {
+        let site =
+            app("shop/till", &["n1", "n2"]).service(&json!({ "selector": { "role": role } }));
+        let labels = json!({ "metadata": { "labels": { "role": role } } });
+        let checked = shop([site]).patch("Pod", "till-0", &labels).check();
+        assert_eq!(checked.headlines("critical"), [DOWN]);
+    }
 }
 
 #[test]
@@ -229,6 +343,10 @@ fn database_without_a_volume_loses_its_data() {
         store(&["n1"]).port(3306),
         store(&["n1", "n1"]).port(5432).pod(&clock),
         store(&["n1"])
+            .port(5433)
+            .container(&json!({ "image": "postgres:16" })),
+        with_claim_at("/backup"),
+        store(&["n1"])
             .port(9000)
             .container(&json!({ "args": ["server", "/files"] })),
     ] {
@@ -240,6 +358,7 @@ fn database_without_a_volume_loses_its_data() {
     }
     for app in [
         store(&["n1"]).port(6379),
+        store(&["n1"]).container(&json!({ "image": "postgres:16", "args": ["sleep", "1d"] })),
         store(&["n1", "n2"]).port(3306),
         store(&["n1"]).database(),
         store(&["n1"])
@@ -299,12 +418,20 @@ fn with_selected_pod(label: &str, value: &str, site: App) -> Cluster {
 
 #[test]
 fn service_that_loses_all_its_pods_is_down_although_their_owner_has_others() {
-    let checked =
-        with_selected_pod("statefulset.kubernetes.io/pod-name", "ledger-0", till()).check();
-    assert_eq!(
-        checked.headlines("critical"),
-        ["If n1 fails, till.example is down until someone acts"]
-    );
+    for (label, value) in [
+        ("statefulset.kubernetes.io/pod-name", "ledger-0"),
+        ("role", "reports"),
+    ] {
+        let checked = with_selected_pod(label, value, till()).check();
+        assert_eq!(
+            checked.headlines("critical"),
+            ["If n1 fails, till.example is down until someone acts"]
+        );
+        assert_eq!(
+            checked.ids("critical"),
+            ["not-spread:statefulset/shop/ledger:shop/ledger"]
+        );
+    }
 }
 
 #[test]
@@ -461,6 +588,10 @@ fn more_replicas_are_advised_outright_only_where_they_are_safe() {
     let single = || app("shop/one", &["n1"]);
     for (app, is_safe) in [
         (single(), false),
+        (
+            single().container(&json!({ "args": ["--publish-service=shop/one"] })),
+            true,
+        ),
         (
             single().container(&json!({ "args": ["--leader-elect=false"] })),
             false,

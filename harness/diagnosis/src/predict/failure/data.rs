@@ -11,28 +11,46 @@ use crate::remedy;
 use crate::role::Role;
 use crate::text::application;
 
-/// Returns the finding for a workload that loses all its pods, if they have the only copy of data.
+/// Returns the finding for a workload that loses pods which may have the only copy of data.
 /// `is_used` says whether the workload has a known caller or site.
 pub(super) fn lost(loss: &Loss<'_>, workload: &Workload<'_>, is_used: bool) -> Option<Prediction> {
     let pod = workload.ready.first()?;
-    if !pod.signs.contains(&Sign::KeepsNothing)
+    let has = |sign| pod.signs.contains(&sign);
+    let keeps_nothing = has(Sign::KeepsNothing);
+    if !keeps_nothing && !has(Sign::HasVolatileDirectory)
         || workload.owner.kind == OwnerKind::DaemonSet
-        || !workload.ready.iter().all(|pod| loss.hits(pod))
-        || has_copy_elsewhere(loss, pod)
     {
         return None;
     }
-    let (severity, concern, outcome) = match loss.index.roles.of(pod) {
-        Role::Store(Storage::Database) => {
+    let role = loss.index.roles.of(pod);
+    let is_whole = workload.ready.iter().all(|pod| loss.hits(pod));
+    // The pods of a Deployment have no identity, so they replicate only if a setting says how.
+    let has_separate_data = role == Role::Store(Storage::Database)
+        && workload.owner.kind.is_stateless()
+        && !has(Sign::NamesPeers)
+        && loss.domain.label.is_none()
+        && workload.ready.iter().any(|pod| loss.hits(pod));
+    if !is_whole && !has_separate_data || has_copy_elsewhere(loss, pod) {
+        return None;
+    }
+    let possible = (Severity::Warning, Concern::Service, "may lose its data");
+    let (severity, concern, outcome) = match role {
+        Role::Store(Storage::Database) if is_whole && keeps_nothing => {
             (Severity::Critical, Concern::DataLoss, "loses all its data")
         }
-        Role::Store(Storage::Queue) if is_used => {
+        Role::Store(Storage::Database) => possible,
+        Role::Unknown if has(Sign::RunsSearchEngine) => possible,
+        _ if !is_used || !keeps_nothing => return None,
+        Role::Store(Storage::Queue) => {
             (Severity::Warning, Concern::Service, "may lose its messages")
         }
-        Role::Unknown if is_used && pod.signs.contains(&Sign::NamesDataDirectory) => {
-            (Severity::Warning, Concern::Service, "may lose its data")
-        }
+        Role::Unknown if has(Sign::NamesDataDirectory) => possible,
         _ => return None,
+    };
+    let cause = if remedy::has_data(pod) {
+        "its persistent volume is not mounted at its data directory"
+    } else {
+        "it has no persistent volume, so a new pod starts empty"
     };
     let name = application(workload.owner);
     let finding = Prediction::new(
@@ -43,7 +61,10 @@ pub(super) fn lost(loss: &Loss<'_>, workload: &Workload<'_>, is_used: bool) -> O
     )
     .when(loss.trigger(), &loss.domain.nodes)
     .concern(concern, Vec::new())
-    .evidence(["it has no persistent volume, so a new pod starts empty"]);
+    .evidence([cause])
+    .evidence(
+        (!is_whole).then_some("no setting shows that its pods copy their data to each other"),
+    );
     Some(finding.fix(remedy::add_volume(loss.places())))
 }
 
@@ -64,7 +85,7 @@ fn has_copy_elsewhere(loss: &Loss<'_>, pod: &PodSnapshot) -> bool {
                     .iter()
                     .any(|it| protocol(it).is_some() && protocol(it) == protocol(name))
         };
-        peers.any(|peer| !loss.hits(peer))
+        peers.any(|peer| peer.owner != pod.owner && !loss.hits(peer))
             || callers
                 .flat_map(|it| &it.ready)
                 .any(|other| !loss.hits(other) && is_replica(other))

@@ -31,6 +31,8 @@ pub(super) fn of_loss(loss: &Loss<'_>) -> Vec<Prediction> {
         let causes = causes.remove(owner).unwrap_or_default();
         if lost.len() == workload.ready.len() || !causes.is_empty() {
             findings.extend(Outage::new(loss, workload, &causes).findings());
+        } else {
+            findings.extend(data::lost(loss, workload, false));
         }
     }
     findings
@@ -120,6 +122,12 @@ impl<'a> Outage<'a> {
             .all(|pod| pod.node == self.pod.node)
     }
 
+    /// Returns the first Service that loses all its pods, if the workload has others.
+    fn stranded_service(&self) -> Option<&'a str> {
+        let has_others = self.loss.by_owner[self.workload.owner].len() < self.workload.ready.len();
+        self.services.iter().copied().min().filter(|_| has_others)
+    }
+
     fn has_targets(&self) -> bool {
         self.reach.first().is_some()
     }
@@ -191,6 +199,7 @@ impl<'a> Outage<'a> {
         .evidence(self.served_apis())
         .fix(fix);
         finding.phases = phases;
+        finding.service = self.stranded_service().map(str::to_owned);
         let callers = self
             .services
             .iter()
@@ -321,7 +330,10 @@ impl<'a> Outage<'a> {
     }
 
     fn summary(&self, seconds: Option<u64>) -> String {
-        let name = application(self.workload.owner);
+        let name = match self.stranded_service() {
+            Some(service) => format!("Service {service}"),
+            None => application(self.workload.owner),
+        };
         let names = if self.names_sites() {
             self.reach.names()
         } else {
@@ -338,6 +350,13 @@ impl<'a> Outage<'a> {
 
     fn placement(&self) -> String {
         let Self { loss, workload, .. } = self;
+        if let Some(service) = self.stranded_service() {
+            return format!(
+                "Service {service} selects only the pods of {} at {}",
+                application(workload.owner),
+                loss.domain
+            );
+        }
         if loss.by_owner[workload.owner].len() < workload.ready.len() {
             return format!(
                 "{} receives requests only at {}",

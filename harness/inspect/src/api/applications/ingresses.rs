@@ -23,8 +23,15 @@ const RELEASE_LABELS: [&str; 2] = ["app.kubernetes.io/name", "app.kubernetes.io/
 /// The API groups of the Middleware objects that an annotation can attach to an Ingress.
 const MIDDLEWARE_GROUPS: [&str; 2] = ["traefik.io", "traefik.containo.us"];
 
-pub(super) async fn describe(api: &ApiServers, objects: &Objects, snapshot: &mut Snapshot) {
+/// Returns the authentication Services that do not exist.
+pub(super) async fn describe(
+    api: &ApiServers,
+    objects: &Objects,
+    snapshot: &mut Snapshot,
+) -> BTreeSet<String> {
     add_controllers(api, objects, snapshot).await;
+    let global_urls = global_auth_urls(objects, snapshot);
+    let mut missing = BTreeSet::new();
     let middlewares = list_middlewares(api, objects).await;
     let names = ServiceNames::new(&objects.services);
     let mut unknown = BTreeSet::new();
@@ -33,10 +40,17 @@ pub(super) async fn describe(api: &ApiServers, objects: &Objects, snapshot: &mut
         let entry = entry(ingress);
         let mut urls = Vec::new();
         let mut retries = false;
+        let mut global_url = global_urls.get(&entry).copied();
         for (key, value) in ingress.annotations() {
             urls.extend(key.ends_with("/auth-url").then_some(value.as_str()));
             retries |= signs::mentions_retries(key) && value != "off";
+            if key.ends_with("/auth-url")
+                || key.ends_with("/enable-global-auth") && value == "false"
+            {
+                global_url = None;
+            }
         }
+        urls.extend(global_url);
         for name in middleware_names(ingress) {
             let Some(spec) = middlewares.get(name) else {
                 unknown.insert(name);
@@ -45,10 +59,12 @@ pub(super) async fn describe(api: &ApiServers, objects: &Objects, snapshot: &mut
             urls.extend(spec["forwardAuth"]["address"].as_str());
             retries |= !spec["retry"].is_null();
         }
-        let services = urls
-            .into_iter()
-            .flat_map(|url| services_at(url, &entry, &names, snapshot));
-        let services = Vec::from_iter(services);
+        let mut services = Vec::new();
+        for url in urls {
+            let url = with_host_name(url, entry.namespace());
+            services.extend(services_at(&url, &entry, &names, snapshot));
+            missing.extend(names.missing(&url));
+        }
         settings.insert(entry, (services, retries));
     }
     for route in &mut snapshot.routes {
@@ -64,6 +80,48 @@ pub(super) async fn describe(api: &ApiServers, objects: &Objects, snapshot: &mut
             .unknown
             .push(Unknown::new(what, "Quorate could not read them"));
     }
+    missing
+}
+
+/// Returns the URL that the controller of each Ingress has in its own ConfigMap, if any.
+fn global_auth_urls<'a>(
+    objects: &'a Objects,
+    snapshot: &Snapshot,
+) -> BTreeMap<EntryPoint, &'a str> {
+    let mut urls = BTreeMap::new();
+    let maps = objects.config_maps.as_ref();
+    let Some(maps) = maps.filter(|all| all.values().any(|map| map.auth_url.is_some())) else {
+        return urls;
+    };
+    let pods = objects.pods.iter().zip(&snapshot.pods);
+    let controllers = Vec::from_iter(pods.filter_map(|(record, pod)| {
+        // Charts name the ConfigMap after the workload.
+        let stated = record.settings.controller_config.as_ref();
+        let name = stated.or(pod.owner.as_ref().map(|owner| &owner.name))?;
+        let map = maps.get(&format!("{}/{name}", record.namespace))?;
+        Some((pod, map.auth_url.as_deref()?))
+    }));
+    let listeners = snapshot.node_listeners();
+    for site in snapshot.sites() {
+        let serves = |pod: &PodSnapshot| {
+            site.controller.iter().any(|it| pod.services.contains(it))
+                || listeners.of(&site).iter().any(|it| it.name == pod.name)
+        };
+        if let Some((_, url)) = controllers.iter().find(|(pod, _)| serves(pod)) {
+            urls.insert(site.entry.clone(), *url);
+        }
+    }
+    urls
+}
+
+/// Turns `svc://[NAMESPACE/]NAME:PORT` into a URL with the Service's host name.
+fn with_host_name(url: &str, namespace: &str) -> String {
+    let Some(("svc" | "service", rest)) = url.split_once("://") else {
+        return url.to_owned();
+    };
+    let service = rest.split(':').next().unwrap_or_default();
+    let (namespace, name) = service.split_once('/').unwrap_or((namespace, service));
+    format!("http://{name}.{namespace}.svc")
 }
 
 fn entry(ingress: &Ingress) -> EntryPoint {

@@ -72,6 +72,7 @@ pub(super) fn infer_calls(objects: &Objects, snapshot: &mut Snapshot) {
     let mut known: HashSet<_> = known.map(|call| (&call.workload, &call.service)).collect();
     let mut calls = Vec::new();
     let mut unseen = BTreeSet::new();
+    let mut with_files = BTreeSet::new();
     let mut visited = HashSet::new();
     for (record, pod) in pods() {
         let Some(owner) = pod.owner.as_ref().filter(|owner| visited.insert(*owner)) else {
@@ -81,6 +82,12 @@ pub(super) fn infer_calls(objects: &Objects, snapshot: &mut Snapshot) {
         if nearby.is_some_and(|all| all.contains_key(owner)) {
             continue;
         }
+        // The annotation is the answer to the note.
+        let is_declared =
+            (record.settings.calls.iter()).any(|(.., evidence)| *evidence == Evidence::Declared);
+        if !is_declared && !pod.services.is_empty() && record.settings.mounts_secret {
+            with_files.insert(owner.qualified_name());
+        }
         for secret in record
             .settings
             .secrets
@@ -88,8 +95,10 @@ pub(super) fn infer_calls(objects: &Objects, snapshot: &mut Snapshot) {
             .filter(|it| it.may_hold_address)
         {
             let Some((store, evidence)) = nearby.and_then(|all| store_behind(secret, all)) else {
-                let place = secret.variable.as_deref().unwrap_or("envFrom");
-                unseen.insert(format!("{} (`{place}`)", owner.qualified_name()));
+                if !is_declared {
+                    let place = secret.variable.as_deref().unwrap_or("envFrom");
+                    unseen.insert(format!("{} (`{place}`)", owner.qualified_name()));
+                }
                 continue;
             };
             let service = &store.service.name;
@@ -103,12 +112,14 @@ pub(super) fn infer_calls(objects: &Objects, snapshot: &mut Snapshot) {
         }
     }
     snapshot.dependencies.extend(calls);
-    if !unseen.is_empty() {
-        let names = abbreviated(&Vec::from_iter(unseen));
-        snapshot.unknown.push(Unknown::new(
-            format!("the addresses that {names} may take from Secrets"),
-            "list the Services in the annotation `quorate/needs`",
-        ));
+    for (names, source) in [(unseen, "Secrets"), (with_files, "mounted Secrets")] {
+        if !names.is_empty() {
+            let names = abbreviated(&Vec::from_iter(names));
+            snapshot.unknown.push(Unknown::new(
+                format!("the addresses that {names} may take from {source}"),
+                "list the Services in the annotation `quorate/needs`",
+            ));
+        }
     }
 }
 

@@ -10,7 +10,7 @@ use crate::api::mentions::ServiceNames;
 use crate::api::{Objects, full_name};
 
 /// Parts of the labels that an application or its operator moves to another pod in a failover.
-const ROLE_WORDS: [&str; 6] = ["active", "leader", "master", "primary", "role", "writ"];
+const ROLE_WORDS: [&str; 5] = ["active", "leader", "master", "primary", "writ"];
 
 pub(super) fn describe(objects: &Objects, snapshot: &mut Snapshot) {
     let names = ServiceNames::new(&objects.services);
