@@ -71,6 +71,20 @@ impl AppClients {
     /// Starts a client, unless it is already running. Does nothing for clients that must wait for
     /// the workload: application writers and readers, journeys, and those of [sites](Self::start_site).
     pub fn start(&self, app: &ClientId) -> Result<(), AccessError> {
+        self.start_with(app, Vec::new())
+    }
+
+    /// Restarts the client of a URL, so that a request succeeds only if `backends` answer too.
+    pub fn restart(
+        &self,
+        app: &ClientId,
+        backends: Vec<ReachedBackend>,
+    ) -> Result<(), AccessError> {
+        lock(&self.tasks).remove(app);
+        self.start_with(app, backends)
+    }
+
+    fn start_with(&self, app: &ClientId, backends: Vec<ReachedBackend>) -> Result<(), AccessError> {
         let Some(probe) = app.probe() else {
             return Ok(());
         };
@@ -82,6 +96,7 @@ impl AppClients {
         let probe = self.admit_probe(app, &probe)?;
         let sampler = Sampler {
             relay: self.relay(app),
+            backends: BackendCheck::new(&self.inside, backends),
             ..Sampler::new(app, probe, &self.context)
         };
         let task = match app {
@@ -121,6 +136,20 @@ impl AppClients {
                 body: Vec::new(),
             }),
         }
+    }
+
+    /// Sends one request from the host to a probe's URL without recording it, and returns the status.
+    pub async fn try_url(&self, probe: &Probe) -> Result<u16, NoAnswer> {
+        let build = || -> Result<Request, AccessError> {
+            let probe = self.admit_probe(&ClientId::Probe(probe.clone()), probe)?;
+            self.request(&Sampler::new(
+                &ClientId::Probe(probe.clone()),
+                probe,
+                &self.context,
+            ))
+        };
+        let request = build().map_err(|error| NoAnswer::own(&error))?;
+        answer_within(ANSWER_TIMEOUT, request.send(&mut None)).await
     }
 
     /// Connects to a site, and returns what its server sends by itself within `time`.

@@ -109,6 +109,7 @@ impl ClusterBackend for RealBackend<'_> {
             apps,
             clients.collect(),
             std::slice::from_ref(step),
+            false,
         )
         .await
     }

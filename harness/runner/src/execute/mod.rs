@@ -163,7 +163,7 @@ async fn set_up(backend: &RealBackend<'_>) -> Result<()> {
         let scenario = &testbed.scenario;
         let apps = backend.observers.clients();
         let steps = scenario.planned_steps();
-        sites::start(testbed, apps, scenario.required_clients(), steps).await?;
+        sites::start(testbed, apps, scenario.required_clients(), steps, true).await?;
         let RealBackend {
             observers,
             entrances,

@@ -8,12 +8,12 @@ use quorate_model::event::EventKind;
 use quorate_model::gap::{self, Gap};
 use quorate_model::problem::Problem;
 use quorate_model::snapshot::Snapshot;
-use quorate_model::{Destination, EntryKind, SiteAddress};
+use quorate_model::{ClientId, Destination, EntryKind, SiteAddress};
 use quorate_observers::probe::{AppClients, ReachedBackend, Response, UsualResponse};
 use tokio::time::{Instant, sleep};
 
 use super::approach::Approach;
-use super::coverage::Coverage;
+use super::coverage::{Coverage, Weakness};
 use super::discovery::{Discovered, discover};
 use super::doubt::Doubt;
 use super::harm::Fragile;
@@ -31,7 +31,7 @@ const GREETING_TIME: Duration = Duration::from_secs(1);
 const SLOW_GREETING_TIME: Duration = Duration::from_secs(12);
 
 /// Starts a client for each site that works now, and records a gap for each of the others.
-pub(super) async fn start(examiner: &Examiner<'_>) -> Result<(), Problem> {
+pub(super) async fn start(examiner: &Examiner<'_>, deflected: &[ClientId]) -> Result<(), Problem> {
     let testbed = examiner.testbed;
     let snapshot = await_addresses(testbed).await?;
     let discovery = discover(&snapshot, &testbed.scenario.sites);
@@ -39,12 +39,18 @@ pub(super) async fn start(examiner: &Examiner<'_>) -> Result<(), Problem> {
     if let Some(problem) = discovery.unknown_name {
         return Err(problem);
     }
-    let attempts = discovery.sites.iter().map(async |found| {
-        let doubt = start_one(examiner, &snapshot, found).await.err()?;
-        Some((found, doubt))
-    });
-    let doubts = Vec::from_iter(join_all(attempts).await.into_iter().flatten());
-    let coverage = Coverage::of(&testbed.scenario, &snapshot, &discovery, &doubts);
+    let attempts = discovery.sites.iter();
+    let attempts = attempts.map(async |found| (found, start_one(examiner, &snapshot, found).await));
+    let mut doubts = Vec::new();
+    let mut weaknesses = Vec::new();
+    for (found, started) in join_all(attempts).await {
+        match started {
+            Ok(weakness) => weaknesses.extend(weakness.map(|weakness| (found, weakness))),
+            Err(doubt) => doubts.push((found, doubt)),
+        }
+    }
+    let mut coverage = Coverage::of(&testbed.scenario, &snapshot, &discovery, &doubts, deflected);
+    coverage.notes.extend(Weakness::notes(&weaknesses));
     if doubts.len() == discovery.sites.len() && coverage.stand_ins.is_empty() {
         return Err(nothing_to_probe(&coverage));
     }
@@ -77,7 +83,7 @@ pub(crate) fn nothing_to_probe(coverage: &Coverage) -> Problem {
             ),
             notes => Problem::new(
                 format!("no site is left to probe: {}", notes.join("; ")),
-                "select a site with a TCP port, or run `kill-each-master`",
+                "change `include` or `exclude` so that a route or a TCP port is left, or run `kill-each-master`",
             ),
         };
     };
@@ -112,7 +118,7 @@ async fn start_one(
     examiner: &Examiner<'_>,
     snapshot: &Snapshot,
     found: &Discovered,
-) -> Result<(), Doubt> {
+) -> Result<Option<Weakness>, Doubt> {
     if let Approach::Avoid(server) = found.approach {
         return Err(Doubt::Fragile(server));
     }
@@ -122,9 +128,13 @@ async fn start_one(
     let is_http = speaks_http(examiner, found).await?;
     let mut usual = None;
     let mut backends = Vec::new();
+    let mut weakness = Some(Weakness::OnlyConnects);
     if is_http {
         let examine = async || examine(examiner, snapshot, found).await;
-        let (response, reached) = retry(examiner.testbed, TIMEOUT, examine).await?;
+        let (mut response, reached) = retry(examiner.testbed, TIMEOUT, examine).await?;
+        let is_their_page = |page: &mut Response| reached.iter().any(|it| it.usual == *page);
+        let shared_page = response.unrouted.take_if(is_their_page);
+        weakness = shared_page.map(|_| Weakness::SameNotFound);
         usual = Some(response);
         backends = reached;
     }
@@ -132,7 +142,8 @@ async fn start_one(
     let started = examiner
         .apps
         .start_site(&found.probe(is_http), &site, usual, backends);
-    started.map_err(down)
+    started.map_err(down)?;
+    Ok(weakness)
 }
 
 fn down(error: impl Display) -> Doubt {
@@ -203,7 +214,6 @@ async fn examine(
         if !backends.as_ref().is_ok_and(is_their_page) {
             return Err(Doubt::Unrouted);
         }
-        usual.unrouted = None;
     }
     Ok((usual, backends.map_err(Doubt::Hidden)?))
 }

@@ -26,7 +26,7 @@ impl Approach {
     pub(super) fn to_port(port: &ServicePort) -> Self {
         if port.is_mysql {
             Self::Avoid(Fragile::MySql)
-        } else if port.is_database {
+        } else if port.is_database || is_ssh(port) {
             Self::Connect
         } else if port.scheme == Scheme::Http {
             Self::Get
@@ -56,6 +56,12 @@ impl Approach {
         }
         approach
     }
+}
+
+/// Only its greeting tells whether the server of such a port is OpenSSH.
+pub(super) fn is_ssh(port: &ServicePort) -> bool {
+    let mut words = port.name.iter().flat_map(|name| name.split('-'));
+    port.scheme == Scheme::Tcp && (port.port == 22 || words.any(|word| word == "ssh"))
 }
 
 /// Returns what distinguishes the backends of one route from those of another.
@@ -96,7 +102,7 @@ fn receives_get_of(other: &Site, site: &Site) -> bool {
 }
 
 /// Orders the routes that match one request as the Gateway API does. The greatest one wins.
-fn precedence(site: &Site) -> impl Ord {
+pub(super) fn precedence(site: &Site) -> impl Ord + use<> {
     let host = site
         .host
         .as_ref()

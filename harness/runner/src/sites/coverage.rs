@@ -12,6 +12,9 @@ use super::discovery::{Discovered, Discovery, port_number, target};
 use super::doubt::Doubt;
 use super::select;
 
+/// How many objects the note about `include` and `exclude` names.
+const MAX_LISTED: usize = 3;
+
 /// What becomes of the sites without a probe of their own.
 #[derive(Default)]
 pub(crate) struct Coverage {
@@ -21,17 +24,53 @@ pub(crate) struct Coverage {
     pub(crate) notes: Vec<String>,
 }
 
+/// What the probe of a site cannot prove.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Weakness {
+    /// The backend's usual 404 is the same as the ingress controller's own.
+    SameNotFound,
+    OnlyConnects,
+}
+
+impl Weakness {
+    /// Returns one note for each kind.
+    pub(super) fn notes(sites: &[(&Discovered, Self)]) -> Vec<String> {
+        let kinds = [
+            (
+                Self::SameNotFound,
+                "these routes answer with the same 404 as their ingress controller, which may have rejected them",
+            ),
+            (
+                Self::OnlyConnects,
+                "these ports were tested only by TCP connections, which a frozen server still accepts",
+            ),
+        ];
+        let note = |(kind, text)| {
+            let of_kind = sites.iter().filter(|(_, weakness)| *weakness == kind);
+            let names = Vec::from_iter(of_kind.map(|(it, _)| it.gap_id.trim_prefix("site:")));
+            (!names.is_empty()).then(|| format!("{text}: {}", names.join(", ")))
+        };
+        kinds.into_iter().filter_map(note).collect()
+    }
+}
+
 impl Coverage {
+    /// `deflected` are the clients whose usual status turned out not to be a 2xx.
     pub(crate) fn of(
         scenario: &Scenario,
         snapshot: &Snapshot,
         discovery: &Discovery,
         doubts: &[(&Discovered, Doubt)],
+        deflected: &[ClientId],
     ) -> Self {
         let mut coverage = Self {
             gaps: snapshot.gaps.clone(),
             notes: notes(discovery),
             ..Self::default()
+        };
+        let may_stand_in = |client: &ClientId| {
+            let status = client.probe().and_then(|probe| probe.exchange?.status);
+            status.is_none_or(|status| status < 300) && !deflected.contains(client)
         };
         for route in &discovery.foreign_routes {
             let mut gap = route.gap();
@@ -40,11 +79,14 @@ impl Coverage {
                     "add an `http` or `journey` invariant with a `url` for {}",
                     route.hosts.join(" and for ")
                 );
+            } else if route.kind.contains("TCP") {
+                gap.fix = "test its port with a `tcp` invariant, or its database with a client under `clients`, and accept this gap".to_owned();
             }
-            coverage.add(of_foreign_route(scenario, route), gap);
+            coverage.add(of_foreign_route(scenario, route, may_stand_in), gap);
         }
         for (found, doubt) in doubts {
-            let clients = of_site(scenario, snapshot, &found.site, doubt);
+            let mut clients = of_site(scenario, snapshot, &found.site, doubt);
+            clients.retain(may_stand_in);
             coverage.add(clients, doubt.gap(&found.gap_id, &found.site));
         }
         coverage
@@ -72,7 +114,11 @@ fn notes(discovery: &Discovery) -> Vec<String> {
             ports.join(", ")
         ));
     }
-    let left_out = Vec::from_iter(discovery.left_out.iter().cloned());
+    let mut left_out = Vec::from_iter(discovery.left_out.iter().cloned());
+    if left_out.len() > MAX_LISTED + 1 {
+        let others = left_out.drain(MAX_LISTED..).count();
+        left_out.push(format!("and {others} other objects"));
+    }
     if !left_out.is_empty() {
         notes.push(format!(
             "the scenario leaves out sites of {}",
@@ -133,8 +179,15 @@ fn is_more_than_a_get(client: &ClientId) -> bool {
 }
 
 /// Returns the clients of a route's host names, if each has one.
-fn of_foreign_route(scenario: &Scenario, route: &ForeignRoute) -> Vec<ClientId> {
-    let each = Vec::from_iter(route.hosts.iter().map(|host| of_host(scenario, host)));
+fn of_foreign_route(
+    scenario: &Scenario,
+    route: &ForeignRoute,
+    may_stand_in: impl Fn(&ClientId) -> bool,
+) -> Vec<ClientId> {
+    let mut each = Vec::from_iter(route.hosts.iter().map(|host| of_host(scenario, host)));
+    for clients in &mut each {
+        clients.retain(&may_stand_in);
+    }
     if each.iter().any(Vec::is_empty) {
         return Vec::new();
     }

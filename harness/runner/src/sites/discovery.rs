@@ -260,6 +260,12 @@ fn names(site: &Site) -> Vec<String> {
     if let Some(host) = &site.host {
         names.push(host.clone());
         names.push(format!("{host}{}", site.written_path()));
+        // A path also names the routes below it, with or without a final slash.
+        let path = format!("{}/", site.path.trim_end_matches('/'));
+        for (index, _) in path.match_indices('/') {
+            names.push(format!("{host}{}", &path[..index]));
+            names.push(format!("{host}{}", &path[..=index]));
+        }
     }
     names
 }
@@ -291,7 +297,7 @@ pub(crate) fn port_number(site: &Site) -> Option<u16> {
     }
 }
 
-fn service_port<'a>(snapshot: &'a Snapshot, site: &Site) -> Option<&'a ServicePort> {
+pub(super) fn service_port<'a>(snapshot: &'a Snapshot, site: &Site) -> Option<&'a ServicePort> {
     let number = port_number(site)?;
     let mut ports = snapshot.service(&site.backends[0])?.ports.iter();
     ports.find(|port| port.scheme == site.scheme && port.port == number)

@@ -89,7 +89,7 @@ impl Doubt {
             Self::Fragile(Fragile::MySql) => (
                 "MySQL and MariaDB block a host whose connections end before a login".to_owned(),
                 format!(
-                    "add a database client with `address: {}` under `clients`, or {}",
+                    "add a database client with `address: {}` and `from: nodes` under `clients`, or {}",
                     cluster_address(site),
                     exclusion(id)
                 ),

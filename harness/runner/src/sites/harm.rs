@@ -1,9 +1,10 @@
 //! Recognizes the requests and connections that could harm an application.
 
+use percent_encoding::percent_decode_str;
 use quorate_model::{PathMatch, Site};
 
 /// The words of paths that make an application do something, even for a GET.
-const ACTIONS: [&str; 44] = [
+const ACTIONS: [&str; 50] = [
     "abort",
     "action",
     "backup",
@@ -19,6 +20,7 @@ const ACTIONS: [&str; 44] = [
     "deploy",
     "destroy",
     "drain",
+    "drop",
     "exec",
     "execute",
     "flush",
@@ -27,6 +29,7 @@ const ACTIONS: [&str; 44] = [
     "install",
     "invalidate",
     "kill",
+    "logoff",
     "logout",
     "migrate",
     "notify",
@@ -43,11 +46,23 @@ const ACTIONS: [&str; 44] = [
     "run",
     "send",
     "shutdown",
+    "signoff",
+    "signout",
     "start",
     "stop",
+    "subscribe",
     "sync",
     "trigger",
     "webhook",
+    "wipe",
+];
+/// Ordinary words that only look like a compound with an action.
+const LOOKALIKES: [&str; 5] = [
+    "dropdown",
+    "important",
+    "interaction",
+    "startup",
+    "transaction",
 ];
 /// The extensions of programs that a web server runs.
 const SCRIPTS: [&str; 7] = ["asp", "aspx", "cgi", "jsp", "php", "pl", "sh"];
@@ -80,7 +95,8 @@ const FILES: [&str; 9] = [
 /// An exact path usually exposes one function, and no list could hold all names for those. It
 /// therefore counts as an action unless it is known to be a page.
 pub(super) fn may_be_action(site: &Site) -> bool {
-    let path = site.path.to_lowercase();
+    let decoded = percent_decode_str(&site.path).decode_utf8_lossy();
+    let path = decoded.to_lowercase();
     let last = path
         .trim_end_matches('/')
         .rsplit('/')
@@ -88,14 +104,41 @@ pub(super) fn may_be_action(site: &Site) -> bool {
         .unwrap_or_default();
     let (stem, extension) = last.rsplit_once('.').unwrap_or((last, ""));
     let is_page = PAGES.contains(&stem) || FILES.contains(&extension);
-    let is_function = site.rule.path == PathMatch::Exact || SCRIPTS.contains(&extension);
-    let mut words = path.split(|it: char| !it.is_ascii_alphabetic());
-    is_function && !is_page || words.any(is_action_word)
+    let is_function = site.rule.path == PathMatch::Exact
+        || SCRIPTS.contains(&extension)
+        || path.contains("/cgi-bin");
+    let words = words(&decoded);
+    // Two words may spell one action, as in `sign-out`.
+    let mut pairs = words
+        .array_windows()
+        .map(|[one, next]| format!("{one}{next}"));
+    is_function && !is_page
+        || words.iter().any(|word| is_action_word(word))
+        || pairs.any(|pair| ACTIONS.contains(&pair.as_str()))
+}
+
+/// Splits a path into lowercase words, also inside camelCase.
+fn words(path: &str) -> Vec<String> {
+    let is_one_word =
+        |one: &u8, next: &u8| !(one.is_ascii_lowercase() && next.is_ascii_uppercase());
+    path.split(|it: char| !it.is_ascii_alphabetic())
+        .flat_map(|letters| letters.as_bytes().chunk_by(is_one_word))
+        .map(|word| String::from_utf8_lossy(word).to_lowercase())
+        .collect()
 }
 
 fn is_action_word(word: &str) -> bool {
-    let forms = [word, word.trim_suffix('s'), word.trim_prefix("re")];
-    forms.iter().any(|form| ACTIONS.contains(form))
+    let singular = word.trim_suffix('s');
+    let is_part = |action: &&str| {
+        let rest = word
+            .strip_prefix(*action)
+            .or(singular.strip_suffix(*action));
+        // Short parts occur in too many words, such as `runtime` and `async`.
+        rest.is_some_and(|rest| {
+            ["", "s", "do", "re", "un"].contains(&rest) || action.len() > 3 && rest.len() > 2
+        })
+    };
+    !LOOKALIKES.contains(&singular) && ACTIONS.iter().any(is_part)
 }
 
 /// A server that locks out the clients of a host whose connections end before a login.

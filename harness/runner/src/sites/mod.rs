@@ -8,6 +8,7 @@ mod doubt;
 mod harm;
 mod planned;
 mod proof;
+mod urls;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -27,6 +28,7 @@ use quorate_syntax::did_you_mean;
 use tokio::time::{Instant, sleep};
 
 use self::doubt::{Doubt, address_fix};
+use self::harm::may_be_action;
 pub use self::planned::planned_sites;
 use self::proof::Examiner;
 use crate::testbed::Testbed;
@@ -39,19 +41,30 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(400);
 
 /// Starts the clients among `clients` that probe sites, and verifies that the sites which `steps`
 /// select machines by exist. Fails if a site is missing, has no address, or is not trusted.
+/// The first call of a run also examines the probes of URLs, which are already running.
 pub(crate) async fn start(
     testbed: &Testbed,
     apps: &AppClients,
     clients: BTreeSet<&ClientId>,
     steps: &[Step],
+    is_first: bool,
 ) -> Result<()> {
     let is_new = |client: &&ClientId| {
         let sites = &testbed.monitor.history().sites;
         let is_expanded = !sites.expand(std::slice::from_ref(client)).contains(client);
         names_sites(client) && !is_expanded && sites.of(client).is_none()
     };
-    let clients = Vec::from_iter(clients.into_iter().filter(is_new));
+    let mut urls = Vec::from_iter(testbed.scenario.clients_with_thresholds());
+    urls.retain(|client| is_first && urls::requests_url(client));
+    urls.sort();
+    urls.dedup();
+    let mut clients = Vec::from_iter(clients.into_iter().filter(is_new));
+    // Whether a client can stand in for a site depends on the answer that it gets.
+    clients.sort_by_key(|client| **client == ClientId::ALL_SITES);
     let selected = BTreeSet::from_iter(steps.iter().filter_map(Step::selected_site));
+    let examiner = Examiner::new(testbed, apps);
+    let examine_urls = Box::pin(urls::examine(&examiner, &urls));
+    let mut deflected = until_cancelled(testbed, examine_urls).await?;
     if clients.is_empty() && selected.is_empty() {
         return Ok(());
     }
@@ -61,22 +74,26 @@ pub(crate) async fn start(
             let probe = probe_of(entry, false);
             await_address(testbed, &probe).await?;
         }
-        let examiner = Examiner::new(testbed, apps);
         for probe in clients.into_iter().filter_map(ClientId::probe) {
-            match probe.to {
-                Destination::AllSites => all::start(&examiner).await?,
-                _ => start_named(&examiner, &probe).await?,
+            if probe.to == Destination::AllSites {
+                all::start(&examiner, &deflected).await?;
+            } else if start_named(&examiner, &probe).await? {
+                deflected.push(ClientId::Probe(probe));
             }
         }
         Ok(())
     };
-    let ended = match testbed.cancel.run_until_cancelled(work).await {
-        Some(ended) => ended.map_err(|problem: Problem| {
-            Failure::Error(ErrorKind::ClientNeverWorked, problem.to_string())
-        }),
-        None => Err(Failure::Interrupted),
-    };
-    end_span(&span, ended)
+    end_span(&span, until_cancelled(testbed, Box::pin(work)).await)
+}
+
+async fn until_cancelled<T>(
+    testbed: &Testbed,
+    work: impl Future<Output = Result<T, Problem>>,
+) -> Result<T> {
+    let ended = testbed.cancel.run_until_cancelled(work).await;
+    ended
+        .ok_or(Failure::Interrupted)?
+        .map_err(|problem| Failure::Error(ErrorKind::ClientNeverWorked, problem.to_string()))
 }
 
 /// Returns true if Quorate itself sends the client's requests to sites that it must look up.
@@ -84,7 +101,8 @@ pub(crate) fn names_sites(client: &ClientId) -> bool {
     client.site().is_some() && client.journey().is_none() || *client == ClientId::ALL_SITES
 }
 
-async fn start_named(examiner: &Examiner<'_>, probe: &Probe) -> Result<(), Problem> {
+/// Returns whether the probe's usual status is one that a proxy may send by itself.
+async fn start_named(examiner: &Examiner<'_>, probe: &Probe) -> Result<bool, Problem> {
     let Examiner { testbed, apps, .. } = examiner;
     let site = await_address(testbed, probe).await?;
     let verify = async || match apps.try_site(probe, &site).await {
@@ -95,12 +113,18 @@ async fn start_named(examiner: &Examiner<'_>, probe: &Probe) -> Result<(), Probl
         // The scenario decides whether the site must already work.
         response => Ok(response.ok()),
     };
+    let response = retry(testbed, TIMEOUT, verify).await?;
+    let deflection = response.filter(|it| it.status >= 300 && probe.accepts(it.status));
     let mut backends = Vec::new();
-    if let Some(response) = retry(testbed, TIMEOUT, verify).await?
-        && response.status >= 300
-        && probe.accepts(response.status)
-    {
-        backends = backends_of_named(examiner, probe, &site, &response).await?;
+    if let Some(response) = &deflection {
+        let snapshot = retry(testbed, TIMEOUT, async || read(testbed).await).await?;
+        let path = match &probe.to {
+            Destination::Site(SiteProbe {
+                path: Some(path), ..
+            }) => path,
+            _ => &site.path,
+        };
+        backends = backends_or_gap(examiner, &snapshot, probe, &site, path, response).await;
     }
     apps.start_site(probe, &site, None, backends)
         .map_err(|error| {
@@ -109,40 +133,33 @@ async fn start_named(examiner: &Examiner<'_>, probe: &Probe) -> Result<(), Probl
                 problem,
                 "correct the object, or the cluster's `service-addresses`",
             )
-        })
+        })?;
+    Ok(deflection.is_some())
 }
 
 /// Returns the backends to ask with each request of a probe that a proxy may answer by itself. If
-/// that is impossible, the site is a gap, unless the scenario says which response it expects.
-async fn backends_of_named(
+/// that is impossible, the site is a gap.
+async fn backends_or_gap(
     examiner: &Examiner<'_>,
+    snapshot: &Snapshot,
     probe: &Probe,
     site: &Site,
+    path: &str,
     response: &Response,
-) -> Result<Vec<ReachedBackend>, Problem> {
+) -> Vec<ReachedBackend> {
     let testbed = examiner.testbed;
-    let snapshot = retry(testbed, TIMEOUT, async || read(testbed).await).await?;
-    let exchange = probe.exchange.clone().unwrap_or_default();
-    let path = match &probe.to {
-        _ if exchange.method() != "GET" => None,
-        Destination::Site(SiteProbe {
-            path: Some(path), ..
-        }) => Some(path.as_str()),
-        _ => Some(site.path.as_str()),
-    };
+    let is_get = probe.exchange.iter().all(|it| it.method() == "GET");
     let examine = async || {
         examiner
-            .backends_to_ask(&snapshot, site, path, response)
+            .backends_to_ask(snapshot, site, is_get.then_some(path), response)
             .await
     };
     let backends = retry(testbed, TIMEOUT, examine).await;
-    Ok(backends.unwrap_or_else(|hindrance| {
-        if exchange.status.is_none() && exchange.contains.is_none() {
-            let gap = Doubt::Hidden(hindrance).gap(&discovery::gap_id(site), site);
-            all::announce(testbed, vec![gap]);
-        }
+    backends.unwrap_or_else(|hindrance| {
+        let gap = Doubt::Hidden(hindrance).gap(&discovery::gap_id(site), site);
+        all::announce(testbed, vec![gap]);
         Vec::new()
-    }))
+    })
 }
 
 /// Waits until a probe's site exists and has an address.
@@ -226,9 +243,25 @@ pub(crate) fn select(snapshot: &Snapshot, probe: &Probe) -> Result<Site, Problem
                 .is_none_or(|port| port == site.port || Some(port) == discovery::port_number(site))
             && site.serves(host, wanted.path.as_ref().unwrap_or(&site.path))
     };
-    let suitable = own.iter().filter(is_suitable);
+    let mut suitable = Vec::from_iter(own.iter().filter(is_suitable));
+    if wanted.is_http && wanted.path.is_none() && probe.journey.is_none() {
+        let first = suitable.first().copied();
+        suitable.retain(|site| !may_be_action(site));
+        if let Some(action) = first.filter(|_| suitable.is_empty()) {
+            return Err(Problem::new(
+                format!(
+                    "each path of {} may be an action, so Quorate does not choose one",
+                    wanted.entry
+                ),
+                format!(
+                    "set `path` to one that is safe to request, or write `path: {:?}` if that is safe",
+                    action.path
+                ),
+            ));
+        }
+    }
     // Routers choose the longest matching path, and then the rule with the most conditions.
-    let site = suitable.rev().max_by_key(|site| {
+    let site = suitable.into_iter().rev().max_by_key(|site| {
         let length = site.path.len().cast_signed();
         let is_met = meets_conditions(probe, site);
         let conditions = if is_met {
@@ -399,6 +432,27 @@ mod tests {
             probe.set_header("X-Tenant", tenant);
             assert_eq!(select(&snapshot, &probe).unwrap().backends, [backend]);
         }
+    }
+
+    #[test]
+    fn select_picks_an_action_only_if_the_probe_names_it() {
+        let select = |paths: &[_], path: Option<&str>| {
+            let object = discovery::tests::ingress("web", "a.example.com", paths);
+            let mut probe = probe_of(&EntryPoint::new(EntryKind::Ingress, "web"), true);
+            if let Destination::Site(wanted) = &mut probe.to {
+                wanted.path = path.map(str::to_owned);
+            }
+            select(&planned_request_path(&[object]), &probe).map(|site| site.path)
+        };
+        let paths = [("/kill", "Prefix", "a"), ("/products", "Prefix", "b")];
+        assert_eq!(select(&paths, None).unwrap(), "/products");
+        assert_eq!(select(&paths, Some("/kill")).unwrap(), "/kill");
+        assert!(
+            select(&paths[..1], None)
+                .unwrap_err()
+                .fix
+                .contains("`path`")
+        );
     }
 
     #[test]

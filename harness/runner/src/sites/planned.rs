@@ -9,9 +9,9 @@ use quorate_model::{Site, SiteAddress, SiteProbe};
 use serde_json::Value;
 
 use super::all::nothing_to_probe;
-use super::approach::Approach;
+use super::approach::{Approach, is_ssh};
 use super::coverage::Coverage;
-use super::discovery::{Discovered, discover};
+use super::discovery::{Discovered, discover, service_port};
 use super::doubt::{Doubt, Hindrance};
 use super::proof::backends;
 use super::{names_sites, select};
@@ -19,6 +19,7 @@ use crate::check;
 use crate::render::Preview;
 
 const CONNECT: &str = "TCP connect to";
+const MYSQL_PORT: u16 = 3306;
 
 /// Lists the URLs that a run would probe by name. Reads an existing cluster's
 /// objects. Objects that the run installs have no address yet.
@@ -40,6 +41,7 @@ pub async fn planned_sites(scenario: &Scenario, preview: &Preview) -> Result<Vec
             objects.push(object);
         }
     }
+    resolve_target_ports(&mut objects);
     let mut snapshot = planned_request_path(&objects);
     if scenario.cluster.attachment().is_some() {
         let existing = read_request_path(&check::api_of(&scenario.cluster).await?).await?;
@@ -75,6 +77,39 @@ pub async fn planned_sites(scenario: &Scenario, preview: &Preview) -> Result<Vec
     Ok(lines)
 }
 
+/// Replaces a named `targetPort` with its number, if that is MySQL's. A run needs no such step,
+/// because it recognizes a server by its greeting.
+fn resolve_target_ports(objects: &mut [Value]) {
+    let pods = Vec::from_iter(objects.iter().map(|object| {
+        let pod = object.pointer("/spec/template").unwrap_or(object);
+        (object["metadata"]["namespace"].clone(), pod.clone())
+    }));
+    for service in objects.iter_mut().filter(|it| it["kind"] == "Service") {
+        let Some(selector) = service["spec"]["selector"].as_object() else {
+            continue;
+        };
+        let selected = pods.iter().filter(|(namespace, pod)| {
+            let labels = &pod["metadata"]["labels"];
+            *namespace == service["metadata"]["namespace"]
+                && selector.iter().all(|(key, value)| labels[key] == *value)
+        });
+        let containers = selected.filter_map(|(_, pod)| pod["spec"]["containers"].as_array());
+        let declared = containers.flatten().filter_map(|it| it["ports"].as_array());
+        let declared = Vec::from_iter(declared.flatten());
+        let ports = service
+            .pointer_mut("/spec/ports")
+            .and_then(Value::as_array_mut);
+        for port in ports.into_iter().flatten() {
+            // Other names stay, because they may be all that reveals a database.
+            let is_target =
+                |it: &&Value| it["name"] == port["targetPort"] && it["containerPort"] == MYSQL_PORT;
+            if port["targetPort"].is_string() && declared.iter().any(is_target) {
+                port["targetPort"] = MYSQL_PORT.into();
+            }
+        }
+    }
+}
+
 fn describe_all(scenario: &Scenario, snapshot: &Snapshot) -> Vec<String> {
     let discovery = discover(snapshot, &scenario.sites);
     // Otherwise, the snapshot lacks addresses and the objects of charts that are not rendered.
@@ -85,10 +120,15 @@ fn describe_all(scenario: &Scenario, snapshot: &Snapshot) -> Vec<String> {
     for found in &discovery.sites {
         match known_doubt(snapshot, found, is_final) {
             Some(doubt) => doubts.push((found, doubt)),
+            None if service_port(snapshot, &found.site).is_some_and(is_ssh) => lines.push(format!(
+                "{}: no probe and a gap if {} greets as OpenSSH, and TCP connects otherwise",
+                found.site.entry,
+                found.site.url()
+            )),
             None => lines.push(describe_probe(found)),
         }
     }
-    let coverage = Coverage::of(scenario, snapshot, &discovery, &doubts);
+    let coverage = Coverage::of(scenario, snapshot, &discovery, &doubts, &[]);
     if let Some(problem) = &discovery.unknown_name {
         lines.push(format!(
             "{}, which stops the run\n  fix: {}",
@@ -168,6 +208,7 @@ mod tests {
     use quorate_engine::scenario::load_text;
     use serde_json::json;
 
+    use super::super::coverage::Weakness;
     use super::super::discovery::tests::{ingress, node_ports};
     use super::*;
 
@@ -203,7 +244,13 @@ mod tests {
 
     /// Returns the coverage of a cluster in which only a proxy answers for the wiki.
     fn coverage(keys: &str) -> Coverage {
+        coverage_if(keys, false)
+    }
+
+    fn coverage_if(keys: &str, is_redirected: bool) -> Coverage {
         let scenario = scenario(keys);
+        let clients = scenario.required_clients().into_iter().cloned();
+        let deflected = Vec::from_iter(clients.filter(|_| is_redirected));
         let snapshot = cluster();
         let discovery = discover(&snapshot, &scenario.sites);
         let doubts = discovery.sites.iter().filter_map(|found| {
@@ -214,7 +261,13 @@ mod tests {
                 known_doubt(&snapshot, found, false).or(is_wiki.then_some(hidden))?,
             ))
         });
-        Coverage::of(&scenario, &snapshot, &discovery, &Vec::from_iter(doubts))
+        Coverage::of(
+            &scenario,
+            &snapshot,
+            &discovery,
+            &Vec::from_iter(doubts),
+            &deflected,
+        )
     }
 
     #[test]
@@ -231,6 +284,8 @@ mod tests {
         let always = |client: &str| format!("always: [{client}, outage-below: 30s }}]");
         for (keys, closed) in [
             (always("http: { ingress: wiki"), wiki),
+            (always("http: { ingress: wiki, status: 200"), wiki),
+            (always("http: { ingress: wiki, status: 401"), None),
             (always("http: { ingress: wiki, path: /cron.php"), None),
             (
                 always("http: { url: 'http://master1/', headers: { Host: wiki.example.com }"),
@@ -243,6 +298,7 @@ mod tests {
             (always("tcp: { service: db, port: 3306"), mysql),
             (always("tcp: { service: db, port: 25"), None),
         ] {
+            assert_eq!(coverage_if(&keys, true).gaps, all, "{keys}");
             let coverage = coverage(&keys);
             let mut expected = all.clone();
             expected.retain(|gap| Some(gap.id.as_str()) != closed);
@@ -256,6 +312,51 @@ mod tests {
     }
 
     #[test]
+    fn plan_promises_no_probe_for_ssh_or_a_named_mysql_port() {
+        let ports = json!([{ "port": 22 }, { "port": 5000, "targetPort": "sql" }]);
+        let mut service = node_ports("git", &ports);
+        service["spec"]["selector"] = json!({ "app": "git" });
+        let pod = json!({
+            "kind": "Pod",
+            "metadata": { "namespace": "default", "labels": { "app": "git" } },
+            "spec": { "containers": [{ "ports": [{ "name": "sql", "containerPort": 3306 }] }] },
+        });
+        let mut objects = [service, pod];
+        resolve_target_ports(&mut objects);
+        let lines = describe_all(&scenario(""), &planned_request_path(&objects));
+        assert!(lines[0].contains(":22 greets as OpenSSH"), "{lines:?}");
+        assert!(
+            lines[1].starts_with("gap `site:service/git:5000`"),
+            "{lines:?}"
+        );
+    }
+
+    #[test]
+    fn empty_include_is_an_error() {
+        let text = "name: a\ntopology: stacked-3\nsteps: [hold: 1s]\n\
+                    always: [sites: { include: [], outage-below: 30s }]";
+        let loaded = load_text(
+            text,
+            Path::new("a.yaml"),
+            Path::new(""),
+            &LoadOptions::default(),
+        );
+        assert!(format!("{:?}", loaded.err()).contains("`include` lists no site"));
+    }
+
+    #[test]
+    fn each_weakness_gets_one_note() {
+        let sites = discover(&cluster(), &scenario("").sites).sites;
+        let ports = Vec::from_iter(sites[2..].iter().map(|it| (it, Weakness::OnlyConnects)));
+        let notes = Weakness::notes(&ports);
+        assert_eq!(notes.len(), 1);
+        assert!(
+            notes[0].ends_with("accepts: service/db:3306, service/db:25"),
+            "{notes:?}"
+        );
+    }
+
+    #[test]
     fn each_fix_closes_its_gap() {
         let mut fixes = 0;
         for gap in &coverage("").gaps[1..] {
@@ -266,7 +367,12 @@ mod tests {
                         format!("always: [sites: {{ outage-below: 30s, {code} }}]")
                     }
                     Some(("address", _)) => {
-                        format!("clients: {{ db: {{ command: 'true', from: master1, {code} }} }}")
+                        let from = gap
+                            .fix
+                            .split('`')
+                            .find(|it| it.starts_with("from:"))
+                            .unwrap();
+                        format!("clients: {{ db: {{ command: 'true', {from}, {code} }} }}")
                     }
                     _ => continue,
                 };

@@ -58,6 +58,13 @@ impl SiteSelection {
             exclude: read_names("exclude").unwrap_or_default(),
             ..Self::default()
         };
+        for node in entries.iter().filter_map(|it| it.get("include")) {
+            if node.items().is_some_and(|items| items.is_empty()) {
+                problems
+                    .error(&node.place, "`include` lists no site")
+                    .fix("name at least one site, or remove `include` to probe all sites");
+            }
+        }
         selection.rate =
             only(&entries, "rate", problems).and_then(|it| number(it, 1, MAX_REQUESTS, problems));
         for node in entries.iter().filter_map(|it| it.get("outage-below")) {

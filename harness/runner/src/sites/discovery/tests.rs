@@ -163,6 +163,24 @@ fn path_that_may_be_an_action_is_not_requested() {
         ("/hooks/redeploy", "Prefix", Approach::Ping),
         ("/-/reload", "ImplementationSpecific", Approach::Ping),
         ("/mailer.php", "Prefix", Approach::Ping),
+        ("/quitquitquit", "Prefix", Approach::Ping),
+        ("/cronjob", "Prefix", Approach::Ping),
+        ("/doDelete", "Prefix", Approach::Ping),
+        ("/doRunNow", "Prefix", Approach::Ping),
+        ("/signout", "Prefix", Approach::Ping),
+        ("/sign-out", "Prefix", Approach::Ping),
+        ("/logOff", "Prefix", Approach::Ping),
+        ("/unsubscribe", "Prefix", Approach::Ping),
+        ("/drop", "Prefix", Approach::Ping),
+        ("/cgi-bin/x", "Prefix", Approach::Ping),
+        ("/%64elete", "Prefix", Approach::Ping),
+        ("/REDEPLOY", "Prefix", Approach::Ping),
+        ("/cacheflush", "Prefix", Approach::Ping),
+        ("/facebook", "Prefix", Approach::Get),
+        ("/transactions", "Prefix", Approach::Get),
+        ("/async", "Prefix", Approach::Get),
+        ("/runtime", "Prefix", Approach::Get),
+        ("/about", "Prefix", Approach::Get),
         ("/", "Exact", Approach::Get),
         ("/healthz", "Exact", Approach::Get),
         ("/robots.txt", "Exact", Approach::Get),
@@ -262,6 +280,19 @@ fn sites_are_selected_by_object_host_path_or_port() {
     }
     let typo = discover(&snapshot, &excluding("service/mial")).unknown_name;
     assert!(typo.unwrap().fix.contains("`service/mail`"));
+}
+
+#[test]
+fn excluded_path_covers_the_routes_below_it() {
+    let paths = [
+        ("/export", "Prefix", "export"),
+        ("/export/all", "Prefix", "all"),
+        ("/exporter", "Prefix", "other"),
+    ];
+    let objects = [ingress("web", "a.example.com", &paths)];
+    for name in ["a.example.com/export", "a.example.com/export/"] {
+        assert_approaches(&objects, &excluding(name), &[("other", Approach::Get)]);
+    }
 }
 
 #[test]

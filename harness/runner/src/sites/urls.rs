@@ -1,0 +1,169 @@
+//! Examines the probes of URLs, for which a proxy may answer as it does for a site.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use futures::future::join_all;
+use quorate_model::event::EventKind;
+use quorate_model::problem::Problem;
+use quorate_model::snapshot::Snapshot;
+use quorate_model::{ClientId, Destination, EntryKind, Probe, Site, SiteAddress};
+use quorate_observers::probe::Response;
+
+use super::proof::Examiner;
+use super::{TIMEOUT, backends_or_gap, meets_conditions, read, retry};
+
+/// Returns true if Quorate itself sends the client's requests from the host to a URL.
+pub(super) fn requests_url(client: &ClientId) -> bool {
+    matches!(
+        client,
+        ClientId::Probe(Probe {
+            to: Destination::Http(_),
+            from: None,
+            journey: None,
+            ..
+        })
+    )
+}
+
+/// Returns the clients whose usual status is not a 2xx, and makes them ask their sites' backends.
+pub(super) async fn examine(
+    examiner: &Examiner<'_>,
+    clients: &[&ClientId],
+) -> Result<Vec<ClientId>, Problem> {
+    let each = clients.iter().map(async |client| {
+        let probe = client.probe()?;
+        let status = usual_status(examiner, client, &probe).await?;
+        (status >= 300).then_some((*client, probe, status))
+    });
+    let mut deflected = Vec::new();
+    for (client, probe, status) in join_all(each).await.into_iter().flatten() {
+        ask_backends(examiner, client, &probe, status).await?;
+        deflected.push(client.clone());
+    }
+    Ok(deflected)
+}
+
+/// Returns the status of a successful request. A new route for a host name needs time to load.
+async fn usual_status(examiner: &Examiner<'_>, client: &ClientId, probe: &Probe) -> Option<u16> {
+    let host = client.host();
+    let has_host_name =
+        probe.host_header().is_some() || host.contains('.') && host.parse::<IpAddr>().is_err();
+    let timeout = if has_host_name {
+        TIMEOUT
+    } else {
+        Duration::ZERO
+    };
+    let attempt = async || {
+        let status = examiner.apps.try_url(probe).await.ok();
+        status.filter(|status| probe.accepts(*status)).ok_or(())
+    };
+    retry(examiner.testbed, timeout, attempt).await.ok()
+}
+
+async fn ask_backends(
+    examiner: &Examiner<'_>,
+    client: &ClientId,
+    probe: &Probe,
+    status: u16,
+) -> Result<(), Problem> {
+    let testbed = examiner.testbed;
+    let host = client.host();
+    let own = testbed.fleet.cluster().address_of(&host);
+    let address = own.map_or(host, |it| it.to_string());
+    let is_machine = testbed
+        .fleet
+        .machines()
+        .any(|it| it.ip.to_string() == address);
+    // A scenario without sites needs no permission to list them.
+    let snapshot = read(testbed).await.unwrap_or_default();
+    let Some((site, path)) = route_of(&snapshot, probe, &address, is_machine) else {
+        let message = format!(
+            "{client} tests only the answer {status}, which a proxy may send while its application is down"
+        );
+        testbed.recorder.record(EventKind::Caveat { message });
+        return Ok(());
+    };
+    let response = Response {
+        status,
+        body: Vec::new(),
+    };
+    let backends = backends_or_gap(examiner, &snapshot, probe, &site, &path, &response).await;
+    examiner.apps.restart(client, backends).map_err(|error| {
+        Problem::new(
+            format!("cannot probe {client}: {error}"),
+            "correct its `url`",
+        )
+    })
+}
+
+/// Returns the route that receives a probe's requests to `address`, and their path.
+fn route_of(
+    snapshot: &Snapshot,
+    probe: &Probe,
+    address: &str,
+    is_machine: bool,
+) -> Option<(Site, String)> {
+    let Destination::Http(url) = &probe.to else {
+        return None;
+    };
+    let url: http::Uri = url.parse().ok()?;
+    let default_port = if url.scheme_str() == Some("https") {
+        443
+    } else {
+        80
+    };
+    let path = url.path_and_query().map_or("/", |path| path.as_str());
+    let receives = |site: &Site| {
+        let has_address = match &site.address {
+            SiteAddress::External(own) => own == address,
+            SiteAddress::Nodes => is_machine,
+            SiteAddress::Unassigned => false,
+        };
+        has_address
+            && site.entry.kind != EntryKind::Service
+            && site.port == url.port_u16().unwrap_or(default_port)
+            && site.serves(probe.host_header().or(url.host()), path)
+            && meets_conditions(probe, site)
+    };
+    let sites = snapshot.sites().into_iter().filter(receives);
+    Some((
+        sites.max_by_key(super::approach::precedence)?,
+        path.to_owned(),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_inspect::planned_request_path;
+    use serde_json::json;
+
+    use super::super::discovery::tests::ingress;
+    use super::*;
+
+    #[test]
+    fn url_belongs_to_the_route_with_its_address_host_and_path() {
+        let paths = [("/", "Prefix", "web"), ("/api", "Prefix", "api")];
+        let mut object = ingress("shop", "shop.example.com", &paths);
+        object["status"] = json!({ "loadBalancer": { "ingress": [{ "ip": "192.0.2.1" }] } });
+        let snapshot = planned_request_path(&[object]);
+        for (address, rest, host, expected) in [
+            ("192.0.2.1", "/", "shop.example.com", Some("default/web")),
+            (
+                "192.0.2.1",
+                "/api/a?b",
+                "shop.example.com",
+                Some("default/api"),
+            ),
+            ("192.0.2.1", "/", "blog.example.com", None),
+            ("192.0.2.1", ":81/", "shop.example.com", None),
+            ("192.0.2.2", "/", "shop.example.com", None),
+        ] {
+            let mut probe = Probe::to(Destination::Http(format!("http://{address}{rest}")));
+            probe.set_header("Host", host);
+            let found = route_of(&snapshot, &probe, address, false);
+            let backend = found.map(|(site, _)| site.backends.concat());
+            assert_eq!(backend.as_deref(), expected, "{probe}");
+        }
+    }
+}
