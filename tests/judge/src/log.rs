@@ -343,9 +343,11 @@ impl Log {
                 && kind
                     .is_none_or(|kind| site["entry"] == json!({ "kind": kind, "name": keys[kind] }))
         });
+        let stand_ins = self.all("stand-in").iter().map(|event| &event["client"]);
+        let clients = clients.chain(stand_ins.filter(|_| kind.is_none()));
         let clients = Vec::from_iter(clients.map(|name| Client {
             name: name.clone(),
-            machine: None,
+            machine: name["client"][1].as_str().map(str::to_owned),
         }));
         // Several clients of one site cannot be told apart here.
         (clients.len() == 1 || kind.is_none() && !clients.is_empty()).then_some(clients)

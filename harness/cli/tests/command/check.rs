@@ -401,11 +401,18 @@ fn check_tells_a_viewer_what_to_grant_or_accept() {
     insta::assert_snapshot!("viewer", error);
 
     let lines = error.lines().filter(|line| line.contains("- { id"));
-    fs::write(
-        api.directory.path().join("accepted.yaml"),
-        Vec::from_iter(lines).join("\n").replace("WHY", "a viewer"),
-    )
-    .unwrap();
+    let suggested = Vec::from_iter(lines).join("\n");
+    let file = api.directory.path().join("accepted.yaml");
+    fs::write(&file, &suggested).unwrap();
+    let refused = api.check(&["--accept", "accepted.yaml"]);
+    assert!(refused.status.code() == Some(2) && refused.stdout.is_empty());
+
+    fs::write(&file, suggested.replace("WHY", "a viewer")).unwrap();
+    let from_variable = command(["check", "--fail-on", "never"])
+        .env("KUBECONFIG", api.directory.path().join("kubeconfig"))
+        .env("QUORATE_STATE", api.directory.path().join("state"))
+        .env("QUORATE_ACCEPT", &file);
+    assert_eq!(from_variable.run().unwrap().status.code(), Some(0));
     assert_eq!(
         api.json(&["--accept", "accepted.yaml", "--fail-on", "never"])
             .0,

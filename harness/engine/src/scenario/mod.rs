@@ -7,7 +7,7 @@
 mod cluster;
 mod code;
 mod file;
-pub(crate) mod lost_writes;
+mod lost_writes;
 mod shipped;
 mod step;
 
