@@ -8,16 +8,13 @@ use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use aho_corasick::AhoCorasick;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
-use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::percent_decode_str;
 use regex::Regex;
 
 use super::shapes;
 
 /// Longer values are treated as files: their lines and words are remembered, but not the whole.
 const MAX_LENGTH: usize = 1024;
-/// The characters that are typically percent-encoded in URLs.
-const IN_URLS: &percent_encoding::AsciiSet =
-    &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
 #[derive(Default)]
 struct Known {
@@ -50,8 +47,32 @@ pub fn learn(text: &str) {
 /// Returns the byte ranges of known secrets in `text`.
 pub(super) fn find(text: &str) -> Vec<Range<usize>> {
     let searcher = known().searcher();
-    let found = searcher.find_overlapping_iter(text);
-    found.map(|hit| hit.range()).collect()
+    let hits = searcher.find_overlapping_iter(text);
+    let mut found = Vec::from_iter(hits.map(|hit| hit.range()));
+    // Tools differ in which characters they encode, and in the case of the digits.
+    if text.contains('%') {
+        let (decoded, offsets) = percent_decoded(text);
+        let hits = searcher.find_overlapping_iter(&decoded);
+        found.extend(hits.map(|hit| offsets[hit.start()]..offsets[hit.end()]));
+        found.retain(|range| text.get(range.clone()).is_some());
+    }
+    found
+}
+
+/// Returns the decoded bytes, and the offset in `text` of each of them and of their end.
+fn percent_decoded(text: &str) -> (Vec<u8>, Vec<usize>) {
+    let decoded = Vec::from_iter(percent_decode_str(text));
+    let mut offsets = Vec::with_capacity(decoded.len() + 1);
+    let mut offset = 0;
+    while offset < text.len() {
+        offsets.push(offset);
+        offset += match text.as_bytes()[offset..] {
+            [b'%', high, low, ..] if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() => 3,
+            _ => 1,
+        };
+    }
+    offsets.push(offset);
+    (decoded, offsets)
 }
 
 fn known() -> MutexGuard<'static, Known> {
@@ -115,7 +136,7 @@ impl Known {
         self.spellings.extend([
             value.to_owned(),
             json[1..json.len() - 1].to_owned(),
-            utf8_percent_encode(value, IN_URLS).to_string(),
+            value.replace(' ', "+"),
             percent_decode_str(value).decode_utf8_lossy().into_owned(),
         ]);
         self.spellings

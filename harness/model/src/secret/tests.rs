@@ -91,7 +91,13 @@ fn mask_leaves_text_without_secrets_unchanged() {
 fn mask_covers_encodings_of_known_secrets_but_not_common_words() {
     learn("password: 'k9/\"Zebra crossing'\ntoken: postgres");
     let secret = "k9/\"Zebra crossing";
-    for text in [secret, "k9/\\\"Zebra crossing", "k9%2F%22Zebra%20crossing"] {
+    for text in [
+        secret,
+        "k9/\\\"Zebra crossing",
+        "k9%2F%22Zebra%20crossing",
+        "k9/%22Zebra%20crossing",
+        "k9%2f%22Zebra+crossing",
+    ] {
         assert_eq!(mask(&format!("postgres: {text}")), "postgres: (secret)");
     }
     for before in ["", "a", "a:", "ab:"] {
