@@ -51,7 +51,8 @@ pub struct Command {
     dir: Option<PathBuf>,
     stdin: Option<Input>,
     deadline: Duration,
-    kills_leftovers: bool,
+    /// How long background processes may keep the output open after the command has exited.
+    leftovers_grace: Option<Duration>,
     is_confined: bool,
     log: Option<PathBuf>,
     on_line: Option<OnLine>,
@@ -152,7 +153,7 @@ impl Command {
     ///
     /// Daemons in their own session survive, but are no longer waited for.
     pub fn kill_leftovers(mut self) -> Self {
-        self.kills_leftovers = true;
+        self.leftovers_grace = Some(GRACE);
         self
     }
 
@@ -160,7 +161,9 @@ impl Command {
     /// its background processes end with it. If it is terminated or Quorate ends, so do its daemons.
     pub fn confined(mut self, deadline: Duration) -> Self {
         self.is_confined = true;
-        self.timeout(deadline).kill_leftovers()
+        // Just long enough to read what the command has printed.
+        self.leftovers_grace = Some(Duration::from_millis(100));
+        self.timeout(deadline)
     }
 
     /// Appends stdout and stderr to a file, with a timestamp on each line and secrets masked.
@@ -311,7 +314,7 @@ impl Command {
         cancel: &CancellationToken,
     ) -> std::io::Result<ProcessEnd> {
         let group = Arc::clone(&running.group);
-        let mut finished = pin!(running.finish(self.kills_leftovers));
+        let mut finished = pin!(running.finish(self.leftovers_grace));
         let reason = tokio::select! {
             biased;
             in_time = timeout(self.limit(), &mut finished) => match in_time {
@@ -420,7 +423,7 @@ struct Running {
 
 impl Running {
     /// Reads the output until the process has exited and nothing else holds its pipes open.
-    async fn finish(&mut self, kills_leftovers: bool) -> std::io::Result<()> {
+    async fn finish(&mut self, leftovers_grace: Option<Duration>) -> std::io::Result<()> {
         let complete = futures::future::try_join3(
             self.stdout.read_to_end(),
             self.stderr.read_to_end(),
@@ -428,13 +431,13 @@ impl Running {
         );
         let leftovers_killed = async {
             self.group.exited().await?;
-            sleep(GRACE).await;
+            sleep(leftovers_grace.unwrap_or_default()).await;
             self.group.kill();
             Ok(())
         };
         tokio::select! {
             result = complete => result.map(drop),
-            result = leftovers_killed, if kills_leftovers => result,
+            result = leftovers_killed, if leftovers_grace.is_some() => result,
         }
     }
 }

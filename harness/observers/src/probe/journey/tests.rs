@@ -136,6 +136,15 @@ async fn execution_that_hangs_fails() {
 }
 
 #[tokio::test]
+async fn execution_ends_with_its_command_although_a_child_lives_on() {
+    let scratch = tempfile::tempdir().unwrap();
+    let mut journey = bash("sleep 600 & exit 7", scratch.path(), 1);
+    journey.timeout = Duration::from_millis(2900);
+    let error = execute(&journey).await.unwrap_err();
+    assert!(error.contains("status: 7"), "{error}");
+}
+
+#[tokio::test]
 async fn command_that_the_host_cannot_start_is_not_an_outage() {
     let journey = bash("true", Path::new("/dev/null"), 1);
     let ended = journey.execute(&CancellationToken::new()).await;
