@@ -11,7 +11,7 @@ use quorate_providers::machine::host::Host;
 use quorate_providers::machine::{network, providers};
 use quorate_runner::outline::Outline;
 use quorate_runner::support::unsupported;
-use quorate_runner::{Preview, planned_sites};
+use quorate_runner::{Preview, check, planned_sites};
 use tokio_util::sync::CancellationToken;
 
 use crate::{Exit, run};
@@ -117,7 +117,7 @@ async fn outline<'a>(
     if provider != Some("docker") {
         outline.firewall_note = VM_FIREWALL_NOTE;
     }
-    let sites = planned_sites(scenario, &preview).await;
+    let sites = planned_sites(scenario, &preview, check::api_of(&scenario.cluster)).await;
     outline.sites = sites.map_err(|error| format!("cannot list the sites: {error}"))?;
     if scenario.cluster.attachment().is_some() {
         outline.creates = quorate_runner::cluster::changes(scenario)

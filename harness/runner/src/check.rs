@@ -138,7 +138,7 @@ pub async fn with_dump(dump: Dump) -> (Snapshot, Objects) {
 }
 
 /// Returns a client for the API of an existing cluster, with the cluster file's credentials.
-pub(crate) async fn api_of(cluster: &Cluster) -> Result<ApiServers, Error> {
+pub async fn api_of(cluster: &Cluster) -> Result<ApiServers, Error> {
     let attachment = cluster.attachment().ok_or("expected a cluster file")?;
     let temp = tempfile::tempdir()?;
     let machines = ExistingMachines::new(attachment, cluster.network)?;

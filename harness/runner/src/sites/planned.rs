@@ -1,7 +1,7 @@
 //! Lists the sites that a run would probe, for `quorate plan`.
 
 use quorate_engine::scenario::Scenario;
-use quorate_inspect::{planned_request_path, read_request_path};
+use quorate_inspect::{ApiServers, planned_request_path, read_request_path};
 use quorate_model::problem::Error;
 use quorate_model::snapshot::Snapshot;
 use quorate_model::{ClientId, Destination, EntryKind};
@@ -15,15 +15,18 @@ use super::discovery::{Discovered, discover, service_port};
 use super::doubt::{Doubt, Hindrance};
 use super::proof::backends;
 use super::{names_sites, select};
-use crate::check;
 use crate::render::Preview;
 
 const CONNECT: &str = "TCP connect to";
 const MYSQL_PORT: u16 = 3306;
 
-/// Lists the URLs that a run would probe by name. Reads an existing cluster's
-/// objects. Objects that the run installs have no address yet.
-pub async fn planned_sites(scenario: &Scenario, preview: &Preview) -> Result<Vec<String>, Error> {
+/// Lists the URLs that a run would probe by name. Objects that the run installs have no address yet.
+/// `existing_api` is awaited only to read the objects of an existing cluster.
+pub async fn planned_sites(
+    scenario: &Scenario,
+    preview: &Preview,
+    existing_api: impl Future<Output = Result<ApiServers, Error>>,
+) -> Result<Vec<String>, Error> {
     let mut clients = scenario.required_clients();
     clients.retain(|client| names_sites(client));
     if clients.is_empty() {
@@ -44,7 +47,7 @@ pub async fn planned_sites(scenario: &Scenario, preview: &Preview) -> Result<Vec
     resolve_target_ports(&mut objects);
     let mut snapshot = planned_request_path(&objects);
     if scenario.cluster.attachment().is_some() {
-        let existing = read_request_path(&check::api_of(&scenario.cluster).await?).await?;
+        let existing = read_request_path(&existing_api.await?).await?;
         snapshot.services.extend(existing.services);
         snapshot.routes.extend(existing.routes);
         snapshot.foreign_routes.extend(existing.foreign_routes);
