@@ -8,6 +8,8 @@ crate::case::cases! {
 }
 
 fn journey_follows_its_site_and_fails_when_it_hangs(bench: Bench) {
+    let cart = bench.directory().join("cart");
+    let bench = bench.env("CART", cart);
     let run = bench.run(&fixture("journey/journey.yaml"), &[]);
     run.assert(Verdict::Failed).assert_reason(&[
         "the journey order was unavailable",
