@@ -7,8 +7,6 @@ use quorate_model::snapshot::{
 };
 use quorate_model::{Owner, OwnerKind};
 
-use crate::graph::is_dns;
-
 /// What a workload does with its requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role {
@@ -121,4 +119,10 @@ impl<'a> Roles<'a> {
             || pod.signs.contains(&Sign::ElectsLeader)
             || pod.services.iter().any(|name| is_dns(name))
     }
+}
+
+/// Whether a Service is the cluster DNS.
+pub(crate) fn is_dns(service: &str) -> bool {
+    let is_usual = service.ends_with("/kube-dns") || service.ends_with("coredns");
+    service.starts_with("kube-system/") && is_usual || service == "openshift-dns/dns-default"
 }

@@ -7,7 +7,7 @@ use quorate_model::{NodeListeners, Owner, Site, SiteAddress};
 
 use super::{Graph, Id, Need, Thing};
 use crate::component::Component;
-use crate::role::has_data;
+use crate::role::{has_data, is_dns};
 
 const EDGES: [fn(&Snapshot, &mut Graph); 6] = [pods, services, aliases, calls, dns, webhooks];
 
@@ -192,9 +192,4 @@ fn webhooks(snapshot: &Snapshot, graph: &mut Graph) {
         Need::All,
         services.into_iter().cloned().map(Thing::Service),
     );
-}
-
-pub(crate) fn is_dns(service: &str) -> bool {
-    let is_usual = service.ends_with("/kube-dns") || service.ends_with("coredns");
-    service.starts_with("kube-system/") && is_usual || service == "openshift-dns/dns-default"
 }

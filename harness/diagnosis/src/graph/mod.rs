@@ -12,7 +12,6 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use quorate_model::snapshot::{Dependency, Evidence};
 
-pub(crate) use self::edges::is_dns;
 pub use self::evaluate::Effect;
 pub(crate) use self::evaluate::{Outcome, State};
 use crate::component::Component;

@@ -9,8 +9,8 @@ use quorate_model::{
     Site, SiteAddress,
 };
 
-use crate::graph::is_dns;
 use crate::observed::objects;
+use crate::role::is_dns;
 
 /// Returns the Service that a client inside the cluster connects to.
 pub(super) fn service_of<'a>(client: &ClientId, history: &'a History) -> Option<&'a String> {

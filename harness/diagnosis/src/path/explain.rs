@@ -19,7 +19,7 @@ use crate::Finding;
 use crate::blockers;
 use crate::case::Case;
 use crate::disruption::{Disruption, DisruptionPhase, Wait};
-use crate::graph::is_dns;
+use crate::role::is_dns;
 use crate::text::list;
 
 /// A passing run warns about a disruption with at least this many failed requests.
