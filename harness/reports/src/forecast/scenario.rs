@@ -95,8 +95,12 @@ fn probe(target: &Target, threshold: &str) -> Option<String> {
         Scheme::Http if path == "/" => "",
         // The scenario tests availability, so a private certificate must not stop it.
         Scheme::Https if path == "/" => ", insecure: true",
-        // A path may be an action, and a port may punish connections. `sites` probes both safely.
-        _ => return Some(format!("sites: {{ include: {entry}, {threshold} }}")),
+        // A port may punish connections, and a path may be an action. `sites` probes both safely.
+        Scheme::Tcp => return Some(format!("sites: {{ include: {entry}, {threshold} }}")),
+        Scheme::Http | Scheme::Https => {
+            let route = format!("{entry}:*{path}");
+            return Some(format!("sites: {{ include: {route:?}, {threshold} }}"));
+        }
     };
     let mut site = format!("{}: {}", entry.kind, entry.name);
     if let Some(host) = host {
@@ -146,7 +150,7 @@ mod tests {
             (
                 Scheme::Http,
                 "/hooks/redeploy",
-                "sites: { include: ingress/shop/web, LIMIT }",
+                r#"sites: { include: "ingress/shop/web:*/hooks/redeploy", LIMIT }"#,
             ),
             (
                 Scheme::Tcp,

@@ -114,7 +114,7 @@ fn scenario_probes_the_route_that_fails() {
     ]);
     snapshot.routes = serde_json::from_value(routes).unwrap();
     let yaml = report(&snapshot).scenario.unwrap().yaml;
-    let probe = r#"ingress: z/all, headers: { Host: zoo.example.com }, path: "/api""#;
+    let probe = r#"sites: { include: "ingress/z/all:*/api","#;
     assert!(yaml.contains(probe), "{yaml}");
 }
 
