@@ -106,7 +106,7 @@ impl FakeRun {
 
     /// Adds a fault that started half a second before `at`.
     pub fn fault(&mut self, at: f64, action: FaultAction, machine: &str, reverted: &[FaultAction]) {
-        let machine = machine.to_owned();
+        let machine = machine.into();
         let proof = "seen".to_owned();
         let reverted = reverted.to_vec();
         self.add(
@@ -124,7 +124,7 @@ impl FakeRun {
 
     /// Adds a machine state change.
     pub fn machine(&mut self, at: f64, machine: &str, state: State) {
-        let machine = machine.to_owned();
+        let machine = machine.into();
         self.add(
             at,
             EventKind::Machine {
@@ -143,7 +143,7 @@ impl FakeRun {
         } else {
             (Ready::Unknown, "NodeStatusUnknown")
         };
-        let node = node.to_owned();
+        let node = node.into();
         let reason = reason.to_owned();
         self.add(
             at,
@@ -174,7 +174,7 @@ impl FakeRun {
     /// Adds a log file.
     pub fn log(&mut self, at: f64, path: &str, role: FileRole, machine: &str) {
         let path = path.to_owned();
-        let machine = Some(machine.to_owned());
+        let machine = Some(machine.into());
         self.add(
             at,
             EventKind::File {
@@ -282,7 +282,7 @@ pub fn hour() -> Vec<Event> {
     }
     for n in 0..10_000_u32 {
         let at = 12.0 + f64::from(n) * 0.357;
-        let node = format!("master{}", n % 3 + 1);
+        let node = format!("master{}", n % 3 + 1).into();
         run.add(
             at,
             EventKind::NodeLease {
@@ -304,7 +304,7 @@ pub fn hour() -> Vec<Event> {
         run.add(
             at,
             EventKind::Etcd(Etcd {
-                machine,
+                machine: machine.into(),
                 healthy,
                 member,
                 leader,

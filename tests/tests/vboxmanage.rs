@@ -143,7 +143,7 @@ async fn test_volume(provider: &dyn Provider, vm: &Vm) -> Result<(), Failed> {
     );
     let (store, site) = (provider.volumes(), &vm.site);
     let volume = MovableVolume::of_claim("0b3ed0c4");
-    let machine = MachineName("master1".to_owned());
+    let machine = MachineName::from("master1");
     let is_plugged =
         || host::output(TOOL, &["showvminfo", &vm.name, "--machinereadable"]).contains(volume.id());
     store.create(site, &volume, 16 << 20).await?;

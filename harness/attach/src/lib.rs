@@ -98,7 +98,7 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
     let logins: Vec<(MachineName, Login)> = if ssh.is_empty() {
         vagrant::created(vagrant)
             .into_keys()
-            .map(|name| (MachineName(name.clone()), Login::Vagrant(name)))
+            .map(|name| (name.as_str().into(), Login::Vagrant(name)))
             .collect()
     } else {
         let host = |destination: &String| {
@@ -109,12 +109,7 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
                 .to_owned()
         };
         ssh.iter()
-            .map(|destination| {
-                (
-                    MachineName(host(destination)),
-                    Login::Ssh(destination.clone()),
-                )
-            })
+            .map(|destination| (host(destination).into(), Login::Ssh(destination.clone())))
             .collect()
     };
     if logins.is_empty() {

@@ -134,5 +134,5 @@ pub(super) fn short_name(name: &str, nodes: &[Node]) -> String {
     let is_shared = nodes.iter().filter(is_namesake).count() > 1;
     NodeName(if is_shared { name } else { short })
         .hyphenated()
-        .0
+        .to_string()
 }

@@ -33,7 +33,7 @@ fn network_prefers_the_subnet_with_node_addresses() {
         let text = format!(
             "host m{last}\naddress 10.0.2.15/24\naddress 10.5.0.{last}/24\naddress 10.6.0.{last}/24\n"
         );
-        (MachineName(format!("m{last}")), facts(&text))
+        (MachineName::from(format!("m{last}")), facts(&text))
     };
     let node = |ip: &str| -> Node {
         let status = json!({ "addresses": [{ "type": "InternalIP", "address": ip }] });
@@ -47,7 +47,7 @@ fn network_prefers_the_subnet_with_node_addresses() {
 #[test]
 fn discovery_prefers_subnets_to_host_addresses() {
     let info = facts("address 10.5.0.99/32\naddress 10.5.0.1/24\naddress 169.254.20.10/32\n");
-    let machines = IndexMap::from([(MachineName("m1".into()), info)]);
+    let machines = IndexMap::from([(MachineName::from("m1"), info)]);
     let subnet: Ipv4Net = "10.5.0.0/24".parse().unwrap();
     assert_eq!(network(&machines, &[]).unwrap(), subnet);
     let address = machines[0].address_in(subnet);
@@ -91,7 +91,7 @@ fn reloaded(network: Option<Ipv4Net>, machines: Vec<FoundMachine>) -> Cluster {
 
 /// Discovers the machines that print these facts.
 fn discover(printed: [&str; 2], nodes: &[Node]) -> Cluster {
-    let machines = printed.map(|text| (MachineName(text.to_owned()), facts(text)));
+    let machines = printed.map(|text| (MachineName::from(text), facts(text)));
     let machines = IndexMap::from(machines);
     let network = network(&machines, nodes);
     let found = machines

@@ -110,7 +110,7 @@ impl Provisioner {
         work: impl FnOnce(Arc<Span>) -> F,
     ) -> Result<T> {
         let of = machine.map_or(SpanOf::Nothing, |machine| {
-            SpanOf::Machine(machine.name.to_string())
+            SpanOf::Machine(machine.name.clone())
         });
         self.step_of(title, of, timeout, work).await
     }
@@ -221,7 +221,7 @@ impl Provisioner {
     ) -> Result<String> {
         let log = format!("logs/{}/{name}.log", machine.name);
         self.recorder
-            .log_file(&log, FileRole::Log, Some(machine.name.as_str()));
+            .log_file(&log, FileRole::Log, Some(&machine.name));
         let command = command
             .label(format!("{name}.sh on {}", machine.name))
             .timeout(Duration::MAX);
@@ -234,7 +234,7 @@ impl Provisioner {
         let relative = format!("rendered/{}/{name}", machine.name);
         let content = secret::mask(content);
         self.recorder
-            .config_file(&relative, Some(machine.name.as_str()), &content);
+            .config_file(&relative, Some(&machine.name), &content);
         save(&self.directory.join(relative), &content)
     }
 }

@@ -7,10 +7,10 @@
 use std::time::Instant;
 
 use quorate_diagnosis::predict::predict;
-use quorate_model::ServiceName;
 use quorate_model::snapshot::{
     MachineSnapshot, NodeSnapshot, PodSnapshot, ServiceSnapshot, Snapshot, UnitSnapshot,
 };
+use quorate_model::{MachineName, ServiceName};
 
 const NODES: usize = 200;
 const PODS: usize = 5000;
@@ -29,7 +29,7 @@ fn main() {
 fn snapshot() -> Snapshot {
     let mut snapshot = Snapshot::default();
     for index in 0..NODES {
-        let name = format!("node{index}");
+        let name = MachineName::from(format!("node{index}"));
         let address = format!("192.0.2.{index}");
         let kubelet = UnitSnapshot {
             state: "active".to_owned(),
@@ -52,7 +52,7 @@ fn snapshot() -> Snapshot {
         let name = ServiceName::new("shop", &format!("app{index}"));
         snapshot.pods.push(PodSnapshot {
             owner: Some(format!("deployment/{name}").into()),
-            node: Some(format!("node{}", index % NODES)),
+            node: Some(format!("node{}", index % NODES).into()),
             ready: true,
             toleration_seconds: Some(300),
             services: vec![name.clone()],

@@ -123,9 +123,8 @@ impl HealthCheck<'_> {
         let cluster = &self.engine.scenario.cluster;
         let known = &self.engine.monitor.history().reachable_api_servers;
         let masters = cluster.masters().map(|master| master.name.clone());
-        let masters = Vec::from_iter(
-            masters.filter(|name| cluster.disposable || known.contains(name.as_str())),
-        );
+        let masters =
+            Vec::from_iter(masters.filter(|name| cluster.disposable || known.contains(name)));
         (!masters.is_empty()).then(|| {
             let on = StepTarget::Machines(masters);
             Check::new(ApiIs::Ready { on, ready: true })

@@ -168,15 +168,14 @@ fn record_known_failure(part: ScenarioPart, link: Option<&str>, recorder: &Recor
 
 /// Builds the event that marks the start of an injection or revert on the machines `on`.
 fn injection_began(action: &FaultAction, on: &[MachineName]) -> EventKind {
-    let names = || on.iter().map(ToString::to_string).collect();
     let mut machines = Vec::new();
     let mut pods_on = Vec::new();
     if action.hits_only_pods() {
         if action.lasts() {
-            pods_on = names();
+            pods_on = on.to_vec();
         }
     } else if !action.reverts() {
-        machines = names();
+        machines = on.to_vec();
     }
     EventKind::InjectionBegan {
         machines,

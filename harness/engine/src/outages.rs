@@ -27,7 +27,7 @@ pub(super) fn planned_faults(scenario: &Scenario) -> Vec<PlannedFault> {
         for machine in fault.on.candidates(&scenario.cluster).unwrap_or_default() {
             let entry = PlannedFault {
                 action: fault.action.to_string(),
-                machine: machine.to_string(),
+                machine,
             };
             if !planned.contains(&entry) {
                 planned.push(entry);
@@ -65,7 +65,7 @@ impl Engine<'_> {
         let mut names = BTreeSet::new();
         for machine in on {
             names.insert(machine.to_string());
-            names.extend(history.stateful_workloads(machine.as_str(), history.now));
+            names.extend(history.stateful_workloads(machine, history.now));
         }
         let ids = names
             .into_iter()
@@ -73,10 +73,7 @@ impl Engine<'_> {
         for id in ids.filter(|id| self.scenario.accepted.reason(id).is_some()) {
             self.recorder.gap(Gap::new(
                 id,
-                format!(
-                    "the outages after `{}`",
-                    action.describe(&MachineName::list(on))
-                ),
+                format!("the outages after `{}`", action.describe(&on.join(", "))),
                 "no threshold applies to them",
                 "remove the entry from `accept`",
             ));

@@ -42,7 +42,7 @@ pub(super) struct SelectorState {
     /// The index of the candidate that each rotating rule, such as `next-master`, tries first.
     rotations: RefCell<HashMap<SelectorRule, usize>>,
     /// The machines whose loss does the most harm, worst first. Set only with `keep-going`.
-    ranking: OnceCell<Vec<String>>,
+    ranking: OnceCell<Vec<MachineName>>,
 }
 
 impl SelectorState {
@@ -65,30 +65,18 @@ pub fn known_machines(
         StepTarget::Machines(machines) => Some(machines.clone()),
         StepTarget::Chosen(name) => {
             let chosen = history.chosen(name.as_deref());
-            Some(
-                cluster
-                    .machines
-                    .keys()
-                    .filter(|name| chosen.iter().any(|selected| selected == name.as_str()))
-                    .cloned()
-                    .collect(),
-            )
+            let all = cluster.machines.keys();
+            Some(all.filter(|it| chosen.contains(it)).cloned().collect())
         }
-        StepTarget::Except(except) => Some(remaining_machines(
-            except,
-            &known_machines(&except.without, cluster, history)?,
-        )),
+        StepTarget::Except(except) => {
+            Some(except.rest(&known_machines(&except.without, cluster, history)?))
+        }
         StepTarget::Selector { .. } => None,
     }
 }
 
 fn no_target(reason: impl Into<String>) -> Failure {
     Failure::Error(ErrorKind::NoTarget, reason.into())
-}
-
-fn remaining_machines(except: &Except, without: &[MachineName]) -> Vec<MachineName> {
-    let without: Vec<&str> = without.iter().map(MachineName::as_str).collect();
-    except.rest(&without).cloned().collect()
 }
 
 impl Engine<'_> {
@@ -161,12 +149,12 @@ impl Engine<'_> {
         span: &Span,
     ) -> Vec<MachineName> {
         if let StepTarget::Selector { rule, name, .. } = target {
-            span.progress(format!("chosen: {}", MachineName::list(&machines)));
+            span.progress(format!("chosen: {}", machines.join(", ")));
             self.recorder.record(EventKind::Selection {
                 step,
                 rule: *rule,
                 name: name.clone(),
-                machines: machines.iter().map(ToString::to_string).collect(),
+                machines: machines.clone(),
                 why: reason,
             });
         }
@@ -312,9 +300,7 @@ impl Engine<'_> {
             return Vec::new();
         }
         let selection_of = |fault: &FaultRecord| selecting_steps.get(&fault.step?).copied();
-        let active = on
-            .iter()
-            .flat_map(|machine| history.active_faults(machine.as_str()));
+        let active = on.iter().flat_map(|machine| history.active_faults(machine));
         let chosen = active.filter(|fault| selection_of(fault).is_some());
         let (own_faults, other_faults): (Vec<_>, Vec<_>) =
             chosen.partition(|fault| selection_of(fault) == own_step);
@@ -332,7 +318,7 @@ impl Engine<'_> {
     fn has_fault(&self, machine: &MachineName) -> bool {
         self.monitor
             .history()
-            .active_faults(machine.as_str())
+            .active_faults(machine)
             .next()
             .is_some()
     }
@@ -425,9 +411,9 @@ async fn resolve_except(
     span: &Span,
 ) -> Result<Selection> {
     let without = Box::pin(engine.resolve_target(step, &except.without, span)).await?;
-    let rest = remaining_machines(except, &without);
+    let rest = except.rest(&without);
     if rest.is_empty() {
-        let without = MachineName::list(&without);
+        let without = without.join(", ");
         return Err(no_target(format!(
             "`{except}` matches no machines after excluding {without}"
         )));
@@ -569,7 +555,7 @@ async fn select_from_command_output(
 /// Converts names to machines, deduplicated and in topology order.
 fn to_sorted_machines<'a>(
     engine: &Engine<'_>,
-    names: impl Iterator<Item = &'a String>,
+    names: impl Iterator<Item = &'a MachineName>,
 ) -> Result<Vec<MachineName>, Unknown> {
     let machines = names.map(|name| find_machine(engine, name));
     let mut machines = machines.collect::<Result<Vec<_>, _>>()?;
@@ -604,17 +590,16 @@ async fn select_lease_holder(
 }
 
 /// Returns true if a node is down or NotReady, which makes the API's status of its pods stale.
-fn is_down_or_not_ready(engine: &Engine<'_>, machine: &str) -> bool {
+fn is_down_or_not_ready(engine: &Engine<'_>, machine: &MachineName) -> bool {
     engine.monitor.history().liveness(machine, None) != Liveness::Running
 }
 
-fn find_machine(engine: &Engine<'_>, name: &str) -> Result<MachineName, Unknown> {
-    let mut machines = engine.scenario.cluster.machines.keys();
-    let known = machines.find(|machine| machine.as_str() == name);
-    known.cloned().ok_or_else(|| {
-        let reason = format!("the selected machine {name} is not in the topology or cluster file");
-        Unknown::new(Obstacle::Quorate, reason)
-    })
+fn find_machine(engine: &Engine<'_>, name: &MachineName) -> Result<MachineName, Unknown> {
+    if engine.scenario.cluster.machines.contains_key(name) {
+        return Ok(name.clone());
+    }
+    let reason = format!("the selected machine {name} is not in the topology or cluster file");
+    Err(Unknown::new(Obstacle::Quorate, reason))
 }
 
 fn candidates<'a>(
@@ -632,7 +617,7 @@ fn candidates<'a>(
         names.sort_by_key(|name| {
             ranking
                 .iter()
-                .position(|ranked| ranked == name.as_str())
+                .position(|ranked| ranked == *name)
                 .unwrap_or(usize::MAX)
         });
     }
@@ -697,12 +682,7 @@ async fn select_address_holder(
     entry: &EntryPoint,
 ) -> Result<Selection, Unknown> {
     let holder = engine.locator.address_holder(entry).await?;
-    if engine
-        .monitor
-        .history()
-        .halted_state(holder.as_str())
-        .is_some()
-    {
+    if engine.monitor.history().halted_state(&holder).is_some() {
         let reason = format!("the address has not moved away from {holder}, which is down");
         return Err(Unknown::new(Obstacle::Cluster, reason));
     }
@@ -740,7 +720,7 @@ async fn await_role_holder(
 }
 
 /// Returns the node of each running pod of `workload` (`NAME` or `NAMESPACE/NAME`).
-async fn nodes_running(engine: &Engine<'_>, workload: &str) -> Result<Vec<String>, Unknown> {
+async fn nodes_running(engine: &Engine<'_>, workload: &str) -> Result<Vec<MachineName>, Unknown> {
     let namespace = split_name(workload).0;
     let whole_namespace = PodSelector {
         labels: String::new(),
@@ -767,19 +747,13 @@ fn select_node_with_most_pods(
     engine: &Engine<'_>,
     rule: SelectorRule,
     application: &str,
-    nodes: &[String],
+    nodes: &[MachineName],
 ) -> Result<Selection, Unknown> {
-    let count = |machine: &MachineName| {
-        nodes
-            .iter()
-            .filter(|node| *node == machine.as_str())
-            .count()
-    };
+    let count = |machine: &MachineName| nodes.iter().filter(|node| *node == machine).count();
     let cluster = &engine.scenario.cluster;
     let is_master = |name: &MachineName| cluster.masters().any(|master| master.name == *name);
     let history = engine.monitor.history();
-    let healthy =
-        candidates(engine, rule).filter(|name| !history.has_active_machine_fault(name.as_str()));
+    let healthy = candidates(engine, rule).filter(|name| !history.has_active_machine_fault(name));
     match healthy
         .map(|machine| (count(machine), machine))
         .max_by_key(|(count, machine)| (*count, is_master(machine)))
@@ -799,7 +773,7 @@ fn select_node_with_most_pods(
 }
 
 /// Returns the virtual IP holder. An isolated machine keeps the IP, so prefer one without a fault.
-fn virtual_ip_holder(history: &History, since: Moment) -> Option<String> {
+fn virtual_ip_holder(history: &History, since: Moment) -> Option<MachineName> {
     let holders = history.holds_virtual_ip.iter().filter(|(_, held)| ***held);
     let (machine, held) = holders.min_by_key(|(machine, held)| {
         (history.has_active_machine_fault(machine), held.at < since)
@@ -808,7 +782,7 @@ fn virtual_ip_holder(history: &History, since: Moment) -> Option<String> {
 }
 
 /// Returns the machine of the etcd member that a majority of all members report as leader.
-fn etcd_leader(history: &History, since: Moment) -> Option<String> {
+fn etcd_leader(history: &History, since: Moment) -> Option<MachineName> {
     let mut followers: BTreeMap<&str, usize> = BTreeMap::new();
     let members = history
         .etcd
@@ -837,7 +811,7 @@ mod tests {
     #[test]
     fn shuffle_key_is_stable_across_releases() {
         let first = |seed, step| {
-            let names = ["master1", "master2", "master3"].map(|name| MachineName(name.to_owned()));
+            let names = ["master1", "master2", "master3"].map(MachineName::from);
             names
                 .into_iter()
                 .min_by_key(|name| shuffle_key(seed, step, name))
@@ -861,7 +835,7 @@ mod tests {
             let mut history = History::default();
             for index in 0..members {
                 let what = EventKind::Etcd(quorate_model::event::Etcd {
-                    machine: format!("master{index}"),
+                    machine: format!("master{index}").into(),
                     member: Some(index.to_string()),
                     leader: (index < followers).then(|| "0".to_owned()),
                     ..Default::default()

@@ -35,17 +35,17 @@ impl Engine<'_> {
         if application.is_some() {
             return !cuts.is_empty();
         }
-        let members: BTreeSet<&str> = self
+        let members: BTreeSet<_> = self
             .scenario
             .cluster
             .members()
-            .map(|member| member.name.as_str())
+            .map(|member| &member.name)
             .collect();
         cuts.iter().any(|latest| {
             let active = cuts
                 .iter()
                 .filter(|cut| cut.period().contains(&latest.period().start));
-            let off: BTreeSet<&str> = active.map(|cut| cut.machine.as_str()).collect();
+            let off: BTreeSet<_> = active.map(|cut| &cut.machine).collect();
             2 * off.intersection(&members).count() > members.len()
         })
     }

@@ -507,12 +507,11 @@ mod tests {
 
     #[test]
     fn metric_id_is_shared_by_reused_connections_of_a_route() {
-        let name = |name: &str| MachineName(name.to_owned());
         let routes = [
             ClientId::API,
-            Probe::to(Destination::Api).on(name("worker1")),
+            Probe::to(Destination::Api).on("worker1".into()),
         ];
-        let clients = ClientId::reused_to_each(&routes, &[name("master1"), name("master2")]);
+        let clients = ClientId::reused_to_each(&routes, &["master1".into(), "master2".into()]);
         assert_eq!(
             Vec::from_iter(clients.iter().map(ClientId::metric_id)),
             [

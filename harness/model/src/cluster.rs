@@ -227,10 +227,7 @@ impl Cluster {
     /// Resolves the host name in an application address to a machine. `one-master` is the first
     /// master.
     pub fn machine_at(&self, host: &str) -> Option<&Machine> {
-        let named = self
-            .machines
-            .values()
-            .find(|machine| machine.name.as_str() == host);
+        let named = self.machines.get(host);
         if named.is_none() && host == "one-master" {
             return self.masters().next();
         }

@@ -361,7 +361,7 @@ impl fmt::Display for Peers {
             Self::Others => f.write_str("all others"),
             Self::OtherMasters => f.write_str("the other masters"),
             Self::Selector(target) => write!(f, "{target}"),
-            Self::Machines(machines) => f.write_str(&MachineName::list(machines)),
+            Self::Machines(machines) => f.write_str(&machines.join(", ")),
         }
     }
 }

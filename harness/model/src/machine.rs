@@ -1,38 +1,9 @@
-//! Machines, with their names, roles and power states.
+//! Machines, with their roles and power states.
 
-use std::fmt;
 use std::net::Ipv4Addr;
 
-use serde::{Deserialize, Serialize};
-
+use crate::MachineName;
 use crate::named::named;
-
-/// The name of a machine: a lowercase DNS label. [`crate::NodeMapping`] finds it for a node.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct MachineName(pub String);
-
-impl MachineName {
-    /// Returns the name as a string slice.
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-
-    /// Joins names with commas.
-    pub fn list(names: &[Self]) -> String {
-        names
-            .iter()
-            .map(Self::as_str)
-            .collect::<Vec<_>>()
-            .join(", ")
-    }
-}
-
-impl fmt::Display for MachineName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&self.0)
-    }
-}
 
 /// A machine in a cluster.
 #[derive(Debug, Clone)]
@@ -67,7 +38,7 @@ impl Machine {
 
     /// The name of the machine's node, which defaults to the machine's name.
     pub fn node_name(&self) -> &str {
-        self.node.as_deref().unwrap_or(self.name.as_str())
+        self.node.as_deref().unwrap_or(&self.name)
     }
 }
 

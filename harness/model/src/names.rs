@@ -1,4 +1,4 @@
-//! The names of pods and Services. A workload's name is an [`Owner`](crate::Owner).
+//! The names of machines, pods and Services. A workload's name is an [`Owner`](crate::Owner).
 
 use std::borrow::{Borrow, Cow};
 use std::fmt;
@@ -38,9 +38,6 @@ macro_rules! name_type {
         impl $type {
             /// Returns the name as a string slice.
             pub fn as_str(&self) -> &str { &self.0 }
-
-            /// Returns the name without its namespace.
-            pub fn short(&self) -> &str { split_name(self).1 }
         }
 
         impl From<&str> for $type {
@@ -85,6 +82,12 @@ macro_rules! name_type {
 }
 
 name_type! {
+    /// The name of a machine: a lowercase DNS label. [`crate::NodeMapping`] finds it for a node.
+    /// A node that the cluster file does not list stands for a machine of the same name.
+    pub struct MachineName(String);
+}
+
+name_type! {
     /// The name of a pod: `NAME` in the `default` namespace, and `NAMESPACE/NAME` elsewhere.
     pub struct PodName(String);
 }
@@ -93,6 +96,11 @@ impl PodName {
     /// Creates the name from its parts.
     pub fn new(namespace: &str, name: &str) -> Self {
         Self(qualified_name(namespace, name))
+    }
+
+    /// Returns the name without its namespace.
+    pub fn short(&self) -> &str {
+        split_name(self).1
     }
 
     /// Returns the pod's namespace.
@@ -110,6 +118,11 @@ impl ServiceName {
     /// Creates the name from its parts.
     pub fn new(namespace: &str, name: &str) -> Self {
         Self(format!("{namespace}/{name}"))
+    }
+
+    /// Returns the name without its namespace.
+    pub fn short(&self) -> &str {
+        split_name(self).1
     }
 
     /// Returns the Service's namespace.

@@ -20,12 +20,12 @@ impl<'a> NodeName<'a> {
 
     /// The whole name with hyphens for dots.
     pub fn hyphenated(self) -> MachineName {
-        MachineName(self.0.replace('.', "-"))
+        self.0.replace('.', "-").into()
     }
 
     /// Returns true if `machine` is named after this node. Prefer a [`NodeMapping`], which is exact.
-    pub fn resembles(self, machine: &str) -> bool {
-        self.short() == machine || self.hyphenated().as_str() == machine
+    pub fn resembles(self, machine: &MachineName) -> bool {
+        machine == self.short() || *machine == self.hyphenated()
     }
 }
 
@@ -52,8 +52,8 @@ impl NodeMapping {
             .or_else(|| all().find(|machine| machine.hostname.as_deref().is_some_and(is)))
             .or_else(|| {
                 all().find(|machine| match machine.node {
-                    Some(_) => is(machine.name.as_str()),
-                    None => name.short().eq_ignore_ascii_case(machine.name.as_str()),
+                    Some(_) => is(&machine.name),
+                    None => name.short().eq_ignore_ascii_case(&machine.name),
                 })
             });
         found.map(|machine| &machine.name)
@@ -61,8 +61,7 @@ impl NodeMapping {
 
     /// Like [`find`](Self::find), but a node that the cluster does not list keeps its own name.
     pub fn machine_of(&self, node: NodeName<'_>) -> MachineName {
-        let found = self.find(node).cloned();
-        found.unwrap_or_else(|| MachineName(node.0.to_owned()))
+        self.find(node).cloned().unwrap_or_else(|| node.0.into())
     }
 }
 

@@ -14,11 +14,11 @@ use jiff::Timestamp;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use crate::Moment;
 use crate::event::{Event, EventKind, FileRole, Phase, SpanId, Stage, Testimony, Verdict};
 use crate::gap::{Accepted, Gap};
 use crate::secret;
 use crate::text::format_duration;
+use crate::{MachineName, Moment};
 
 /// The file name of the event log in a run directory.
 pub const EVENT_LOG_FILE: &str = "events.jsonl";
@@ -184,9 +184,9 @@ impl Recorder {
     }
 
     /// Records that a log file exists at `path`, relative to the run directory.
-    pub fn log_file(&self, path: impl Into<String>, role: FileRole, machine: Option<&str>) {
+    pub fn log_file(&self, path: impl Into<String>, role: FileRole, machine: Option<&MachineName>) {
         let path = path.into();
-        let machine = machine.map(str::to_owned);
+        let machine = machine.cloned();
         self.record(EventKind::File {
             path,
             role,
@@ -196,8 +196,8 @@ impl Recorder {
     }
 
     /// Records a configuration file and its contents. `path` is relative to the run directory.
-    pub fn config_file(&self, path: impl Into<String>, machine: Option<&str>, text: &str) {
-        let machine = machine.map(str::to_owned);
+    pub fn config_file(&self, path: impl Into<String>, machine: Option<&MachineName>, text: &str) {
+        let machine = machine.cloned();
         let text = Some(text.to_owned());
         self.record(EventKind::File {
             path: path.into(),
@@ -277,7 +277,7 @@ pub enum SpanOf {
     /// No specific subject.
     Nothing,
     /// The machine with this name.
-    Machine(String),
+    Machine(MachineName),
     /// The step with this zero-based index.
     Step(usize),
     /// A stage that gets special handling in reports.

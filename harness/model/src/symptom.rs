@@ -3,12 +3,11 @@
 //! Diagnosis and reports base their decisions on a [`Symptom`], never on the wording of a message.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{ClientId, Destination, Owner, OwnerKind, PodName, Service, ServiceName};
+use crate::{ClientId, Destination, MachineName, Owner, OwnerKind, PodName, Service, ServiceName};
 
 /// The reason for a failure, both as a message and as data.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,7 +123,7 @@ pub enum ErrorKind {
 #[serde(rename_all = "kebab-case")]
 pub enum Subject {
     /// A machine or its node.
-    Machine(String),
+    Machine(MachineName),
     /// A Kubernetes or load balancer service.
     Component(Service),
     /// A workload.
@@ -142,8 +141,8 @@ pub enum Subject {
 
 impl Subject {
     /// Creates a machine subject.
-    pub fn machine(name: impl fmt::Display) -> Self {
-        Self::Machine(name.to_string())
+    pub fn machine(name: impl AsRef<str>) -> Self {
+        Self::Machine(name.as_ref().into())
     }
 
     /// Creates a workload subject from a `kind` such as `Deployment` and a
@@ -175,9 +174,9 @@ impl Symptom {
     }
 
     /// Returns the names of the machines among the subjects.
-    pub fn machines(&self) -> impl Iterator<Item = &str> {
+    pub fn machines(&self) -> impl Iterator<Item = &MachineName> {
         self.subjects.iter().filter_map(|subject| match subject {
-            Subject::Machine(name) => Some(name.as_str()),
+            Subject::Machine(name) => Some(name),
             _ => None,
         })
     }
@@ -196,8 +195,8 @@ impl Symptom {
         let mut names = BTreeSet::new();
         for subject in &self.subjects {
             match subject {
-                Subject::Machine(name)
-                | Subject::Client(ClientId::Writer(name, _) | ClientId::Reader(name, _)) => {
+                Subject::Machine(name) => _ = names.insert(name.to_string()),
+                Subject::Client(ClientId::Writer(name, _) | ClientId::Reader(name, _)) => {
                     names.insert(name.clone());
                 }
                 Subject::Pod(pod) => _ = names.insert(pod.short().to_owned()),

@@ -63,9 +63,9 @@ pub struct Except {
 
 impl Except {
     /// Returns the machines of the group that are not in `without`.
-    pub fn rest(&self, without: &[&str]) -> impl Iterator<Item = &MachineName> {
-        let machines = self.machines.iter();
-        machines.filter(move |machine| !without.contains(&machine.as_str()))
+    pub fn rest(&self, without: &[MachineName]) -> Vec<MachineName> {
+        let rest = self.machines.iter().filter(|it| !without.contains(it));
+        rest.cloned().collect()
     }
 }
 
@@ -111,7 +111,7 @@ impl StepTarget {
 impl fmt::Display for StepTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Machines(machines) => f.write_str(&MachineName::list(machines)),
+            Self::Machines(machines) => f.write_str(&machines.join(", ")),
             Self::Selector { rule, of, name } => {
                 match of {
                     None => write!(f, "{rule}"),

@@ -100,10 +100,7 @@ impl Cluster {
     /// Returns the IP address of a machine such as `master1`, or `None` if there is no such
     /// machine.
     pub fn address(&self, machine: &str) -> Option<Ipv4Addr> {
-        let mut machines = self.info.cluster.machines.values();
-        machines
-            .find(|candidate| candidate.name.as_str() == machine)
-            .map(|found| found.ip)
+        Some(self.info.cluster.machines.get(machine)?.ip)
     }
 
     /// Returns the longest outage that a client has measured since the first step. `client` is its

@@ -155,7 +155,7 @@ impl Fleet {
             return Ok(ssh);
         }
         self.require_ssh(name)?;
-        let ssh = Ssh::new(name.as_str(), &self.logins, &self.sockets);
+        let ssh = Ssh::new(name, &self.logins, &self.sockets);
         let config = self.power.ssh_config(&self.cluster.machines[name], &ssh);
         let config = interruptible(cancel, config)
             .await
@@ -397,7 +397,7 @@ impl Fleet {
         // record.
         let since = since.filter(|since| before.is_none_or(|before| *since > before));
         self.recorder.record(EventKind::Machine {
-            machine: name.to_string(),
+            machine: name.clone(),
             state,
             proof,
             since,
@@ -461,7 +461,7 @@ mod tests {
             tail: Vec::new(),
             log: None,
         };
-        let name = MachineName("master1".to_owned());
+        let name = MachineName::from("master1");
         let has_fix = |host_keys| login_error(&name, host_keys, &error).0.contains("fix:");
         assert!(has_fix(HostKeys::Configured));
         assert!(!has_fix(HostKeys::FirstSeen));

@@ -68,7 +68,7 @@ impl<'a> Outline<'a> {
         writeln!(f, ")")?;
         for machine in cluster.machines.values() {
             // Convert to strings first, because these `Display` implementations ignore padding.
-            let name = machine.name.to_string();
+            let name = &machine.name;
             let role = machine.role.to_string();
             write!(f, "  {name:<12} {role:<9} {:<15}", machine.ip)?;
             if cluster.disposable {

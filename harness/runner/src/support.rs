@@ -92,12 +92,7 @@ pub(crate) async fn keeps_unsynced_data(testbed: &Testbed) -> bool {
     }
     let mut needs = Needs::default();
     for name in cluster.machines.keys() {
-        if testbed
-            .monitor
-            .history()
-            .halted_state(name.as_str())
-            .is_none()
-        {
+        if testbed.monitor.history().halted_state(name).is_none() {
             needs
                 .machines
                 .entry(name.clone())

@@ -1,7 +1,6 @@
 //! Words the one note about everything that a cluster file keeps Quorate from observing.
 
 use quorate_engine::scenario::Scenario;
-use quorate_model::MachineName;
 
 /// Returns `None` if Quorate can observe the whole cluster.
 pub(crate) fn note(scenario: &Scenario) -> Option<String> {
@@ -15,7 +14,7 @@ pub(crate) fn note(scenario: &Scenario) -> Option<String> {
     let machines = if without_ssh.len() == cluster.machines.len() {
         "the machines".to_owned()
     } else {
-        MachineName::list(&without_ssh)
+        without_ssh.join(", ")
     };
     let etcd = if cluster.observes_etcd() {
         ""

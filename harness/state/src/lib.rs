@@ -666,7 +666,7 @@ mod tests {
         ] {
             let active = verbs
                 .into_iter()
-                .map(|action| (MachineName("master1".into()), action))
+                .map(|action| ("master1".into(), action))
                 .collect();
             directory.record(&Entry::Faults { active }).unwrap();
         }

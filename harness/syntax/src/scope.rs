@@ -82,13 +82,12 @@ impl Scope {
 
     /// Returns true if a machine called `name` exists.
     pub fn has_machine(&self, name: &str) -> bool {
-        self.machines.keys().any(|machine| machine.as_str() == name)
+        self.machines.contains_key(name)
     }
 
     /// Returns the machine that has this name, or whose node has it.
     pub(crate) fn find_machine(&self, name: &str) -> Option<&MachineName> {
-        let mut machines = self.machines.keys();
-        let named = machines.find(|machine| machine.as_str() == name);
+        let named = self.machines.get_key_value(name).map(|(name, _)| name);
         named.or(self.nodes.get(name))
     }
 
@@ -98,7 +97,7 @@ impl Scope {
         self.machines
             .iter()
             .filter(|(_, role)| is_wanted(role))
-            .filter(|(name, _)| !(Role::are_nodes(roles) && self.without_kubelet.contains(name)))
+            .filter(|(name, _)| !(Role::are_nodes(roles) && self.without_kubelet.contains(*name)))
             .map(|(name, _)| name.clone())
             .collect()
     }

@@ -65,7 +65,7 @@ fn assert_rejected(topology: &str, files: &[(&str, &str)], line: usize, descript
 }
 
 fn files_of<'a>(balancer: &'a Balancer, machine: &str) -> &'a [ConfigFile] {
-    &balancer.files[&MachineName(machine.to_owned())]
+    &balancer.files[machine]
 }
 
 const FIXTURES: [(&str, &str); 3] = [

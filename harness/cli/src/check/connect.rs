@@ -77,7 +77,7 @@ pub(super) async fn with_kubeconfig(
     // The persistent cluster runs on this host.
     config.proxy_url = None;
     let sockets = tempfile::tempdir()?;
-    let connect = |machine: &Machine| Ssh::new(machine.name.as_str(), &logins, sockets.path());
+    let connect = |machine: &Machine| Ssh::new(&machine.name, &logins, sockets.path());
     let connections: Vec<_> = cluster.machines.values().map(connect).collect();
     let machines = cluster
         .machines
@@ -240,12 +240,12 @@ fn without_credentials(url: &str) -> String {
 /// findings.
 fn require_same_cluster(snapshot: &Snapshot) -> Result<(), Problem> {
     let mut addresses = snapshot.nodes.iter().flat_map(|node| &node.addresses);
-    let is_known = |address: &String| {
+    let is_known = |address: &str| {
         snapshot.addresses.contains_key(address)
             || snapshot.addresses.values().any(|known| known == address)
     };
-    let mut names = snapshot.nodes.iter().map(|node| &node.name);
-    if snapshot.nodes.is_empty() || names.any(is_known) || addresses.any(is_known) {
+    let mut names = snapshot.nodes.iter().map(|node| node.name.as_str());
+    if snapshot.nodes.is_empty() || names.any(is_known) || addresses.any(|it| is_known(it)) {
         return Ok(());
     }
     Err(Problem::new(
@@ -275,9 +275,9 @@ mod tests {
             ("other", "198.51.100.1", false),
         ] {
             let snapshot = Snapshot {
-                addresses: [("master1".to_owned(), "192.0.2.1".to_owned())].into(),
+                addresses: [("master1".into(), "192.0.2.1".to_owned())].into(),
                 nodes: vec![NodeSnapshot {
-                    name: name.to_owned(),
+                    name: name.into(),
                     addresses: vec![address.to_owned()],
                     ..NodeSnapshot::default()
                 }],

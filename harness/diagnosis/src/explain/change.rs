@@ -6,7 +6,7 @@ use std::ops::Range;
 use quorate_model::event::{Crash, Exit, Pod};
 use quorate_model::history::FaultRecord;
 use quorate_model::snapshot::PodSnapshot;
-use quorate_model::{Moment, Owner, ServiceName};
+use quorate_model::{MachineName, Moment, Owner, ServiceName};
 
 use super::disruption::Wait;
 use crate::graph::{Component, Thing};
@@ -23,7 +23,7 @@ pub(super) struct Change<'a> {
     /// The share of the thing's requests that the change can fail.
     pub(super) share: f64,
     /// The machines whose requests are affected, if not those of all.
-    pub(super) only_for: Option<BTreeSet<String>>,
+    pub(super) only_for: Option<BTreeSet<MachineName>>,
     /// Text from the cluster, in which names and addresses point to other things.
     pub(super) quote: Option<String>,
     /// The things whose own changes would explain this one.
@@ -65,7 +65,7 @@ pub(super) enum What<'a> {
     /// Every API server is down. They went down within this period.
     AllDown(Range<Moment>),
     NoQuorum {
-        down: Vec<&'a str>,
+        down: Vec<&'a MachineName>,
         size: usize,
     },
     /// An etcd member formed a cluster of its own.
@@ -77,28 +77,28 @@ pub(super) enum What<'a> {
         rules: Vec<&'a String>,
     },
     RoutesLost {
-        nodes: BTreeSet<&'a String>,
+        nodes: BTreeSet<&'a MachineName>,
         routes: BTreeSet<&'a String>,
     },
     /// The load balancer lists a failed master with this status.
     Misroutes {
-        master: String,
+        master: MachineName,
         status: &'a str,
     },
     /// A reused connection hangs, while new ones work.
     Stalls,
     /// Kubernetes reports this lost node as Ready.
-    Unnoticed(&'a str),
+    Unnoticed(&'a MachineName),
     /// The call to this webhook fails, with the quoted error.
     WebhookFails(String),
     /// A command changed these files. The quote has their new lines, if Quorate reads them.
     Edited(Vec<&'a String>),
     /// `quorate check` finds a weak setting, and its trigger has occurred on these machines.
-    Foreseen(Box<Prediction>, Vec<String>),
+    Foreseen(Box<Prediction>, Vec<MachineName>),
 
     // Applications.
     /// The site's address leads to no working node.
-    Address(Wait, String),
+    Address(Wait, MachineName),
     /// There is no working pod. `pods` are those that there were.
     NoPods {
         pods: Vec<&'a Pod>,
@@ -111,7 +111,7 @@ pub(super) enum What<'a> {
     /// This withdrawn pod still gets new connections, because a part of the platform lags behind.
     Outdated(&'a Pod, Thing),
     /// Connections from this machine get no answer from this pod, although it works.
-    Unreached(&'a Pod, &'a str),
+    Unreached(&'a Pod, &'a MachineName),
     /// A fault disturbs the endpoints at these places without stopping them.
     Hampered {
         fault: &'a FaultRecord,
@@ -147,7 +147,7 @@ pub(super) enum Loss {
 pub(super) struct Hindrance<'a> {
     /// The pod's name. Empty if there is no pod.
     pub(super) pod: &'a str,
-    pub(super) node: &'a str,
+    pub(super) node: &'a MachineName,
     pub(super) reason: Reason<'a>,
 }
 

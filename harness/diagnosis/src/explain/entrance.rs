@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use quorate_model::history::History;
 use quorate_model::snapshot::{Snapshot, host_and_port};
 use quorate_model::{
-    ClientId, DEFAULT_NAMESPACE, Destination, EntryKind, EntryPoint, Moment, NodeName, RouteRule,
-    Scheme, ServiceName, Site, SiteAddress, Symptom,
+    ClientId, DEFAULT_NAMESPACE, Destination, EntryKind, EntryPoint, MachineName, Moment, NodeName,
+    RouteRule, Scheme, ServiceName, Site, SiteAddress, Symptom,
 };
 
 use super::liveness::objects;
@@ -20,7 +20,7 @@ pub(super) struct Entrance<'a> {
     pub(super) site: Site,
     pub(super) thing: Thing,
     /// Each change of the machine that receives the client's packets. Empty if that is unknown.
-    pub(super) holders: Vec<(Moment, Option<String>)>,
+    pub(super) holders: Vec<(Moment, Option<MachineName>)>,
 }
 
 impl Entrance<'_> {
@@ -30,12 +30,12 @@ impl Entrance<'_> {
     }
 
     /// Returns the machine that received the client's packets at `at`, if that is known.
-    pub(super) fn holder(&self, at: Moment) -> Option<&str> {
+    pub(super) fn holder(&self, at: Moment) -> Option<&MachineName> {
         self.holders
             .iter()
             .rfind(|(since, _)| *since <= at)?
             .1
-            .as_deref()
+            .as_ref()
     }
 
     /// Returns the Service that sends requests only to the pods on the node that receives them.
@@ -73,7 +73,7 @@ pub(super) fn all<'a>(
             graph.require(thing.clone(), Need::All, [Thing::Component(Component::Dns)]);
         }
         let holders = match client.and_then(|client| machine_at(snapshot, &client.host())) {
-            Some(machine) => vec![(Moment::START, Some(machine.to_owned()))],
+            Some(machine) => vec![(Moment::START, Some(machine.clone()))],
             None => holders(history, &site),
         };
         Entrance {
@@ -139,7 +139,7 @@ fn site_of_service(service: &ServiceName) -> Site {
     }
 }
 
-pub(super) fn machine_at<'a>(snapshot: &'a Snapshot, host: &str) -> Option<&'a str> {
+pub(super) fn machine_at<'a>(snapshot: &'a Snapshot, host: &str) -> Option<&'a MachineName> {
     let mut machines = snapshot.addresses.iter();
     let (name, _) =
         machines.find(|(name, address)| *address == host || NodeName(host).resembles(name))?;
@@ -192,7 +192,7 @@ fn site_behind_balancer(client: &ClientId, snapshot: &Snapshot) -> Option<Site> 
         .port()
         .unwrap_or(if url.starts_with("https") { 443 } else { 80 });
     let api_port = host_and_port(snapshot.api.as_ref()?).1.unwrap_or(443);
-    let is_node = snapshot.nodes.iter().any(|node| node.name == machine);
+    let is_node = snapshot.nodes.iter().any(|node| node.name == *machine);
     if is_node || port == api_port || ![80, 443].contains(&port) {
         return None;
     }
@@ -206,14 +206,14 @@ fn site_behind_balancer(client: &ClientId, snapshot: &Snapshot) -> Option<Site> 
 }
 
 /// Returns each change of the machine that receives the packets for a site.
-fn holders(history: &History, site: &Site) -> Vec<(Moment, Option<String>)> {
+fn holders(history: &History, site: &Site) -> Vec<(Moment, Option<MachineName>)> {
     let SiteAddress::External(address) = &site.address else {
         return Vec::new();
     };
     let snapshot = objects(history);
     let observed = history.sites.holders(address);
     if let Some(machine) = machine_at(snapshot, address) {
-        vec![(Moment::START, Some(machine.to_owned()))]
+        vec![(Moment::START, Some(machine.clone()))]
     } else if observed.is_empty() && snapshot.api_host() == Some(address) {
         let moves = history.virtual_ip_moves.iter().cloned();
         moves.map(|(at, machine)| (at, Some(machine))).collect()

@@ -132,9 +132,9 @@ fn things_of_client(scene: &Scene<'_>, client: &ClientId) -> Vec<Thing> {
         things.push(Thing::Component(Component::Dns));
     }
     if let ClientId::ReusedApi(_, master) = client {
-        things.push(Thing::Connection(master.to_string()));
+        things.push(Thing::Connection(master.clone()));
     }
-    let machine = client.machine().map(|machine| machine.as_str());
+    let machine = client.machine();
     match (client.is_api(), client.is_in_pod()) {
         (true, true) => things.push(Thing::api_service()),
         (true, false) => {

@@ -7,19 +7,21 @@ use std::time::Duration;
 use quorate_model::event::{Pod, Ready};
 use quorate_model::history::{FaultRecord, History, Periods};
 use quorate_model::snapshot::{PodSnapshot, Snapshot};
-use quorate_model::{Direction, Effect, Moment, Owner, Peers, Service};
+use quorate_model::{Direction, Effect, MachineName, Moment, Owner, Peers, Service};
+
+use crate::graph::NO_MACHINE;
 
 /// The pod garbage collector, which acts on the `out-of-service` taint, runs every 20 s.
 const COLLECTION_TIME: Duration = Duration::from_secs(30);
 
-pub(super) fn node_of(pod: &Pod) -> &str {
-    pod.node.as_deref().unwrap_or_default()
+pub(super) fn node_of(pod: &Pod) -> &MachineName {
+    pod.node.as_ref().unwrap_or(&NO_MACHINE)
 }
 
 /// Returns the periods in which Kubernetes reported the node with a status that `matches`.
 pub(super) fn node_periods(
     history: &History,
-    node: &str,
+    node: &MachineName,
     matches: impl Fn(Ready) -> bool,
 ) -> Periods {
     let transitions = history
@@ -39,7 +41,7 @@ pub(super) fn node_periods(
 }
 
 /// Returns the node's Ready condition at `at`, or `None` if it had not been reported.
-fn status(history: &History, node: &str, at: Moment) -> Option<Ready> {
+fn status(history: &History, node: &MachineName, at: Moment) -> Option<Ready> {
     let (_, ready) = history
         .nodes
         .get(node)?
@@ -49,17 +51,17 @@ fn status(history: &History, node: &str, at: Moment) -> Option<Ready> {
     Some(*ready)
 }
 
-pub(super) fn is_ready(history: &History, node: &str, at: Moment) -> bool {
+pub(super) fn is_ready(history: &History, node: &MachineName, at: Moment) -> bool {
     status(history, node, at) == Some(Ready::True)
 }
 
-pub(super) fn is_not_ready(history: &History, node: &str, at: Moment) -> bool {
+pub(super) fn is_not_ready(history: &History, node: &MachineName, at: Moment) -> bool {
     status(history, node, at).is_some_and(|ready| ready != Ready::True)
 }
 
 /// Returns the periods in which a machine was lost to the cluster: off, unplugged, partitioned from
 /// all others, or NotReady during any partition.
-pub(super) fn lost(history: &History, machine: &str) -> Periods {
+pub(super) fn lost(history: &History, machine: &MachineName) -> Periods {
     let others = history.first_snapshot.addresses.len().saturating_sub(1);
     let mut periods = Vec::from_iter(history.lost_periods(machine).iter());
     for fault in history.machine_level_faults(machine) {
@@ -75,7 +77,7 @@ pub(super) fn lost(history: &History, machine: &str) -> Periods {
     periods.into_iter().collect()
 }
 
-pub(super) fn is_lost(history: &History, machine: &str, at: Moment) -> bool {
+pub(super) fn is_lost(history: &History, machine: &MachineName, at: Moment) -> bool {
     lost(history, machine).overlaps(at, at)
 }
 
@@ -89,7 +91,7 @@ pub(super) fn dead_periods(history: &History, pod: &Pod) -> Periods {
     };
     let faults = history
         .injected_faults()
-        .filter(|fault| fault.machine == node);
+        .filter(|fault| fault.machine == *node);
     let hits = faults.filter_map(|fault| {
         let is_hit = fault.pods.contains_key(&pod.pod);
         if fault.action.powers_off() || is_hit && fault.action.has(&Effect::PodsKilled) {
@@ -106,7 +108,7 @@ pub(super) fn is_dead(history: &History, pod: &Pod, at: Moment) -> bool {
 }
 
 /// Whether a fault that is not confined to pods was active on the machine at `at`.
-pub(super) fn has_fault(history: &History, machine: &str, at: Moment) -> bool {
+pub(super) fn has_fault(history: &History, machine: &MachineName, at: Moment) -> bool {
     let mut faults = history.machine_level_faults(machine);
     faults.any(|fault| fault.period().contains(&at))
 }
@@ -172,17 +174,17 @@ pub(super) struct Remedy {
 
 /// Returns the remedy for `machine`, if it was lost at `at`. Kubernetes never removes a pod from a
 /// lost node by itself, so a user's command counts if a removal followed it.
-pub(super) fn remedy_for(history: &History, machine: &str, at: Moment) -> Option<Remedy> {
+pub(super) fn remedy_for(history: &History, machine: &MachineName, at: Moment) -> Option<Remedy> {
     let loss = lost(history, machine)
         .iter()
         .find(|loss| loss.contains(&at))?;
     let mut faults = history.injected_faults();
     if let Some(fault) = faults.find(|fault| {
-        fault.machine == machine && fault.action.frees_pods() && loss.contains(&fault.begun)
+        fault.machine == *machine && fault.action.frees_pods() && loss.contains(&fault.begun)
     }) {
         return Some(Remedy {
             begun: fault.begun,
-            step: fault.action.describe(&machine),
+            step: fault.action.describe(machine),
         });
     }
     let mut deletions = history.pods.deletions().iter();

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_model::event::Pod;
 use quorate_model::history::{FaultRecord, History};
-use quorate_model::{ClientId, Moment, Site};
+use quorate_model::{ClientId, MachineName, Moment, Site};
 
 use super::diagnosis::Diagnosis;
 use super::disruption::Wait;
@@ -57,7 +57,7 @@ pub struct RequestPath<'a> {
     /// The site that the client requests.
     pub site: Site,
     /// Each change of the machine that receives the client's packets. Empty if that is unknown.
-    pub holders: Vec<(Moment, Option<String>)>,
+    pub holders: Vec<(Moment, Option<MachineName>)>,
     /// The Services that requests pass through or that their pods call, nearest first. Omits those
     /// without known pods.
     pub hops: Vec<Hop<'a>>,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use quorate_model::event::{Pod, Ready};
 use quorate_model::history::{History, Periods};
 use quorate_model::text::whole_seconds;
-use quorate_model::{Moment, Owner, OwnerKind};
+use quorate_model::{MachineName, Moment, Owner, OwnerKind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -38,7 +38,7 @@ pub struct Stop {
     #[schemars(with = "f64")]
     pub duration: Duration,
     /// If the application lost its last ready pod when a machine failed, the name of that machine.
-    pub machine: Option<String>,
+    pub machine: Option<MachineName>,
     /// How the outage ended.
     pub recovery: Recovery,
     /// The step that ended the outage, for [`Recovery::AfterStep`].
@@ -168,7 +168,7 @@ impl ObservedRun<'_> {
         }
     }
 
-    fn of_node(&self, node: &str) -> Vec<Stop> {
+    fn of_node(&self, node: &MachineName) -> Vec<Stop> {
         let node_faults = self.history.machine_level_faults(node);
         // A fault no longer explains NotReady once the node has renewed its Lease twice after it.
         let renewals = &self.history.nodes[node].renewals;
@@ -206,7 +206,7 @@ impl ObservedRun<'_> {
             let last = served.iter().find(|(node, time)| {
                 time.end == gap.start && is_lost(self.history, node, gap.start)
             });
-            stop.machine = last.map(|(machine, _)| (*machine).to_owned());
+            stop.machine = last.map(|(machine, _)| (*machine).clone());
             // The step may have freed the pod of a Service that this application needs.
             let mut machines = self.history.nodes.keys();
             let remedy = machines.find_map(|machine| {
@@ -223,7 +223,7 @@ impl ObservedRun<'_> {
     }
 
     /// Returns the periods in which a pod was ready and alive, each with the node's name.
-    fn times_served<'a>(&self, reports: &'a PodReports) -> Vec<(&'a str, Range<Moment>)> {
+    fn times_served<'a>(&self, reports: &'a PodReports) -> Vec<(&'a MachineName, Range<Moment>)> {
         let ends = reports
             .iter()
             .skip(1)

@@ -3,7 +3,7 @@
 
 use quorate_model::event::Event;
 use quorate_model::history::History;
-use quorate_model::{ClientId, MachineName, Moment, Subject, Symptom, SymptomKind};
+use quorate_model::{ClientId, Moment, Subject, Symptom, SymptomKind};
 use serde_json::{Value, json};
 
 use super::{Diagnosis, FindingKind, diagnose, stops, weaknesses};
@@ -558,7 +558,7 @@ fn stalled_connection_is_not_blamed_on_the_built_in_load_balancer() {
 
 #[test]
 fn stalled_connection_explains_only_its_own_violation() {
-    let reused = ClientId::ReusedApi(Box::new(ClientId::API), MachineName("master1".to_owned()));
+    let reused = ClientId::ReusedApi(Box::new(ClientId::API), "master1".into());
     for (client, is_reported) in [(reused, true), (ClientId::API, false)] {
         let symptom = Symptom::from(SymptomKind::ApiUnavailable).with(Subject::Client(client));
         let lines = run_with_stall(99).lines(40.0, Some(symptom), &json!({}));

@@ -11,22 +11,26 @@ pub(crate) mod role;
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::sync::LazyLock;
 
 use quorate_model::snapshot::{Dependency, Evidence};
-use quorate_model::{Owner, PodName, ServiceName};
+use quorate_model::{MachineName, Owner, PodName, ServiceName};
 
 pub use self::component::Component;
 pub(crate) use self::edges::ingress_controllers;
 pub use self::evaluate::Impairment;
 pub(crate) use self::evaluate::{Outcome, State};
 
+/// The empty name, for what is on no machine, such as an unscheduled pod. It matches no fault.
+pub(crate) static NO_MACHINE: LazyLock<MachineName> = LazyLock::new(MachineName::default);
+
 /// Something that can fail. A thing needs only earlier kinds, except that Services call each other.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Thing {
-    Machine(String),
+    Machine(MachineName),
     Pod(PodName),
     /// A component on one machine.
-    Instance(Component, String),
+    Instance(Component, MachineName),
     Component(Component),
     /// These pods, at the addresses of their nodes.
     Listeners(Vec<PodName>),
@@ -44,7 +48,7 @@ pub(crate) enum Thing {
     /// What a workload has stored.
     Data(Owner),
     /// A long-lived API connection to this master.
-    Connection(String),
+    Connection(MachineName),
     /// The eviction of a node's pods.
     Drain,
     /// The commands of a scenario.
@@ -52,8 +56,8 @@ pub(crate) enum Thing {
 }
 
 impl Thing {
-    pub(crate) fn instance(component: Component, machine: &str) -> Self {
-        Self::Instance(component, machine.to_owned())
+    pub(crate) fn instance(component: Component, machine: &MachineName) -> Self {
+        Self::Instance(component, machine.clone())
     }
 
     /// The Service through which pods reach the API.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_model::MachineName;
 use quorate_model::gap::Gap;
 use quorate_model::haproxy;
 use quorate_model::snapshot::{MachineSnapshot, Snapshot, host_and_port};
@@ -22,7 +23,7 @@ const NGINX_CONNECT_TIMEOUT: u64 = 60;
 /// An HAProxy backend or nginx upstream that contains this cluster's API servers.
 struct Backend<'a> {
     /// The machine that runs the load balancer.
-    machine: &'a str,
+    machine: &'a MachineName,
     program: &'static str,
     path: &'a str,
     /// The lines that apply to all servers, starting with the defaults.
@@ -34,15 +35,12 @@ struct Server<'a> {
     line: &'a str,
     port: u16,
     /// `None` if the address belongs to no known machine.
-    machine: Option<&'a str>,
+    machine: Option<&'a MachineName>,
 }
 
 pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     let api_servers = instances(snapshot, API_SERVER);
-    let masters: BTreeSet<_> = api_servers
-        .iter()
-        .map(|server| server.machine.as_str())
-        .collect();
+    let masters: BTreeSet<_> = api_servers.iter().map(|server| &server.machine).collect();
     for (name, machine) in &snapshot.machines {
         let backends = backends(snapshot, name, machine);
         // A proxy on a Kubernetes node may be unrelated to the API.
@@ -75,18 +73,16 @@ pub(super) fn edges(snapshot: &Snapshot, graph: &mut Graph) {
     for (name, machine) in &snapshot.machines {
         let is_worker = machine.runs("kubelet") && !has_static_pod(machine, API_SERVER);
         for backend in backends(snapshot, name, machine) {
-            let listed: Option<BTreeSet<&str>> = backend
+            let listed: Option<BTreeSet<&MachineName>> = backend
                 .servers
                 .iter()
                 .map(|server| server.machine)
                 .collect();
             if let Some(listed) = listed
                 && !is_worker
-                && listed.iter().any(|server| server != name)
+                && listed.iter().any(|server| *server != name)
             {
-                let servers = listed
-                    .into_iter()
-                    .map(|server| Thing::Machine(server.to_owned()));
+                let servers = listed.into_iter().cloned().map(Thing::Machine);
                 graph.require(
                     Thing::Component(Component::LoadBalancer),
                     Need::AtLeast(1),
@@ -99,7 +95,7 @@ pub(super) fn edges(snapshot: &Snapshot, graph: &mut Graph) {
 
 fn backends<'a>(
     snapshot: &'a Snapshot,
-    name: &'a str,
+    name: &'a MachineName,
     machine: &'a MachineSnapshot,
 ) -> Vec<Backend<'a>> {
     let Some(program) = proxy(machine) else {
@@ -168,7 +164,7 @@ impl Backend<'_> {
     fn prediction(&self, severity: Severity, rule: Rule, consequence: &str) -> Prediction {
         let subject = Subject::Component {
             component: Component::LoadBalancer,
-            on: vec![self.machine.to_owned()],
+            on: vec![self.machine.clone()],
         };
         let summary = format!("{} on {} {consequence}", self.program, self.machine);
         Prediction::new(severity, rule, subject, summary)
@@ -227,9 +223,9 @@ impl Backend<'_> {
         )
     }
 
-    fn missing_servers(&self, masters: &BTreeSet<&str>) -> Option<Prediction> {
+    fn missing_servers(&self, masters: &BTreeSet<&MachineName>) -> Option<Prediction> {
         let listed = self.servers.iter().map(|server| server.machine);
-        let listed = listed.collect::<Option<BTreeSet<&str>>>()?;
+        let listed = listed.collect::<Option<BTreeSet<&MachineName>>>()?;
         let missing = Vec::from_iter(masters.difference(&listed).copied());
         // A proxy for only the local API server shares its machine, so it adds no failure mode.
         if missing.is_empty() || listed.iter().all(|name| *name == self.machine) {

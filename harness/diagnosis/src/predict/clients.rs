@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_model::MachineName;
 use quorate_model::snapshot::{Instance, Snapshot, host_and_port};
 
 use super::inventory::{
@@ -10,7 +11,7 @@ use super::inventory::{
 };
 use super::{Component, Forecast, Prediction, Rule, Severity, Subject, Trigger, abbreviated};
 use crate::advice;
-use crate::graph::{Graph, Need, Thing};
+use crate::graph::{Graph, NO_MACHINE, Need, Thing};
 
 /// Component names and the path suffixes of their kubeconfig files.
 const KUBECONFIGS: [(&str, &str); 4] = [
@@ -33,8 +34,8 @@ enum ClientKind {
 /// A client that is configured with a single server address.
 struct Client<'a> {
     kind: ClientKind,
-    /// Empty if the setting applies to the whole cluster.
-    machine: &'a str,
+    /// [`NO_MACHINE`] if the setting applies to the whole cluster.
+    machine: &'a MachineName,
     /// The file, flag or object that sets the address.
     source: &'a str,
     url: &'a str,
@@ -42,7 +43,7 @@ struct Client<'a> {
 
 fn clients<'a>(snapshot: &'a Snapshot, api_servers: &'a [Instance]) -> Vec<Client<'a>> {
     let mut clients = Vec::new();
-    let mut add = |kind: ClientKind, machine: &'a str, source: &'a str, url: &'a str| {
+    let mut add = |kind: ClientKind, machine: &'a MachineName, source: &'a str, url: &'a str| {
         if !url.is_empty() && !url.contains(',') {
             clients.push(Client {
                 kind,
@@ -53,12 +54,12 @@ fn clients<'a>(snapshot: &'a Snapshot, api_servers: &'a [Instance]) -> Vec<Clien
         }
     };
     if let Some(api) = &snapshot.api {
-        add(ClientKind::User, "", "kubeconfig", api);
+        add(ClientKind::User, &NO_MACHINE, "kubeconfig", api);
     }
     if let Some(url) = &snapshot.kube_proxy_server {
         add(
             ClientKind::Program("kube-proxy"),
-            "",
+            &NO_MACHINE,
             "ConfigMap kube-system/kube-proxy",
             url,
         );
@@ -72,7 +73,7 @@ fn clients<'a>(snapshot: &'a Snapshot, api_servers: &'a [Instance]) -> Vec<Clien
     {
         add(
             ClientKind::Pods,
-            "",
+            &NO_MACHINE,
             "the only endpoint of default/kubernetes",
             address,
         );
@@ -116,8 +117,8 @@ fn evidence(clients: &[Client<'_>]) -> BTreeSet<String> {
 /// The clients that depend on one other machine.
 #[derive(Default)]
 struct Pinned<'a> {
-    by_balancer: BTreeMap<&'a str, Vec<Client<'a>>>,
-    by_server: BTreeMap<(&'a str, ClientKind), Vec<Client<'a>>>,
+    by_balancer: BTreeMap<&'a MachineName, Vec<Client<'a>>>,
+    by_server: BTreeMap<(&'a MachineName, ClientKind), Vec<Client<'a>>>,
     /// The hosts that belong to no known machine.
     unknown: Vec<&'a str>,
 }
@@ -137,7 +138,7 @@ fn pinned<'a>(snapshot: &'a Snapshot, api_servers: &'a [Instance]) -> Pinned<'a>
         let is_proxy = match snapshot.machines.get(server) {
             Some(machine) => proxy(machine).is_some(),
             // Without SSH, only a load balancer can serve the API without being a node.
-            None => !masters.is_empty() && snapshot.nodes.iter().all(|node| node.name != server),
+            None => !masters.is_empty() && snapshot.nodes.iter().all(|node| node.name != *server),
         };
         if !masters.contains(&server) && is_proxy {
             pinned.by_balancer.entry(server).or_default().push(client);
@@ -157,18 +158,16 @@ fn pinned<'a>(snapshot: &'a Snapshot, api_servers: &'a [Instance]) -> Pinned<'a>
 pub(super) fn edges(snapshot: &Snapshot, graph: &mut Graph) {
     let api_servers = instances(snapshot, API_SERVER);
     let pinned = pinned(snapshot, &api_servers);
-    let mut require =
-        |from, machine: &str| graph.require(from, Need::All, [Thing::Machine(machine.to_owned())]);
+    let mut require = |from, machine: &MachineName| {
+        graph.require(from, Need::All, [Thing::Machine(machine.clone())]);
+    };
     for balancer in pinned.by_balancer.keys() {
         require(Thing::Component(Component::LoadBalancer), balancer);
     }
     for ((server, kind), clients) in &pinned.by_server {
         for client in clients {
             if let ClientKind::Program(program) = kind {
-                require(
-                    Thing::Instance(component(program), client.machine.to_owned()),
-                    server,
-                );
+                require(Thing::instance(component(program), client.machine), server);
             }
         }
     }
@@ -235,7 +234,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         };
         let mut on: Vec<_> = clients
             .iter()
-            .map(|client| client.machine.to_owned())
+            .map(|client| client.machine.clone())
             .collect();
         on.retain(|machine| !machine.is_empty());
         let place = if on.is_empty() {

@@ -79,11 +79,11 @@ pub(super) fn edges(snapshot: &Snapshot, graph: &mut Graph) {
     for program in [API_SERVER, CONTROLLER_MANAGER, SCHEDULER] {
         let mut replicas = Vec::new();
         for machine in running(&instances(snapshot, program)) {
-            let instance = Thing::Instance(component(program), machine.to_owned());
+            let instance = Thing::instance(component(program), machine);
             graph.require(
                 instance.clone(),
                 Need::All,
-                [Thing::Machine(machine.to_owned())],
+                [Thing::Machine(machine.clone())],
             );
             replicas.push(instance);
         }
@@ -104,7 +104,7 @@ fn single_instances(snapshot: &Snapshot, forecast: &mut Forecast) {
         (SCHEDULER, "new pods are not scheduled"),
     ] {
         if let [machine] = running(&instances(snapshot, program))[..]
-            && reported.insert(machine.to_owned())
+            && reported.insert(machine.clone())
         {
             let subject = component(program).into();
             forecast.add(

@@ -29,7 +29,7 @@ fn broken_links(snapshot: &Snapshot) -> Option<Prediction> {
     let mut running = BTreeMap::new();
     for (name, machine) in &snapshot.machines {
         if let Some(local) = machine.etcd_members.iter().find(|member| member.is_local) {
-            running.insert(local.address.as_str(), (name.as_str(), machine));
+            running.insert(local.address.as_str(), (name, machine));
         }
     }
 

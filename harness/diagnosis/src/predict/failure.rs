@@ -111,7 +111,7 @@ fn other_machines(snapshot: &Snapshot, of_nodes: &[FailureDomain]) -> Vec<Failur
         .filter(|name| of_nodes.iter().all(|domain| !domain.nodes.contains(*name)))
         .map(|name| FailureDomain {
             label: None,
-            name: name.clone(),
+            name: name.to_string(),
             nodes: [name.clone()].into(),
         })
         .collect()

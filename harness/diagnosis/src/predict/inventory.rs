@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
 use std::net::IpAddr;
 
-use quorate_model::NodeName;
 use quorate_model::snapshot::{Instance, MachineSnapshot, Snapshot, host_and_port};
+use quorate_model::{MachineName, NodeName};
 
 use super::Component;
+use crate::graph::NO_MACHINE;
 
 pub(super) const ETCD: &str = "etcd";
 pub(super) const API_SERVER: &str = "kube-apiserver";
@@ -63,8 +64,8 @@ fn from_etcd_servers(snapshot: &Snapshot, program: &str) -> Vec<Instance> {
         return Vec::new();
     }
     let members = urls.into_iter().map(|url| {
-        let machine = resolve(snapshot, "", host_and_port(url).0)?;
-        let node = snapshot.nodes.iter().find(|node| node.name == machine)?;
+        let machine = resolve(snapshot, &NO_MACHINE, host_and_port(url).0)?;
+        let node = snapshot.nodes.iter().find(|node| node.name == *machine)?;
         Some(Instance {
             program: ETCD.to_owned(),
             machine: node.name.clone(),
@@ -98,9 +99,9 @@ fn from_node_roles(snapshot: &Snapshot, program: &str) -> Vec<Instance> {
 }
 
 /// Returns the machines of the ready instances.
-pub(super) fn running(instances: &[Instance]) -> Vec<&str> {
+pub(super) fn running(instances: &[Instance]) -> Vec<&MachineName> {
     let ready = instances.iter().filter(|instance| instance.ready);
-    ready.map(|instance| instance.machine.as_str()).collect()
+    ready.map(|instance| &instance.machine).collect()
 }
 
 /// Returns the addresses at which pods reach the API.
@@ -152,7 +153,11 @@ pub(super) fn proxy(machine: &MachineSnapshot) -> Option<&'static str> {
 /// Resolves an address or hostname to a machine, as seen from the machine `from` (empty for an
 /// external client). Only `/etc/hosts` is consulted, so virtual IPs and unknown DNS names yield
 /// `None`.
-pub(super) fn resolve<'a>(snapshot: &'a Snapshot, from: &'a str, host: &str) -> Option<&'a str> {
+pub(super) fn resolve<'a>(
+    snapshot: &'a Snapshot,
+    from: &'a MachineName,
+    host: &str,
+) -> Option<&'a MachineName> {
     let machines = &snapshot.machines;
     let machine = machines.get(from).or(machines.values().next());
     let entries = machine
@@ -173,11 +178,12 @@ pub(super) fn resolve<'a>(snapshot: &'a Snapshot, from: &'a str, host: &str) -> 
         addresses.map(move |address| (&node.name, address))
     });
     // Older snapshots have no addresses, but `/etc/hosts` maps addresses to machine names.
-    let names = machines.keys().zip(machines.keys());
-    let mut known_addresses = snapshot.addresses.iter().chain(of_nodes).chain(names);
-    let (name, _) = known_addresses.find(|(name, address)| {
+    let names = machines.keys().map(|name| (name, name.as_str()));
+    let addresses = snapshot.addresses.iter().chain(of_nodes);
+    let addresses = addresses.map(|(name, address)| (name, address.as_str()));
+    let (name, _) = addresses.chain(names).find(|(name, address)| {
         let is_named = |alias: &&str| NodeName(alias).resembles(name);
-        aliases.contains(&address.as_str()) || aliases.iter().any(is_named)
+        aliases.contains(address) || aliases.iter().any(is_named)
     })?;
     Some(name)
 }

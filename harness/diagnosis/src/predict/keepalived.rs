@@ -25,7 +25,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         let service = proxy(machine).or(is_master.then_some(API_SERVER));
         match service {
             _ if !runs(machine, "keepalived") => unusable.push((name, "keepalived")),
-            Some(service) => _ = holders.insert(name.as_str(), (machine, service)),
+            Some(service) => _ = holders.insert(name, (machine, service)),
             // A virtual IP on a worker is unrelated to the API.
             None if machine.runs("kubelet") => {}
             None => unusable.push((name, "the load balancer")),

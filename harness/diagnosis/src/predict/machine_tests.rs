@@ -24,7 +24,7 @@ impl Cluster {
         cluster.0.api = Some("https://192.0.2.200:6443".to_owned());
         for (number, name) in (1..).zip(["master1", "master2", "master3", "lb1", "lb2"]) {
             let address = format!("192.0.2.{number}");
-            cluster.0.addresses.insert(name.to_owned(), address);
+            cluster.0.addresses.insert(name.into(), address);
         }
         for name in MASTERS.split(' ') {
             cluster.unit(name, "kubelet", "active", "enabled");
@@ -43,7 +43,7 @@ impl Cluster {
     }
 
     fn machine(&mut self, name: &str) -> &mut MachineSnapshot {
-        self.0.machines.entry(name.to_owned()).or_default()
+        self.0.machines.entry(name.into()).or_default()
     }
 
     /// Sets a file's contents. Lines in `text` are separated by `|`.
@@ -70,7 +70,7 @@ impl Cluster {
     }
 
     fn differ(&mut self, program: &str, flag: &str, groups: &[&str]) {
-        let group = |names: &&str| -> Vec<String> { names.split(' ').map(str::to_owned).collect() };
+        let group = |names: &&str| -> Vec<_> { names.split(' ').map(Into::into).collect() };
         self.0.differences.push(Difference {
             program: program.to_owned(),
             flag: flag.to_owned(),

@@ -23,6 +23,7 @@ mod timers;
 
 use std::collections::BTreeMap;
 
+use quorate_model::MachineName;
 use quorate_model::gap::Gap;
 use quorate_model::snapshot::{Snapshot, Unchecked};
 use schemars::JsonSchema;
@@ -78,7 +79,7 @@ pub struct Forecast {
 
 impl Forecast {
     /// Returns the nodes, starting with those whose loss harms the most sites for the longest.
-    pub fn worst_nodes(&self) -> Vec<String> {
+    pub fn worst_nodes(&self) -> Vec<MachineName> {
         let harm = |failure: &Failure| {
             let down = failure
                 .impacts
@@ -95,7 +96,7 @@ impl Forecast {
         nodes.sort_by_key(|failure| std::cmp::Reverse(harm(failure)));
         nodes
             .into_iter()
-            .map(|failure| failure.domain.name.clone())
+            .flat_map(|failure| failure.domain.nodes.clone())
             .collect()
     }
 
@@ -151,7 +152,7 @@ pub(crate) fn graph_with_platform(snapshot: &Snapshot) -> Graph {
 
 /// Sorts predictions, and merges those that differ only in their machines.
 fn merge(predictions: Vec<Prediction>) -> Vec<Prediction> {
-    let mut merged: BTreeMap<Prediction, Vec<String>> = BTreeMap::new();
+    let mut merged: BTreeMap<Prediction, Vec<MachineName>> = BTreeMap::new();
     for mut prediction in predictions {
         let machines = std::mem::take(&mut prediction.machines);
         merged.entry(prediction).or_default().extend(machines);

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use quorate_model::{EntryPoint, Owner, Scheme};
+use quorate_model::{EntryPoint, MachineName, Owner, Scheme};
 use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 
@@ -26,7 +26,7 @@ pub struct Prediction {
     pub trigger: Trigger,
     /// The machines to which the trigger applies. Any one of them is enough to cause the problem,
     /// except that the machines of a zone fail together.
-    pub machines: Vec<String>,
+    pub machines: Vec<MachineName>,
     /// The component or workload that breaks.
     pub subject: Subject,
     /// The sites and cluster services that are affected.
@@ -137,13 +137,13 @@ impl Prediction {
     }
 
     /// Sets the trigger, and the machines to which it applies.
-    pub(super) fn when(
+    pub(super) fn when<'a>(
         mut self,
         trigger: Trigger,
-        machines: impl IntoIterator<Item = impl Into<String>>,
+        machines: impl IntoIterator<Item = &'a MachineName>,
     ) -> Self {
         self.trigger = trigger;
-        self.machines = machines.into_iter().map(Into::into).collect();
+        self.machines = machines.into_iter().cloned().collect();
         self
     }
 
@@ -350,7 +350,7 @@ pub enum Subject {
         component: Component,
         /// The machines on which the component breaks. Empty if it breaks on the trigger's machine
         /// or cluster-wide.
-        on: Vec<String>,
+        on: Vec<MachineName>,
     },
     /// An application.
     Workload {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_model::MachineName;
 use quorate_model::snapshot::Instance;
 use quorate_model::snapshot::Snapshot;
 
@@ -70,21 +71,22 @@ pub(super) fn edges(snapshot: &Snapshot, graph: &mut Graph) {
         .count()
         .saturating_sub(machines.len());
     let need = Need::AtLeast(quorum(members.len()).saturating_sub(elsewhere));
-    let machines = machines
-        .into_iter()
-        .map(|name| Thing::Machine(name.to_owned()));
+    let machines = machines.into_iter().cloned().map(Thing::Machine);
     if !members.is_empty() {
         graph.require(Thing::Component(Component::Etcd), need, machines);
     }
 }
 
-fn member_machines<'a>(snapshot: &'a Snapshot, instances: &'a [Instance]) -> BTreeSet<&'a str> {
+fn member_machines<'a>(
+    snapshot: &'a Snapshot,
+    instances: &'a [Instance],
+) -> BTreeSet<&'a MachineName> {
     let reporters = snapshot
         .machines
         .iter()
         .filter(|(_, machine)| !machine.etcd_members.is_empty());
     reporters
-        .map(|(name, _)| name.as_str())
+        .map(|(name, _)| name)
         .chain(running(instances))
         .collect()
 }
@@ -97,16 +99,20 @@ fn members(snapshot: &Snapshot, instances: &[Instance]) -> BTreeMap<String, bool
     }
     instances
         .iter()
-        .map(|instance| (instance.machine.clone(), instance.ready))
+        .map(|instance| (instance.machine.to_string(), instance.ready))
         .collect()
 }
 
 /// Points out members on workers, which owners tend to regard as disposable.
-fn note_members_on_workers(snapshot: &Snapshot, members: &BTreeSet<&str>, forecast: &mut Forecast) {
+fn note_members_on_workers(
+    snapshot: &Snapshot,
+    members: &BTreeSet<&MachineName>,
+    forecast: &mut Forecast,
+) {
     let api_servers = instances(snapshot, API_SERVER);
-    let is_master = |name: &str| api_servers.iter().any(|server| server.machine == name);
+    let is_master = |name: &MachineName| api_servers.iter().any(|server| server.machine == *name);
     let unlabeled = snapshot.nodes.iter().filter(|node| node.roles.is_empty());
-    let mut workers = Vec::from_iter(unlabeled.map(|node| node.name.as_str()));
+    let mut workers = Vec::from_iter(unlabeled.map(|node| &node.name));
     workers.retain(|name| members.contains(name) && !is_master(name));
     if !workers.is_empty() && !api_servers.is_empty() {
         let summary = format!(

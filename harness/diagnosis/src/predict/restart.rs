@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_model::MachineName;
 use quorate_model::snapshot::{
     BootChangeKind, MachineSnapshot, ProgramFile, Snapshot, host_and_port,
 };
@@ -44,7 +45,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
 
 /// Whether the machine's `admin.conf` names a master instead of a load balancer. Only that master's
 /// certificate has to cover the address.
-fn has_direct_endpoint(snapshot: &Snapshot, name: &str, machine: &MachineSnapshot) -> bool {
+fn has_direct_endpoint(snapshot: &Snapshot, name: &MachineName, machine: &MachineSnapshot) -> bool {
     let mut urls = lines(machine, "/admin.conf").filter_map(|line| line.strip_prefix("server: "));
     let endpoint = urls.next().and_then(|url| {
         let other = resolve(snapshot, name, host_and_port(url).0).filter(|it| *it != name)?;

@@ -19,7 +19,7 @@ pub(super) fn healthy() -> Snapshot {
     let nodes = names
         .zip(1..)
         .map(|(name, number): (&str, u8)| NodeSnapshot {
-            name: name.to_owned(),
+            name: name.into(),
             addresses: vec![format!("192.0.2.{number}")],
             roles: Vec::new(),
             ready: true,
@@ -29,13 +29,13 @@ pub(super) fn healthy() -> Snapshot {
     let instances = [ETCD, API_SERVER, CONTROLLER_MANAGER, SCHEDULER].map(|program| {
         MASTERS.map(|machine| Instance {
             program: program.to_owned(),
-            machine: machine.to_owned(),
+            machine: machine.into(),
             ready: true,
             flags: BTreeMap::new(),
         })
     });
     let lease = LeaseSnapshot {
-        holder: "master1".to_owned(),
+        holder: "master1".into(),
         seconds: 15,
     };
     let mut snapshot = Snapshot {
@@ -72,7 +72,7 @@ pub(super) fn pod(owner: &str, service: &str, node: &str) -> PodSnapshot {
     PodSnapshot {
         name: format!("{owner}@{node}").into(),
         owner: Some(owner.into()),
-        node: Some(node.to_owned()),
+        node: Some(node.into()),
         ready: true,
         toleration_seconds: Some(300),
         services: vec![service.into()],
@@ -122,7 +122,7 @@ fn findings(snapshot: &Snapshot) -> Vec<String> {
                 .map(|component| format!("{component:?}")),
         );
         words.push(format!("{trigger:?}"));
-        words.extend(finding.machines.clone());
+        words.extend(finding.machines.iter().map(ToString::to_string));
         words.extend(finding.downtime_seconds.map(|seconds| seconds.to_string()));
         words.join(" ")
     });
@@ -193,7 +193,7 @@ fn quorum_counts_voting_members_that_never_started() {
             ..MachineSnapshot::default()
         };
         let mut snapshot = healthy();
-        snapshot.machines.insert("master1".to_owned(), machine);
+        snapshot.machines.insert("master1".into(), machine);
         let mut found = findings(&snapshot);
         found.retain(|finding| finding.contains("Quorum"));
         assert_eq!(found, expected);
@@ -347,7 +347,7 @@ fn downtime_follows_configured_timers() {
 fn time_until_not_ready_is_within_a_quarter_of_recorded_runs() {
     let snapshot = healthy();
     for (node, measured) in [("master1", [66, 73]), ("master2", [41, 52])] {
-        let takeover = timers::takeover_seconds(&snapshot, node).unwrap_or_default();
+        let takeover = timers::takeover_seconds(&snapshot, &node.into()).unwrap_or_default();
         let predicted = takeover + timers::grace_seconds(&snapshot);
         for seconds in measured {
             assert!(
@@ -376,7 +376,7 @@ fn single_node_cluster_gets_one_finding_for_all_workloads() {
     let mut snapshot = with_web(&["worker1"]);
     snapshot.control_plane.clear();
     snapshot.nodes.retain(|node| node.name == "worker1");
-    snapshot.pods.retain(|pod| pod.is_on("worker1"));
+    snapshot.pods.retain(|pod| pod.is_on(&"worker1".into()));
     assert_findings(
         &snapshot,
         &["Critical SingleInstance Machine Fails worker1"],

@@ -1,6 +1,7 @@
 //! Reads the timers that determine how long a failover takes, and reports unusually slow ones.
 
 use jiff::SignedDuration;
+use quorate_model::MachineName;
 use quorate_model::snapshot::Snapshot;
 
 use super::inventory::{CONTROLLER_MANAGER, ETCD, SCHEDULER, component, instances, running};
@@ -30,9 +31,9 @@ pub(crate) fn grace_seconds(snapshot: &Snapshot) -> u64 {
 
 /// Returns the seconds until a standby controller manager takes over, or `None` if `node` is not
 /// the leader. The new leader restarts the grace period.
-pub(super) fn takeover_seconds(snapshot: &Snapshot, node: &str) -> Option<u64> {
+pub(super) fn takeover_seconds(snapshot: &Snapshot, node: &MachineName) -> Option<u64> {
     let lease = snapshot.leases.get(CONTROLLER_MANAGER)?;
-    (lease.holder == node).then_some(lease.seconds + TAKEOVER_SECONDS)
+    (lease.holder == *node).then_some(lease.seconds + TAKEOVER_SECONDS)
 }
 
 /// Returns a flag's largest value across all instances, in seconds. Accepts a duration such as
@@ -82,7 +83,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         let instances = instances(snapshot, program);
         let mut machines = running(&instances);
         let condition = if flag == GRACE_PERIOD {
-            machines.extend(snapshot.nodes.iter().map(|node| node.name.as_str()));
+            machines.extend(snapshot.nodes.iter().map(|node| &node.name));
             String::new()
         } else {
             format!(" if that machine was the {program} leader")

@@ -165,7 +165,7 @@ impl<'a> SshPlanner<'a> {
             .without_ssh()
             .filter(|it| machines.contains(it));
         let lacking = Vec::from_iter(lacking.cloned());
-        (!lacking.is_empty()).then(|| MachineName::list(&lacking))
+        (!lacking.is_empty()).then(|| lacking.join(", "))
     }
 }
 

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::sync::LazyLock;
 
+use quorate_model::StepTarget;
 use quorate_model::history::History;
 use quorate_model::text::format_duration;
-use quorate_model::{MachineName, StepTarget};
 use quorate_steps::check::syntax as check;
 use quorate_steps::procedure::Procedure;
 use quorate_steps::{fault, procedure, upgrade};
@@ -159,9 +159,7 @@ pub(crate) fn next(
         .iter()
         .map(|(name, machines)| (Some(name.clone()), machines.as_slice()));
     for (name, machines) in latest.chain(named) {
-        scope
-            .chosen
-            .insert(name, machines.iter().cloned().map(MachineName).collect());
+        scope.chosen.insert(name, machines.to_vec());
     }
     // Unlike a file, a Rust test may redefine a selection name, for example in a loop.
     let selections = target::selections(node);

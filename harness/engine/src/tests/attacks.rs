@@ -2,7 +2,7 @@
 
 use quorate_model::event::Verdict::{Failed, Passed};
 use quorate_model::history::History;
-use quorate_model::{ErrorKind, SymptomKind};
+use quorate_model::{ErrorKind, MachineName, SymptomKind};
 
 use super::fake_cluster::Anomaly::*;
 use super::{assert_verdict, events, play, scenario};
@@ -279,7 +279,7 @@ fn worker_of_ignores_pod_faults() {
 }
 
 /// Runs `steps`, and returns the machines of each selection.
-fn selections(steps: &str) -> Vec<Vec<String>> {
+fn selections(steps: &str) -> Vec<Vec<MachineName>> {
     let events = events(&scenario(&format!("steps: [{steps}]")).unwrap(), &[]);
     let selections = History::from_events(&events).selections.into_iter();
     selections.map(|selection| selection.machines).collect()

@@ -281,18 +281,18 @@ impl<'a> FakeCluster<'a> {
     }
 
     /// Queues the exit of a container that has been running since its machine last booted.
-    fn exit(&self, node: &str, container: &str) {
+    fn exit(&self, node: &MachineName, container: &str) {
         let steps = self.steps.borrow();
         let boot = steps
             .iter()
-            .rfind(|(on, action, _)| on.as_str() == node && action.boots());
+            .rfind(|(on, action, _)| on == node && action.boots());
         let age = self.recorder.now()
             - boot.map_or(Moment::START, |(.., at)| *at + Duration::from_millis(5));
         let ended = self.recorder.wall();
         self.exits.borrow_mut().push(Exit {
             pod: format!("{container}-{node}").into(),
             container: container.to_owned(),
-            node: node.to_owned(),
+            node: node.clone(),
             code: 137,
             is_out_of_memory: false,
             memory_limit: None,
@@ -308,7 +308,7 @@ impl<'a> FakeCluster<'a> {
                 && since < time.start
                 && time.start <= self.elapsed()
             {
-                self.exit(node, "app");
+                self.exit(&(*node).into(), "app");
             }
         }
         if !self.exits.borrow().is_empty() && self.is_api_up() && !self.has(Anomaly::ApiFrozen) {
@@ -533,7 +533,7 @@ impl<'a> FakeCluster<'a> {
                     .cycle()
                     .nth(number % 6)
                     .filter(|_| ok)
-                    .map(|master| master.name.to_string());
+                    .map(|master| master.name.clone());
                 EventKind::ApiSample {
                     ok,
                     status: None,
@@ -566,7 +566,7 @@ impl<'a> FakeCluster<'a> {
                 latency_ms: latency_ms.max(0.1),
                 server: ok.then(|| {
                     let is_split = self.has(Anomaly::TwoPrimaries)
-                        && from.as_ref().is_some_and(|node| node.as_str() == "worker2");
+                        && from.as_ref().is_some_and(|node| node == "worker2");
                     format!("db-{}", u8::from(is_split))
                 }),
                 error,
@@ -653,11 +653,11 @@ impl<'a> FakeCluster<'a> {
             behind: [].into(),
         };
         for name in cluster.members().map(|machine| &machine.name) {
-            let machine = name.to_string();
+            let machine = name.clone();
             let silent = |silence, error: &str| Etcd {
                 error: Some(error.to_owned()),
                 silence: Some(silence),
-                machine: name.to_string(),
+                machine: name.clone(),
                 ..Etcd::default()
             };
             states.push(EventKind::Etcd(
@@ -669,7 +669,7 @@ impl<'a> FakeCluster<'a> {
                     let members = Some(cluster.members().count());
                     Etcd {
                         healthy: leader.is_some(),
-                        member: Some(machine.clone()),
+                        member: Some(machine.to_string()),
                         machine,
                         leader,
                         members,
@@ -683,14 +683,14 @@ impl<'a> FakeCluster<'a> {
         states.push(EventKind::EtcdHash(hash));
         states.extend(cluster.masters().map(|machine| {
             let is_stopping = self.timeline.iter().any(|(_, anomaly)| {
-                matches!(anomaly, Anomaly::Unready(name) if *name == machine.name.as_str())
+                matches!(anomaly, Anomaly::Unready(name) if machine.name == *name)
                     && self.has(*anomaly)
             });
             let ready = self.runs(Service::KubeApiserver, &machine.name)
                 && self.leader().is_some()
                 && !is_stopping;
             EventKind::Readyz(Readyz {
-                machine: machine.name.to_string(),
+                machine: machine.name.clone(),
                 ready,
                 status: None,
                 error: (!ready).then(|| "no answer".to_owned()),
@@ -703,7 +703,7 @@ impl<'a> FakeCluster<'a> {
             (0..)
                 .zip(running)
                 .map(|(index, node)| EventKind::VirtualIp {
-                    machine: node.name.to_string(),
+                    machine: node.name.clone(),
                     held: index == 0,
                 }),
         );
@@ -758,8 +758,7 @@ impl<'a> FakeCluster<'a> {
                 None
             };
             let is_reported = |(_, anomaly): &(_, Anomaly)| {
-                matches!(anomaly, Anomaly::NotReady(node) if *node == name.as_str())
-                    && self.has(*anomaly)
+                matches!(anomaly, Anomaly::NotReady(node) if name == node) && self.has(*anomaly)
             };
             let is_lost =
                 stopped.is_some_and(|at| now - at > GRACE) || self.timeline.iter().any(is_reported);
@@ -769,13 +768,13 @@ impl<'a> FakeCluster<'a> {
                 - Moment::from_secs((stopped.unwrap_or(now).since_start() / 10.0).floor() * 10.0);
             [
                 EventKind::Node {
-                    node: name.to_string(),
+                    node: name.clone(),
                     ready,
                     reason: "scripted".to_owned(),
                     roles: Vec::new(),
                 },
                 EventKind::NodeLease {
-                    node: name.to_string(),
+                    node: name.clone(),
                     renewed: self.recorder.wall() - age,
                 },
             ]
@@ -785,7 +784,7 @@ impl<'a> FakeCluster<'a> {
 
     fn leases(&self) -> Vec<EventKind> {
         let each = [Service::KubeControllerManager, Service::KubeScheduler].map(|service| {
-            let machine = self.leader_of(service).map(ToString::to_string);
+            let machine = self.leader_of(service).cloned();
             EventKind::ComponentLease {
                 component: service.to_string(),
                 machine,
@@ -824,7 +823,7 @@ impl<'a> FakeCluster<'a> {
             EventKind::Pod(Pod {
                 owner: owner.clone(),
                 pod: format!("{owner}-{index}").into(),
-                node: Some(on.to_string()),
+                node: Some(on.clone()),
                 phase: phase.to_owned(),
                 ready: phase == "Running",
                 terminating: false,
@@ -951,7 +950,7 @@ impl ClusterBackend for FakeCluster<'_> {
         let action = &action.with_named_peers(self.scenario.cluster.machines.values(), on);
         for name in on {
             if action.boots() || action.has(&Effect::PodsKilled) {
-                self.exit(name.as_str(), "web");
+                self.exit(name, "web");
             }
             let was_off = self.is_off(name);
             let reverted = match self.restoring.borrow().clone() {
@@ -974,13 +973,13 @@ impl ClusterBackend for FakeCluster<'_> {
                     State::Stopped
                 };
                 self.recorder.record(EventKind::Machine {
-                    machine: name.to_string(),
+                    machine: name.clone(),
                     state,
                     proof: String::new(),
                     since: None,
                 });
             }
-            let machine = name.to_string();
+            let machine = name.clone();
             self.recorder.record(EventKind::Fault {
                 step: Some(step),
                 machine,
@@ -1062,7 +1061,7 @@ impl ClusterBackend for FakeCluster<'_> {
             .await;
         let all: Vec<_> = self.scenario.cluster.machines.keys().cloned().collect();
         self.recorder.record(EventKind::Procedure {
-            machines: on.unwrap_or(&all).iter().map(ToString::to_string).collect(),
+            machines: on.unwrap_or(&all).to_vec(),
             parallel: procedure.parallel,
             since: None,
         });
@@ -1180,14 +1179,14 @@ impl Locator for FakeCluster<'_> {
             namespace: "default".to_owned(),
             name: format!("pod-{index}"),
             application: Some(Replicated::Deployment.owner("web")),
-            machine: machine.to_string(),
+            machine: machine.clone(),
         });
         Ok(pods.collect())
     }
 
     /// Treats every command as `echo NODE...`.
     async fn named_by(&self, command: &str) -> Result<Vec<NodeOrPod>, Unknown> {
-        let nodes = command.split(' ').skip(1).map(str::to_owned);
+        let nodes = command.split(' ').skip(1).map(MachineName::from);
         Ok(nodes.map(NodeOrPod::Node).collect())
     }
 
@@ -1202,14 +1201,14 @@ impl Locator for FakeCluster<'_> {
         };
         let holder = machine.map(|machine| Holder {
             identity: format!("{machine}_5c1e"),
-            machine: machine.to_string(),
+            machine: machine.clone(),
             renewed: renewed.then(|| self.recorder.wall()),
         });
         holder.ok_or_else(|| Unknown::new(Obstacle::Cluster, "the Lease has no holder"))
     }
 
     async fn address_holder(&self, _: &quorate_model::EntryPoint) -> Result<MachineName, Unknown> {
-        Ok(MachineName(self.holder("address").await?.machine))
+        Ok(self.holder("address").await?.machine)
     }
 }
 

@@ -190,8 +190,8 @@ fn every_machine_gets_a_round() {
                 { expect: { node: chosen, is: not-ready, within: 3m } }, { start: chosen }]";
     let machines = scenario(text).unwrap().cluster.machines.into_keys();
     let rounds = assert_verdict(text, &[], Passed, "").rounds;
-    let hit = rounds.into_iter().map(|round| round.machines.concat());
-    assert_eq!(Vec::from_iter(hit), Vec::from_iter(machines.map(|it| it.0)));
+    let hit = rounds.into_iter().map(|round| round.machines);
+    assert_eq!(Vec::from_iter(hit), Vec::from_iter(machines.map(|it| [it])));
 }
 
 #[test]

@@ -86,7 +86,7 @@ fn add_pods(objects: &Objects, snapshot: &mut Snapshot) {
     }));
     for pod in &objects.pods {
         let mut summary = PodSnapshot {
-            node: pod.summary.node.as_ref().map(|node| objects.machine(node)),
+            node: pod.node.as_ref().map(|node| objects.machine(node)),
             services: services.selecting(pod),
             budgets: budgets.selecting(pod),
             is_leader: leaders.contains(pod.summary.name.short()),

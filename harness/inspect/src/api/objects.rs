@@ -16,10 +16,10 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::APIService;
 use kube::ResourceExt;
 use kube::api::ApiResource;
-use quorate_model::ForeignRoute;
 use quorate_model::Owner;
 use quorate_model::gap::Gap;
 use quorate_model::snapshot::Singleton;
+use quorate_model::{ForeignRoute, MachineName};
 use quorate_model::{NodeMapping, NodeName, Route};
 use serde_json::{Value, json};
 
@@ -166,13 +166,13 @@ impl Objects {
     }
 
     /// Returns the name of a node's machine.
-    pub(super) fn machine(&self, node: &str) -> String {
+    pub(super) fn machine(&self, node: &str) -> MachineName {
         if let Some(machine) = self.machines.find(NodeName(node)) {
-            machine.to_string()
+            machine.clone()
         } else if self.needs_full_names {
-            node.to_owned()
+            node.into()
         } else {
-            NodeName(node).short().to_owned()
+            NodeName(node).short().into()
         }
     }
 

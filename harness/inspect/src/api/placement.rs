@@ -9,8 +9,8 @@ use k8s_openapi::api::core::v1::{
     Node, NodeSelector, NodeSelectorRequirement, PersistentVolumeSpec, PodSpec,
 };
 use kube::ResourceExt;
-use quorate_model::OwnerKind;
 use quorate_model::snapshot::{NodeConstraint, PodObstacle, PodSnapshot, Volume};
+use quorate_model::{MachineName, OwnerKind};
 
 use super::pods::{PodRecord, toleration};
 use super::{Objects, disks};
@@ -66,7 +66,7 @@ impl<'a> Placement<'a> {
         &mut self,
         pod: &'a PodRecord,
         summary: &mut PodSnapshot,
-        node_sets: &mut BTreeMap<String, Vec<String>>,
+        node_sets: &mut BTreeMap<String, Vec<MachineName>>,
     ) -> Vec<PodObstacle> {
         let volumes = self.volumes_of(pod);
         let zonal = volumes.iter().find_map(|&(claim, volume)| {
@@ -110,7 +110,7 @@ impl<'a> Placement<'a> {
         }
         for image in &pod.local_images {
             let nodes = self.objects.nodes.iter();
-            let mut others = nodes.filter(|node| !pod.summary.is_on(&node.name_any()));
+            let mut others = nodes.filter(|node| pod.node != Some(node.name_any()));
             if !others.any(|node| may_have(node, image)) {
                 obstacles.push(PodObstacle::LocalImage(image.clone()));
             }
@@ -124,7 +124,7 @@ impl<'a> Placement<'a> {
         &mut self,
         spec: &PodSpec,
         selectors: &[&NodeSelector],
-        node_sets: &mut BTreeMap<String, Vec<String>>,
+        node_sets: &mut BTreeMap<String, Vec<MachineName>>,
     ) -> String {
         let objects = self.objects;
         let constraints = (&spec.node_selector, &spec.tolerations, selectors);

@@ -24,8 +24,10 @@ pub(super) const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Faile
 /// The retained fields of a pod.
 #[derive(Debug)]
 pub(super) struct PodRecord {
-    /// The fields that depend only on the pod itself. `node` is the full name of the node.
+    /// The fields that depend only on the pod itself.
     pub(super) summary: PodSnapshot,
+    /// The full name of the pod's node, which `summary` lacks.
+    pub(super) node: Option<String>,
     pub(super) namespace: String,
     /// The name of the ReplicaSet that owns the pod.
     pub(super) replica_set: Option<String>,
@@ -92,6 +94,7 @@ impl<'a> Reducer<'a> {
             .filter(|container| container.image_pull_policy.as_deref() == Some("Never"));
         PodRecord {
             summary,
+            node: spec.node_name.clone(),
             namespace: pod.namespace().unwrap_or_default(),
             replica_set: (pod.owner_references().iter())
                 .find(|owner| owner.kind == "ReplicaSet")
@@ -130,7 +133,6 @@ fn summary(pod: &Pod, spec: &PodSpec, is_visible: bool) -> PodSnapshot {
         name: watch::key(pod).into(),
         uid: pod.uid().unwrap_or_default(),
         owner: watch::application(pod),
-        node: spec.node_name.clone(),
         address,
         ready: condition(pod, "Ready").is_some_and(|ready| ready.status == "True"),
         terminating: pod.metadata.deletion_timestamp.is_some(),

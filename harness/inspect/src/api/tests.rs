@@ -183,7 +183,7 @@ fn eligible_nodes_respect_cordons_taints_and_selectors() {
 
 fn may_move(snapshot: &Snapshot) -> bool {
     let key = snapshot.pods[0].eligible_nodes.as_ref().unwrap();
-    snapshot.node_sets[key].contains(&"b".to_owned())
+    snapshot.node_sets[key].contains(&"b".into())
 }
 
 #[test]

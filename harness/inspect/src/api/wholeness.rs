@@ -314,7 +314,7 @@ impl<'a> Audit<'a> {
         let [mut nodes, mut namespaces, mut claims, mut maps] = [const { BTreeSet::new() }; 4];
         for pod in self.pods() {
             let namespace = &pod.namespace;
-            let node = pod.summary.node.as_ref();
+            let node = pod.node.as_ref();
             nodes.extend(node.filter(|it| !known_nodes.contains(&("", it))).cloned());
             if needs_namespaces && !known_namespaces.contains(&("", namespace)) {
                 namespaces.insert(namespace.clone());

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::Role;
 use quorate_model::snapshot::{Difference, MachineSnapshot, ProgramFile};
+use quorate_model::{MachineName, Role};
 
 /// Flags that normally differ, because they depend on the order in which etcd members joined.
 const EXPECTED_TO_DIFFER: [&str; 3] = ["--initial-cluster", "--initial-cluster-state", "--name"];
@@ -14,7 +14,7 @@ pub(crate) type Flags = BTreeMap<String, BTreeMap<String, String>>;
 
 /// A machine and its flags. The values may be secret, so this type is never stored or logged.
 pub(crate) struct MachineFlags {
-    pub(crate) name: String,
+    pub(crate) name: MachineName,
     pub(crate) address: String,
     pub(crate) role: Role,
     pub(crate) flags: Flags,
@@ -68,7 +68,7 @@ pub(crate) fn differences(machines: &[MachineFlags]) -> Vec<Difference> {
 /// another machine. For example, `kubeadm join` rewrites the CA certificate of an external etcd.
 pub(super) fn ignore_edits_in_use(
     all: &[MachineFlags],
-    snapshots: &mut BTreeMap<String, MachineSnapshot>,
+    snapshots: &mut BTreeMap<MachineName, MachineSnapshot>,
 ) {
     let loaded_by_peer = |machine: &MachineFlags, file: &ProgramFile| {
         let has_loaded = |peer: &&MachineFlags| !snapshots[&peer.name].edited.contains(file);
@@ -88,15 +88,15 @@ pub(super) fn ignore_edits_in_use(
 
 /// Groups machines by flag value. Values that differ only in the machine's own name or address
 /// count as equal.
-fn by_value(values: &[(&MachineFlags, &String)]) -> Vec<Vec<String>> {
-    let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
+fn by_value(values: &[(&MachineFlags, &String)]) -> Vec<Vec<MachineName>> {
+    let mut groups: BTreeMap<String, Vec<_>> = BTreeMap::new();
     for (machine, value) in values {
         let mut equal = values.iter().filter(|(_, other)| other == value);
         let key = match equal.nth(1) {
             Some(_) => (*value).clone(),
             None => value
                 .replace(&machine.address, "*")
-                .replace(&machine.name, "*"),
+                .replace(machine.name.as_str(), "*"),
         };
         groups.entry(key).or_default().push(machine.name.clone());
     }
@@ -119,7 +119,7 @@ mod tests {
             let mut all = Vec::new();
             let mut snapshots = BTreeMap::<_, MachineSnapshot>::new();
             for (index, (digest, is_edited)) in masters.into_iter().enumerate() {
-                let name = format!("master{}", index + 1);
+                let name = MachineName::from(format!("master{}", index + 1));
                 let snapshot = snapshots.entry(name.clone()).or_default();
                 snapshot.edited.extend(is_edited.then(|| file.clone()));
                 let digests = BTreeMap::from([(file.path.clone(), digest.to_owned())]);
@@ -144,7 +144,7 @@ mod tests {
     #[test]
     fn differences_ignores_own_name_and_address() {
         let machines = [1, 2, 3].map(|number| {
-            let name = format!("master{number}");
+            let name = MachineName::from(format!("master{number}"));
             let address = format!("192.0.2.{number}");
             let mut flags = BTreeMap::from([
                 ("--own".to_owned(), format!("https://{address}/{name}")),
@@ -165,13 +165,13 @@ mod tests {
             }
         });
         let found = differences(&machines).into_iter();
-        let described =
-            found.map(|found| format!("{} {:?} {:?}", found.flag, found.with, found.without));
+        let described = found
+            .map(|found| serde_json::json!([found.flag, found.with, found.without]).to_string());
         assert_eq!(
             Vec::from_iter(described),
             [
-                r#"--extra [["master1"]] ["master2", "master3"]"#,
-                r#"--odd [["master1"], ["master2", "master3"]] []"#,
+                r#"["--extra",[["master1"]],["master2","master3"]]"#,
+                r#"["--odd",[["master1"],["master2","master3"]],[]]"#,
             ]
         );
     }

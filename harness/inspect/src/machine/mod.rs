@@ -15,7 +15,7 @@ use futures::future::{OptionFuture, join, join5};
 use futures::{StreamExt, stream};
 use quorate_model::gap::Gap;
 use quorate_model::snapshot::{Snapshot, UnansweredConnection, Unchecked};
-use quorate_model::{Cluster, Machine};
+use quorate_model::{Cluster, Machine, MachineName};
 use quorate_remote::ssh::Ssh;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -68,12 +68,12 @@ pub struct Activity<'a> {
 
 impl Machines<'_> {
     /// Samples the unanswered connections once, and returns them by machine.
-    pub async fn unanswered_connections(&self) -> BTreeMap<String, Vec<UnansweredConnection>> {
+    pub async fn unanswered_connections(&self) -> BTreeMap<MachineName, Vec<UnansweredConnection>> {
         let each = self.all.iter().map(async |(machine, ssh)| {
             let mut reading = Reading::default();
             reading.add(&calls(self, ssh.as_ref()?, "0").await.lines);
             let calls = reading.machine.calls;
-            (!calls.is_empty()).then(|| (machine.name.to_string(), calls))
+            (!calls.is_empty()).then(|| (machine.name.clone(), calls))
         });
         let found: Vec<_> = stream::iter(each).buffered(CONCURRENCY).collect().await;
         found.into_iter().flatten().collect()
@@ -90,13 +90,13 @@ pub(crate) async fn read(machines: &Machines<'_>) -> (Snapshot, BTreeSet<Connect
     let mut snapshot = Snapshot::default();
     let mut all_flags = Vec::new();
     // Machine names, keyed by what is unknown and why.
-    let mut unknown: BTreeMap<(String, String), Vec<&str>> = BTreeMap::new();
+    let mut unknown: BTreeMap<(String, String), Vec<_>> = BTreeMap::new();
     let mut readings = stream::iter(each).buffered(CONCURRENCY);
     while let Some((machine, reading)) = readings.next().await {
-        let name = machine.name.as_str();
+        let name = &machine.name;
         let address = machine.ip.to_string();
-        snapshot.addresses.insert(name.to_owned(), address.clone());
-        if !machines.cluster.has_ssh(&machine.name) {
+        snapshot.addresses.insert(name.clone(), address.clone());
+        if !machines.cluster.has_ssh(name) {
             continue;
         }
         let Some(reading) = reading else {
@@ -107,10 +107,10 @@ pub(crate) async fn read(machines: &Machines<'_>) -> (Snapshot, BTreeSet<Connect
         for Unchecked { what, reason } in reading.unknown {
             unknown.entry((what, reason)).or_default().push(name);
         }
-        snapshot.machines.insert(name.to_owned(), reading.machine);
+        snapshot.machines.insert(name.clone(), reading.machine);
         connections.extend(reading.connections);
         all_flags.push(MachineFlags {
-            name: name.to_owned(),
+            name: name.clone(),
             address,
             role: machine.role,
             flags: reading.flags,

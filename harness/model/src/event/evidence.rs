@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::snapshot::UnansweredConnection;
-use crate::{ClientId, Owner};
+use crate::{ClientId, MachineName, Owner};
 
 /// An observation that can explain a failure.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -15,7 +15,7 @@ pub enum Testimony {
     /// The connections that got no answer while a client's requests were failing.
     Sockets {
         /// The connections, by machine.
-        machines: BTreeMap<String, Vec<UnansweredConnection>>,
+        machines: BTreeMap<MachineName, Vec<UnansweredConnection>>,
     },
     /// A site answered with a server error.
     Answer {

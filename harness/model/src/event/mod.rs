@@ -217,7 +217,7 @@ pub struct Pod {
     #[serde(default)]
     pub uid: String,
     /// The node that the pod is bound to, or `None` if it is not scheduled.
-    pub node: Option<String>,
+    pub node: Option<MachineName>,
     /// The pod's phase, such as `Running`, or `absent` once the pod is deleted.
     pub phase: String,
     /// Whether the Ready condition is True.
@@ -270,7 +270,7 @@ impl Pod {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Etcd {
     /// The machine that runs the member.
-    pub machine: String,
+    pub machine: MachineName,
     /// Whether the member serves requests and has a leader.
     pub healthy: bool,
     /// The member ID, in hexadecimal.
@@ -404,17 +404,17 @@ pub struct EtcdHash {
     /// The revision of the data that was hashed.
     pub revision: u64,
     /// The hashes by machine. Lagging and unresponsive members have no entry.
-    pub hashes: BTreeMap<String, u32>,
+    pub hashes: BTreeMap<MachineName, u32>,
     /// The machines whose members have not reached the revision yet.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub behind: BTreeSet<String>,
+    pub behind: BTreeSet<MachineName>,
 }
 
 /// The result of a `/readyz` request sent directly to one API server.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Readyz {
     /// The machine that runs the API server.
-    pub machine: String,
+    pub machine: MachineName,
     /// Whether the API server reported that it is ready.
     pub ready: bool,
     /// The HTTP status code, or `None` if there was no response.
@@ -444,7 +444,7 @@ pub struct ProbeResult {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Crash {
     /// The machine on which the crash happened.
-    pub machine: String,
+    pub machine: MachineName,
     /// The name of the container, or `kubelet`.
     #[serde(default)]
     pub name: String,
@@ -474,7 +474,7 @@ pub struct Exit {
     /// The name of the container.
     pub container: String,
     /// The machine that runs the pod.
-    pub node: String,
+    pub node: MachineName,
     /// The container's exit code.
     pub code: i32,
     /// Whether the container was OOM-killed.
@@ -513,7 +513,7 @@ pub struct ForcedDeletion {
     /// The name of the pod.
     pub pod: PodName,
     /// The machine that ran the pod.
-    pub node: String,
+    pub node: MachineName,
 }
 
 /// A fault that a step will inject into a machine, unless the run stops before.
@@ -522,7 +522,7 @@ pub struct PlannedFault {
     /// The fault without its machine, such as `kill`.
     pub action: String,
     /// The name of the machine.
-    pub machine: String,
+    pub machine: MachineName,
 }
 
 /// The kind of an [`Event`], with its data.
@@ -612,7 +612,7 @@ pub enum EventKind {
         /// A short imperative title, such as `initialize the cluster`.
         title: String,
         /// The machine that the span works on, if any.
-        machine: Option<String>,
+        machine: Option<MachineName>,
         /// The index of the step that the span runs, if any.
         step: Option<usize>,
         /// The stage that the span represents, if any.
@@ -647,7 +647,7 @@ pub enum EventKind {
     /// The provider reported the power state of a machine.
     Machine {
         /// The name of the machine.
-        machine: String,
+        machine: MachineName,
         /// The power state.
         state: State,
         /// The provider output from which the state was read.
@@ -661,7 +661,7 @@ pub enum EventKind {
         /// The index of the step, or `None` for a revert at the end of the run.
         step: Option<usize>,
         /// The affected machine.
-        machine: String,
+        machine: MachineName,
         /// The action and its declared effects.
         #[serde(flatten)]
         action: Box<FaultAction>,
@@ -676,10 +676,10 @@ pub enum EventKind {
     /// A step started to inject or revert a fault. [`EventKind::Fault`] follows on success.
     InjectionBegan {
         /// The machines that the fault targets. Empty for a revert or a fault in pods.
-        machines: Vec<String>,
+        machines: Vec<MachineName>,
         /// The machines on which a lasting fault targets only some pods.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        pods_on: Vec<String>,
+        pods_on: Vec<MachineName>,
         /// Whether the fault powers off or pauses its machines.
         #[serde(default)]
         halts: bool,
@@ -689,21 +689,21 @@ pub enum EventKind {
     /// Lists the pods affected by the latest fault on a machine, if that fault is confined to pods.
     PodsHit {
         /// The name of the machine.
-        machine: String,
+        machine: MachineName,
         /// The UID of each affected pod.
         pods: BTreeMap<PodName, String>,
     },
     /// A node's container runtime stopped responding after a user command, or recovered.
     Runtime {
         /// The name of the machine.
-        machine: String,
+        machine: MachineName,
         /// Whether the runtime responds now.
         responds: bool,
     },
     /// A user procedure, such as a `run` step, ended. Its machines may have been changed.
     Procedure {
         /// The machines that the procedure ran on.
-        machines: Vec<String>,
+        machines: Vec<MachineName>,
         /// Whether the procedure ran on all machines in parallel.
         #[serde(default)]
         parallel: bool,
@@ -714,7 +714,7 @@ pub enum EventKind {
     /// scenarios that have procedures.
     Restart {
         /// The machine that runs the service.
-        machine: String,
+        machine: MachineName,
         /// The service that restarted.
         service: Service,
         /// When the restart happened, on the host clock, if known.
@@ -730,14 +730,14 @@ pub enum EventKind {
         #[serde(skip_serializing_if = "Option::is_none")]
         name: Option<String>,
         /// The selected machines.
-        machines: Vec<String>,
+        machines: Vec<MachineName>,
         /// The reason why these machines were selected.
         why: String,
     },
     /// A node's Ready condition changed.
     Node {
         /// The name of the node.
-        node: String,
+        node: MachineName,
         /// The status of the Ready condition.
         ready: Ready,
         /// The condition's reason.
@@ -767,7 +767,7 @@ pub enum EventKind {
     /// Quorate made the pods of a machine tolerate its loss for a shorter time.
     TolerationsShortened {
         /// The name of the machine.
-        machine: String,
+        machine: MachineName,
         /// The UIDs of the pods.
         pods: BTreeSet<String>,
         /// How much earlier the pods will be evicted, serialized in seconds.
@@ -777,14 +777,14 @@ pub enum EventKind {
     /// The volumes that Kubernetes has attached to a node changed.
     Attachments {
         /// The name of the node.
-        node: String,
+        node: MachineName,
         /// The names in the node's `status.volumesAttached`.
         volumes: BTreeSet<String>,
     },
     /// A kubelet renewed its node Lease.
     NodeLease {
         /// The name of the node.
-        node: String,
+        node: MachineName,
         /// The renewal time, on the machine's clock.
         renewed: Timestamp,
     },
@@ -793,7 +793,7 @@ pub enum EventKind {
         /// The component, for example `kube-scheduler`.
         component: String,
         /// The holder's machine, or `None` if the Lease has no holder.
-        machine: Option<String>,
+        machine: Option<MachineName>,
         /// The Lease's `holderIdentity`.
         holder: String,
         /// The number of times that the Lease has changed hands.
@@ -815,7 +815,7 @@ pub enum EventKind {
     /// Reports whether a machine holds the virtual IP of the API.
     VirtualIp {
         /// The name of the machine.
-        machine: String,
+        machine: MachineName,
         /// Whether the machine holds the virtual IP now.
         held: bool,
     },
@@ -836,7 +836,7 @@ pub enum EventKind {
         /// The IP address.
         address: String,
         /// The machine that receives the address's traffic, or `None` if no machine answers for it.
-        machine: Option<String>,
+        machine: Option<MachineName>,
     },
     /// A pod was created, changed or deleted.
     Pod(Pod),
@@ -878,7 +878,7 @@ pub enum EventKind {
         /// The time until the response or the error, in milliseconds.
         latency_ms: f64,
         /// The machine whose API server responded, if its certificate identifies it.
-        server: Option<String>,
+        server: Option<MachineName>,
         /// The error message, if any.
         error: Option<String>,
     },
@@ -1002,7 +1002,7 @@ pub enum EventKind {
         /// The kind of file.
         role: FileRole,
         /// The machine that the file belongs to, if any.
-        machine: Option<String>,
+        machine: Option<MachineName>,
         /// The contents of a configuration file. Secrets are masked in the log.
         text: Option<String>,
     },
@@ -1027,7 +1027,7 @@ pub enum EventKind {
     /// A machine or an etcd member changed state, although no step caused the change.
     Unexplained {
         /// The name of the machine.
-        machine: String,
+        machine: MachineName,
         /// A description of the change.
         message: String,
     },

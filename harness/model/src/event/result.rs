@@ -6,10 +6,10 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::Moment;
 use crate::impact::{Abandonment, Unwatched};
 use crate::named::named;
 use crate::text::{format_duration, time};
+use crate::{MachineName, Moment};
 
 /// The period that invariants and metrics cover, in seconds since the run started.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -78,7 +78,7 @@ pub struct InvariantResult {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Exclusion {
     /// The machine that ran the client or the containers. Null for a client on the host.
-    pub machine: Option<String>,
+    pub machine: Option<MachineName>,
     /// The reason for the exclusion.
     pub why: String,
     /// The excluded time, in seconds.

@@ -66,7 +66,7 @@ impl Request {
                 server,
                 error,
                 ..
-            } => (ok, latency_ms, server, error),
+            } => (ok, latency_ms, server.as_deref(), error),
             EventKind::AppSample {
                 ok,
                 latency_ms,
@@ -78,7 +78,7 @@ impl Request {
                 latency_ms,
                 error,
                 ..
-            } => (ok, latency_ms, &None, error),
+            } => (ok, latency_ms, None, error),
             EventKind::ClientWrite {
                 outcome,
                 latency_ms,
@@ -88,17 +88,17 @@ impl Request {
             } => (
                 &(*outcome == WriteOutcome::Acknowledged),
                 latency_ms,
-                server,
+                server.as_deref(),
                 error,
             ),
             EventKind::FirstWrite {
                 latency_ms, server, ..
-            } => (&true, latency_ms, server, &None),
+            } => (&true, latency_ms, server.as_deref(), &None),
             _ => return None,
         };
         let sent = Moment::from_secs(event.at.since_start() - latency_ms / 1e3).rounded();
         let done = event.at;
-        let server = server.clone();
+        let server = server.map(str::to_owned);
         let error = error.clone();
         let status = match event.kind {
             EventKind::AppSample { status, .. } => status,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::api::ended_since;
 use super::{History, Periods};
-use crate::{ClientId, Moment, OwnerKind};
+use crate::{ClientId, MachineName, Moment, OwnerKind};
 
 /// The longest that a database client may need to reconnect after its own machine has booted. The
 /// machine's routes and Service rules appear only once kubelet has started its pods.
@@ -52,7 +52,7 @@ impl History {
             in_time.find(|request| request.ok).map(|it| it.done)
         };
         let mut periods: Vec<Range<Moment>> = Vec::new();
-        for off in self.off_periods(machine.as_str()).iter() {
+        for off in self.off_periods(machine).iter() {
             if off.end == Moment::NEVER {
                 continue;
             }
@@ -85,9 +85,9 @@ impl History {
 
     /// Returns the names of the StatefulSets and operators' workloads that had a pod on `machine`.
     /// They identify a machine in clusters whose pods were scheduled differently.
-    pub fn stateful_workloads(&self, machine: &str, at: Moment) -> BTreeSet<String> {
+    pub fn stateful_workloads(&self, machine: &MachineName, at: Moment) -> BTreeSet<String> {
         let pods = self.pods.live_at(at);
-        pods.filter(|pod| pod.node.as_deref() == Some(machine))
+        pods.filter(|pod| pod.node.as_ref() == Some(machine))
             .filter(|pod| matches!(pod.owner.kind, OwnerKind::StatefulSet | OwnerKind::Other(_)))
             .map(|pod| pod.owner.qualified_name())
             .collect()

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::Moment;
+use crate::{MachineName, Moment};
 
 /// The nodes that had a volume from a moment on.
-pub type Holders = (Moment, BTreeSet<String>);
+pub type Holders = (Moment, BTreeSet<MachineName>);
 
 /// The part of a [`History`](super::History) that describes attached volumes.
 #[derive(Debug, Default, Clone)]
@@ -24,7 +24,7 @@ impl AttachmentHistory {
         self.changes(volume).iter().rfind(|(since, _)| *since <= at)
     }
 
-    pub(super) fn record(&mut self, at: Moment, node: &str, volumes: &BTreeSet<String>) {
+    pub(super) fn record(&mut self, at: Moment, node: &MachineName, volumes: &BTreeSet<String>) {
         for volume in volumes {
             self.by_volume.entry(volume.clone()).or_default();
         }
@@ -32,7 +32,7 @@ impl AttachmentHistory {
             let before = changes.last().map(|(_, nodes)| nodes);
             let is_attached = volumes.contains(volume);
             if before.is_some_and(|nodes| nodes.contains(node)) != is_attached {
-                let toggled = BTreeSet::from([node.to_owned()]);
+                let toggled = BTreeSet::from([node.clone()]);
                 changes.push((at, before.map_or(toggled.clone(), |nodes| nodes ^ &toggled)));
             }
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{Observation, Periods, Request, unwatched};
 use crate::event::{Abandonment, StaleRead, WritesAudit};
-use crate::{ClientId, Moment, Unknown};
+use crate::{ClientId, MachineName, Moment, Unknown};
 
 /// The part of a [`History`](super::History) that describes what clients experienced.
 #[derive(Debug, Default, Clone)]
@@ -119,9 +119,9 @@ impl ClientHistory {
 
     /// Discards the failures and latencies that clients on `machine` measured while it was `off`.
     /// They can already be in the history, because a fault is recorded only after verification.
-    pub(super) fn discard_while_off(&mut self, machine: &str, off: &Periods) {
+    pub(super) fn discard_while_off(&mut self, machine: &MachineName, off: &Periods) {
         for (client, requests) in &mut self.logs {
-            if client.machine().is_none_or(|name| name.as_str() != machine) {
+            if client.machine() != Some(machine) {
                 continue;
             }
             for period in off.iter() {

@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 
 use super::Observation;
-use crate::Moment;
 use crate::event::{Etcd, EtcdHash, Silence};
+use crate::{MachineName, Moment};
 
 /// The part of a [`History`](super::History) that describes etcd.
 #[derive(Debug, Default, Clone)]
 pub struct EtcdHistory {
-    statuses: BTreeMap<String, Observation<Etcd>>,
-    machines_by_id: BTreeMap<String, String>,
+    statuses: BTreeMap<MachineName, Observation<Etcd>>,
+    machines_by_id: BTreeMap<String, MachineName>,
     size: Option<usize>,
     /// The latest Raft term of each member, by machine.
-    terms: BTreeMap<String, u64>,
+    terms: BTreeMap<MachineName, u64>,
     elections: Vec<Election>,
     hash: Option<Observation<EtcdHash>>,
 }
@@ -31,12 +31,12 @@ pub struct Election {
 
 impl EtcdHistory {
     /// The latest status of each member, by machine.
-    pub fn statuses(&self) -> &BTreeMap<String, Observation<Etcd>> {
+    pub fn statuses(&self) -> &BTreeMap<MachineName, Observation<Etcd>> {
         &self.statuses
     }
 
     /// The machine of each member, by member ID.
-    pub fn machines_by_id(&self) -> &BTreeMap<String, String> {
+    pub fn machines_by_id(&self) -> &BTreeMap<String, MachineName> {
         &self.machines_by_id
     }
 
@@ -75,8 +75,8 @@ impl EtcdHistory {
         self.statuses.insert(machine.clone(), seen);
     }
 
-    fn record_leader(&mut self, at: Moment, machine: &str, term: u64, leader: &str) {
-        let previous_term = self.terms.insert(machine.to_owned(), term);
+    fn record_leader(&mut self, at: Moment, machine: &MachineName, term: u64, leader: &str) {
+        let previous_term = self.terms.insert(machine.clone(), term);
         // A member's term decreases only if etcd was restored from a snapshot.
         let was_restored = previous_term.is_some_and(|previous| previous > term);
         let is_new = match self.elections.last() {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::Periods;
 use crate::event::{Crash, Event, EventKind, Experiment, Silence, Testimony, names};
 use crate::snapshot::UnansweredConnection;
-use crate::{ClientId, Moment, Service};
+use crate::{ClientId, MachineName, Moment, Service};
 
 /// A watch is confirmed every few seconds, so a longer silence means that it was not current.
 const MAX_SILENCE: Duration = Duration::from_secs(15);
@@ -16,13 +16,13 @@ const MAX_SILENCE: Duration = Duration::from_secs(15);
 #[derive(Debug, Default, Clone)]
 pub struct EvidenceHistory {
     /// The periods in which each API server or etcd member did not work, by service and machine.
-    pub outages: BTreeMap<(Service, String), Vec<ServiceOutage>>,
+    pub outages: BTreeMap<(Service, MachineName), Vec<ServiceOutage>>,
     /// When a command replaced or restarted a service, and on which machine.
-    pub restarts: Vec<(Moment, Service, String)>,
+    pub restarts: Vec<(Moment, Service, MachineName)>,
     /// The crashes that Quorate found on the machines.
     pub crashes: Vec<FoundCrash>,
     /// The unanswered connections, each with the time of the sample and its machine.
-    pub calls: Vec<(Moment, String, UnansweredConnection)>,
+    pub calls: Vec<(Moment, MachineName, UnansweredConnection)>,
     /// The server errors of each client, as (time, status, first line).
     pub answers: BTreeMap<ClientId, Vec<(Moment, u16, String)>>,
     /// The experiments, in order.
@@ -126,10 +126,8 @@ impl EvidenceHistory {
         }
     }
 
-    fn record_calls(&mut self, at: Moment, machine: &str, calls: &[UnansweredConnection]) {
-        let each = calls
-            .iter()
-            .map(|call| (at, machine.to_owned(), call.clone()));
+    fn record_calls(&mut self, at: Moment, machine: &MachineName, calls: &[UnansweredConnection]) {
+        let each = calls.iter().map(|call| (at, machine.clone(), call.clone()));
         self.calls.extend(each);
     }
 
@@ -144,7 +142,7 @@ impl EvidenceHistory {
     fn record_state(
         &mut self,
         at: Moment,
-        key: (Service, String),
+        key: (Service, MachineName),
         works: bool,
         error: Option<&String>,
     ) {

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::{History, Periods};
 use crate::event::{Event, EventKind};
-use crate::{Cluster, Effect, FaultAction, Machine, Moment, PodName, State};
+use crate::{Cluster, Effect, FaultAction, Machine, MachineName, Moment, PodName, State};
 
 /// A fault injected into one machine, with its start and end times.
 #[derive(Debug, Clone)]
@@ -17,7 +17,7 @@ pub struct FaultRecord {
     /// The index of the step that injected the fault, if any.
     pub step: Option<usize>,
     /// The affected machine.
-    pub machine: String,
+    pub machine: MachineName,
     /// For a fault that is confined to pods, the UID of each affected pod, by name.
     pub pods: BTreeMap<PodName, String>,
     /// When the injection began.
@@ -40,9 +40,9 @@ pub struct Injection {
     /// When the injection began.
     pub begun: Moment,
     /// The machines that the fault targets. Empty for a revert or a fault in pods.
-    pub machines: Vec<String>,
+    pub machines: Vec<MachineName>,
     /// The machines on which a lasting fault targets only some pods.
-    pub pods_on: Vec<String>,
+    pub pods_on: Vec<MachineName>,
     /// Whether the fault powers off or pauses its machines.
     pub halts: bool,
 }
@@ -63,13 +63,13 @@ impl FaultRecord {
         let peers = self.action.partitioned_from();
         let drops_packets = self.action.has(&Effect::Unplugged)
             || peers.is_some_and(|peers| peers.include(&other.name, other.role));
-        drops_packets && self.machine == one.name.as_str() && one.name != other.name
+        drops_packets && self.machine == one.name && one.name != other.name
     }
 }
 
 impl History {
     /// Returns true if `machine` has an active fault that is not confined to pods.
-    pub fn has_active_machine_fault(&self, machine: &str) -> bool {
+    pub fn has_active_machine_fault(&self, machine: &MachineName) -> bool {
         self.machine_level_faults(machine)
             .any(FaultRecord::is_active)
     }
@@ -80,9 +80,12 @@ impl History {
     }
 
     /// Returns the faults injected into `machine`, except those that are confined to pods.
-    pub fn machine_level_faults(&self, machine: &str) -> impl Iterator<Item = &FaultRecord> {
+    pub fn machine_level_faults(
+        &self,
+        machine: &MachineName,
+    ) -> impl Iterator<Item = &FaultRecord> {
         self.injected_faults()
-            .filter(move |fault| fault.machine == machine && !fault.action.hits_only_pods())
+            .filter(move |fault| fault.machine == *machine && !fault.action.hits_only_pods())
     }
 
     /// Returns the injection in flight, unless it is a revert or a fault in pods.
@@ -93,7 +96,7 @@ impl History {
     }
 
     /// Returns the injection in flight if it targets `machine` or any pods on it.
-    pub fn injection_on(&self, machine: &str) -> Option<&Injection> {
+    pub fn injection_on(&self, machine: &MachineName) -> Option<&Injection> {
         self.injection.as_ref().filter(|injection| {
             let mut all = injection.machines.iter().chain(&injection.pods_on);
             all.any(|name| name == machine)
@@ -110,20 +113,19 @@ impl History {
     }
 
     /// Returns the periods in which `machine` was powered off, paused or rebooting.
-    pub fn off_periods(&self, machine: &str) -> Periods {
+    pub fn off_periods(&self, machine: &MachineName) -> Periods {
         self.injected_faults()
             .filter(|fault| {
-                fault.machine == machine && (fault.action.halts() || fault.action.powers_off())
+                fault.machine == *machine && (fault.action.halts() || fault.action.powers_off())
             })
             .map(FaultRecord::period)
             .collect()
     }
 
     /// Returns true if an injection that powers off or pauses `machine` is in flight.
-    pub fn is_halting(&self, machine: &str) -> bool {
-        self.new_fault().is_some_and(|injection| {
-            injection.halts && injection.machines.iter().any(|name| name == machine)
-        })
+    pub fn is_halting(&self, machine: &MachineName) -> bool {
+        self.new_fault()
+            .is_some_and(|injection| injection.halts && injection.machines.contains(machine))
     }
 
     /// Returns true if network faults separated `machine` from all of `others` at time `at`.
@@ -147,10 +149,10 @@ impl History {
     }
 
     /// Returns the periods in which `machine` was unreachable because it was off or unplugged.
-    pub fn lost_periods(&self, machine: &str) -> Periods {
+    pub fn lost_periods(&self, machine: &MachineName) -> Periods {
         let unplugged = self
             .injected_faults()
-            .filter(|fault| fault.machine == machine && fault.action.has(&Effect::Unplugged));
+            .filter(|fault| fault.machine == *machine && fault.action.has(&Effect::Unplugged));
         unplugged
             .map(FaultRecord::period)
             .chain(self.off_periods(machine).iter())
@@ -159,7 +161,7 @@ impl History {
 
     /// Returns the periods in which `machine` was off, or separated from at least half of the etcd
     /// members. Faults on either side count, and so do combinations of faults.
-    pub fn cut_off_periods(&self, machine: &str, cluster: &Cluster) -> Periods {
+    pub fn cut_off_periods(&self, machine: &MachineName, cluster: &Cluster) -> Periods {
         let separated = self.without_quorum(machine, cluster, |_| true);
         separated
             .iter()
@@ -171,15 +173,11 @@ impl History {
     /// least half of the etcd members.
     fn without_quorum(
         &self,
-        machine: &str,
+        machine: &MachineName,
         cluster: &Cluster,
         include: impl Fn(&FaultRecord) -> bool,
     ) -> Periods {
-        let Some(own) = cluster
-            .machines
-            .values()
-            .find(|candidate| candidate.name.as_str() == machine)
-        else {
+        let Some(own) = cluster.machines.get(machine) else {
             return Periods::default();
         };
         let separated: Vec<Periods> = cluster
@@ -212,7 +210,7 @@ impl History {
 
     /// Returns the periods in which `machine` had a fault. A partition counts only against the side
     /// that is cut off from the etcd quorum, whichever side it was injected into.
-    pub fn faulty_periods(&self, machine: &str, cluster: &Cluster) -> Periods {
+    pub fn faulty_periods(&self, machine: &MachineName, cluster: &Cluster) -> Periods {
         let is_partition = |fault: &FaultRecord| fault.action.partitioned_from().is_some();
         self.machine_level_faults(machine)
             .filter(|fault| !is_partition(fault))
@@ -269,7 +267,7 @@ pub(super) fn apply(faults: &mut Vec<FaultRecord>, event: &Event) {
 /// the step that starts the machine, which may finish later or fail.
 pub(super) fn apply_power_state(
     faults: &mut [FaultRecord],
-    machine: &str,
+    machine: &MachineName,
     state: State,
     since: Moment,
 ) {
@@ -277,7 +275,10 @@ pub(super) fn apply_power_state(
         return;
     }
     let off = |fault: &&mut FaultRecord| {
-        fault.action.halts() && fault.machine == machine && fault.begun < since && fault.is_active()
+        fault.action.halts()
+            && fault.machine == *machine
+            && fault.begun < since
+            && fault.is_active()
     };
     faults
         .iter_mut()

@@ -12,7 +12,7 @@ use super::History;
 use crate::event::Ready;
 use crate::event::names::LEASES;
 use crate::timeouts::timeout_multiplier;
-use crate::{Cluster, Effect, Evaluation, Moment, Obstacle, Service, Unknown};
+use crate::{Cluster, Effect, Evaluation, MachineName, Moment, Obstacle, Service, Unknown};
 
 /// How often a kubelet syncs the status of its pods, and by default renews its Lease.
 const PERIOD: Duration = crate::DEFAULT_LEASE_PERIOD;
@@ -46,7 +46,7 @@ impl KubeletSilence {
 
 /// Succeeds if the kubelet on `machine` is working and has renewed its Lease since the last step.
 pub fn confirms_node(
-    machine: &str,
+    machine: &MachineName,
     cluster: &Cluster,
     history: &History,
 ) -> Result<(), KubeletSilence> {
@@ -61,7 +61,7 @@ pub fn confirms_node(
 /// Lease first, and syncs its pods during the following period.
 pub fn confirms_pod(
     updated: Option<Timestamp>,
-    machine: &str,
+    machine: &MachineName,
     cluster: &Cluster,
     history: &History,
 ) -> Result<(), KubeletSilence> {
@@ -79,12 +79,16 @@ pub fn confirms_pod(
 }
 
 /// Returns when the kubelet on `machine` last renewed its Lease, but no earlier than the run start.
-pub fn last_renewal(machine: &str, history: &History) -> Moment {
+pub fn last_renewal(machine: &MachineName, history: &History) -> Moment {
     latest_renewal_time(renewals(machine, history))
 }
 
 /// Fails if the Lease has expired, the node is NotReady, or the container runtime is down.
-fn is_working(machine: &str, cluster: &Cluster, history: &History) -> Result<(), KubeletSilence> {
+fn is_working(
+    machine: &MachineName,
+    cluster: &Cluster,
+    history: &History,
+) -> Result<(), KubeletSilence> {
     if let Some(since) = unable_since(machine, history) {
         return Err(KubeletSilence {
             since,
@@ -102,7 +106,7 @@ fn is_working(machine: &str, cluster: &Cluster, history: &History) -> Result<(),
 
 /// Returns when the node became NotReady or lost its container runtime. In both states, a kubelet
 /// can keep renewing its Lease while reporting a stale status.
-fn unable_since(machine: &str, history: &History) -> Option<Moment> {
+fn unable_since(machine: &MachineName, history: &History) -> Option<Moment> {
     let stopped = history
         .active_faults(machine)
         .find(|fault| {
@@ -128,7 +132,7 @@ fn unable_since(machine: &str, history: &History) -> Option<Moment> {
 /// Fails unless the renewals since the last step span at least `span`.
 fn has_renewed_for(
     span: Duration,
-    machine: &str,
+    machine: &MachineName,
     cluster: &Cluster,
     history: &History,
 ) -> Result<(), KubeletSilence> {
@@ -152,7 +156,7 @@ fn has_renewed_for(
 /// renewal is overdue.
 fn explain_silence(
     since: Moment,
-    machine: &str,
+    machine: &MachineName,
     cluster: &Cluster,
     history: &History,
 ) -> KubeletSilence {
@@ -187,7 +191,7 @@ fn renewal_interval(cluster: &Cluster) -> Duration {
     cluster.lease_period.max(PERIOD)
 }
 
-fn renewals<'a>(machine: &str, history: &'a History) -> &'a [(Moment, Timestamp)] {
+fn renewals<'a>(machine: &MachineName, history: &'a History) -> &'a [(Moment, Timestamp)] {
     let node = history.nodes.get(machine);
     node.map_or_default(|node| node.renewals.as_slice())
 }

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use crate::Moment;
 use crate::event::Event;
+use crate::{MachineName, Moment};
 
 /// The part of a [`History`](super::History) that describes all Leases except those of nodes.
 #[derive(Debug, Default, Clone)]
 pub struct LeaseHistory {
-    leaders: BTreeMap<String, String>,
+    leaders: BTreeMap<String, MachineName>,
     /// Every value that `leaders` has had, with the time from which it applied, oldest first.
-    leaders_since: Vec<(Timestamp, BTreeMap<String, String>)>,
+    leaders_since: Vec<(Timestamp, BTreeMap<String, MachineName>)>,
     /// When each component's Lease was seen to change hands, oldest first.
     elections: BTreeMap<String, Vec<Moment>>,
     /// The successive holders of every other Lease, with the time each was seen, oldest first.
@@ -30,12 +30,12 @@ pub struct LeaseHolder {
 
 impl LeaseHistory {
     /// The machine that holds each control plane component's leader Lease, by component.
-    pub fn leaders(&self) -> &BTreeMap<String, String> {
+    pub fn leaders(&self) -> &BTreeMap<String, MachineName> {
         &self.leaders
     }
 
     /// Returns the value that [`leaders`](Self::leaders) had at time `at`.
-    pub fn leaders_at(&self, at: Timestamp) -> BTreeMap<String, String> {
+    pub fn leaders_at(&self, at: Timestamp) -> BTreeMap<String, MachineName> {
         match self.leaders_since.iter().rfind(|(since, _)| *since <= at) {
             Some((_, leaders)) => leaders.clone(),
             None => BTreeMap::new(),
@@ -54,13 +54,16 @@ impl LeaseHistory {
         holder.as_ref()
     }
 
-    pub(super) fn record_leader(&mut self, event: &Event, component: &str, machine: Option<&str>) {
+    pub(super) fn record_leader(
+        &mut self,
+        event: &Event,
+        component: &str,
+        machine: Option<&MachineName>,
+    ) {
         let elections = self.elections.entry(component.to_owned()).or_default();
         elections.push(event.at);
         match machine {
-            Some(machine) => self
-                .leaders
-                .insert(component.to_owned(), machine.to_owned()),
+            Some(machine) => self.leaders.insert(component.to_owned(), machine.clone()),
             None => self.leaders.remove(component),
         };
         let before = self.leaders_since.last().map(|(_, leaders)| leaders);

@@ -53,7 +53,7 @@ pub use unwatched::MIN_DOWNTIME;
 use crate::event::{Event, EventKind, ProbeResult, Ready, Readyz};
 use crate::snapshot::Snapshot;
 use crate::timeouts::timeout_multiplier;
-use crate::{ClientId, Effect, Evaluation, FaultAction, Moment, SelectorRule, State};
+use crate::{ClientId, Effect, Evaluation, FaultAction, MachineName, Moment, SelectorRule, State};
 
 /// The minimum duration of a shutdown. No pod can restart sooner than this after a reboot begins.
 const MIN_SHUTDOWN_DURATION: SignedDuration = SignedDuration::from_secs(1);
@@ -97,24 +97,24 @@ pub struct History {
     pub evidence: EvidenceHistory,
 
     /// The latest power state of each machine.
-    pub power_states: BTreeMap<String, State>,
+    pub power_states: BTreeMap<MachineName, State>,
     /// When each machine was last seen powered off.
-    last_off_at: BTreeMap<String, Timestamp>,
+    last_off_at: BTreeMap<MachineName, Timestamp>,
     /// When each machine last booted during the run.
-    pub booted_at: BTreeMap<String, Timestamp>,
+    pub booted_at: BTreeMap<MachineName, Timestamp>,
     /// The status of each node.
-    pub nodes: BTreeMap<String, NodeStatus>,
+    pub nodes: BTreeMap<MachineName, NodeStatus>,
     /// The periods in which each machine's container runtime was unresponsive, oldest first.
-    runtime_outages: BTreeMap<String, Vec<Range<Moment>>>,
+    runtime_outages: BTreeMap<MachineName, Vec<Range<Moment>>>,
     /// The latest readiness of each API server, by machine.
-    pub api_server_readiness: BTreeMap<String, Observation<Readyz>>,
+    pub api_server_readiness: BTreeMap<MachineName, Observation<Readyz>>,
     /// The machines whose API server has reported its readiness at least once. The others may be
     /// unreachable from the host.
-    pub reachable_api_servers: BTreeSet<String>,
+    pub reachable_api_servers: BTreeSet<MachineName>,
     /// Whether each machine holds the virtual IP.
-    pub holds_virtual_ip: BTreeMap<String, Observation<bool>>,
+    pub holds_virtual_ip: BTreeMap<MachineName, Observation<bool>>,
     /// Every move of the virtual IP, as (time, new holder). Includes the initial holder.
-    pub virtual_ip_moves: Vec<(Moment, String)>,
+    pub virtual_ip_moves: Vec<(Moment, MachineName)>,
 
     /// All faults, in order of verification.
     pub faults: Vec<FaultRecord>,
@@ -132,7 +132,7 @@ pub struct History {
     /// Every selection of machines, oldest first.
     pub selections: Vec<SelectedMachines>,
     /// The machines of each selection that was named with `as`.
-    pub named_selections: BTreeMap<String, Vec<String>>,
+    pub named_selections: BTreeMap<String, Vec<MachineName>>,
 
     /// The snapshot taken before the first fault.
     pub first_snapshot: Arc<Snapshot>,
@@ -181,14 +181,14 @@ impl<T: Clone + PartialEq> Observation<T> {
 
     /// Stores this as the latest observation of `subject`, keeping `unchanged_since` if the value
     /// is equal.
-    fn store_as_latest(mut self, subject: &str, latest: &mut BTreeMap<String, Self>) {
+    fn store_as_latest<K: Ord + Clone>(mut self, subject: &K, latest: &mut BTreeMap<K, Self>) {
         if let Some(before) = latest
             .get(subject)
             .filter(|before| before.value == self.value)
         {
             self.unchanged_since = before.unchanged_since;
         }
-        latest.insert(subject.to_owned(), self);
+        latest.insert(subject.clone(), self);
     }
 }
 
@@ -223,7 +223,7 @@ pub struct SelectedMachines {
     /// The selector's rule.
     pub rule: SelectorRule,
     /// The names of the selected machines.
-    pub machines: Vec<String>,
+    pub machines: Vec<MachineName>,
 }
 
 /// The latest fault. A step that targets several machines counts as one fault.
@@ -236,7 +236,7 @@ pub struct LastFault {
     /// When the injection began.
     pub begun: Timestamp,
     /// The value of [`LeaseHistory::leaders`] when the injection began.
-    pub leaders: BTreeMap<String, String>,
+    pub leaders: BTreeMap<String, MachineName>,
 }
 
 /// The connection state of one of the observers' watches.
@@ -265,7 +265,7 @@ impl History {
 
     /// Returns the machines of the selection called `name`, or of the latest selection for `None`.
     /// The result is empty if there is no such selection.
-    pub fn chosen(&self, name: Option<&str>) -> &[String] {
+    pub fn chosen(&self, name: Option<&str>) -> &[MachineName] {
         let mut selections = self.selections.iter();
         selections
             .rfind(|selection| name.is_none() || selection.name.as_deref() == name)
@@ -273,7 +273,7 @@ impl History {
     }
 
     /// Returns the state of `machine` if it is known not to be running.
-    pub fn halted_state(&self, machine: &str) -> Option<State> {
+    pub fn halted_state(&self, machine: &MachineName) -> Option<State> {
         self.power_states
             .get(machine)
             .copied()
@@ -285,7 +285,7 @@ impl History {
     pub fn client_off_periods(&self, client: &ClientId) -> Periods {
         let off = client
             .machine()
-            .map_or_default(|machine| self.off_periods(machine.as_str()));
+            .map_or_default(|machine| self.off_periods(machine));
         if client.is_api() {
             return off;
         }
@@ -322,15 +322,15 @@ impl History {
     }
 
     /// Returns the faults on `machine` that are still active.
-    pub fn active_faults(&self, machine: &str) -> impl Iterator<Item = &FaultRecord> {
+    pub fn active_faults(&self, machine: &MachineName) -> impl Iterator<Item = &FaultRecord> {
         self.faults
             .iter()
-            .filter(move |fault| fault.machine == machine && fault.is_active())
+            .filter(move |fault| fault.machine == *machine && fault.is_active())
     }
 
     /// Returns the periods in which the container runtime of `machine` was unresponsive, oldest
     /// first. An ongoing outage ends at [`Moment::NEVER`].
-    pub fn runtime_outages(&self, machine: &str) -> &[Range<Moment>] {
+    pub fn runtime_outages(&self, machine: &MachineName) -> &[Range<Moment>] {
         self.runtime_outages
             .get(machine)
             .map_or_default(Vec::as_slice)
@@ -367,7 +367,7 @@ impl History {
                 component, machine, ..
             } => {
                 self.leases
-                    .record_leader(event, component, machine.as_deref());
+                    .record_leader(event, component, machine.as_ref());
             }
             EventKind::Lease { lease, holder } => {
                 self.leases.record_holder(event, lease, holder.as_deref());
@@ -536,20 +536,20 @@ impl History {
         self.clients.discard_during(from, to);
     }
 
-    fn record_power(&mut self, event: &Event, machine: &str, state: State) {
-        self.power_states.insert(machine.to_owned(), state);
+    fn record_power(&mut self, event: &Event, machine: &MachineName, state: State) {
+        self.power_states.insert(machine.clone(), state);
         if state == State::Stopped {
-            self.last_off_at.insert(machine.to_owned(), event.wall);
+            self.last_off_at.insert(machine.clone(), event.wall);
         }
         faults::apply_power_state(&mut self.faults, machine, state, event.began());
     }
 
-    fn record_virtual_ip(&mut self, at: Moment, machine: &str, is_held: bool) {
+    fn record_virtual_ip(&mut self, at: Moment, machine: &MachineName, is_held: bool) {
         self.holds_virtual_ip
-            .insert(machine.to_owned(), Observation::new(at, &is_held));
+            .insert(machine.clone(), Observation::new(at, &is_held));
         let last_move = self.virtual_ip_moves.last();
         if is_held && last_move.is_none_or(|(_, holder)| holder != machine) {
-            self.virtual_ip_moves.push((at, machine.to_owned()));
+            self.virtual_ip_moves.push((at, machine.clone()));
         }
     }
 
@@ -578,8 +578,8 @@ impl History {
             .store_as_latest(&result.id, &mut self.probe_results);
     }
 
-    fn record_runtime(&mut self, at: Moment, machine: &str, responds: bool) {
-        let outages = self.runtime_outages.entry(machine.to_owned()).or_default();
+    fn record_runtime(&mut self, at: Moment, machine: &MachineName, responds: bool) {
+        let outages = self.runtime_outages.entry(machine.clone()).or_default();
         match outages.last_mut().filter(|last| last.end == Moment::NEVER) {
             Some(ongoing) if responds => ongoing.end = at,
             None if !responds => outages.push(at..Moment::NEVER),
@@ -619,8 +619,8 @@ impl History {
             .record_request(client, Request::from_event(event, &pauses));
     }
 
-    fn record_node(&mut self, at: Moment, name: &str, ready: Ready, reason: &str) {
-        let node = self.nodes.entry(name.to_owned()).or_default();
+    fn record_node(&mut self, at: Moment, name: &MachineName, ready: Ready, reason: &str) {
+        let node = self.nodes.entry(name.clone()).or_default();
         if node
             .transitions
             .last()
@@ -633,7 +633,7 @@ impl History {
     }
 
     /// Returns the age of a timestamp from `node` as of `event`, corrected for injected clock skew.
-    fn timestamp_age(&self, event: &Event, node: &str, time: Timestamp) -> SignedDuration {
+    fn timestamp_age(&self, event: &Event, node: &MachineName, time: Timestamp) -> SignedDuration {
         let mut effects = self
             .active_faults(node)
             .flat_map(|fault| &fault.action.effects);
@@ -647,10 +647,10 @@ impl History {
             .max(SignedDuration::ZERO)
     }
 
-    fn record_renewal(&mut self, event: &Event, node: &str, renewed: Timestamp) {
+    fn record_renewal(&mut self, event: &Event, node: &MachineName, renewed: Timestamp) {
         let ago = self.timestamp_age(event, node, renewed);
         let renewed = event.wall.checked_sub(ago).unwrap_or(event.wall);
-        let node = self.nodes.entry(node.to_owned()).or_default();
+        let node = self.nodes.entry(node.clone()).or_default();
         // An API server can deliver an old renewal again.
         if node.renewals.last().is_none_or(|(_, last)| *last < renewed) {
             node.renewals.push((event.at - ago, renewed));

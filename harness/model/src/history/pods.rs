@@ -9,9 +9,9 @@ use std::ops::Range;
 use jiff::Timestamp;
 
 use super::{History, Observation};
-use crate::Object;
 use crate::event::{Event, Exit, ForcedDeletion, Pod, Ready};
 use crate::machine::State;
+use crate::{MachineName, Object};
 
 use crate::{Effect, Moment, Owner, PodName};
 
@@ -245,7 +245,7 @@ impl PodHistory {
 
 impl History {
     /// Returns the liveness of a pod on `machine`, given the start time of its newest container.
-    pub fn liveness(&self, machine: &str, started: Option<Timestamp>) -> Liveness {
+    pub fn liveness(&self, machine: &MachineName, started: Option<Timestamp>) -> Liveness {
         // A machine is already running before the step that starts it is recorded.
         let booted = self
             .booted_at
@@ -269,7 +269,12 @@ impl History {
     }
 
     /// Like [`liveness`](Self::liveness), but also considers faults confined to the pod `name`.
-    pub fn pod_liveness(&self, name: &str, machine: &str, started: Option<Timestamp>) -> Liveness {
+    pub fn pod_liveness(
+        &self,
+        name: &str,
+        machine: &MachineName,
+        started: Option<Timestamp>,
+    ) -> Liveness {
         match self.liveness(machine, started) {
             Liveness::Running if self.is_killed(name, machine, started) => Liveness::Dead,
             Liveness::Running | Liveness::Unconfirmed if self.is_paused(name, machine) => {
@@ -281,7 +286,7 @@ impl History {
 
     /// Returns true if `kill-pod` hit the containers that started at `started`. Returns false while
     /// the machine has an active fault, which could hide their restart.
-    fn is_killed(&self, name: &str, machine: &str, started: Option<Timestamp>) -> bool {
+    fn is_killed(&self, name: &str, machine: &MachineName, started: Option<Timestamp>) -> bool {
         let has_fault = self.has_active_machine_fault(machine);
         let was_hit = self
             .injected_faults()
@@ -294,7 +299,7 @@ impl History {
 
     /// Returns true if `pause` has frozen a container of the pod. The pause ends early if the
     /// kubelet replaces the frozen containers after a failed liveness probe.
-    fn is_paused(&self, name: &str, machine: &str) -> bool {
+    fn is_paused(&self, name: &str, machine: &MachineName) -> bool {
         let pod = self.pods.at(name, self.now);
         let oldest_container = pod.and_then(|pod| pod.first_started);
         self.active_faults(machine).any(|fault| {

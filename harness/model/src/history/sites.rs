@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{ClientId, Moment, ServiceName, Site};
+use crate::{ClientId, MachineName, Moment, ServiceName, Site};
 
 /// The part of a [`History`](super::History) that describes how clients enter the cluster.
 #[derive(Debug, Default, Clone)]
@@ -10,7 +10,7 @@ pub struct SiteHistory {
     by_client: BTreeMap<ClientId, Site>,
     stand_ins: BTreeSet<ClientId>,
     by_application: BTreeMap<String, ServiceName>,
-    holders: BTreeMap<String, Vec<(Moment, Option<String>)>>,
+    holders: BTreeMap<String, Vec<(Moment, Option<MachineName>)>>,
 }
 
 impl SiteHistory {
@@ -44,7 +44,7 @@ impl SiteHistory {
 
     /// Returns each change of the machine that answers for `address`, oldest first. Empty if the
     /// address was not observed.
-    pub fn holders(&self, address: &str) -> &[(Moment, Option<String>)] {
+    pub fn holders(&self, address: &str) -> &[(Moment, Option<MachineName>)] {
         self.holders.get(address).map_or_default(Vec::as_slice)
     }
 
@@ -61,7 +61,12 @@ impl SiteHistory {
             .insert(application.to_owned(), service.clone());
     }
 
-    pub(super) fn record_holder(&mut self, at: Moment, address: &str, machine: Option<String>) {
+    pub(super) fn record_holder(
+        &mut self,
+        at: Moment,
+        address: &str,
+        machine: Option<MachineName>,
+    ) {
         let holders = self.holders.entry(address.to_owned()).or_default();
         holders.push((at, machine));
     }

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{History, Request};
-use crate::Moment;
 use crate::event::{Abandonment, Pod, Ready};
+use crate::{MachineName, Moment};
 
 /// A client is down once it has had no success for this long. Shorter gaps occur by chance while
 /// only a share of the requests fails.
@@ -20,7 +20,7 @@ const SAMPLE: Duration = Duration::from_secs(10);
 /// The pods of one node that will be evicted early.
 #[derive(Debug, Clone)]
 pub(super) struct EarlyEviction {
-    pub(super) machine: String,
+    pub(super) machine: MachineName,
     pub(super) pods: BTreeSet<String>,
     pub(super) skipped: Duration,
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::PodName;
+use crate::{MachineName, PodName};
 use serde::{Deserialize, Serialize};
 
 use super::migration::non_empty;
@@ -18,9 +18,9 @@ pub struct Difference {
     /// contents differ.
     pub flag: String,
     /// The machines that set the flag, grouped by value.
-    pub with: Vec<Vec<String>>,
+    pub with: Vec<Vec<MachineName>>,
     /// The machines on which the program does not set the flag.
-    pub without: Vec<String>,
+    pub without: Vec<MachineName>,
 }
 
 /// The state of a machine.

@@ -96,8 +96,9 @@ fn add_node_sets(snapshot: &mut Value) {
 }
 
 /// Reads an optional text, which earlier releases wrote as `""` if it was absent.
-pub(super) fn non_empty<'de, D: Deserializer<'de>>(
+pub(super) fn non_empty<'de, D: Deserializer<'de>, T: From<String>>(
     deserializer: D,
-) -> Result<Option<String>, D::Error> {
-    Ok(Option::<String>::deserialize(deserializer)?.filter(|text| !text.is_empty()))
+) -> Result<Option<T>, D::Error> {
+    let text = Option::<String>::deserialize(deserializer)?;
+    Ok(text.filter(|text| !text.is_empty()).map(T::from))
 }

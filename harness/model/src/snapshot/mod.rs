@@ -20,7 +20,7 @@ use self::request_path::{ForeignRoute, Route, Scheme};
 pub use self::role::*;
 pub use self::scheduling::*;
 use crate::gap::Gap;
-use crate::{Owner, PodName, ServiceName};
+use crate::{MachineName, Owner, PodName, ServiceName};
 
 /// The state of a cluster. Parts that could not be read are empty, and are listed in `gaps`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -30,12 +30,12 @@ pub struct Snapshot {
     #[serde(deserialize_with = "non_empty")]
     pub api: Option<String>,
     /// The address of each machine, by name.
-    pub addresses: BTreeMap<String, String>,
+    pub addresses: BTreeMap<MachineName, String>,
     /// The state of each machine that responded, by name.
-    pub machines: BTreeMap<String, MachineSnapshot>,
+    pub machines: BTreeMap<MachineName, MachineSnapshot>,
     /// The pods' log messages that began after the fault, for each machine without SSH.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub pod_errors: BTreeMap<String, Vec<LoggedError>>,
+    pub pod_errors: BTreeMap<MachineName, Vec<LoggedError>>,
     /// The nodes that the API lists.
     pub nodes: Vec<NodeSnapshot>,
     /// The etcd and control plane static pods that the API lists.
@@ -71,7 +71,7 @@ pub struct Snapshot {
     /// The PodDisruptionBudgets, by `NAMESPACE/NAME`.
     pub budgets: BTreeMap<String, Budget>,
     /// The sets of nodes that [`PodSnapshot::eligible_nodes`] refers to. Most pods share one.
-    pub node_sets: BTreeMap<String, Vec<String>>,
+    pub node_sets: BTreeMap<String, Vec<MachineName>>,
     /// The results of `quorate check --simulate`.
     pub simulated: Vec<Rescheduling>,
     /// The flags that differ between machines with the same role.
@@ -111,7 +111,7 @@ impl Unchecked {
 #[serde(default, rename_all = "kebab-case")]
 pub struct NodeSnapshot {
     /// The name of the node's machine.
-    pub name: String,
+    pub name: MachineName,
     /// The node's IP addresses and host names.
     pub addresses: Vec<String>,
     /// The roles in the node's labels, such as `control-plane` or `etcd`.
@@ -133,7 +133,7 @@ pub struct Instance {
     /// The component, such as `kube-scheduler`.
     pub program: String,
     /// The machine that runs the instance.
-    pub machine: String,
+    pub machine: MachineName,
     /// Whether the instance is ready.
     pub ready: bool,
     /// The values of the flags that affect failover, by flag name, such as `--etcd-servers`.
@@ -145,7 +145,7 @@ pub struct Instance {
 #[serde(default, rename_all = "kebab-case")]
 pub struct LeaseSnapshot {
     /// The machine of the current leader.
-    pub holder: String,
+    pub holder: MachineName,
     /// The Lease duration, in seconds.
     pub seconds: u64,
 }
@@ -180,7 +180,7 @@ pub struct PodSnapshot {
     pub owner: Option<Owner>,
     /// The machine that runs the pod. `None` if the pod is not scheduled.
     #[serde(deserialize_with = "non_empty")]
-    pub node: Option<String>,
+    pub node: Option<MachineName>,
     /// The pod's IP address, once it is assigned.
     #[serde(deserialize_with = "non_empty")]
     pub address: Option<String>,
@@ -239,7 +239,7 @@ pub struct PodSnapshot {
 
 impl Snapshot {
     /// Returns the log messages that began after the fault, each with the name of its machine.
-    pub fn logged_errors(&self) -> impl Iterator<Item = (&String, &LoggedError)> {
+    pub fn logged_errors(&self) -> impl Iterator<Item = (&MachineName, &LoggedError)> {
         let over_ssh = self.machines.iter().map(|(name, it)| (name, &it.errors));
         let all = over_ssh.chain(&self.pod_errors);
         all.flat_map(|(name, errors)| errors.iter().map(move |error| (name, error)))

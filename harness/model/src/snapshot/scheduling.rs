@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{PodSnapshot, Snapshot};
-use crate::{OwnerKind, PodName};
+use crate::{MachineName, OwnerKind, PodName};
 
 /// The label that names a node's zone.
 pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
@@ -98,7 +98,7 @@ pub struct FailureDomain {
     /// The value of the label, or the name of the node.
     pub name: String,
     /// The nodes in the domain.
-    pub nodes: BTreeSet<String>,
+    pub nodes: BTreeSet<MachineName>,
 }
 
 /// Formats the domain as `worker1`, `zone a` or `rack 7`.
@@ -131,11 +131,11 @@ impl Snapshot {
         let names = BTreeSet::from_iter(names);
         let mut domains = Vec::from_iter(names.into_iter().map(|name| FailureDomain {
             label: None,
-            name: name.clone(),
+            name: name.to_string(),
             nodes: [name.clone()].into(),
         }));
 
-        let mut groups: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
+        let mut groups: BTreeMap<_, BTreeSet<MachineName>> = BTreeMap::new();
         for node in &self.nodes {
             for label in &node.topology {
                 groups.entry(label).or_default().insert(node.name.clone());
@@ -155,8 +155,8 @@ impl Snapshot {
 
 impl PodSnapshot {
     /// Whether the pod is scheduled on `machine`.
-    pub fn is_on(&self, machine: &str) -> bool {
-        self.node.as_deref() == Some(machine)
+    pub fn is_on(&self, machine: &MachineName) -> bool {
+        self.node.as_ref() == Some(machine)
     }
 
     /// Returns whether Kubernetes creates a replacement for this pod while its node is unreachable.

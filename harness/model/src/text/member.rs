@@ -1,8 +1,12 @@
 //! Replaces member IDs in etcd messages with machine names.
 
+use std::collections::BTreeMap;
+
+use crate::MachineName;
+
 /// Rewrites an alarm such as `memberID:1234 alarm:NOSPACE` to name the member's machine. etcd
-/// prints the ID in decimal, but the `machine` callback receives it in hexadecimal.
-pub fn named(error: &str, machine: impl Fn(&str) -> Option<String>) -> String {
+/// prints the ID in decimal, but the keys of `machines` are hexadecimal.
+pub fn named(error: &str, machines: &BTreeMap<String, MachineName>) -> String {
     let mut member = None;
     let mut words = Vec::new();
     for word in error.split(' ') {
@@ -10,8 +14,8 @@ pub fn named(error: &str, machine: impl Fn(&str) -> Option<String>) -> String {
             .strip_prefix("memberID:")
             .and_then(|id| id.parse::<u64>().ok())
         {
-            member =
-                Some(machine(&format!("{id:x}")).unwrap_or_else(|| "an unknown member".to_owned()));
+            let machine = machines.get(&format!("{id:x}"));
+            member = Some(machine.map_or("an unknown member", MachineName::as_str));
             continue;
         }
         match (word.strip_prefix("alarm:"), member.take()) {
@@ -28,7 +32,7 @@ mod tests {
 
     #[test]
     fn named_replaces_member_id_with_machine() {
-        let machine = |id: &str| (id == "a28").then(|| "master1".to_owned());
+        let machines = [("a28".to_owned(), "master1".into())].into();
         for (error, expected) in [
             ("memberID:2600 alarm:NOSPACE ", "alarm NOSPACE of master1"),
             (
@@ -40,7 +44,7 @@ mod tests {
                 "cannot connect: Connection refused",
             ),
         ] {
-            assert_eq!(named(error, machine), expected);
+            assert_eq!(named(error, &machines), expected);
         }
     }
 }

@@ -143,7 +143,7 @@ impl Application {
         let log = std::fs::create_dir_all(directory.join("logs"))
             .and_then(|()| File::create(directory.join(&path)))
             .map_err(|error| format!("cannot create {path}: {error}"))?;
-        let node = writer.node.as_ref().map(MachineName::as_str);
+        let node = writer.node.as_ref();
         self.recorder.log_file(path, FileRole::Log, node);
         let writer = Arc::clone(writer);
         let next = Arc::clone(&self.next);

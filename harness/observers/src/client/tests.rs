@@ -76,7 +76,7 @@ impl Bench {
         };
         let recorder = Recorder::unwritten();
         let writer = |(index, factory): (u32, &Factory)| {
-            let node = Some(MachineName(format!("worker{index}")));
+            let node = Some(MachineName::from(format!("worker{index}")));
             let endpoint = Endpoint {
                 password: Some("sesame".to_owned()),
                 ..Endpoint::default()
@@ -174,7 +174,7 @@ async fn audit_is_inconclusive_while_an_old_primary_acknowledges() {
     let unknown = bench.audit().await.unwrap_err();
     assert!(unknown.reason.ends_with("worker1"));
     // If the client's node stays disconnected, its losses so far count.
-    let without = bench.application.audit(|node| node.as_str() == "worker1");
+    let without = bench.application.audit(|node| node == "worker1");
     assert!(without.await.unwrap().lost > 0);
     sleep(Duration::from_secs(20)).await;
     let audit = bench.audit().await.unwrap();

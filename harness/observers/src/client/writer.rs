@@ -103,7 +103,7 @@ impl Writer {
 
     /// The path of the client's log, relative to the run directory.
     pub(super) fn log_path(&self) -> String {
-        let place = self.node.as_ref().map_or("host", MachineName::as_str);
+        let place = self.node.as_deref().unwrap_or("host");
         format!("logs/writes-{}-{place}.log", self.application)
     }
 

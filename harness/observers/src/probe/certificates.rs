@@ -3,20 +3,22 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use quorate_model::MachineName;
+
 use crate::lock;
 
 /// The certificate of each API server, by machine.
 #[derive(Clone, Default)]
-pub(super) struct ServerCertificates(Arc<Mutex<BTreeMap<String, Vec<u8>>>>);
+pub(super) struct ServerCertificates(Arc<Mutex<BTreeMap<MachineName, Vec<u8>>>>);
 
 impl ServerCertificates {
-    pub(super) fn learn(&self, machine: &str, certificate: &[u8]) {
+    pub(super) fn learn(&self, machine: &MachineName, certificate: &[u8]) {
         let mut known = lock(&self.0);
-        known.insert(machine.to_owned(), certificate.to_vec());
+        known.insert(machine.clone(), certificate.to_vec());
     }
 
     /// The machine whose API server has this certificate, or `None` unless exactly one does.
-    pub(super) fn machine(&self, certificate: &[u8]) -> Option<String> {
+    pub(super) fn machine(&self, certificate: &[u8]) -> Option<MachineName> {
         let known = lock(&self.0);
         let mut same = known
             .iter()
@@ -39,7 +41,7 @@ mod tests {
             ("master3", "two"),
             ("master4", ""),
         ] {
-            certificates.learn(machine, certificate.as_bytes());
+            certificates.learn(&machine.into(), certificate.as_bytes());
         }
         for (certificate, machine) in [
             ("one", Some("master1")),

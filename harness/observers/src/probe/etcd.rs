@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use bytes::Bytes;
 use quorate_connector::{Connector, HttpConnection, RequestError};
+use quorate_model::MachineName;
 use quorate_model::event::{Etcd, EventKind, Silence};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -48,14 +49,14 @@ struct Members {
 /// An etcd member.
 #[derive(Clone)]
 pub(super) struct Member {
-    pub(super) machine: String,
+    pub(super) machine: MachineName,
     route: Route,
     /// The connector, direct or relayed, through which the member last responded.
     connector: Arc<Mutex<Connector>>,
 }
 
 impl Member {
-    pub(super) fn new(machine: String, route: Route) -> Self {
+    pub(super) fn new(machine: MachineName, route: Route) -> Self {
         Self {
             machine,
             connector: Arc::new(Mutex::new(route.direct.clone())),

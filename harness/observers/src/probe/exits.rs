@@ -78,7 +78,7 @@ impl SeenContainers {
                 exits.push(EventKind::Exit(Exit {
                     pod: key(pod).into(),
                     container: name.clone(),
-                    node: nodes.machine_of(NodeName(node)).0,
+                    node: nodes.machine_of(NodeName(node)),
                     code,
                     is_out_of_memory: reason == Some("OOMKilled"),
                     memory_limit: memory_limit(pod, name),
@@ -114,7 +114,7 @@ fn forced_deletion(pod: &Pod, nodes: &NodeMapping) -> Option<EventKind> {
     (is_forced && is_running && can_crash && !is_mirror).then(|| {
         EventKind::ForcedDeletion(ForcedDeletion {
             pod: key(pod).into(),
-            node: nodes.machine_of(NodeName(node)).0,
+            node: nodes.machine_of(NodeName(node)),
         })
     })
 }

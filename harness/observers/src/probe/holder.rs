@@ -63,7 +63,7 @@ impl HolderFinder {
             if holder != last {
                 self.context.recorder.record(EventKind::AddressHolder {
                     address: self.address.to_string(),
-                    machine: holder.as_ref().map(ToString::to_string),
+                    machine: holder.clone(),
                 });
                 last = holder;
             }

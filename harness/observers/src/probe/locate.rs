@@ -13,7 +13,7 @@ use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::event::RestartPolicy;
 use quorate_model::{
-    Cluster, NodeMapping, NodeName, Obstacle, Owner, PodSelector, Unknown, split_name,
+    Cluster, MachineName, NodeMapping, NodeName, Obstacle, Owner, PodSelector, Unknown, split_name,
 };
 
 use super::answer::ask;
@@ -32,7 +32,7 @@ pub struct RunningPod {
     /// The [application] that the pod belongs to.
     pub application: Option<Owner>,
     /// The machine that runs the pod.
-    pub machine: String,
+    pub machine: MachineName,
     /// The pod's IP address.
     pub address: Option<String>,
     /// Whether all main containers are running or have completed. Init containers and native
@@ -46,7 +46,7 @@ pub struct RunningPod {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeOrPod {
     /// The node with this name.
-    Node(String),
+    Node(MachineName),
     /// A running pod.
     Pod(RunningPod),
     /// The pod with this name, which is pending, has ended or is being deleted.
@@ -59,7 +59,7 @@ pub struct Holder {
     /// The `holderIdentity` of the Lease.
     pub identity: String,
     /// The machine that runs the holder.
-    pub machine: String,
+    pub machine: MachineName,
     /// When the holder last renewed the Lease, by its own clock.
     pub renewed: Option<Timestamp>,
 }
@@ -124,7 +124,7 @@ pub async fn resolve(client: &Client, name: &str, cluster: &Cluster) -> Result<N
     if !name.starts_with("pod/")
         && let Some(node) = nodes.find(|node| node.name == machine || node.ip.to_string() == host)
     {
-        let node = node.name.as_str();
+        let node = &node.name;
         if !name.starts_with("node/") {
             // A node must be found even if the API cannot list pods.
             reject_ambiguous_name(
@@ -133,7 +133,7 @@ pub async fn resolve(client: &Client, name: &str, cluster: &Cluster) -> Result<N
                 &candidates(client, cluster, host).await.unwrap_or_default(),
             )?;
         }
-        return Ok(NodeOrPod::Node(node.to_owned()));
+        return Ok(NodeOrPod::Node(node.clone()));
     }
     let running = candidates(client, cluster, host).await?;
     if let Some(pod) = pod_at(host, &running) {
@@ -149,9 +149,13 @@ pub async fn resolve(client: &Client, name: &str, cluster: &Cluster) -> Result<N
 }
 
 /// Fails if the host name of a node also names a pod that runs elsewhere.
-fn reject_ambiguous_name(host: &str, node: &str, pods: &[RunningPod]) -> Result<(), Unknown> {
+fn reject_ambiguous_name(
+    host: &str,
+    node: &MachineName,
+    pods: &[RunningPod],
+) -> Result<(), Unknown> {
     let Some(RunningPod { name, machine, .. }) =
-        pod_at(host, pods).filter(|pod| pod.machine != node)
+        pod_at(host, pods).filter(|pod| pod.machine != *node)
     else {
         return Ok(());
     };
@@ -208,9 +212,7 @@ async fn list(
             has_all_containers: has_all_containers(pod),
             started: starts(pod).max(),
             address: pod.status.as_ref().and_then(|status| status.pod_ip.clone()),
-            machine: mapping
-                .machine_of(NodeName(pod.spec.as_ref()?.node_name.as_ref()?))
-                .0,
+            machine: mapping.machine_of(NodeName(pod.spec.as_ref()?.node_name.as_ref()?)),
         })
     });
     Ok(placed.collect())
@@ -274,7 +276,7 @@ fn machine_of(
     namespace: &str,
     pods: &[RunningPod],
     nodes: &NodeMapping,
-) -> Option<String> {
+) -> Option<MachineName> {
     let host = identity.split('_').next()?;
     let is_named =
         |pod: &&RunningPod| pod.name == host || Some(&*pod.name) == host.split('.').next();
@@ -282,7 +284,7 @@ fn machine_of(
     if named.is_empty()
         && let Some(machine) = nodes.find(NodeName(host))
     {
-        return Some(machine.to_string());
+        return Some(machine.clone());
     }
     if named.is_empty() && host == identity {
         let is_prefix = |pod: &&RunningPod| host.starts_with(&format!("{}-", pod.name));
@@ -308,7 +310,7 @@ mod tests {
             namespace: namespace.to_owned(),
             name: name.to_owned(),
             application: None,
-            machine: machine.to_owned(),
+            machine: machine.into(),
             address: None,
             has_all_containers: true,
             started: None,
@@ -320,7 +322,7 @@ mod tests {
         for (machine, is_clear) in [("db-1", true), ("db-2", false)] {
             let pods = [pod("default", "db-1", machine)];
             assert_eq!(
-                reject_ambiguous_name("db-1", "db-1", &pods).is_ok(),
+                reject_ambiguous_name("db-1", &"db-1".into(), &pods).is_ok(),
                 is_clear
             );
         }
@@ -346,7 +348,7 @@ mod tests {
             pod("b", "twice", "worker2"),
         ];
         let master = Machine {
-            name: MachineName("master1".to_owned()),
+            name: "master1".into(),
             node: None,
             hostname: None,
             role: Role::Master,
@@ -358,7 +360,7 @@ mod tests {
             taints: Vec::new(),
         };
         let renamed = Machine {
-            name: MachineName("cp-zone-a".to_owned()),
+            name: "cp-zone-a".into(),
             node: Some("cp.zone-a".to_owned()),
             hostname: Some("cp-a".to_owned()),
             ..master.clone()

@@ -272,9 +272,9 @@ impl Observers {
         }
         let mut servers = Vec::new();
         for master in cluster.masters() {
-            let machine = master.name.to_string();
+            let machine = master.name.clone();
             let connector = access.api_server_connector(master.ip).await?;
-            servers.push((machine.clone(), access.directly(master.ip).await?));
+            servers.push((machine.to_string(), access.directly(master.ip).await?));
             let server = ApiServer {
                 machine,
                 connector,
@@ -291,7 +291,7 @@ impl Observers {
                 &machine.name,
                 fleet,
             );
-            let member = Member::new(machine.name.to_string(), route);
+            let member = Member::new(machine.name.clone(), route);
             tasks.spawn(poll::poll(
                 Poller::new(member.clone()),
                 etcd::INTERVAL,

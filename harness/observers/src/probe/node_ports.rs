@@ -34,16 +34,16 @@ pub(super) async fn track_faults(
         let nodes = cluster.nodes().filter(|node| is_healthy(node, &history));
         // A node that has just booted may not forward traffic yet, so prefer the others.
         let mut nodes = Vec::from_iter(nodes.cloned());
-        nodes.sort_by_key(|node| history.booted_at.get(node.name.as_str()).copied());
+        nodes.sort_by_key(|node| history.booted_at.get(&node.name).copied());
         healthy.send_replace(nodes);
     }
 }
 
 fn is_healthy(node: &Machine, history: &History) -> bool {
-    let name = node.name.as_str();
+    let name = &node.name;
     let injection = history.new_fault();
     !history.has_active_machine_fault(name)
-        && injection.is_none_or(|injection| !injection.machines.iter().any(|it| it == name))
+        && injection.is_none_or(|injection| !injection.machines.contains(name))
 }
 
 /// The node ports of one Service.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use http::StatusCode;
 use quorate_connector::{Connector, HttpConnection, RequestError};
+use quorate_model::MachineName;
 use quorate_model::event::{EventKind, Readyz};
 
 use super::answer::{NoAnswerCause, answer_within};
@@ -19,7 +20,7 @@ pub(super) const INTERVAL: Duration = Duration::from_millis(500);
 
 /// The API server of a master.
 pub(super) struct ApiServer {
-    pub(super) machine: String,
+    pub(super) machine: MachineName,
     pub(super) connector: Connector,
     pub(super) certificates: ServerCertificates,
     pub(super) connection: Option<HttpConnection>,

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use quorate_connector::{Connector, RequestError, ReusedConnection};
 use quorate_model::snapshot::host_and_port;
 use quorate_model::timeouts::timeout_multiplier;
-use quorate_model::{Destination, Probe, Unknown};
+use quorate_model::{Destination, MachineName, Probe, Unknown};
 use quorate_remote::access::AccessError;
 use tokio::net::{TcpStream, lookup_host};
 
@@ -71,7 +71,7 @@ impl Request {
 
     /// Sends the request, and returns the HTTP status (200 for successful TCP and DNS probes). Sets
     /// `server` to the machine of the API server, if known.
-    pub(super) async fn send(&self, server: &mut Option<String>) -> Result<u16, RequestError> {
+    pub(super) async fn send(&self, server: &mut Option<MachineName>) -> Result<u16, RequestError> {
         let done = match self {
             Self::Api {
                 connector,

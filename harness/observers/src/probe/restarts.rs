@@ -22,7 +22,7 @@ pub(super) async fn watch(machine: MachineName, fleet: Arc<Fleet>, context: Obse
         .filter_map(|service| Some((file(fleet.cluster().layout, service)?, service)))
         .collect();
     let files: Vec<String> = services.keys().cloned().collect();
-    let name = machine.to_string();
+    let name = machine.clone();
     let recorder = context.recorder.clone();
     let states = Arc::new(Mutex::new(HashMap::new()));
     let report = move |line: &str| {

@@ -66,6 +66,6 @@ impl PinnedConnection {
         let server = connection
             .certificate()
             .and_then(|certificate| self.certificates.machine(&certificate));
-        server.as_deref() == Some(self.master.as_str())
+        server.as_ref() == Some(&self.master)
     }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use quorate_model::event::EventKind;
 use quorate_model::milliseconds;
 use quorate_model::timeouts::timeout_multiplier;
-use quorate_model::{ClientId, Probe};
+use quorate_model::{ClientId, MachineName, Probe};
 use tokio::task::JoinSet;
 
 use super::answer::{NoAnswer, answer_within};
@@ -176,7 +176,7 @@ impl Sampler {
     pub(super) fn record(
         &self,
         started: Instant,
-        server: Option<String>,
+        server: Option<MachineName>,
         answer: Result<u16, NoAnswer>,
     ) {
         let recorder = &self.context.recorder;

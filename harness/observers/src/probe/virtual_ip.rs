@@ -19,7 +19,7 @@ pub(super) async fn watch(
     context: ObserverContext,
 ) {
     let reporter = context.clone();
-    let name = machine.to_string();
+    let name = machine.clone();
     let last = Arc::new(Mutex::new(None));
     let report = move |line: &str| {
         let held = match line {

@@ -13,7 +13,9 @@ use quorate_model::event::names::{
     REPLICA_SETS, STATEFUL_SETS,
 };
 use quorate_model::event::{EventKind, Ready, RestartPolicy};
-use quorate_model::{DEFAULT_NAMESPACE, NodeMapping, NodeName, Owner, OwnerKind, Service, event};
+use quorate_model::{
+    DEFAULT_NAMESPACE, MachineName, NodeMapping, NodeName, Owner, OwnerKind, Service, event,
+};
 use quorate_remote::access::{Access, AccessError};
 use serde::Serialize;
 use tokio::task::JoinSet;
@@ -139,7 +141,7 @@ fn node(node: &Node, deleted: bool, nodes: &NodeMapping) -> Option<EventKind> {
         .map(str::to_owned)
         .collect();
     Some(EventKind::Node {
-        node: nodes.machine_of(NodeName(&node.name_any())).0,
+        node: nodes.machine_of(NodeName(&node.name_any())),
         ready,
         reason,
         roles,
@@ -151,12 +153,12 @@ fn attachments(
     node: &Node,
     deleted: bool,
     nodes: &NodeMapping,
-    with_volumes: &mut BTreeSet<String>,
+    with_volumes: &mut BTreeSet<MachineName>,
 ) -> Option<EventKind> {
     let status = node.status.iter().filter(|_| !deleted);
     let attached = status.flat_map(|status| &status.volumes_attached).flatten();
     let volumes: BTreeSet<String> = attached.map(|volume| volume.name.clone()).collect();
-    let node = nodes.machine_of(NodeName(&node.name_any())).0;
+    let node = nodes.machine_of(NodeName(&node.name_any()));
     if !volumes.is_empty() {
         with_volumes.insert(node.clone());
     }
@@ -168,7 +170,7 @@ fn attachments(
 fn lease(lease: &Lease, deleted: bool, nodes: &NodeMapping) -> Option<EventKind> {
     let renewed = from_api(lease.spec.as_ref()?.renew_time.as_ref()?.0);
     (!deleted).then(|| EventKind::NodeLease {
-        node: nodes.machine_of(NodeName(&lease.name_any())).0,
+        node: nodes.machine_of(NodeName(&lease.name_any())),
         renewed,
     })
 }
@@ -193,7 +195,7 @@ fn component_lease(lease: &Lease, deleted: bool, nodes: &NodeMapping) -> Option<
         .map(|(host, _)| host);
     Some(EventKind::ComponentLease {
         component: lease.name_any(),
-        machine: host.map(|name| nodes.machine_of(NodeName(name)).0),
+        machine: host.map(|name| nodes.machine_of(NodeName(name))),
         holder: holder.unwrap_or_default(),
         transitions: spec.lease_transitions.unwrap_or_default(),
         acquired: spec.acquire_time.as_ref().map(|time| from_api(time.0)),
@@ -377,7 +379,7 @@ fn pod_event(pod: &Pod, deleted: bool, nodes: &NodeMapping) -> Option<event::Pod
             .spec
             .as_ref()
             .and_then(|spec| spec.node_name.as_deref())
-            .map(|name| nodes.machine_of(NodeName(name)).0),
+            .map(|name| nodes.machine_of(NodeName(name))),
         phase: phase.unwrap_or("Unknown").to_owned(),
         ready,
         terminating: pod.metadata.deletion_timestamp.is_some(),

@@ -73,7 +73,7 @@ impl Relay {
     /// Creates a relay on a machine. `resolv_conf` replaces the contents of `/etc/resolv.conf` for
     /// the relay, unless it is empty.
     pub fn on_machine(fleet: &Arc<Fleet>, machine: &MachineName, resolv_conf: &str) -> Self {
-        Self::over_ssh(fleet, machine, machine.as_str(), ["machine", resolv_conf])
+        Self::over_ssh(fleet, machine, machine, ["machine", resolv_conf])
     }
 
     /// Creates a relay that reaches the cluster's Services and pods: on `node` if Quorate can log

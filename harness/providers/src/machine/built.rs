@@ -225,7 +225,7 @@ impl BuiltMachines {
 
     /// Returns the provider's ID for a machine.
     fn id(&self, machine: &MachineName) -> Result<String, MachineError> {
-        self.vagrant.id(machine.as_str()).ok_or_else(|| {
+        self.vagrant.id(machine).ok_or_else(|| {
             MachineError::new(
                 format!("Vagrant has not created {machine}"),
                 "see logs/vagrant.log in the run directory",
@@ -254,7 +254,7 @@ impl Power for BuiltMachines {
     }
 
     async fn state(&self, machine: &MachineName) -> Result<PowerReport, MachineError> {
-        match self.vagrant.id(machine.as_str()) {
+        match self.vagrant.id(machine) {
             Some(id) => self.provider.state(&id).await,
             None => Ok(PowerReport::new(State::Absent, "not created by Vagrant")),
         }

@@ -1,7 +1,7 @@
 //! Power control for an existing cluster's machines, using the cluster file's `power` commands.
 
 use quorate_model::problem::Problem;
-use quorate_model::{Machine, PowerCommands, State};
+use quorate_model::{Machine, MachineName, PowerCommands, State};
 use quorate_remote::capability::Capability;
 use quorate_remote::error::MachineError;
 use quorate_remote::power::PowerReport;
@@ -20,7 +20,7 @@ static STATE_QUERIES: Semaphore = Semaphore::const_new(16);
 pub(super) struct Commands {
     /// `None` if the cluster file defines no commands for the machine.
     commands: Option<PowerCommands>,
-    machine: String,
+    machine: MachineName,
     node: String,
     id: String,
 }
@@ -29,7 +29,7 @@ impl Commands {
     pub(super) fn new(commands: Option<PowerCommands>, machine: &Machine, id: String) -> Self {
         Self {
             commands,
-            machine: machine.name.to_string(),
+            machine: machine.name.clone(),
             node: machine.node_name().to_owned(),
             id,
         }

@@ -144,10 +144,7 @@ impl Power for ExistingMachines {
             lacks = lacks.or(missing);
         }
         let Problem { message: what, fix } = lacks?;
-        Some(Problem::new(
-            format!("{what} ({})", MachineName::list(&names)),
-            fix,
-        ))
+        Some(Problem::new(format!("{what} ({})", names.join(", ")), fix))
     }
 
     async fn ssh_config(

@@ -292,7 +292,7 @@ mod tests {
             .find(|metric| metric.name == MetricName::FaultToNotReady)
             .unwrap();
         let slower = Metric {
-            machine: Some("master3".to_owned()),
+            machine: Some("master3".into()),
             duration: fault.duration + Duration::from_secs(20),
             ..fault.clone()
         };

@@ -1,7 +1,7 @@
 //! Writes a scenario that fails if a finding is true, and passes once it is fixed.
 
 use quorate_diagnosis::predict::{Failure, ImpactTarget, Rule, Severity, Subject, Trigger};
-use quorate_model::{OwnerKind, Scheme};
+use quorate_model::{MachineName, OwnerKind, Scheme};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -35,13 +35,15 @@ impl Scenario {
             Some((&**target, probe(target, threshold)?))
         });
         // Of several machines, pick one that the site depends on.
-        let affects_site = |machine: &&String| {
-            let failure = failures.iter().find(|it| it.domain.name == **machine);
+        let affects_site = |machine: &&MachineName| {
+            let failure = failures
+                .iter()
+                .find(|it| it.domain.name == machine.as_str());
             let mut impacts = failure.into_iter().flat_map(|failure| &failure.impacts);
             impacts.any(|impact| invariant.iter().any(|(site, _)| impact.target == **site))
         };
         let machines = &prediction.machines;
-        let machine = match &machines[..] {
+        let machine: &str = match &machines[..] {
             [only] => only,
             _ => machines.iter().find(affects_site).or(machines.first())?,
         };
@@ -51,7 +53,7 @@ impl Scenario {
             Trigger::Now => return None,
             Trigger::ZoneFails { .. } if machines.len() > MAX_MACHINES => return None,
             Trigger::Fails => (format!("kill: {machine}"), machine),
-            Trigger::ZoneFails { .. } => (format!("kill: {all}"), &all),
+            Trigger::ZoneFails { .. } => (format!("kill: {all}"), all.as_str()),
             Trigger::Reboots => (format!("reboot: {machine}"), machine),
             Trigger::Drained => (format!("drain: {machine}"), machine),
             Trigger::ServiceStops { service } => {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use anstyle::AnsiColor;
 use quorate_diagnosis::predict::{Prediction, Severity, Subject, Trigger, abbreviated};
-use quorate_model::Owner;
 use quorate_model::snapshot::Unchecked;
+use quorate_model::{MachineName, Owner};
 
 use super::{CheckReport, Finding};
 use crate::report::style::bold;
@@ -222,7 +222,7 @@ pub(super) fn headline(prediction: &Prediction) -> String {
     format!("{condition}, {}", prediction.summary)
 }
 
-fn machines(names: &[String], conjunction: &str) -> String {
+fn machines(names: &[MachineName], conjunction: &str) -> String {
     match names {
         [] | [_] => names.concat(),
         many if many.len() > MAX_MACHINES => {

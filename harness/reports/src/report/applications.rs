@@ -90,7 +90,7 @@ mod tests {
                 let is_acknowledged = server != '-';
                 let write = EventKind::ClientWrite {
                     of: "db".to_owned(),
-                    from: Some(MachineName(format!("worker{index}"))),
+                    from: Some(MachineName::from(format!("worker{index}"))),
                     outcome: if is_acknowledged {
                         WriteOutcome::Acknowledged
                     } else {

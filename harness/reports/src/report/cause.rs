@@ -7,8 +7,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use quorate_diagnosis::logs::condense;
 use quorate_diagnosis::{Diagnosis, FindingKind};
-use quorate_model::Moment;
 use quorate_model::event::{Crash, Event, EventKind, Verdict};
+use quorate_model::{MachineName, Moment};
 
 use super::span::FaultSummary;
 use super::summary::Summary;
@@ -33,7 +33,7 @@ pub(super) struct Circumstances<'a> {
     /// Whether the failure occurred during bring-up.
     pub(super) in_bring_up: bool,
     /// The machines involved in the failure.
-    pub(super) machines: BTreeSet<&'a str>,
+    pub(super) machines: BTreeSet<&'a MachineName>,
     /// The names of all objects involved in the failure.
     pub(super) names: BTreeSet<String>,
 }
@@ -160,7 +160,7 @@ impl<'a> Circumstances<'a> {
                 pod.is_some(),
                 !is_named,
                 !crashed.is_self_contained(),
-                !self.machines.contains(machine.as_str()),
+                !self.machines.contains(machine),
             )
         });
         crashes

@@ -13,7 +13,7 @@ use quorate_model::event::{
 use quorate_model::history::History;
 use quorate_model::output::without_number;
 use quorate_model::text::{member, time};
-use quorate_model::{Evaluation, Moment};
+use quorate_model::{Evaluation, MachineName, Moment};
 use serde::Serialize;
 
 use super::formatting::label;
@@ -27,7 +27,7 @@ const EVENTS_BEFORE_FAILURE: usize = 8;
 #[derive(Debug, Default)]
 pub(super) struct Describer {
     /// Maps etcd member IDs to machine names.
-    members: BTreeMap<String, String>,
+    members: BTreeMap<String, MachineName>,
     /// The last reported state, keyed by event kind and subject.
     reported: HashMap<(Discriminant<EventKind>, String), Option<String>>,
 }
@@ -82,7 +82,7 @@ pub(super) fn event_lines(events: &[Event], summary: &Summary) -> Vec<EventLine>
             .iter()
             .filter(|span| span.outcome != Outcome::Passed)
             .filter_map(|span| {
-                let name = label(span.step, span.machine.as_deref(), &span.title);
+                let name = label(span.step, span.machine.as_ref(), &span.title);
                 let message = span
                     .message
                     .as_ref()
@@ -155,7 +155,7 @@ impl Describer {
         let (subject, state) = match what {
             EventKind::Etcd(Etcd { machine, .. })
             | EventKind::Readyz(Readyz { machine, .. })
-            | EventKind::VirtualIp { machine, .. } => (machine.clone(), text.clone()),
+            | EventKind::VirtualIp { machine, .. } => (machine.to_string(), text.clone()),
             EventKind::ProbeResult(test) => (test.id.clone(), text.clone()),
             EventKind::Unsent { client, .. } => (client.to_string(), text.clone()),
             // One error usually interrupts all watches and recurs on every reconnection attempt.
@@ -304,7 +304,6 @@ impl Describer {
 
     fn describe_etcd(&self, etcd: &Etcd) -> String {
         let machine = &etcd.machine;
-        let machine_of = |id: &str| self.members.get(id).cloned();
         if !etcd.healthy {
             if etcd.silence == Some(Silence::Unreachable) {
                 return format!(
@@ -315,14 +314,14 @@ impl Describer {
             let error = etcd
                 .error
                 .as_ref()
-                .map(|error| member::named(error, machine_of));
+                .map(|error| member::named(error, &self.members));
             return format!("etcd on {machine} is not healthy{}", error_suffix(&error));
         }
         let Some(leader) = &etcd.leader else {
             return format!("etcd on {machine} is healthy");
         };
-        match machine_of(leader) {
-            Some(leader) if leader == *machine => format!("etcd on {machine} is the leader"),
+        match self.members.get(leader) {
+            Some(leader) if leader == machine => format!("etcd on {machine} is the leader"),
             Some(leader) => format!("etcd on {machine} follows {leader}"),
             None => format!("etcd on {machine} follows an unknown member"),
         }
@@ -507,7 +506,7 @@ mod tests {
             log.add(
                 at,
                 EventKind::VirtualIp {
-                    machine: machine.to_owned(),
+                    machine: machine.into(),
                     held,
                 },
             );
@@ -525,7 +524,7 @@ mod tests {
         log.etcd(1.0, "master1", "a1", "a1");
         log.etcd(1.1, "master2", "b2", "a1");
         log.etcd(1.2, "master2", "b2", "c3");
-        let machine = "master2".to_owned();
+        let machine = "master2".into();
         let member = Some("b2".to_owned());
         let leader = member.clone();
         let error = Some("memberID:161 alarm:NOSPACE ".to_owned());

@@ -51,9 +51,9 @@ impl Failure {
             None => expected_and_actual(summary, span),
         };
         let mut machines = BTreeSet::from_iter(symptom.machines());
-        machines.extend(span.and_then(|span| span.machine.as_deref()));
+        machines.extend(span.and_then(|span| span.machine.as_ref()));
         machines.extend(events.iter().filter_map(|event| match &event.kind {
-            EventKind::Unexplained { machine, .. } if recorded.is_none() => Some(machine.as_str()),
+            EventKind::Unexplained { machine, .. } if recorded.is_none() => Some(machine),
             _ => None,
         }));
         let context = Circumstances {
@@ -230,7 +230,7 @@ fn expected_and_actual<'a>(summary: &'a Summary, span: Option<&'a Span>) -> (Str
             };
             format!("{expected} (step {}, line {line})", step + 1)
         }
-        (None, Some(span)) => label(None, span.machine.as_deref(), &span.title),
+        (None, Some(span)) => label(None, span.machine.as_ref(), &span.title),
         (None, None) => "a complete run".to_owned(),
     };
     (expected, message.unwrap_or(&summary.reason))
@@ -418,7 +418,7 @@ mod tests {
         let mut log = LogBuilder::new("crash");
         let mut crash = |at, machine: &str, message: &str| {
             let crash = Crash {
-                machine: machine.to_owned(),
+                machine: machine.into(),
                 name: message.split(' ').next().unwrap().to_owned(),
                 pod: None,
                 started: None,

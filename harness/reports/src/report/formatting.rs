@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
+use quorate_model::MachineName;
 use quorate_model::event::Phase;
 use quorate_model::text::time;
 
@@ -59,7 +60,7 @@ pub(super) fn phase(phase: Phase) -> &'static str {
 }
 
 /// Returns a span's title, prefixed with its step number or machine.
-pub(super) fn label(step: Option<usize>, machine: Option<&str>, title: &str) -> String {
+pub(super) fn label(step: Option<usize>, machine: Option<&MachineName>, title: &str) -> String {
     match (step, machine) {
         (Some(step), _) => format!("step {}  {title}", step + 1),
         (None, Some(machine)) => format!("{machine}: {title}"),

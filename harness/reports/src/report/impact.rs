@@ -74,7 +74,7 @@ impl<'a> Observer<'a> {
     /// Whether the client's own machine was down once `fault` was in place.
     pub(super) fn went_down_with(&self, history: &History, fault: &FaultRecord) -> bool {
         self.client.machine().is_some_and(|machine| {
-            let lost = history.lost_periods(machine.as_str());
+            let lost = history.lost_periods(machine);
             lost.overlaps(fault.begun, fault.confirmed)
         })
     }

@@ -135,7 +135,7 @@ mod tests {
             outcome: InvariantOutcome::Held,
             measurement: Some(Measurement::new("longest pause", Unit::Seconds, 6.9, 8.0)),
             excluded: vec![Exclusion {
-                machine: Some("worker1".to_owned()),
+                machine: Some("worker1".into()),
                 why: "while cut off".to_owned(),
                 duration: Duration::from_secs(20),
             }],

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_model::event::{Phase, Ready, Stage};
 use quorate_model::history::{History, percentile};
 use quorate_model::named::named;
-use quorate_model::{Moment, seconds};
+use quorate_model::{MachineName, Moment, seconds};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +18,7 @@ pub struct Metric {
     /// The name of the metric.
     pub name: MetricName,
     /// The machine that the metric refers to, if any.
-    pub machine: Option<String>,
+    pub machine: Option<MachineName>,
     /// The zero-based index of the step that injected or reverted the fault.
     pub step: Option<usize>,
     /// The duration in seconds.
@@ -176,7 +176,7 @@ fn latest(times: impl Iterator<Item = Option<Moment>>) -> Option<Moment> {
 /// `until`.
 fn time_to_status(
     history: &History,
-    node: &str,
+    node: &MachineName,
     from: Moment,
     until: Moment,
     ready: bool,
@@ -192,14 +192,14 @@ fn time_to_status(
 /// Returns the time from `from` until another machine took over a role from `machine`, if that
 /// happened by `until`. `holders` lists each holder with the time at which it took the role.
 fn time_to_another(
-    holders: &[(Moment, String)],
-    machine: &str,
+    holders: &[(Moment, MachineName)],
+    machine: &MachineName,
     from: Moment,
     until: Moment,
 ) -> Option<Duration> {
     let (before, after) = holders.split_at(holders.partition_point(|(at, _)| *at < from));
-    before.last().filter(|(_, holder)| *holder == machine)?;
-    let (at, _) = after.iter().find(|(_, holder)| *holder != machine)?;
+    before.last().filter(|(_, holder)| holder == machine)?;
+    let (at, _) = after.iter().find(|(_, holder)| holder != machine)?;
     (*at <= until).then_some(*at - from)
 }
 
@@ -371,7 +371,7 @@ mod tests {
             assert_eq!(
                 time_to_status(
                     &History::from_events(&log.finish()),
-                    "master2",
+                    &"master2".into(),
                     Moment::from_secs(10.0),
                     Moment::from_secs(60.0),
                     ready
@@ -410,7 +410,7 @@ mod tests {
             assert_eq!(
                 time_to_another(
                     &leaders(&history),
-                    "master1",
+                    &"master1".into(),
                     Moment::from_secs(10.0),
                     Moment::from_secs(60.0)
                 ),
@@ -420,7 +420,7 @@ mod tests {
             assert_eq!(
                 time_to_another(
                     &leaders(&history),
-                    "master2",
+                    &"master2".into(),
                     Moment::from_secs(10.0),
                     Moment::from_secs(60.0)
                 ),
@@ -441,7 +441,7 @@ mod tests {
             log.add(
                 at,
                 EventKind::VirtualIp {
-                    machine: machine.to_owned(),
+                    machine: machine.into(),
                     held,
                 },
             );
@@ -450,7 +450,7 @@ mod tests {
         assert_eq!(
             time_to_another(
                 &history.virtual_ip_moves,
-                "lb1",
+                &"lb1".into(),
                 Moment::from_secs(10.0),
                 Moment::from_secs(60.0)
             ),
@@ -459,7 +459,7 @@ mod tests {
         assert_eq!(
             time_to_another(
                 &history.virtual_ip_moves,
-                "lb1",
+                &"lb1".into(),
                 Moment::from_secs(10.0),
                 Moment::from_secs(12.0)
             ),
@@ -469,7 +469,7 @@ mod tests {
         assert_eq!(
             time_to_another(
                 &history.virtual_ip_moves,
-                "lb2",
+                &"lb2".into(),
                 Moment::from_secs(10.0),
                 Moment::from_secs(60.0)
             ),

@@ -239,7 +239,7 @@ mod tests {
                     None => log.add(
                         at,
                         EventKind::Etcd(Etcd {
-                            machine: machine.to_owned(),
+                            machine: machine.into(),
                             ..Etcd::default()
                         }),
                     ),

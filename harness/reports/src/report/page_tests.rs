@@ -64,7 +64,7 @@ fn faults_in_quick_succession_each_name_their_own_node() {
         for effect in round.effects {
             let cause = effect.cause.unwrap().cause;
             assert!(
-                cause.contains(&round.machines[0]),
+                cause.contains(round.machines[0].as_str()),
                 "{}: {cause}",
                 round.fault
             );

@@ -262,7 +262,7 @@ mod tests {
             (3.0, false, None),
             (9.0, false, Some("m2")),
         ] {
-            let server = server.map(str::to_owned);
+            let server = server.map(Into::into);
             let status = (!ok).then_some(500);
             log.add(
                 at,

@@ -1,8 +1,8 @@
 //! Splits a `run` or `upgrade` step into service restarts, and attributes API requests to each.
 
-use quorate_model::Moment;
 use quorate_model::event::{Event, EventKind};
 use quorate_model::history::History;
+use quorate_model::{MachineName, Moment};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +14,7 @@ use super::requests::Requests;
 #[serde(rename_all = "kebab-case")]
 pub struct Restart {
     /// The machine on which the service restarted.
-    pub machine: String,
+    pub machine: MachineName,
     /// The name of the service.
     pub service: String,
     /// The time at which the service's manifest changed or its unit stopped.
@@ -118,7 +118,7 @@ mod tests {
             log.add(
                 at,
                 EventKind::Restart {
-                    machine: machine.to_owned(),
+                    machine: machine.into(),
                     service,
                     since: None,
                 },
@@ -170,7 +170,7 @@ mod tests {
             let mut log = LogBuilder::new("restarts");
             for (at, machine) in [(2.0, "m1"), (3.0, "m2")] {
                 let restart = EventKind::Restart {
-                    machine: machine.to_owned(),
+                    machine: machine.into(),
                     service: Etcd,
                     since: None,
                 };

@@ -10,7 +10,7 @@ use quorate_diagnosis::{ChainLink, Diagnosis, Finding, RequestPath, explain_outa
 use quorate_model::event::{Event, EventKind, PlannedFault};
 use quorate_model::history::{FaultRecord, History};
 use quorate_model::impact::Impact;
-use quorate_model::{ClientId, Moment, Owner};
+use quorate_model::{ClientId, MachineName, Moment, Owner};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -25,7 +25,7 @@ pub struct Round {
     /// The fault without its machines, such as `kill`.
     pub action: String,
     /// The machines that the fault hit.
-    pub machines: Vec<String>,
+    pub machines: Vec<MachineName>,
     /// The roles of those machines. Empty for a fault in pods.
     pub roles: Vec<String>,
     /// When the fault began. Null if the run stopped before it.
@@ -115,7 +115,7 @@ pub(super) fn rounds(
     events: &[Event],
     history: &History,
     measured: &Range<Moment>,
-    role: impl Fn(&str) -> Option<String>,
+    role: impl Fn(&MachineName) -> Option<String>,
 ) -> Vec<Round> {
     let groups = groups(history);
     let Some(first) = groups.first().map(|group| group[0].begun) else {
@@ -146,7 +146,7 @@ pub(super) fn rounds(
             ..Round::default()
         };
         if !fault.action.hits_only_pods() {
-            round.roles = machines.iter().filter_map(|it| role(it)).collect();
+            round.roles = machines.iter().filter_map(&role).collect();
             let each = machines.iter();
             let stateful = each.flat_map(|it| history.stateful_workloads(it, fault.begun));
             round.stateful = BTreeSet::from_iter(stateful).into_iter().collect();
@@ -235,9 +235,9 @@ fn applications<'a>(
     applications
 }
 
-fn nodes<'a>(history: &'a History, owner: &Owner, at: Moment) -> Vec<&'a String> {
+fn nodes<'a>(history: &'a History, owner: &Owner, at: Moment) -> Vec<&'a MachineName> {
     let pods = history.pods.live_at(at).filter(|pod| pod.owner == *owner);
-    let mut nodes: Vec<&String> = pods.flat_map(|pod| &pod.node).collect();
+    let mut nodes: Vec<_> = pods.flat_map(|pod| &pod.node).collect();
     nodes.sort();
     nodes
 }

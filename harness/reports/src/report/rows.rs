@@ -96,7 +96,7 @@ fn row(name: &str, value: String, details: impl Into<String>) -> [String; 3] {
 fn timing_row(metric: &Metric) -> [String; 3] {
     let details = metric.step.map(|step| format!("step {}", step + 1));
     [
-        label(None, metric.machine.as_deref(), metric.name.title()),
+        label(None, metric.machine.as_ref(), metric.name.title()),
         time(metric.duration),
         details.unwrap_or_default(),
     ]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_model::event::{Event, EventKind, Phase, SpanId, Stage, Verdict};
 use quorate_model::history::History;
 use quorate_model::named::named;
-use quorate_model::{FaultAction, Moment};
+use quorate_model::{FaultAction, MachineName, Moment};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -55,7 +55,7 @@ pub struct Span {
     /// A description of the task.
     pub title: String,
     /// The machine that the task acts on, if any.
-    pub machine: Option<String>,
+    pub machine: Option<MachineName>,
     /// The zero-based index of the scenario step that the task belongs to.
     pub step: Option<usize>,
     /// The stage of the run that the task represents, if any.
@@ -120,7 +120,7 @@ pub struct FaultSummary {
     /// The step's name in scenario files, such as `kill`.
     pub action: String,
     /// The affected machine.
-    pub machine: String,
+    pub machine: MachineName,
     /// A description, such as `stop-service etcd on master2`.
     pub title: String,
     /// Whether this entry is a revert.
@@ -128,7 +128,7 @@ pub struct FaultSummary {
 }
 
 /// Returns the time of each etcd election and the machine of the new leader.
-pub(super) fn leaders(history: &History) -> Vec<(Moment, String)> {
+pub(super) fn leaders(history: &History) -> Vec<(Moment, MachineName)> {
     let machine = |id: &String| {
         history
             .etcd
@@ -183,8 +183,12 @@ pub(super) fn faults(events: &[Event], history: &History) -> Vec<FaultSummary> {
 
 /// Describes a fault or revert on a machine. `restore` can revert several kinds of faults, so its
 /// title names the reverted one, as in `restore master2 from pause`.
-pub(super) fn title(action: &FaultAction, machine: &str, reverted: &[FaultAction]) -> String {
-    let title = action.describe(&machine);
+pub(super) fn title(
+    action: &FaultAction,
+    machine: &MachineName,
+    reverted: &[FaultAction],
+) -> String {
+    let title = action.describe(machine);
     match reverted {
         [fault, ..] if action.is_restore() => format!("{title} from {fault}"),
         _ => title,

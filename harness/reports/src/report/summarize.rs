@@ -7,7 +7,7 @@ use quorate_model::event::{
 };
 use quorate_model::history::{History, Periods, Request};
 use quorate_model::text::time;
-use quorate_model::{ClientId, Moment};
+use quorate_model::{ClientId, MachineName, Moment};
 
 use super::applications::applications;
 use super::metrics::metrics;
@@ -75,7 +75,7 @@ impl Summary {
         summary
     }
 
-    fn role_of(&self, machine: &str) -> Option<String> {
+    fn role_of(&self, machine: &MachineName) -> Option<String> {
         let setting = self.settings.get(&format!("machines.{machine}"))?;
         setting.split(',').next().map(str::to_owned)
     }

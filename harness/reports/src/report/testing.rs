@@ -14,7 +14,7 @@ use quorate_model::event::{
     Etcd, Event, EventKind, FORMAT, FileRole, Phase, Ready, SpanId, Stage, StreamState, Verdict,
 };
 use quorate_model::history::log;
-use quorate_model::{FaultAction, Moment, Object, State, Symptom};
+use quorate_model::{FaultAction, MachineName, Moment, Object, State, Symptom};
 
 /// Builds an event log. Events can be added in any order.
 pub(crate) struct LogBuilder {
@@ -110,7 +110,7 @@ impl LogBuilder {
         let step = *step;
         let verdict = *verdict;
         let title = (*title).to_owned();
-        let machine = machine.map(str::to_owned);
+        let machine = machine.map(Into::into);
         let message = message.map(str::to_owned);
         self.add(
             *from,
@@ -197,7 +197,7 @@ impl LogBuilder {
             EventKind::File {
                 path,
                 role,
-                machine: machine.map(str::to_owned),
+                machine: machine.map(Into::into),
                 text: text.map(str::to_owned),
             },
         );
@@ -214,7 +214,7 @@ impl LogBuilder {
         self.add(
             at,
             EventKind::Node {
-                node: node.to_owned(),
+                node: node.into(),
                 ready,
                 reason,
                 roles,
@@ -241,7 +241,7 @@ impl LogBuilder {
         self.add(
             at,
             EventKind::NodeLease {
-                node: node.to_owned(),
+                node: node.into(),
                 renewed: wall(renewed),
             },
         );
@@ -251,7 +251,7 @@ impl LogBuilder {
     /// ID.
     pub(crate) fn etcd(&mut self, at: f64, machine: &str, member: &str, leader: &str) {
         let term = leader.bytes().next().map(u64::from);
-        let machine = machine.to_owned();
+        let machine = machine.into();
         let member = Some(member.to_owned());
         let leader = Some(leader.to_owned());
         self.add(
@@ -274,7 +274,7 @@ impl LogBuilder {
 
     /// Like [`Self::fault`], for a fault that began before it was confirmed.
     pub(crate) fn fault_since(&mut self, begun: f64, at: f64, action: FaultAction, machine: &str) {
-        let machine = machine.to_owned();
+        let machine = machine.into();
         let proof = "seen".to_owned();
         self.add(
             at,
@@ -293,7 +293,7 @@ impl LogBuilder {
         self.add(
             at,
             EventKind::Machine {
-                machine: machine.to_owned(),
+                machine: machine.into(),
                 state,
                 proof: "seen".to_owned(),
                 since: None,
@@ -344,7 +344,7 @@ impl LogBuilder {
     pub(crate) fn finish(mut self) -> Vec<Event> {
         self.events
             .sort_by(|one, other| one.at.total_cmp(&other.at));
-        let mut active: Vec<(String, FaultAction)> = Vec::new();
+        let mut active: Vec<(MachineName, FaultAction)> = Vec::new();
         for event in &mut self.events {
             let EventKind::Fault {
                 machine,

@@ -76,7 +76,7 @@ impl Containers {
                     continue;
                 };
                 let history = testbed.monitor.history();
-                if cluster.has_ssh(machine) || history.halted_state(machine.as_str()).is_some() {
+                if cluster.has_ssh(machine) || history.halted_state(machine).is_some() {
                     continue;
                 }
                 let status = pod.status.clone().unwrap_or_default();
@@ -138,10 +138,10 @@ impl Containers {
     pub(super) async fn errors(
         &self,
         age_of_fault: Duration,
-    ) -> BTreeMap<String, Vec<LoggedError>> {
+    ) -> BTreeMap<MachineName, Vec<LoggedError>> {
         let logs = self.logs(age_of_fault + BEFORE_FAULT).await;
         let now = Timestamp::now();
-        let mut by_machine: BTreeMap<String, Vec<LoggedError>> = BTreeMap::new();
+        let mut by_machine: BTreeMap<MachineName, Vec<LoggedError>> = BTreeMap::new();
         for (container, lines) in logs {
             let source = format!(
                 "{}/{}/{}",
@@ -151,7 +151,7 @@ impl Containers {
                 let age = now.duration_since(*time).try_into().unwrap_or_default();
                 (age, source.as_str(), line.as_str())
             });
-            let errors = by_machine.entry(container.machine.to_string()).or_default();
+            let errors = by_machine.entry(container.machine.clone()).or_default();
             errors.extend(new_messages(lines, age_of_fault));
         }
         by_machine
@@ -181,7 +181,7 @@ impl Containers {
                 exit.exit_code, status.restart_count
             );
             crashes.push(Crash {
-                machine: container.machine.to_string(),
+                machine: container.machine.clone(),
                 name: name.clone(),
                 pod: Some(pod.clone()),
                 started: exit.started_at.as_ref().map(|time| from_api(time.0)),

@@ -84,7 +84,7 @@ async fn record_crashes(testbed: &Testbed, name: &MachineName) -> Result<(), Err
     let found = command.run_async(&cancel).await?.stdout;
     for crash in found
         .split("\n\n")
-        .filter_map(|paragraph| crash(name.as_str(), paragraph))
+        .filter_map(|paragraph| crash(name, paragraph))
     {
         // A static pod that is missing but logged no error was probably just restarted by a step.
         let is_starting =
@@ -97,12 +97,12 @@ async fn record_crashes(testbed: &Testbed, name: &MachineName) -> Result<(), Err
 }
 
 /// Parses one paragraph of `crashed.sh` output.
-fn crash(machine: &str, paragraph: &str) -> Option<Crash> {
+fn crash(machine: &MachineName, paragraph: &str) -> Option<Crash> {
     let (head, message) = paragraph.trim().split_once('\n')?;
     let [name, pod, ended, started, restarts] =
         head.split(' ').collect::<Vec<_>>().try_into().ok()?;
     Some(Crash {
-        machine: machine.to_owned(),
+        machine: machine.clone(),
         name: name.to_owned(),
         pod: (pod != "-").then(|| pod.to_owned()),
         started: started.parse().ok(),
@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn crash_parses_script_paragraphs() {
         let found = crash(
-            "worker1",
+            &"worker1".into(),
             "shop shop-a 2026-12-23T16:26:13Z 2026-12-23T17:26:11.5+01:00 3\nexited:\nno key\n",
         );
         let Crash {
@@ -202,7 +202,7 @@ mod tests {
             ("2026-12-23T16:26:11.5Z".parse().ok(), "exited:\nno key")
         );
         let kubelet = crash(
-            "worker1",
+            &"worker1".into(),
             "kubelet - 2026-12-23T16:26:13Z - -\nkubelet keeps stopping:",
         )
         .unwrap();
@@ -210,7 +210,7 @@ mod tests {
             (kubelet.pod, kubelet.started, kubelet.restarts),
             (None, None, None)
         );
-        assert_eq!(crash("worker1", "something else\nentirely"), None);
+        assert_eq!(crash(&"worker1".into(), "something else\nentirely"), None);
     }
 
     #[test]

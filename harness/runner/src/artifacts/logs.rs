@@ -106,7 +106,7 @@ async fn collect_from_api(testbed: &Testbed, namespaces: &BTreeSet<&str>) -> Res
         file.write_all(&archive.into_inner()?)?;
         file.finish()?;
         let recorder = &testbed.recorder;
-        recorder.log_file(relative, FileRole::PodLogs, Some(machine.as_str()));
+        recorder.log_file(relative, FileRole::PodLogs, Some(machine));
     }
     result
 }
@@ -181,7 +181,7 @@ async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) ->
             tokio::task::spawn_blocking(move || copy(raw.as_file(), &to, started)).await??;
             testbed
                 .recorder
-                .log_file(format!("{relative}/{file}"), role, Some(name.as_str()));
+                .log_file(format!("{relative}/{file}"), role, Some(name));
         }
         Ok::<_, Error>(())
     };

@@ -76,7 +76,7 @@ pub(super) fn machines<'a>(
 ) -> Machines<'a> {
     let history = testbed.monitor.history();
     let all = testbed.fleet.machines().map(|machine| {
-        let is_running = history.halted_state(machine.name.as_str()).is_none();
+        let is_running = history.halted_state(&machine.name).is_none();
         let ssh = testbed.fleet.ssh(&machine.name).ok();
         (machine, ssh.filter(|_| is_running))
     });

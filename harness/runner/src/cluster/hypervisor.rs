@@ -72,7 +72,8 @@ fn save(testbed: &Testbed, machine: &MachineName, log: VmLog) -> Result<(), Erro
     std::fs::create_dir_all(&directory)?;
     std::fs::write(directory.join(&log.name), text)?;
     let path = format!("{relative}/{}", log.name);
-    let machine = Some(machine.as_str());
-    testbed.recorder.log_file(path, FileRole::Log, machine);
+    testbed
+        .recorder
+        .log_file(path, FileRole::Log, Some(machine));
     Ok(())
 }

@@ -21,7 +21,7 @@ pub(super) fn serve(images: &Images, testbed: &Testbed, directory: &RunDirectory
     let nodes = testbed.scenario.cluster.nodes();
     Registry::start(
         images,
-        nodes.map(|node| node.name.as_str()),
+        nodes.map(|node| &node.name),
         fleet.logins(),
         &directory.sockets(),
         &testbed.recorder,

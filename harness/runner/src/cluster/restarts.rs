@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, run_error};
-use quorate_model::NodeName;
+use quorate_model::{MachineName, NodeName};
 use quorate_observers::probe::time::from_api;
 use tokio::time::{sleep, timeout};
 
@@ -26,7 +26,7 @@ pub(super) async fn forget(testbed: &Testbed) -> Result<()> {
         let ssh = testbed.fleet.ssh(&machine.name).map_err(run_error)?;
         let script = ssh.script(include_str!("forget-restarts.sh"), &[]);
         if !script.output().await.map_err(run_error)?.stdout.is_empty() {
-            let probed = await_probes(&client, before.as_deref(), machine.name.as_str());
+            let probed = await_probes(&client, before.as_deref(), &machine.name);
             // Newer kubelets keep their pods ready, so there may be nothing to see.
             let _ = timeout(PROBE_PERIOD, probed).await;
         }
@@ -37,7 +37,7 @@ pub(super) async fn forget(testbed: &Testbed) -> Result<()> {
 
 /// Waits until the machine's pods have become ready again. A restarted kubelet reports a pod as not
 /// ready until it has probed it, which must not happen after the health check.
-async fn await_probes(client: &Client, before: Option<&[Pod]>, machine: &str) {
+async fn await_probes(client: &Client, before: Option<&[Pod]>, machine: &MachineName) {
     loop {
         sleep(POLL_INTERVAL).await;
         let (Some(before), Some(now)) = (before, probed_pods(client).await) else {
@@ -67,10 +67,10 @@ async fn probed_pods(client: &Client) -> Option<Vec<Pod>> {
     Some(pods)
 }
 
-fn not_yet_probed<'a>(before: &[Pod], now: &'a [Pod], machine: &str) -> Vec<&'a Pod> {
+fn not_yet_probed<'a>(before: &[Pod], now: &'a [Pod], machine: &MachineName) -> Vec<&'a Pod> {
     let is_here = |pod: &&Pod| {
         let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
-        node.is_some_and(|node| NodeName(node).short() == machine)
+        node.is_some_and(|node| machine == NodeName(node).short())
     };
     let has_turned_ready = |pod: &Pod| {
         let old = before.iter().find(|old| old.uid() == pod.uid());
@@ -110,7 +110,7 @@ mod tests {
             (pod("True", 1), "worker2", 0),
         ] {
             assert_eq!(
-                not_yet_probed(&before, &now, machine).len(),
+                not_yet_probed(&before, &now, &machine.into()).len(),
                 waiting,
                 "{now:?}"
             );

@@ -94,6 +94,6 @@ fn candidates(testbed: &Testbed, target: &StepTarget) -> StepTarget {
     let history = testbed.monitor.history();
     let healthy = machines
         .into_iter()
-        .filter(|machine| history.active_faults(machine.as_str()).next().is_none());
+        .filter(|machine| history.active_faults(machine).next().is_none());
     StepTarget::Machines(healthy.collect())
 }

@@ -290,7 +290,7 @@ impl Sensors for RealBackend<'_> {
         let history = || self.testbed.monitor.history();
         let audit = application.final_audit(|node| {
             history()
-                .cut_off_periods(node.as_str(), &self.testbed.scenario.cluster)
+                .cut_off_periods(node, &self.testbed.scenario.cluster)
                 .is_ongoing()
         });
         audit.await.map(drop)

@@ -18,10 +18,7 @@ pub(super) async fn skip(
     }
     let is_first = {
         let history = testbed.monitor.history();
-        if on
-            .iter()
-            .any(|it| history.has_active_machine_fault(it.as_str()))
-        {
+        if on.iter().any(|it| history.has_active_machine_fault(it)) {
             return Ok(());
         }
         history.faults.iter().all(|fault| !fault.is_active())
@@ -38,7 +35,7 @@ pub(super) async fn skip(
             .map_err(|it| failed(&it))?;
     }
     for machine in on {
-        let shortened = tolerations::shorten(&client, machine.as_str()).await;
+        let shortened = tolerations::shorten(&client, machine).await;
         if let Some(event) = shortened.map_err(|it| failed(&it))? {
             testbed.recorder.record(event);
         }

@@ -16,7 +16,7 @@ use quorate_model::gap::Gap;
 use quorate_model::history::History;
 use quorate_model::problem::Error;
 use quorate_model::record::Span;
-use quorate_model::{ClientId, Moment, Owner, OwnerKind, PodName};
+use quorate_model::{ClientId, MachineName, Moment, Owner, OwnerKind, PodName};
 use tokio::time::timeout;
 
 use crate::testbed::Testbed;
@@ -37,7 +37,7 @@ struct Move {
     pod: PodName,
     owner: Owner,
     /// The node for the new pod.
-    home: String,
+    home: MachineName,
 }
 
 /// Returns each stray pod to a node that had one at `began`. Then restarts the workloads behind the
@@ -287,7 +287,7 @@ mod tests {
         let expected = Move {
             pod: "web-c".into(),
             owner: "deployment/web".into(),
-            home: "worker1".to_owned(),
+            home: "worker1".into(),
         };
         assert_eq!(strays(&history, Moment::from_secs(5.0)), [expected]);
         assert_eq!(strays(&history, history.now), []);

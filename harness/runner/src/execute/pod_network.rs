@@ -80,11 +80,11 @@ fn affected_paths(testbed: &Testbed, action: &FaultAction, on: &[MachineName]) -
         .filter_map(|pod| {
             Some(PodAddress {
                 name: pod.pod.clone(),
-                machine: MachineName(pod.node.clone()?),
+                machine: pod.node.clone()?,
                 address: pod.address.clone()?,
             })
         })
-        .filter(|pod| history.halted_state(pod.machine.as_str()).is_none())
+        .filter(|pod| history.halted_state(&pod.machine).is_none())
         .collect();
     let mut paths = Vec::new();
     for inside in pods.iter().filter(|pod| on.contains(&pod.machine)) {

@@ -100,7 +100,7 @@ async fn unexpected_change<'a>(
             );
             fleet.record_state(name, observed);
             testbed.recorder.record(EventKind::Unexplained {
-                machine: name.to_string(),
+                machine: name.clone(),
                 message: message.clone(),
             });
             return Some(message);

@@ -230,7 +230,7 @@ impl Testbed {
             ("CHOSEN".to_owned(), history.chosen(None).join(" ")),
         ];
         for machine in self.fleet.machines() {
-            let name = variable("IP", machine.name.as_str());
+            let name = variable("IP", &machine.name);
             variables.push((name, machine.ip.to_string()));
         }
         if let Some(range) = cluster.service_addresses {

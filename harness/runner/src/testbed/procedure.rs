@@ -53,7 +53,7 @@ pub(crate) async fn run(
     let since = Some(Timestamp::now());
     let ended = work.await;
     testbed.active.touch(all.iter(), false);
-    let machines = on.unwrap_or(&all).iter().map(ToString::to_string).collect();
+    let machines = on.unwrap_or(&all).to_vec();
     testbed.recorder.record(EventKind::Procedure {
         machines,
         parallel: procedure.parallel,
@@ -83,9 +83,7 @@ async fn run_on(
         Strictness::of(procedure),
         machine,
     )?;
-    testbed
-        .recorder
-        .log_file(&log, FileRole::Log, machine.map(MachineName::as_str));
+    testbed.recorder.log_file(&log, FileRole::Log, machine);
     let command = command
         .log(testbed.directory.path().join(log))
         .timeout(testbed.fleet.timeout(procedure.within));

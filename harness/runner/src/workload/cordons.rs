@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
-use quorate_model::NodeName;
+use quorate_model::{MachineName, NodeName};
 use serde_json::json;
 
 use super::POLL_INTERVAL;
@@ -11,11 +11,11 @@ use super::POLL_INTERVAL;
 const LABEL: &str = "quorate/placing";
 
 /// Makes `machine` the only node that accepts new pods. Leaves other cordons as they are.
-pub(crate) async fn leave_only(client: &Client, machine: &str) -> kube::Result<()> {
+pub(crate) async fn leave_only(client: &Client, machine: &MachineName) -> kube::Result<()> {
     let nodes: Api<Node> = Api::all(client.clone());
     for node in nodes.list(&ListParams::default()).await? {
         let is_cordoned = node.spec.as_ref().and_then(|spec| spec.unschedulable) == Some(true);
-        let is_other = NodeName(&node.name_any()).short() != machine;
+        let is_other = machine != NodeName(&node.name_any()).short();
         if is_other != is_cordoned && (is_other || node.labels().contains_key(LABEL)) {
             set(&nodes, &node, is_other).await?;
         }

@@ -9,8 +9,8 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::{Pod, Toleration};
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
-use quorate_model::NodeName;
 use quorate_model::event::EventKind;
+use quorate_model::{MachineName, NodeName};
 use serde_json::json;
 
 const ANNOTATION: &str = "quorate/skipped-seconds";
@@ -69,11 +69,14 @@ fn tolerated_seconds(pod: &Pod) -> Option<i64> {
 
 /// Shortens the tolerations of the pods on `machine`. Returns the event that says so, unless there
 /// is no wait to skip.
-pub(crate) async fn shorten(client: &Client, machine: &str) -> kube::Result<Option<EventKind>> {
+pub(crate) async fn shorten(
+    client: &Client,
+    machine: &MachineName,
+) -> kube::Result<Option<EventKind>> {
     let mut pods = all_pods(client).await?;
     pods.retain(|pod| {
         let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
-        node.is_some_and(|node| NodeName(node).short() == machine)
+        node.is_some_and(|node| machine == NodeName(node).short())
     });
     let Some(cut) = cut(pods.iter().filter_map(tolerated_seconds)) else {
         return Ok(None);
@@ -83,7 +86,7 @@ pub(crate) async fn shorten(client: &Client, machine: &str) -> kube::Result<Opti
         shift(client, pod, -cut.seconds).await?;
     }
     Ok(Some(EventKind::TolerationsShortened {
-        machine: machine.to_owned(),
+        machine: machine.clone(),
         pods: pods.iter().filter_map(ResourceExt::uid).collect(),
         skipped: Duration::from_secs(cut.seconds.unsigned_abs()),
     }))

@@ -149,11 +149,8 @@ impl Definition for Answers {
         since: Moment,
     ) -> Result<Evaluation, Unknown> {
         let nodes = target_machines(self.from.as_ref(), cluster, history);
-        let is_selected = |client: &&ClientId| {
-            client
-                .machine()
-                .is_none_or(|node| nodes.contains(&node.as_str()))
-        };
+        let is_selected =
+            |client: &&ClientId| client.machine().is_none_or(|node| nodes.contains(node));
         let clients = history.sites.expand(&self.clients);
         let each = clients.iter().filter(is_selected).filter_map(|client| {
             let since = observations::running_since(client, history, since)?;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use quorate_model::history::{History, Request, between};
 use quorate_model::{
-    ClientId, Cluster, Destination, Evaluation, Moment, Obstacle, Probe, Role, StepTarget, Subject,
-    SymptomKind, Unknown,
+    ClientId, Cluster, Destination, Evaluation, MachineName, Moment, Obstacle, Probe, Role,
+    StepTarget, Subject, SymptomKind, Unknown,
 };
 use quorate_syntax::table::{Field, Keywords};
 use quorate_syntax::{Problems, Scope};
@@ -176,7 +176,7 @@ impl Definition for ApiIs {
             Self::Ready { on, ready } => {
                 let each = target_machines(Some(on), cluster, history)
                     .into_iter()
-                    .map(|name| evaluate_server(name, *ready, history, since));
+                    .map(|name| evaluate_server(&name, *ready, history, since));
                 Ok(Evaluation::all(each.map(|evaluated| {
                     evaluated.unwrap_or_else(Evaluation::Unknown)
                 })))
@@ -265,7 +265,7 @@ fn by_server<'a>(
 
 /// True if each of these masters has served a request through the load balancer since `since`.
 fn evaluate_balanced(
-    names: &[&str],
+    names: &[MachineName],
     cluster: &Cluster,
     history: &History,
     since: Moment,
@@ -275,7 +275,7 @@ fn evaluate_balanced(
     let answers = by_server(sent_since(history, since), true);
     let unused = names
         .iter()
-        .filter(|name| !answers.contains_key(&Some(**name)));
+        .filter(|name| !answers.contains_key(&Some(name.as_str())));
     let unused: Vec<_> = unused
         .map(|name| format!("{name} has served no request through the load balancer"))
         .collect();
@@ -306,17 +306,17 @@ fn evaluate_balanced(
 }
 
 /// Returns true if any request has ever been attributed to this master's API server.
-fn is_recognizable(name: &str, history: &History) -> bool {
+fn is_recognizable(name: &MachineName, history: &History) -> bool {
     history
         .clients
         .api_reads()
         .iter()
-        .any(|request| request.server.as_deref() == Some(name))
+        .any(|request| request.server.as_deref() == Some(name.as_str()))
 }
 
 /// True if the readiness of a master's API server equals `ready`.
 fn evaluate_server(
-    name: &str,
+    name: &MachineName,
     ready: bool,
     history: &History,
     since: Moment,
@@ -351,7 +351,7 @@ fn evaluate_server(
 }
 
 /// Describes since when and why a master's API server has been unready, or returns `None`.
-pub(super) fn unready(name: &str, history: &History) -> Option<String> {
+pub(super) fn unready(name: &MachineName, history: &History) -> Option<String> {
     let server = history
         .api_server_readiness
         .get(name)

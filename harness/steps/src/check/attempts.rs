@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use quorate_model::history::History;
-use quorate_model::{Effect, Evaluation, Moment, Obstacle, PodName, Unknown};
+use quorate_model::{Effect, Evaluation, MachineName, Moment, Obstacle, PodName, Unknown};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -14,7 +14,7 @@ use super::definition::{CheckSpec, ProbeOutcome, latest_probe};
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Attempt {
     /// The machines that must be running for the requests to succeed.
-    pub(super) machines: Vec<String>,
+    pub(super) machines: Vec<MachineName>,
     /// The pods that must not be paused.
     pub(super) pods: Vec<PodName>,
     pub(super) evaluation: Evaluation,
@@ -22,7 +22,7 @@ pub(super) struct Attempt {
 
 impl Attempt {
     fn was_stopped(&self, time: &Range<Moment>, history: &History) -> bool {
-        let is_off = |machine: &String| {
+        let is_off = |machine: &MachineName| {
             history.is_halting(machine)
                 || history.off_periods(machine).overlaps(time.start, time.end)
         };
@@ -37,7 +37,7 @@ impl Attempt {
 }
 
 /// Builds the outcome of a probe on `machines`. Only unsuccessful attempts are recorded.
-pub(super) fn record(machines: &[&str], mut attempts: Vec<Attempt>) -> ProbeOutcome {
+pub(super) fn record(machines: &[&MachineName], mut attempts: Vec<Attempt>) -> ProbeOutcome {
     attempts.retain(|attempt| attempt.evaluation != Evaluation::True);
     let evaluation = Evaluation::all(attempts.iter().map(|attempt| attempt.evaluation.clone()));
     ProbeOutcome::with_details(
@@ -84,7 +84,7 @@ mod tests {
     /// reach master2.
     fn has_failed(builder: HistoryBuilder) -> bool {
         let attempt = Attempt {
-            machines: vec!["master1".to_owned(), "master2".to_owned()],
+            machines: vec!["master1".into(), "master2".into()],
             pods: Vec::new(),
             evaluation: Evaluation::fails("no answer"),
         };
@@ -115,7 +115,7 @@ mod tests {
             (action("isolate"), "master2", true),
         ] {
             let began = EventKind::InjectionBegan {
-                machines: vec![machine.to_owned()],
+                machines: vec![machine.into()],
                 pods_on: Vec::new(),
                 halts: action.halts(),
             };

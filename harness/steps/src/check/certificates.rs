@@ -133,7 +133,7 @@ async fn expiry(
     machine: &Machine,
     context: &ProbeContext<'_>,
 ) -> Result<Timestamp, Unknown> {
-    if let Some(state) = context.history.borrow().halted_state(machine.name.as_str()) {
+    if let Some(state) = context.history.borrow().halted_state(&machine.name) {
         return Err(Unknown::new(
             Obstacle::Cluster,
             format!("its machine is {state}"),

@@ -148,7 +148,7 @@ fn survivors<'a>(cluster: &'a Cluster, history: &History) -> Vec<&'a Machine> {
     let is_receiving_fault = |node: &Machine| {
         history
             .new_fault()
-            .is_some_and(|new| new.machines.contains(&node.name.to_string()))
+            .is_some_and(|new| new.machines.contains(&node.name))
     };
     let nodes = cluster.nodes();
     nodes
@@ -163,11 +163,11 @@ fn survivors<'a>(cluster: &'a Cluster, history: &History) -> Vec<&'a Machine> {
 pub(super) fn has_fault(node: &Machine, at: Moment, cluster: &Cluster, history: &History) -> bool {
     let is_cut_off = |machine: &Machine| {
         history
-            .cut_off_periods(machine.name.as_str(), cluster)
+            .cut_off_periods(&machine.name, cluster)
             .overlaps(at, at)
             || history.is_separated(machine, cluster.of_role(Role::Balancer), at)
     };
-    let name = node.name.as_str();
+    let name = &node.name;
     let has_own_partition = history
         .machine_level_faults(name)
         .filter(|fault| fault.period().contains(&at))
@@ -189,7 +189,7 @@ fn is_lost(node: &Machine, cluster: &Cluster, history: &History) -> bool {
     let rest = survivors(cluster, history)
         .into_iter()
         .chain(cluster.of_role(Role::Balancer));
-    let name = node.name.as_str();
+    let name = &node.name;
     let settled = history.last_change() + LATE_REPORT;
     let still_reports = kubelet::last_renewal(name, history) >= settled;
     history.lost_periods(name).is_ongoing()
@@ -218,8 +218,7 @@ fn nodes_work(cluster: &Cluster, history: &History) -> Evaluation {
         };
     }
     let ready = survivors.iter().map(|node| {
-        has_state(node.name.as_str(), NodeState::Ready, cluster, history)
-            .with(SymptomKind::NodeNotReady)
+        has_state(&node.name, NodeState::Ready, cluster, history).with(SymptomKind::NodeNotReady)
     });
     let detected = cluster
         .nodes()
@@ -227,7 +226,7 @@ fn nodes_work(cluster: &Cluster, history: &History) -> Evaluation {
         .map(|Machine { name, .. }| {
             let is_ready = history
                 .nodes
-                .get(name.as_str())
+                .get(name)
                 .is_some_and(|status| status.ready == Ready::True);
             Evaluation::from_problem(
                 is_ready.then(|| format!("the cluster has not detected the loss of {name}")),
@@ -243,7 +242,7 @@ fn nodes_work(cluster: &Cluster, history: &History) -> Evaluation {
 fn api_servers_work(cluster: &Cluster, history: &History) -> Evaluation {
     let names = survivors(cluster, history)
         .into_iter()
-        .map(|node| node.name.as_str());
+        .map(|node| &node.name);
     let each = names
         .filter(|name| history.reachable_api_servers.contains(*name))
         .filter_map(|name| {
@@ -286,7 +285,7 @@ mod tests {
 
     use super::*;
     use crate::check::Check;
-    use crate::check::tests::history_builder::{HistoryBuilder, cluster, name};
+    use crate::check::tests::history_builder::{HistoryBuilder, cluster};
     use crate::fault::testing::action;
 
     /// A history in which master1 was killed at 20 s and became NotReady at 60 s.
@@ -351,7 +350,7 @@ mod tests {
             let mut builder = survived();
             for ready in reports {
                 let report = Readyz {
-                    machine: machine.to_owned(),
+                    machine: machine.into(),
                     ready: *ready,
                     status: None,
                     error: None,
@@ -371,7 +370,7 @@ mod tests {
     fn api_servers_work_ignores_probes_sent_during_a_fault() {
         let report = |ready| {
             EventKind::Readyz(Readyz {
-                machine: "master1".to_owned(),
+                machine: "master1".into(),
                 ready,
                 status: None,
                 error: None,
@@ -397,7 +396,7 @@ mod tests {
 
     #[test]
     fn survivors_excludes_machines_during_injection() {
-        let machines = vec!["master1".to_owned()];
+        let machines = vec!["master1".into()];
         let builder = HistoryBuilder::healthy().add(
             20.0,
             EventKind::InjectionBegan {
@@ -419,7 +418,7 @@ mod tests {
             ("master1", &["master2"], false),
             ("balancer", &["master1"], false),
         ] {
-            let from = Peers::Machines(from.iter().map(|peer| name(peer)).collect());
+            let from = Peers::Machines(from.iter().map(|&peer| peer.into()).collect());
             let history = HistoryBuilder::healthy()
                 .fault(
                     20.0,
@@ -437,7 +436,7 @@ mod tests {
                 .collect();
             assert_eq!(names, ["master2", "master3"]);
             assert_eq!(
-                is_lost(&cluster.machines[&name("master1")], &cluster, &history),
+                is_lost(&cluster.machines["master1"], &cluster, &history),
                 is_gone
             );
         }
@@ -450,7 +449,7 @@ mod tests {
             let partition = action("partition: { from: [balancer, master2, master3] }");
             let builder = HistoryBuilder::healthy().fault(20.0, 21.0, partition, "master1");
             let history = builder.lease(reported, "master1", reported).0;
-            let node = &cluster.machines[&name("master1")];
+            let node = &cluster.machines["master1"];
             assert_eq!(is_lost(node, &cluster, &history), is_gone);
         }
     }

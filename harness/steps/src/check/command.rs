@@ -87,10 +87,7 @@ impl Definition for Succeeds {
         let Some(on) = &self.on else {
             return self.attempt(None, context).await.into();
         };
-        let names: Vec<_> = target_machines(Some(on), context.cluster, &context.history.borrow())
-            .into_iter()
-            .map(|name| MachineName(name.to_owned()))
-            .collect();
+        let names = target_machines(Some(on), context.cluster, &context.history.borrow());
         if names.is_empty() {
             let early = Evaluation::unknown(
                 Obstacle::TooEarly,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_model::event::{Window, names};
 use quorate_model::history::{ContainerExit, History, Periods, kubelet};
-use quorate_model::{Cluster, Moment, Obstacle, PodName, Subject, Symptom, Unknown};
+use quorate_model::{Cluster, MachineName, Moment, Obstacle, PodName, Subject, Symptom, Unknown};
 
 use super::cluster::has_fault;
 use super::except::Exception;
@@ -25,7 +25,7 @@ pub(super) fn are_reported(
     ended: Moment,
 ) -> Result<(), Unknown> {
     observations::require_current_watch(names::PODS, history, ended)?;
-    for node in cluster.nodes().map(|node| node.name.as_str()) {
+    for node in cluster.nodes().map(|node| &node.name) {
         if !excluded_periods(node, except, cluster, history).is_ongoing() {
             kubelet::confirms_node(node, cluster, history).map_err(|silence| {
                 let since = history.clock.show(silence.since);
@@ -72,7 +72,7 @@ pub(super) fn require_visible_crashes(
     history: &History,
     window: Window,
 ) -> Result<(), Unknown> {
-    let counts = |node: &str, at: Moment| {
+    let counts = |node: &MachineName, at: Moment| {
         at >= window.from && !excluded_periods(node, except, cluster, history).overlaps(at, at)
     };
     let inconclusive = |cause: String| {
@@ -88,7 +88,7 @@ pub(super) fn require_visible_crashes(
         .injected_faults()
         .filter(|fault| fault.action.powers_off())
     {
-        let node = power_cut.machine.as_str();
+        let node = &power_cut.machine;
         let before = power_cut.begun.just_before();
         if counts(node, before) && was_impaired(node, before, cluster, history) {
             return inconclusive(format!("{node} was powered off during another fault"));
@@ -98,8 +98,8 @@ pub(super) fn require_visible_crashes(
 }
 
 /// Returns true if the node had a fault, was cut off, or had no container runtime at time `at`.
-fn was_impaired(name: &str, at: Moment, cluster: &Cluster, history: &History) -> bool {
-    let Some(node) = cluster.nodes().find(|node| node.name.as_str() == name) else {
+fn was_impaired(name: &MachineName, at: Moment, cluster: &Cluster, history: &History) -> bool {
+    let Some(node) = cluster.nodes().find(|node| node.name == *name) else {
         return false;
     };
     let mut outages = history.runtime_outages(name).iter();
@@ -108,7 +108,7 @@ fn was_impaired(name: &str, at: Moment, cluster: &Cluster, history: &History) ->
 
 /// Returns the periods in which all crashes on `node` are ignored.
 fn excluded_periods(
-    node: &str,
+    node: &MachineName,
     except: &[Exception],
     cluster: &Cluster,
     history: &History,
@@ -215,7 +215,7 @@ mod tests {
         let fault = EventKind::Fault {
             step: Some(0),
             action: Box::new(action),
-            machine: "master1".to_owned(),
+            machine: "master1".into(),
             begun: wall(20),
             reverted: Vec::new(),
             proof: String::new(),
@@ -223,7 +223,7 @@ mod tests {
         let exit = EventKind::Exit(Exit {
             pod: "kube-system/kube-scheduler-master1".into(),
             container: "kube-scheduler".to_owned(),
-            node: "master1".to_owned(),
+            node: "master1".into(),
             code: 2,
             is_out_of_memory: false,
             memory_limit: None,

@@ -137,7 +137,7 @@ mod tests {
         insta::assert_snapshot!(failure_reason(&history), @"a new Service has no Endpoints because no controller manager holds the lease");
         let lease = quorate_model::event::EventKind::ComponentLease {
             component: "kube-controller-manager".to_owned(),
-            machine: Some("master2".to_owned()),
+            machine: Some("master2".into()),
             holder: "master2_1".to_owned(),
             transitions: 0,
             acquired: None,

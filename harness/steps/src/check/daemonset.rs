@@ -5,8 +5,8 @@ use quorate_model::event::Pod;
 use quorate_model::event::names::{DAEMON_SETS, LEASES, NODES, PODS};
 use quorate_model::history::History;
 use quorate_model::{
-    Cluster, DEFAULT_WORKLOAD, Evaluation, Moment, Owner, OwnerKind, Placement, PodName, Role,
-    SymptomKind, Unknown, Workload,
+    Cluster, DEFAULT_WORKLOAD, Evaluation, MachineName, Moment, Owner, OwnerKind, Placement,
+    PodName, Role, SymptomKind, Unknown, Workload,
 };
 use quorate_syntax::name;
 use quorate_syntax::table::{Field, Keywords};
@@ -97,9 +97,9 @@ impl Definition for DaemonSet {
         if !history.pods.daemon_sets().contains(name) {
             return Ok(Evaluation::fails(format!("there is no DaemonSet `{name}`")));
         }
-        let machines: Vec<&str> = cluster
+        let machines: Vec<_> = cluster
             .placed(*pods)
-            .map(|machine| machine.name.as_str())
+            .map(|machine| machine.name.clone())
             .collect();
         let mut owned: Vec<(&PodName, &Pod)> = history
             .pods
@@ -109,27 +109,27 @@ impl Definition for DaemonSet {
                 pod.owner == Owner::named(OwnerKind::DaemonSet, name) && !pod.has_ended()
             })
             .collect();
-        let has_ready_pod = |machine: &&str| {
+        let has_ready_pod = |machine: &MachineName| {
             owned
                 .iter()
-                .any(|(_, pod)| pod.ready && pod.node.as_deref() == Some(machine))
+                .any(|(_, pod)| pod.ready && pod.node.as_ref() == Some(machine))
         };
         if machines.iter().all(has_ready_pod) {
             // With `maxSurge`, a new pod starts next to the old one, which is not a duplicate.
             let is_elsewhere = |pod: &Pod| {
                 pod.node
-                    .as_deref()
-                    .is_some_and(|node| !machines.contains(&node))
+                    .as_ref()
+                    .is_some_and(|node| !machines.contains(node))
             };
             owned.retain(|(_, pod)| pod.ready || is_elsewhere(pod));
         }
-        let on = |machine: &str| {
+        let on = |machine: &MachineName| {
             owned
                 .iter()
-                .filter(|(_, pod)| pod.node.as_deref() == Some(machine))
+                .filter(|(_, pod)| pod.node.as_ref() == Some(machine))
                 .count()
         };
-        let misplacement = |machine: &&str| match on(machine) {
+        let misplacement = |machine: &MachineName| match on(machine) {
             0 => Some(format!("{machine} has no pod of {name}")),
             1 => None,
             several => Some(format!("{machine} has {several} pods of {name}")),

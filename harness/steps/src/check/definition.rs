@@ -205,7 +205,7 @@ impl ProbeContext<'_> {
     /// Returns true if `machine` is not running, or is about to be stopped.
     pub(super) fn is_down(&self, machine: &MachineName) -> bool {
         let history = self.history.borrow();
-        history.halted_state(machine.as_str()).is_some() || history.is_halting(machine.as_str())
+        history.halted_state(machine).is_some() || history.is_halting(machine)
     }
 }
 
@@ -238,32 +238,23 @@ pub(super) fn latest_probe(
 pub(super) const IN_A_STEP: &str = "move it into a step with `expect` or `hold`";
 
 /// Returns the machines that `target` currently selects, or all nodes if `target` is `None`.
-pub(super) fn target_machines<'a>(
-    target: Option<&'a StepTarget>,
-    cluster: &'a Cluster,
-    history: &'a History,
-) -> Vec<&'a str> {
+pub(super) fn target_machines(
+    target: Option<&StepTarget>,
+    cluster: &Cluster,
+    history: &History,
+) -> Vec<MachineName> {
     match target {
-        None => cluster
-            .nodes()
-            .map(|machine| machine.name.as_str())
-            .collect(),
-        Some(StepTarget::Machines(machines)) => machines.iter().map(MachineName::as_str).collect(),
-        Some(StepTarget::Selector { .. }) => {
-            history.chosen(None).iter().map(String::as_str).collect()
-        }
-        Some(StepTarget::Chosen(name)) => history
-            .chosen(name.as_deref())
-            .iter()
-            .map(String::as_str)
-            .collect(),
+        None => cluster.nodes().map(|node| node.name.clone()).collect(),
+        Some(StepTarget::Machines(machines)) => machines.clone(),
+        Some(StepTarget::Selector { .. }) => history.chosen(None).to_vec(),
+        Some(StepTarget::Chosen(name)) => history.chosen(name.as_deref()).to_vec(),
         Some(StepTarget::Except(except)) => {
             let without = target_machines(Some(&except.without), cluster, history);
             if without.is_empty() {
                 // No step has resolved the selector yet.
                 return Vec::new();
             }
-            except.rest(&without).map(MachineName::as_str).collect()
+            except.rest(&without)
         }
     }
 }

@@ -68,8 +68,7 @@ impl Definition for DnsResolves {
             );
         }
         let lookups = join_all(running.iter().map(|machine| look_up(machine, context))).await;
-        let machines: Vec<_> = running.iter().map(|machine| machine.as_str()).collect();
-        attempts::record(&machines, lookups)
+        attempts::record(&running, lookups)
     }
 }
 
@@ -93,7 +92,7 @@ async fn look_up(machine: &MachineName, context: &ProbeContext<'_>) -> Attempt {
         Err(unknown) => unknown.into(),
     };
     Attempt {
-        machines: vec![machine.to_string()],
+        machines: vec![machine.clone()],
         pods: Vec::new(),
         evaluation,
     }

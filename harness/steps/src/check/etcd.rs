@@ -6,7 +6,8 @@ use quorate_model::event::{Etcd, Silence};
 use quorate_model::history::History;
 use quorate_model::text::member::named;
 use quorate_model::{
-    Cluster, Evaluation, Moment, Obstacle, Service, Subject, Symptom, SymptomKind, Unknown,
+    Cluster, Evaluation, MachineName, Moment, Obstacle, Service, Subject, Symptom, SymptomKind,
+    Unknown,
 };
 use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Keywords, number, number_schema};
@@ -121,7 +122,7 @@ impl Definition for EtcdIs {
         history: &History,
         since: Moment,
     ) -> Result<Evaluation, Unknown> {
-        let names = cluster.members().map(|machine| machine.name.as_str());
+        let names = cluster.members().map(|machine| &machine.name);
         let all: Vec<_> = names
             .map(|name| (name, member_state(name, history, since)))
             .collect();
@@ -148,7 +149,7 @@ enum MemberState<'a> {
     Unknown(Unknown),
 }
 
-fn member_state<'a>(name: &str, history: &'a History, since: Moment) -> MemberState<'a> {
+fn member_state<'a>(name: &MachineName, history: &'a History, since: Moment) -> MemberState<'a> {
     let what = format!("the etcd member on {name}");
     let status = match observations::latest(
         &what,
@@ -177,7 +178,7 @@ fn member_state<'a>(name: &str, history: &'a History, since: Moment) -> MemberSt
 /// removed are ignored.
 fn evaluate_healthy(
     members: usize,
-    all: &[(&str, MemberState<'_>)],
+    all: &[(&MachineName, MemberState<'_>)],
     history: &History,
     since: Moment,
 ) -> Result<Evaluation, Unknown> {
@@ -198,9 +199,7 @@ fn evaluate_healthy(
             MemberState::Down(proof) => not_serving.push(unhealthy(proof)),
             MemberState::Answers(status) if !status.healthy => {
                 let error = status.error.as_deref().unwrap_or("it has no leader");
-                not_serving.push(unhealthy(&named(error, |id| {
-                    history.etcd.machines_by_id().get(id).cloned()
-                })));
+                not_serving.push(unhealthy(&named(error, history.etcd.machines_by_id())));
             }
             MemberState::Answers(status) if status.members != Some(members) => {
                 let reported = status.members.unwrap_or_default();
@@ -259,7 +258,11 @@ fn inconclusive(missing: usize, not_serving: &[Evaluation]) -> Option<Unknown> {
 }
 
 /// True if these members hold the same data at the latest compared revision.
-fn has_same_data(names: &[&str], history: &History, since: Moment) -> Result<Evaluation, Unknown> {
+fn has_same_data(
+    names: &[&MachineName],
+    history: &History,
+    since: Moment,
+) -> Result<Evaluation, Unknown> {
     let hash = observations::latest(
         "the data of the etcd members",
         history.etcd.hash(),
@@ -304,7 +307,11 @@ fn member_name(history: &History, id: &str) -> String {
 }
 
 /// True if the member is down or has no leader.
-fn evaluate_leaderless(name: &str, member: &MemberState<'_>, history: &History) -> Evaluation {
+fn evaluate_leaderless(
+    name: &MachineName,
+    member: &MemberState<'_>,
+    history: &History,
+) -> Evaluation {
     match member {
         MemberState::Answers(Etcd { leader: None, .. }) | MemberState::Down(_) => Evaluation::True,
         MemberState::Answers(Etcd { leader, member, .. }) if leader == member => {
@@ -330,7 +337,7 @@ fn evaluate_leaderless(name: &str, member: &MemberState<'_>, history: &History) 
 
 /// True if any member has raised an alarm. A member that has a leader reports the alarms of the
 /// whole cluster.
-fn evaluate_alarms(all: &[(&str, MemberState<'_>)]) -> Result<Evaluation, Unknown> {
+fn evaluate_alarms(all: &[(&MachineName, MemberState<'_>)]) -> Result<Evaluation, Unknown> {
     let mut is_known = false;
     let mut unknowns = Vec::new();
     for (_, member) in all {

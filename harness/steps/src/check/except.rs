@@ -162,11 +162,9 @@ impl Exception {
     }
 
     /// Returns true if this exception can apply on `machine`. `None` means the host.
-    pub(super) fn applies_on(&self, machine: Option<&str>) -> bool {
+    pub(super) fn applies_on(&self, machine: Option<&MachineName>) -> bool {
         match machine {
-            Some(machine) => {
-                self.on.is_empty() || self.on.iter().any(|name| name.as_str() == machine)
-            }
+            Some(machine) => self.on.is_empty() || self.on.contains(machine),
             None => {
                 self.on.is_empty()
                     && !matches!(self.during, Some(During::CutOff | During::LocalFault))
@@ -178,7 +176,7 @@ impl Exception {
     /// period.
     pub(super) fn periods(
         &self,
-        machine: Option<&str>,
+        machine: Option<&MachineName>,
         first_success: Option<Moment>,
         cluster: &Cluster,
         history: &History,
@@ -186,11 +184,14 @@ impl Exception {
         if !self.applies_on(machine) {
             return Periods::default();
         }
-        let machine = machine.unwrap_or_default();
         let periods = match self.during {
             None => Periods::always(),
-            Some(During::CutOff) => history.cut_off_periods(machine, cluster),
-            Some(During::LocalFault) => history.faulty_periods(machine, cluster),
+            Some(During::CutOff) => {
+                machine.map_or_default(|it| history.cut_off_periods(it, cluster))
+            }
+            Some(During::LocalFault) => {
+                machine.map_or_default(|it| history.faulty_periods(it, cluster))
+            }
             Some(During::AnyFault) => history
                 .injected_faults()
                 .map(|fault| fault.period())
@@ -229,7 +230,7 @@ impl Exception {
 impl fmt::Display for Exception {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.on.is_empty() {
-            write!(f, "on {} ", MachineName::list(&self.on))?;
+            write!(f, "on {} ", self.on.join(", "))?;
         }
         f.write_str(&self.why())
     }

@@ -808,8 +808,7 @@ impl Invariant {
     fn exception_problem(&self, exception: &Exception) -> Option<(&'static str, &'static str)> {
         let is_plain_start_up =
             exception.is_start_up() && exception.on.is_empty() && exception.plus.is_zero();
-        let is_excluded =
-            |client: &ClientId| exception.applies_on(client.machine().map(MachineName::as_str));
+        let is_excluded = |client: &ClientId| exception.applies_on(client.machine());
         match self {
             Self::NoneCrashed(_) if exception.is_start_up() => Some((
                 "`start-up` does not apply to containers",

@@ -123,7 +123,7 @@ impl<'a> CheckYaml<'a> {
                 let Some(machine) = machines.iter().find(has_wrong_role) else {
                     return Some(target);
                 };
-                format!("{} is not {allowed}", quoted(machine.as_str()))
+                format!("{} is not {allowed}", quoted(machine))
             }
         };
         problems.error(&node.place, problem).fix(format!(

@@ -5,7 +5,9 @@ use quorate_model::event::Ready;
 use quorate_model::event::names::{LEASES, NODES};
 use quorate_model::history::{History, kubelet};
 use quorate_model::named::named;
-use quorate_model::{Cluster, Evaluation, Moment, StepTarget, Subject, SymptomKind, Unknown};
+use quorate_model::{
+    Cluster, Evaluation, MachineName, Moment, StepTarget, Subject, SymptomKind, Unknown,
+};
 use quorate_syntax::table::{Field, Keywords};
 use quorate_syntax::target;
 use serde_json::json;
@@ -106,14 +108,14 @@ impl Definition for NodesAre {
         let names = target_machines(self.node.as_ref(), cluster, history);
         Ok(Evaluation::all(
             names
-                .into_iter()
+                .iter()
                 .map(|name| has_state(name, self.is, cluster, history)),
         ))
     }
 }
 
 pub(super) fn has_state(
-    name: &str,
+    name: &MachineName,
     state: NodeState,
     cluster: &Cluster,
     history: &History,

@@ -12,8 +12,8 @@ use kube::core::DynamicObject;
 use kube::{Client, ResourceExt};
 use quorate_model::history::{History, Liveness, kubelet};
 use quorate_model::{
-    Cluster, DEFAULT_NAMESPACE, Evaluation, NodeName, Obstacle, Subject, Symptom, SymptomKind,
-    Unknown,
+    Cluster, DEFAULT_NAMESPACE, Evaluation, MachineName, NodeName, Obstacle, Subject, Symptom,
+    SymptomKind, Unknown,
 };
 use quorate_observers::probe;
 use quorate_observers::probe::object::{Kind, ObjectSelector};
@@ -281,9 +281,9 @@ impl ObjectHas {
     }
 }
 
-fn machine_of(pod: &Pod, cluster: &Cluster) -> Option<String> {
+fn machine_of(pod: &Pod, cluster: &Cluster) -> Option<MachineName> {
     let node = pod.spec.as_ref()?.node_name.as_deref()?;
-    Some(cluster.node_mapping().machine_of(NodeName(node)).0)
+    Some(cluster.node_mapping().machine_of(NodeName(node)))
 }
 
 /// Returns the time at which the kubelet last updated the pod's status.

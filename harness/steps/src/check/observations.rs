@@ -47,14 +47,13 @@ pub(super) fn running_since(client: &ClientId, history: &History, since: Moment)
     let Some(machine) = client.machine() else {
         return Some(since);
     };
-    let off = history.off_periods(machine.as_str());
+    let off = history.off_periods(machine);
     let back = off
         .iter()
         .last()
         .map_or(since, |outage| outage.end.max(since));
-    let is_off = off.is_ongoing()
-        || history.is_halting(machine.as_str())
-        || history.halted_state(machine.as_str()).is_some();
+    let is_off =
+        off.is_ongoing() || history.is_halting(machine) || history.halted_state(machine).is_some();
     (!is_off).then_some(back)
 }
 

@@ -6,27 +6,27 @@ use std::collections::BTreeMap;
 use quorate_model::event::Pod;
 use quorate_model::history::kubelet::KubeletSilence;
 use quorate_model::history::{History, Liveness, kubelet};
-use quorate_model::{Cluster, Evaluation, PodName, Subject, Symptom, SymptomKind};
+use quorate_model::{Cluster, Evaluation, MachineName, PodName, Subject, Symptom, SymptomKind};
 
 /// True if all `pods` are confirmed to be Running and Ready on one of `machines`. `missing` lists
 /// problems that the caller has already found, which also make the result false.
 pub(super) fn run_on(
-    machines: &[&str],
+    machines: &[MachineName],
     pods: &[(&PodName, &Pod)],
     missing: Vec<String>,
     cluster: &Cluster,
     history: &History,
 ) -> Evaluation {
-    let mut unconfirmed_pods: BTreeMap<&str, (KubeletSilence, Vec<&str>)> = BTreeMap::new();
+    let mut unconfirmed_pods: BTreeMap<_, (KubeletSilence, Vec<&str>)> = BTreeMap::new();
     let mut failures: Vec<_> = missing.into_iter().map(Evaluation::fails).collect();
     for (name, pod) in pods {
         let mut add =
             |reason: String| failures.push(Evaluation::fails(reason).with(symptom_of(pod)));
-        let Some(machine) = pod.node.as_deref() else {
+        let Some(machine) = &pod.node else {
             add(format!("{name} is not scheduled to a node"));
             continue;
         };
-        if !machines.contains(&machine) {
+        if !machines.contains(machine) {
             add(format!(
                 "{name} is on {machine}, which is not one of the expected nodes"
             ));
@@ -68,7 +68,12 @@ pub(super) fn symptom_of(pod: &Pod) -> Symptom {
 }
 
 /// Returns the reason if the pod is definitely not running and ready on `machine`.
-fn not_running_reason(name: &str, pod: &Pod, machine: &str, history: &History) -> Option<String> {
+fn not_running_reason(
+    name: &str,
+    pod: &Pod,
+    machine: &MachineName,
+    history: &History,
+) -> Option<String> {
     if pod.terminating {
         return Some(format!("{name} on {machine} is being deleted"));
     }

@@ -139,7 +139,7 @@ impl Definition for PodsConnected {
                 .map(|pod| reach_from(pod, &pods, self.port, context)),
         )
         .await;
-        let machines: Vec<_> = pods.iter().map(|pod| pod.machine.as_str()).collect();
+        let machines: Vec<_> = pods.iter().map(|pod| &pod.machine).collect();
         attempts::record(&machines, each.into_iter().flatten().collect())
     }
 }
@@ -167,12 +167,12 @@ impl PodsConnected {
         });
         let mut pods = Vec::new();
         for pod in running.filter(|pod| !pod.terminating) {
-            let machine = MachineName(pod.node.clone().unwrap_or_default());
+            let machine = pod.node.clone().unwrap_or_default();
             // Pods from before a reboot are kept, so that the check fails until they are back.
             if !cluster.machines.contains_key(&machine)
-                || history.is_halting(machine.as_str())
+                || history.is_halting(&machine)
                 || matches!(
-                    history.pod_liveness(&pod.pod, machine.as_str(), None),
+                    history.pod_liveness(&pod.pod, &machine, None),
                     Liveness::Dead | Liveness::Frozen
                 )
             {
@@ -207,7 +207,7 @@ async fn reach_from(
     let relay = Relay::in_pod(context.fleet, &from.machine, &from.address);
     let others = pods.iter().filter(|pod| pod.machine != from.machine);
     let each = others.map(async |to| Attempt {
-        machines: vec![from.machine.to_string(), to.machine.to_string()],
+        machines: vec![from.machine.clone(), to.machine.clone()],
         pods: vec![from.name.clone(), to.name.clone()],
         evaluation: match request(&relay, &to.address, port).await {
             Ok(None) => Evaluation::True,
@@ -300,7 +300,7 @@ mod tests {
             );
         assert_eq!(pods(addressed(others)).unwrap().len(), 3);
         let off = addressed(HistoryBuilder::healthy()).machine(11.0, "master2", State::Stopped);
-        let running = pods(off).unwrap().into_iter().map(|pod| pod.machine.0);
+        let running = pods(off).unwrap().into_iter().map(|pod| pod.machine);
         assert_eq!(running.collect::<Vec<_>>(), ["master1", "master3"]);
         let two_off = addressed(HistoryBuilder::healthy())
             .machine(11.0, "master2", State::Stopped)

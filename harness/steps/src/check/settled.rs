@@ -41,10 +41,7 @@ fn watched_clients(cluster: &Cluster, history: &History) -> BTreeSet<ClientId> {
     let mut clients = BTreeSet::from_iter(history.sites.expand(&[ClientId::ALL_SITES]));
     for (client, requests) in history.clients.logs() {
         let is_cut_off = client.machine().is_some_and(|machine| {
-            history.is_halting(machine.as_str())
-                || history
-                    .cut_off_periods(machine.as_str(), cluster)
-                    .is_ongoing()
+            history.is_halting(machine) || history.cut_off_periods(machine, cluster).is_ongoing()
         });
         let has_worked = Request::first_answered(requests).is_some();
         if has_worked && !is_cut_off && !client.is_api() {
@@ -109,8 +106,8 @@ fn has_lost_its_address(client: &ClientId, cluster: &Cluster, history: &History)
     };
     let mut machines = cluster.machines.values();
     machines
-        .find(|machine| machine.name.as_str() == host || machine.ip.to_string() == host)
-        .is_some_and(|machine| history.lost_periods(machine.name.as_str()).is_ongoing())
+        .find(|machine| machine.name == *host || machine.ip.to_string() == host)
+        .is_some_and(|machine| history.lost_periods(&machine.name).is_ongoing())
 }
 
 #[derive(Debug)]

@@ -7,9 +7,7 @@ use std::time::Duration;
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_model::event::{EventKind, Pod, Ready, names};
-use quorate_model::{
-    Evaluation, MachineName, Moment, Obstacle, Replicated, SelectorRule, State, StepTarget,
-};
+use quorate_model::{Evaluation, Moment, Obstacle, Replicated, SelectorRule, State, StepTarget};
 
 use super::invariant::Traffic;
 use super::nodes::NodeState;
@@ -26,7 +24,7 @@ mod thresholds;
 mod unknowns;
 
 use history_builder::{
-    HistoryBuilder, MASTERS, began, cluster, final_violation, measured, name, one_pod_per_master,
+    HistoryBuilder, MASTERS, began, cluster, final_violation, measured, one_pod_per_master,
     violation,
 };
 
@@ -39,7 +37,7 @@ const BLOCK: &str = "block: { ports: [6443] }";
 
 fn is(node: &str, is: NodeState) -> Check {
     Check::new(NodesAre {
-        node: Some(StepTarget::Machines(vec![name(node)])),
+        node: Some(StepTarget::Machines(vec![node.into()])),
         is,
     })
 }
@@ -452,7 +450,7 @@ fn chosen_refers_to_latest_selection() {
         is: NodeState::Ready,
     });
     let choose = |builder: HistoryBuilder, name: Option<&str>, machines: &[&str]| {
-        let machines = machines.iter().map(ToString::to_string).collect();
+        let machines = machines.iter().map(|&name| name.into()).collect();
         builder.add(
             11.0,
             EventKind::Selection {
@@ -501,7 +499,10 @@ fn web() -> (HistoryBuilder, Check) {
     ] {
         builder = builder.owned_pod("deployment/web", 10.0, pod, Some(node), 8.0);
     }
-    let on = Some(StepTarget::Machines(vec![name("master1"), name("master2")]));
+    let on = Some(StepTarget::Machines(vec![
+        "master1".into(),
+        "master2".into(),
+    ]));
     (
         builder,
         Check::new(Replicas {
@@ -522,7 +523,7 @@ fn deployment_requires_count_and_placement() {
         panic!("{check:?}")
     };
     let on_master2 = Replicas {
-        on: Some(StepTarget::Machines(vec![name("master2")])),
+        on: Some(StepTarget::Machines(vec!["master2".into()])),
         ..web.clone()
     };
     builder.assert_false(&Check::new(on_master2), 10.0, &["web-a", "master1"]);
@@ -590,7 +591,7 @@ fn deployment_ignores_terminating_pods_on_lost_machine() {
         name: "web".into(),
         pods: 4,
         is_minimum: false,
-        on: Some(StepTarget::Machines(vec![name("master2")])),
+        on: Some(StepTarget::Machines(vec!["master2".into()])),
     });
     let mut moved = builder
         .fault(20.0, 20.5, action("kill"), "master1")

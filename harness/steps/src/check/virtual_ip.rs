@@ -42,9 +42,7 @@ impl Definition for VirtualIpHeld {
     ) -> Result<Evaluation, Unknown> {
         let mut holders = Vec::new();
         let mut unknowns = Vec::new();
-        let names = cluster
-            .address_candidates()
-            .map(|machine| machine.name.as_str());
+        let names = cluster.address_candidates().map(|machine| &machine.name);
         for name in names.filter(|name| history.halted_state(name).is_none()) {
             let what = format!("the virtual IP on {name}");
             match observations::latest(
@@ -54,7 +52,7 @@ impl Definition for VirtualIpHeld {
                 history,
                 since,
             ) {
-                Ok(held) if **held => holders.push(name),
+                Ok(held) if **held => holders.push(name.as_str()),
                 Ok(_) => {}
                 Err(unknown) => unknowns.push(unknown),
             }

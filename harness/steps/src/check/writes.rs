@@ -204,7 +204,7 @@ impl Definition for WritesTo {
         };
         let nodes = target_machines(self.on.as_ref(), cluster, history);
         let clients = self.clients.iter().filter(|client| match client.machine() {
-            Some(node) => nodes.contains(&node.as_str()),
+            Some(node) => nodes.contains(node),
             None => self.on.is_none(),
         });
         let each = clients.filter_map(|client| {
@@ -233,9 +233,7 @@ impl Definition for WritesTo {
             Some(application) => {
                 let audit = application.audit(|node| {
                     let history = context.history.borrow();
-                    history
-                        .cut_off_periods(node.as_str(), context.cluster)
-                        .is_ongoing()
+                    history.cut_off_periods(node, context.cluster).is_ongoing()
                 });
                 let audit = audit.await;
                 audit.map_or_else(Evaluation::Unknown, |audit| evaluate_present(&audit))

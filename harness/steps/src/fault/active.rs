@@ -377,7 +377,7 @@ mod tests {
     fn has_missed_everywhere_requires_no_effect_on_any_machine() {
         let active = FaultTracker::default();
         let fault = &action("isolate");
-        let machines = ["a", "b"].map(|name| MachineName(name.to_owned()));
+        let machines = ["a", "b"].map(MachineName::from);
         let revert = |index: usize, has_missed| {
             active.forget(&machines[index], fault);
             active.has_missed_everywhere(&machines[index], fault, has_missed)
@@ -400,7 +400,7 @@ mod tests {
     #[test]
     fn in_revert_order_lists_lasting_faults_latest_first() {
         let active = FaultTracker::default();
-        let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
+        let [one, two] = ["master1", "master2"].map(MachineName::from);
         let stop_etcd = action("stop-service: { service: etcd }");
         let [kill, pause, reboot] = ["kill", "pause", "reboot"].map(action);
         for (machine, fault) in [
@@ -421,7 +421,7 @@ mod tests {
     #[test]
     fn in_revert_order_puts_wiped_members_last() {
         let active = FaultTracker::default();
-        let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
+        let [one, two] = ["master1", "master2"].map(MachineName::from);
         let [kill, wipe] = ["kill", "wipe"].map(action);
         active.begin(&one, &kill).unwrap();
         active.begin(&two, &wipe).unwrap();
@@ -431,7 +431,7 @@ mod tests {
     #[test]
     fn has_already_is_true_from_injection_until_revert() {
         let active = FaultTracker::default();
-        let node = MachineName("worker1".to_owned());
+        let node = MachineName::from("worker1");
         let isolate = action("isolate: { pods: role=primary }");
         let [first, second] = [1, 2].map(|step| isolate.in_step(step));
         let [hit, other] = ["a", "b"].map(|uid| {
@@ -453,7 +453,7 @@ mod tests {
     fn begin_rejects_a_fault_that_cannot_be_persisted() {
         let active = FaultTracker::saved(Vec::new(), |_| Err("the disk is full".to_owned()));
         active
-            .begin(&MachineName("master1".to_owned()), &action("kill"))
+            .begin(&"master1".into(), &action("kill"))
             .unwrap_err();
         assert_eq!(active.in_revert_order(), []);
     }
@@ -461,7 +461,7 @@ mod tests {
     #[test]
     fn forget_keeps_other_faults_active() {
         let active = FaultTracker::default();
-        let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
+        let [one, two] = ["master1", "master2"].map(MachineName::from);
         for (machine, fault) in [
             (&one, &action("isolate")),
             (&one, &action("fill-etcd")),
@@ -480,7 +480,7 @@ mod tests {
     fn boot_reverts_stopped_units_but_not_stopped_static_pods() {
         for starts in ["start", "reboot"].map(action) {
             let active = FaultTracker::default();
-            let one = MachineName("master1".to_owned());
+            let one = MachineName::from("master1");
             let [kubelet, etcd] = ["kubelet", "etcd"]
                 .map(|service| action(&format!("stop-service: {{ service: {service} }}")));
             for fault in [&etcd, &kubelet, &starts] {
@@ -494,7 +494,7 @@ mod tests {
     #[test]
     fn power_changes_are_expected_only_if_a_step_caused_them() {
         let active = FaultTracker::default();
-        let one = MachineName("master1".to_owned());
+        let one = MachineName::from("master1");
         assert!(
             !active.switched_off(&one)
                 && !active.paused(&one)

@@ -175,7 +175,7 @@ pub(super) async fn expect_serving(
     if unhealthy.is_empty() {
         return Ok(());
     }
-    let unhealthy = MachineName::list(&unhealthy);
+    let unhealthy = unhealthy.join(", ");
     Err(FaultError::Refused(format!(
         "refusing `{fault}` because it could not be reverted: etcd is not healthy on {unhealthy}"
     )))

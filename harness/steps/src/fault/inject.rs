@@ -192,7 +192,7 @@ impl FaultContext<'_> {
             .collect();
         if !pods.is_empty() {
             self.recorder.record(EventKind::PodsHit {
-                machine: machine.to_string(),
+                machine: machine.clone(),
                 pods,
             });
         }
@@ -210,7 +210,7 @@ impl FaultContext<'_> {
         if let Some(responds) = self.runtime_responds(machine).await
             && self.active.set_runtime(machine, responds)
         {
-            let machine = machine.to_string();
+            let machine = machine.clone();
             self.recorder
                 .record(EventKind::Runtime { machine, responds });
         }
@@ -254,7 +254,7 @@ impl FaultContext<'_> {
         let mut faults = self.active.faults().restored_by(on, only);
         faults.retain(|(fault, _)| !spared.contains(fault));
         if faults.is_empty() {
-            let on = MachineName::list(on);
+            let on = on.join(", ");
             let problem =
                 format!("`restore` would have no effect on {on}: no matching fault is active");
             return Err(FaultError::Refused(problem));
@@ -445,7 +445,7 @@ impl FaultContext<'_> {
         done: Confirmation,
     ) {
         let Confirmation { begun, proof } = done;
-        let machine = machine.to_string();
+        let machine = machine.clone();
         let action = Box::new(action.clone());
         self.recorder.record(EventKind::Fault {
             step: self.step,

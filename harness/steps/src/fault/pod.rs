@@ -173,7 +173,7 @@ pub(super) async fn find(
     let mut located = tools
         .list_pods(async |client| locate::pods(client, tools.fleet.cluster(), selector).await)
         .await?;
-    located.retain(|pod| pod.machine == machine.as_str());
+    located.retain(|pod| pod.machine == *machine);
     if hits_one_pod(fault) {
         // Prefer a healthy pod to one that an earlier step has already hit.
         located.sort_by_key(|pod| !pod.has_all_containers);

@@ -107,7 +107,7 @@ impl<'a> Witness<'a> {
             (Silenced::Others(others), _) => {
                 // This error explains their state better than the watchdog could.
                 self.tools.active.touch(others.iter(), true);
-                let others = MachineName::list(&others);
+                let others = others.join(", ");
                 error(
                     format!("{others} went silent when Quorate turned {machine} off"),
                     format!("check that the `power` commands and `id` refer only to {machine}"),
@@ -188,7 +188,7 @@ impl<'a> Witness<'a> {
             "no other node has renewed its Lease".to_owned()
         } else {
             let late = Vec::from_iter(late.into_iter().cloned());
-            format!("{} also renewed no Lease", MachineName::list(&late))
+            format!("{} also renewed no Lease", late.join(", "))
         };
         Err(error(
             format!(
@@ -296,7 +296,7 @@ pub(super) async fn recover(tools: &FaultTools<'_>, machine: &MachineName) -> Re
     let mut proof = report.proof.clone();
     fleet.record_state(machine, report);
     if !others.is_empty() {
-        proof += &format!("; also powered on {}", MachineName::list(&others));
+        proof += &format!("; also powered on {}", others.join(", "));
     } else if !was_off {
         return Err(FaultError::Gone(format!("{machine} was already running")));
     }

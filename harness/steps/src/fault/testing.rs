@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use quorate_model::source::Source;
-use quorate_model::{FaultAction, MachineName, Role};
+use quorate_model::{FaultAction, Role};
 use quorate_syntax::{Rendering, Scope, finish, yaml};
 
 /// Decodes a step written without its target, such as `kill` or `stop-service: { service: etcd }`.
@@ -27,7 +27,7 @@ pub fn action(step: &str) -> FaultAction {
         ("worker2", Role::Worker),
         ("balancer", Role::Balancer),
     ];
-    let machines = machines.map(|(name, role)| (MachineName(name.to_owned()), Some(role)));
+    let machines = machines.map(|(name, role)| (name.into(), Some(role)));
     let scope = Scope {
         machines: machines.into_iter().collect(),
         complete: true,

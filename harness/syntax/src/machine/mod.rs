@@ -164,7 +164,7 @@ pub fn decode(
                 .error(place, problem)
                 .fix(format!("use another name, for example `{key}-1`"));
             scope.complete = false;
-        } else if !name::check_label(name.as_str(), "a machine", place, problems) {
+        } else if !name::check_label(&name, "a machine", place, problems) {
             scope.complete = false;
         } else if scope.machines.contains_key(&name) {
             problems
@@ -197,7 +197,7 @@ fn name_of(key: &str, scope: &Scope) -> MachineName {
     if scope.is_existing_cluster {
         NodeName(key).hyphenated()
     } else {
-        MachineName(key.to_owned())
+        key.into()
     }
 }
 

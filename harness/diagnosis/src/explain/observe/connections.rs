@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_model::event::Pod;
 use quorate_model::history::History;
 use quorate_model::snapshot::{UnansweredConnection, host_and_port};
-use quorate_model::{Moment, Owner};
+use quorate_model::{MachineName, Moment, Owner};
 
 use crate::explain::change::{Change, What};
 use crate::explain::liveness::{dead_periods, holder_of, node_of};
@@ -24,7 +24,9 @@ const MIN_ATTEMPTS: usize = 8;
 const FIRST_CLIENT_PORT: u16 = 32768;
 
 /// Returns the connections that did not also go unanswered before the first fault.
-fn new_calls(history: &History) -> impl Iterator<Item = &(Moment, String, UnansweredConnection)> {
+fn new_calls(
+    history: &History,
+) -> impl Iterator<Item = &(Moment, MachineName, UnansweredConnection)> {
     history.evidence.calls.iter().filter(|(_, machine, call)| {
         let before = history.first_snapshot.machines.get(machine);
         let mut earlier = before.iter().flat_map(|machine| &machine.calls);
@@ -69,7 +71,7 @@ pub(super) fn unanswered<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
 /// The working pods that keep leaving connections unanswered, which no fault explains.
 pub(super) fn unreached<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
     let history = scene.history;
-    let mut seen: BTreeMap<(&str, &str), (&Pod, Moment, usize)> = BTreeMap::new();
+    let mut seen: BTreeMap<(&str, &MachineName), (&Pod, Moment, usize)> = BTreeMap::new();
     for (at, machine, call) in new_calls(history) {
         let address = call.server.as_deref().unwrap_or(host_and_port(&call.to).0);
         let Some(pod) = holder_of(history, address, *at) else {
@@ -86,8 +88,7 @@ pub(super) fn unreached<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
         let mut recent = reports.filter(|(when, _)| *when > since).map(|(_, it)| it);
         let works = |it: &Pod| it.ready && it.is_live() && it.started == pod.started;
         let is_hit = history.injected_faults().any(|fault| {
-            [machine.as_str(), node_of(pod)].contains(&fault.machine.as_str())
-                && since < fault.period().end
+            [machine, node_of(pod)].contains(&&fault.machine) && since < fault.period().end
         });
         if history.pods.at(&pod.pod, since).is_some_and(works) && recent.all(works) && !is_hit {
             let entry = seen.entry((&pod.pod, machine)).or_insert((pod, *at, 0));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_model::event::{Etcd, Silence};
 use quorate_model::history::{History, Outage, between};
 use quorate_model::snapshot::host_and_port;
-use quorate_model::{ClientId, Moment, Service};
+use quorate_model::{ClientId, MachineName, Moment, Service};
 
 use crate::explain::change::{Change, What};
 use crate::explain::entrance::machine_at;
@@ -70,7 +70,7 @@ pub(super) fn etcd<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
     let history = scene.history;
     let members = history.etcd.statuses();
     let etcd = || Thing::Component(Component::Etcd);
-    let instance = |machine: &str| Thing::instance(Component::Etcd, machine);
+    let instance = |machine: &MachineName| Thing::instance(Component::Etcd, machine);
     let mut changes = lost_quorums(scene);
     // A member keeps reporting a dead leader until the election timeout expires.
     let has_leader = |member: &Etcd| {
@@ -83,7 +83,7 @@ pub(super) fn etcd<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
         changes.push(
             change
                 .found(history.now)
-                .leads(members.keys().map(|it| instance(it))),
+                .leads(members.keys().map(instance)),
         );
     }
     let alarms = BTreeSet::from_iter(members.values().flat_map(|member| &member.alarms));
@@ -121,7 +121,7 @@ fn lost_quorums<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
                 has_fault(history, machine, during.start + PROBE_DELAY)
                     || is_silent && during.end == Moment::NEVER
             });
-        stopped.extend(own.map(|during| (machine.as_str(), during)));
+        stopped.extend(own.map(|during| (machine, during)));
     }
     let etcd = Thing::Component(Component::Etcd);
     let size = history.etcd.size().unwrap_or(history.etcd.statuses().len());
@@ -189,7 +189,7 @@ pub(super) fn balancer<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
                 && (status.starts_with("UP") || status == "no check")
             {
                 let server = Thing::instance(Component::ApiServer, master);
-                let master = master.to_owned();
+                let master = master.clone();
                 let thing = Thing::instance(Component::LoadBalancer, name);
                 let change = Change::new(
                     thing,
@@ -205,7 +205,7 @@ pub(super) fn balancer<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
 
 /// Whether Quorate's API requests pass through the machine. A load balancer on a node may serve only
 /// local clients.
-fn is_on_api_path(scene: &Scene<'_>, name: &str) -> bool {
+fn is_on_api_path(scene: &Scene<'_>, name: &MachineName) -> bool {
     let Scene {
         history, snapshot, ..
     } = scene;
@@ -232,11 +232,11 @@ pub(super) fn reused_connections<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
             && (route.machine().is_some() || !is_built_in)
         {
             let stalls = Outage::among(requests, Moment::START, Moment::NEVER).into_iter();
-            let avoidable = stalls.filter(|stall| was_avoidable(history, master.as_str(), stall));
+            let avoidable = stalls.filter(|stall| was_avoidable(history, master, stall));
             changes.extend(avoidable.map(|stall| {
-                let thing = Thing::Connection(master.to_string());
+                let thing = Thing::Connection(master.clone());
                 Change::new(thing, What::Stalls, stall.start..stall.end)
-                    .leads([Thing::Machine(master.to_string())])
+                    .leads([Thing::Machine(master.clone())])
             }));
         }
     }
@@ -245,7 +245,7 @@ pub(super) fn reused_connections<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
 
 /// Whether closing the connection would have helped: the master had a fault that the load balancer
 /// can detect, and other masters were answering.
-fn was_avoidable(history: &History, master: &str, stall: &Outage) -> bool {
+fn was_avoidable(history: &History, master: &MachineName, stall: &Outage) -> bool {
     // Leave a margin, because all clients recover at about the same time after a full outage.
     let late = stall.end - MIN_STALL / 2;
     let new = between(history.clients.api_reads(), late - MIN_STALL / 2, late);

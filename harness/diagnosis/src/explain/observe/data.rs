@@ -98,7 +98,7 @@ fn loss<'a>(scene: &Scene<'a>, owner: &Owner) -> Option<Change<'a>> {
         (_, Some(new), Some(losses))
             if new.started != old.started
                 && losses.last < losses.fault.confirmed + MARGIN
-                && losses.fault.machine == node_of(old) =>
+                && losses.fault.machine == *node_of(old) =>
         {
             let has_volume = settings.has_persistent_volume?;
             DataLoss::Restarted { has_volume }
@@ -111,7 +111,7 @@ fn loss<'a>(scene: &Scene<'a>, owner: &Owner) -> Option<Change<'a>> {
         began..Moment::NEVER,
     );
     Some(change.leads([
-        Thing::Machine(node_of(old).to_owned()),
+        Thing::Machine(node_of(old).clone()),
         Thing::Pod(old.pod.clone()),
     ]))
 }

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use quorate_model::Moment;
 use quorate_model::history::FaultRecord;
+use quorate_model::{MachineName, Moment};
 
 use crate::explain::change::{Change, What};
 use crate::explain::liveness::lost;
@@ -20,7 +20,7 @@ pub(super) fn triggered<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
         {
             continue;
         }
-        let mut add = |machines: &[String], during: Range<Moment>| {
+        let mut add = |machines: &[MachineName], during: Range<Moment>| {
             let is_now = prediction.trigger == Trigger::Now;
             let faults = machines.iter().filter(|_| !is_now).cloned();
             let what = What::Foreseen(Box::new(prediction.clone()), machines.to_vec());
@@ -76,7 +76,7 @@ fn period(
 }
 
 /// Returns what breaks if the trigger occurs on `machines`.
-fn things(prediction: &Prediction, machines: &[String]) -> Vec<Thing> {
+fn things(prediction: &Prediction, machines: &[MachineName]) -> Vec<Thing> {
     let Subject::Component { component, on } = &prediction.subject else {
         return Vec::new();
     };

@@ -13,7 +13,7 @@ use super::probes::was_stopped;
 use crate::explain::change::{Change, Hindrance, Reason, What};
 use crate::explain::liveness::{is_lost, is_not_ready, node_of, settings};
 use crate::explain::scene::Scene;
-use crate::graph::{Component, Thing};
+use crate::graph::{Component, NO_MACHINE, Thing};
 
 /// A pod that has been starting for this long is stuck, even if nothing has failed.
 const SLOW_START: Duration = Duration::from_secs(45);
@@ -44,7 +44,7 @@ pub(super) fn of_workloads<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
             Reason::Ignored(component) => Some(Thing::Component(component)),
             _ => None,
         };
-        let node = Thing::Machine(hindrance.node.to_owned());
+        let node = Thing::Machine(hindrance.node.clone());
         during.start = scene.first_step();
         let change = Change::new(
             Thing::Workload(owner.clone()),
@@ -75,7 +75,7 @@ pub(super) fn of_drain<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
             || settings(history, &pod.owner).is_some_and(|it| !it.budgets.is_empty());
         pod.owner.kind.has_replicas()
             && pod.is_live()
-            && node_of(pod) == drain.machine
+            && *node_of(pod) == drain.machine
             && has_budget
     });
     let changes = remaining.map(|pod| {
@@ -117,7 +117,7 @@ pub(in crate::explain) fn during_outage<'a>(
     {
         return Some(Hindrance {
             pod: "",
-            node: "",
+            node: &NO_MACHINE,
             reason,
         });
     }
@@ -203,7 +203,7 @@ fn crash<'a>(history: &'a History, pod: &Pod) -> Option<Reason<'a>> {
     }
     let mut crashes = history.evidence.crashes.iter().map(|found| &found.crash);
     let name = Some(pod.pod.short());
-    let own = crashes.rfind(|it| it.pod.as_deref() == name && it.machine == node_of(pod));
+    let own = crashes.rfind(|it| it.pod.as_deref() == name && it.machine == *node_of(pod));
     own.map(Reason::Crashes)
 }
 

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use ipnet::Ipv4Net;
-use quorate_model::Moment;
 use quorate_model::snapshot::{MachineSnapshot, host_and_port};
+use quorate_model::{MachineName, Moment};
 
 use crate::explain::change::{Change, What};
 use crate::explain::entrance::machine_at;
@@ -19,20 +19,27 @@ use crate::predict::component;
 const PORTS: [u16; 3] = [2379, 2380, 6443];
 
 /// Returns the inspected machines that had no active fault.
-fn survivors<'a>(scene: &Scene<'a>) -> impl Iterator<Item = (&'a String, &'a MachineSnapshot)> {
+fn survivors<'a>(
+    scene: &Scene<'a>,
+) -> impl Iterator<Item = (&'a MachineName, &'a MachineSnapshot)> {
     let history = scene.history;
     let machines = history.latest_snapshot.machines.iter();
     machines.filter(|(name, _)| !has_fault(history, name, history.evidence.snapshot_at))
 }
 
-fn found<'a>(scene: &Scene<'a>, component: Component, machine: &str, what: What<'a>) -> Change<'a> {
+fn found<'a>(
+    scene: &Scene<'a>,
+    component: Component,
+    machine: &MachineName,
+    what: What<'a>,
+) -> Change<'a> {
     Change::new(
         Thing::instance(component, machine),
         what,
         scene.since_fault(),
     )
     .found(scene.history.evidence.snapshot_at)
-    .leads([Thing::Machine(machine.to_owned())])
+    .leads([Thing::Machine(machine.clone())])
 }
 
 /// The components of a node or of the control plane that keep exiting.

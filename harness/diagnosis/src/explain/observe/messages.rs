@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::history::History;
-use quorate_model::{ClientId, Moment, Subject};
+use quorate_model::{ClientId, MachineName, Moment, Subject};
 
 use crate::explain::change::{Change, What};
 use crate::explain::logs::is_error;
@@ -54,7 +54,7 @@ pub(super) fn logs<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
 pub(super) fn complaint<'a>(
     history: &'a History,
     component: Component,
-    machine: Option<&str>,
+    machine: Option<&MachineName>,
 ) -> Option<&'a str> {
     let messages = history.latest_snapshot.logged_errors();
     let messages = messages.filter(|(name, _)| machine.is_none_or(|it| it == *name));

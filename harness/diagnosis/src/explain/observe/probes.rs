@@ -30,7 +30,7 @@ pub(super) fn restarts<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
                 let is_own = fault.pods.is_empty() || fault.pods.contains_key(&pod.pod);
                 let period = fault.period();
                 is_own
-                    && fault.machine == node_of(pod)
+                    && fault.machine == *node_of(pod)
                     && (period.start..period.end + WINDOW).contains(at)
             });
             if !pod.ready || next.ready || !has_restarted || is_hit {

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::Moment;
 use quorate_model::event::{Pod, Ready};
 use quorate_model::history::History;
+use quorate_model::{MachineName, Moment};
 
 use super::volumes::{has_predecessor, wait_for_volume};
 use crate::explain::disruption::Wait;
@@ -27,7 +27,7 @@ pub(in crate::explain) struct Break<'a> {
     /// The pod that recovery depends on, if any.
     pub(in crate::explain) pod: Option<&'a Pod>,
     /// The machine that recovery depends on. Empty if there is none.
-    pub(in crate::explain) machine: String,
+    pub(in crate::explain) machine: MachineName,
 }
 
 impl<'a> Break<'a> {
@@ -37,7 +37,7 @@ impl<'a> Break<'a> {
             is_total: true,
             share: 1.0,
             pod,
-            machine: pod.map_or_default(node_of).to_owned(),
+            machine: pod.and_then(|pod| pod.node.clone()).unwrap_or_default(),
         }
     }
 
@@ -65,14 +65,14 @@ pub(in crate::explain) fn of_address<'a>(
     entrance: &Entrance<'_>,
     at: Moment,
 ) -> Option<Break<'a>> {
-    let broken = |wait, machine: &str| Break {
-        machine: machine.to_owned(),
+    let broken = |wait, machine: &MachineName| Break {
+        machine: machine.clone(),
         ..Break::new(wait, None)
     };
     let mut earlier = entrance.holders.iter().filter(|(since, _)| *since <= at);
     let Some(holder) = &earlier.clone().next_back()?.1 else {
         let last = earlier.rfind(|(_, holder)| holder.is_some())?;
-        return Some(broken(Wait::AddressMove, last.1.as_deref()?));
+        return Some(broken(Wait::AddressMove, last.1.as_ref()?));
     };
     if scene.history.lost_periods(holder).overlaps(at, at) {
         return Some(broken(Wait::AddressMove, holder));
@@ -176,7 +176,7 @@ fn without_pods<'a>(
         };
         let holder = volume.filter(|(step, _)| *step == wait);
         Break {
-            machine: holder.map_or(node_of(pod), |(_, it)| it).to_owned(),
+            machine: holder.map_or(node_of(pod), |(_, it)| it).clone(),
             ..Break::new(wait, Some(pod))
         }
     });

@@ -73,12 +73,7 @@ pub(super) fn addresses<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
 
 /// Returns the hops whose pods have changed or may have been hit by a fault.
 fn touched<'a>(scene: &Scene<'a>) -> impl Iterator<Item = Hop<'a>> {
-    let hit = BTreeSet::from_iter(
-        scene
-            .history
-            .injected_faults()
-            .map(|it| it.machine.as_str()),
-    );
+    let hit = BTreeSet::from_iter(scene.history.injected_faults().map(|it| &it.machine));
     scene.hops().filter(move |hop| {
         let mut reports = hop.reports.iter().copied().flatten();
         reports.any(|(at, pod)| *at >= scene.first_step() || hit.contains(node_of(pod)))
@@ -134,8 +129,7 @@ pub(super) fn endpoints<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
             }
             for pod in pods {
                 let node = node_of(pod);
-                change =
-                    change.leads([Thing::Machine(node.to_owned()), Thing::Pod(pod.pod.clone())]);
+                change = change.leads([Thing::Machine(node.clone()), Thing::Pod(pod.pod.clone())]);
                 if broken.is_total {
                     let kubelet = Thing::instance(Component::Kubelet, node);
                     change = change.leads([kubelet, Thing::Workload(pod.owner.clone())]);
@@ -163,7 +157,7 @@ fn loss(history: &History, hop: &Hop<'_>, pods: &[&Pod], broken: &Break<'_>, at:
             let is_spared = !fault.pods.is_empty() && !fault.pods.contains_key(&pod.pod);
             let Range { start, end } = fault.period();
             let is_stopped = is_dead(history, pod, at) || is_deleted(hop, pod, at);
-            fault.machine == node_of(pod)
+            fault.machine == *node_of(pod)
                 && !is_spared
                 && is_stopped
                 && start <= at + PROPAGATION
@@ -222,10 +216,9 @@ pub(super) fn disturbances<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
     let hops = Vec::from_iter(scene.hops());
     let mut changes = Vec::new();
     for fault in history.injected_faults() {
-        let mut add = |thing: &Thing, places: Vec<&str>, all: usize, during, only_for| {
+        let mut add = |thing: &Thing, places: Vec<String>, all: usize, during, only_for| {
             if !places.is_empty() {
                 let share = places.len() as f64 / all as f64;
-                let places = Vec::from_iter(places.into_iter().map(str::to_owned));
                 let what = What::Hampered { fault, places };
                 let change = Change::new(thing.clone(), what, during).share(share);
                 let change = change.leads([Thing::Machine(fault.machine.clone())]);
@@ -236,7 +229,8 @@ pub(super) fn disturbances<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
         let is_gone = is_lost(history, &fault.machine, fault.confirmed);
         if is_gone || fault.action.disables(Service::KubeApiserver) {
             let during = fault.begun..fault.period().end.min(fault.confirmed + API_ENDPOINT_TIME);
-            let own = servers.iter().copied().filter(|it| *it == fault.machine);
+            let own = servers.iter().filter(|it| **it == &fault.machine);
+            let own = own.map(ToString::to_string);
             add(
                 &Thing::api_service(),
                 own.collect(),
@@ -248,7 +242,7 @@ pub(super) fn disturbances<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
         let sides = match fault.action.partitioned_from() {
             Some(Peers::Machines(peers)) if !is_gone => {
                 let own = BTreeSet::from([fault.machine.clone()]);
-                let peers = BTreeSet::from_iter(peers.iter().map(ToString::to_string));
+                let peers = BTreeSet::from_iter(peers.iter().cloned());
                 vec![(own.clone(), peers.clone()), (peers, own)]
             }
             _ => Vec::new(),
@@ -262,7 +256,7 @@ pub(super) fn disturbances<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
                 let cut_off = nodes.iter().copied().filter(|node| side.contains(*node));
                 add(
                     &thing,
-                    cut_off.collect(),
+                    cut_off.map(ToString::to_string).collect(),
                     nodes.len(),
                     fault.period(),
                     Some(callers.clone()),
@@ -285,7 +279,7 @@ pub(super) fn disturbances<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
                 .first()
                 .is_some_and(|pod| fault.pods.contains_key(&pod.pod))
             {
-                let names = hit.iter().map(|pod| pod.pod.as_str()).collect();
+                let names = hit.iter().map(|pod| pod.pod.to_string()).collect();
                 add(
                     scene.graph.thing(hop.id),
                     names,
@@ -325,7 +319,7 @@ pub(super) fn rollouts<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
                     .unwrap_or(&pods[0]);
                 let thing = scene.graph.thing(hop.id).clone();
                 let change = Change::new(thing, What::Rollout(wait, pod), during.clone());
-                let leads = [Thing::Commands, Thing::Machine(node_of(pod).to_owned())];
+                let leads = [Thing::Commands, Thing::Machine(node_of(pod).clone())];
                 changes.push(change.found(during.start + PROPAGATION).leads(leads));
             }
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_model::event::Pod;
 use quorate_model::history::History;
-use quorate_model::{Moment, OwnerKind};
+use quorate_model::{MachineName, Moment, OwnerKind};
 
 use crate::explain::disruption::Wait;
 use crate::explain::liveness::node_of;
@@ -29,17 +29,17 @@ pub(super) fn wait_for_volume<'a>(
     history: &'a History,
     pod: &'a Pod,
     at: Moment,
-) -> Option<(Wait, &'a str)> {
+) -> Option<(Wait, &'a MachineName)> {
     // A pod gets its address once its volumes are mounted.
     if pod.address.is_some() || pod.terminating {
         return None;
     }
-    let node = pod.node.as_deref()?;
+    let node = pod.node.as_ref()?;
     let volumes = attachments_of(history, pod)?.values();
     let waits = volumes.filter_map(|volume| {
         let (_, holders) = history.attachments.at(volume, at)?;
         if let Some(other) = holders.iter().find(|holder| *holder != node) {
-            return Some((Wait::VolumeDetach, other.as_str()));
+            return Some((Wait::VolumeDetach, other));
         }
         let earlier = history.attachments.changes(volume).iter();
         let created = history
@@ -56,7 +56,12 @@ pub(super) fn wait_for_volume<'a>(
 
 /// Whether an earlier pod of the same workload is still on `holder`. Kubernetes detaches a volume
 /// by force only after that pod is gone.
-pub(super) fn has_predecessor(history: &History, pod: &Pod, holder: &str, at: Moment) -> bool {
+pub(super) fn has_predecessor(
+    history: &History,
+    pod: &Pod,
+    holder: &MachineName,
+    at: Moment,
+) -> bool {
     let mut pods = history
         .pods
         .reports()

@@ -146,12 +146,7 @@ fn reach(scene: &Scene<'_>, failure: &Failure<'_, '_>, change: &Change<'_>, rout
             .map(node_of),
     );
     if route.caller().is_none() {
-        machines.extend(
-            failure
-                .client
-                .and_then(|it| it.machine())
-                .map(|it| it.as_str()),
-        );
+        machines.extend(failure.client.and_then(|it| it.machine()));
         machines.extend(
             failure
                 .entrance

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_model::Service;
 use quorate_model::history::FaultRecord;
 use quorate_model::text::whole_seconds;
+use quorate_model::{MachineName, Service};
 
 use super::{chain, name, subject};
 use crate::advice::{self, platform};
@@ -15,7 +15,7 @@ use crate::explain::liveness::has_fault;
 use crate::explain::logs::condense;
 use crate::explain::rank::Ranking;
 use crate::explain::scene::Scene;
-use crate::graph::{Thing, quorum};
+use crate::graph::{NO_MACHINE, Thing, quorum};
 use crate::predict::{Prediction, Rule, Trigger, grace_seconds};
 use crate::text::{describe, list};
 
@@ -26,10 +26,8 @@ pub(super) fn finding(ranking: &Ranking<'_, '_>, change: &Change<'_>) -> Finding
     let scene = ranking.scene;
     let history = scene.history;
     let machine = match (&change.thing, change.leads.first()) {
-        (Thing::Instance(_, machine), _) | (_, Some(Thing::Instance(_, machine))) => {
-            machine.as_str()
-        }
-        _ => "",
+        (Thing::Instance(_, machine), _) | (_, Some(Thing::Instance(_, machine))) => machine,
+        _ => &NO_MACHINE,
     };
     match &change.what {
         What::Foreseen(prediction, machines) => foreseen(prediction, machines),
@@ -57,7 +55,7 @@ pub(super) fn finding(ranking: &Ranking<'_, '_>, change: &Change<'_>) -> Finding
         }
         What::Stalls => stall(scene, change),
         What::AllDown(spread) => {
-            let is_restart = |(at, service, _): &&(_, Service, String)| {
+            let is_restart = |(at, service, _): &&(_, Service, MachineName)| {
                 *service == Service::KubeApiserver
                     && (spread.start - Duration::from_secs(30)..change.during.end).contains(at)
             };
@@ -96,7 +94,8 @@ pub(super) fn finding(ranking: &Ranking<'_, '_>, change: &Change<'_>) -> Finding
         }
         What::Split => {
             let mut differences = scene.snapshot.differences.iter();
-            let own = differences.find(|it| it.program == "etcd" && it.with == [[machine]]);
+            let own =
+                differences.find(|it| it.program == "etcd" && it.with == [[machine.as_str()]]);
             let size = history.etcd.statuses().len();
             Finding::new(
                 FindingKind::EtcdSplit,
@@ -180,7 +179,7 @@ pub(super) fn finding(ranking: &Ranking<'_, '_>, change: &Change<'_>) -> Finding
     }
 }
 
-fn foreseen(prediction: &Prediction, machines: &[String]) -> Finding {
+fn foreseen(prediction: &Prediction, machines: &[MachineName]) -> Finding {
     let machines = list(machines);
     let condition = match &prediction.trigger {
         Trigger::Now if machines.is_empty() => String::new(),
@@ -215,7 +214,7 @@ fn complaints<'r>(
 fn stopped_unit(
     ranking: &Ranking<'_, '_>,
     change: &Change<'_>,
-    machine: &str,
+    machine: &MachineName,
     unit: &str,
 ) -> Finding {
     let Scene {
@@ -236,7 +235,7 @@ fn stopped_unit(
     let only_here = snapshot
         .differences
         .iter()
-        .filter(|it| it.with.iter().any(|group| *group == [machine]));
+        .filter(|it| it.with.iter().any(|group| *group == [machine.as_str()]));
     let quotes = complaints(ranking, change);
     let logged = Vec::from_iter(
         quotes

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_model::event::Pod;
 use quorate_model::history::FaultRecord;
 use quorate_model::snapshot::Sign;
-use quorate_model::{Moment, PodName, ServiceName, SiteAddress};
+use quorate_model::{MachineName, Moment, PodName, ServiceName, SiteAddress};
 
 use super::{name, subject, workloads};
 use crate::advice::{self, network};
@@ -381,7 +381,12 @@ fn hampered(
     }
 }
 
-fn address(ranking: &Ranking<'_, '_>, wait: Wait, machine: &str, at: Moment) -> Option<Finding> {
+fn address(
+    ranking: &Ranking<'_, '_>,
+    wait: Wait,
+    machine: &MachineName,
+    at: Moment,
+) -> Option<Finding> {
     let scene = ranking.scene;
     let entrance = ranking
         .failure
@@ -415,7 +420,7 @@ fn address(ranking: &Ranking<'_, '_>, wait: Wait, machine: &str, at: Moment) -> 
         )));
     }
     let mut later = entrance.holders.iter().filter(|(since, _)| *since > at);
-    let has_moved = later.any(|(_, holder)| holder.as_deref().is_some_and(|it| it != machine));
+    let has_moved = later.any(|(_, holder)| holder.as_ref().is_some_and(|it| it != machine));
     let (cause, fix) = if entrance.has_fixed_node() {
         (
             format!("{site} is requested at the address of {machine}, which failed"),

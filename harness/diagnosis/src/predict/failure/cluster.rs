@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_model::snapshot::{Budget, PodSnapshot, Resources, Sign, ZONE_LABEL};
-use quorate_model::{Owner, OwnerKind, Site, SiteAddress};
+use quorate_model::{MachineName, Owner, OwnerKind, Site, SiteAddress};
 
 use super::Failure;
 use super::index::Index;
@@ -28,7 +28,7 @@ pub(super) fn predict(index: &Index<'_>, losses: &[Loss<'_>], forecast: &mut For
         // An indispensable machine already has a finding.
         if !nodes
             .iter()
-            .any(|node| node.stopped.is_some() && zone.contains(&node.domain.name))
+            .any(|node| node.stopped.is_some() && node.domain.nodes.is_subset(&zone.domain.nodes))
         {
             findings.extend(control_plane_in_zone(zone));
         }
@@ -66,7 +66,7 @@ pub(super) fn predict(index: &Index<'_>, losses: &[Loss<'_>], forecast: &mut For
 
 /// Reports the sites whose address belongs to a lost machine that is not a node.
 pub(super) fn lost_address(loss: &Loss<'_>) -> Option<Prediction> {
-    let machine = &loss.domain.name;
+    let machine = loss.domain.nodes.first()?;
     let address = loss.index.snapshot.addresses.get(machine)?;
     let own = SiteAddress::External(address.clone());
     let stopped = loss.stopped_by.values().flatten();
@@ -191,12 +191,12 @@ fn is_of_resources(shortage: &Shortage<'_>) -> bool {
 }
 
 /// Describes how much of their scarcest resource `machines` have given to pods.
-fn usage(index: &Index<'_>, machines: &[&String]) -> Option<String> {
+fn usage(index: &Index<'_>, machines: &[&MachineName]) -> Option<String> {
     let nodes = index.snapshot.nodes.iter();
     let amounts = nodes
         .filter(|it| machines.contains(&&it.name))
         .filter_map(|node| {
-            let pods = index.on_node.get(node.name.as_str())?.iter();
+            let pods = index.on_node.get(&node.name)?.iter();
             Some((pods.map(|pod| pod.requests).sum(), node.allocatable?))
         });
     let amounts: Vec<(Resources, Resources)> = amounts.collect();
@@ -249,7 +249,7 @@ fn failed_requests(index: &Index<'_>, failures: &[Failure]) -> Option<Prediction
                 && let Some(&(target, site)) = sites.get(&impact.target)
             {
                 affected.insert(target, site);
-                machines.insert(&failure.domain.name);
+                machines.extend(&failure.domain.nodes);
                 percent = percent.max(impact.failing_percent);
                 seconds = seconds.max(duration);
             }

@@ -148,7 +148,7 @@ fn evictions_stop_when_most_of_a_small_zone_is_lost() {
     for (size, seconds) in [(3, Some(355)), (7, None)] {
         let mut snapshot = with_site(&MASTERS, &["rack0", "rack1"]);
         snapshot.nodes.extend((0..size).map(|number| NodeSnapshot {
-            name: format!("rack{number}"),
+            name: format!("rack{number}").into(),
             ready: true,
             topology: [("rack".to_owned(), "a".to_owned())].into(),
             ..NodeSnapshot::default()
@@ -302,7 +302,7 @@ proptest! {
             let in_matrix: BTreeSet<_> = impacts.map(|impact| &impact.target).collect();
             let critical = forecast.findings.iter().filter(|finding| {
                 (finding.severity, &finding.trigger) == (Severity::Critical, &Trigger::Fails)
-                    && finding.machines.contains(&failure.domain.name)
+                    && finding.machines.contains(&failure.domain.name.as_str().into())
             });
             prop_assert_eq!(in_matrix, critical.flat_map(|finding| &finding.targets).map(AsRef::as_ref).collect());
         }
@@ -321,7 +321,7 @@ proptest! {
             // Declared calls are evaluated one by one, and the others cycle by cycle.
             prop_assert_eq!(down(failure), down(certain));
             let outages = forecast.findings.iter().filter(|finding| {
-                finding.rule != Rule::SlowFailover && finding.machines.contains(&failure.domain.name)
+                finding.rule != Rule::SlowFailover && finding.machines.contains(&failure.domain.name.as_str().into())
             });
             let in_findings: BTreeSet<_> = outages.flat_map(|it| &it.targets).map(|it| ImpactTarget::clone(it)).collect();
             prop_assert_eq!(in_findings, down(failure).into_iter().map(|(target, _)| target).collect());
@@ -333,7 +333,7 @@ proptest! {
         let index = Index::new(&snapshot);
         for dependent in &index.dependents {
             let harm = (0..=order.len()).map(|count| {
-                let lost = order[..count].iter().filter_map(|node| index.graph.id(&Thing::Machine((*node).to_owned())));
+                let lost = order[..count].iter().filter_map(|node| index.graph.id(&Thing::Machine((*node).into())));
                 let outcome = index.graph.evaluate(lost, &BTreeSet::new());
                 outcome.state(dependent.id).map(|state| (state.effect, (state.share * 1e6).round() as u64))
             });

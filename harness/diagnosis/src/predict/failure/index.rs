@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use quorate_model::snapshot::{Dependency, PodSnapshot, Resources, ServiceSnapshot, Snapshot};
-use quorate_model::{EntryKind, Owner, OwnerKind, ServiceName, Site, SiteAddress};
+use quorate_model::{EntryKind, MachineName, Owner, OwnerKind, ServiceName, Site, SiteAddress};
 
 use crate::graph::role::Roles;
 use crate::graph::{Certainty, Graph, Id, Need, State, Thing};
@@ -67,7 +67,7 @@ pub(super) struct Index<'a> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) grace_seconds: u64,
     pub(super) workloads: BTreeMap<&'a Owner, Workload<'a>>,
-    pub(super) on_node: BTreeMap<&'a str, Pods<'a>>,
+    pub(super) on_node: BTreeMap<&'a MachineName, Pods<'a>>,
     pub(super) services: BTreeMap<&'a str, &'a ServiceSnapshot>,
     /// The ready pods of each Service.
     pub(super) endpoints: BTreeMap<&'a str, Pods<'a>>,
@@ -85,7 +85,7 @@ pub(super) struct Index<'a> {
 
 /// The resources that a pod could get on a node.
 pub(super) struct Room<'a> {
-    pub(super) node: &'a str,
+    pub(super) node: &'a MachineName,
     pub(super) free: Resources,
     /// Includes the requests of all pods with a lower priority.
     pub(super) with_preemption: Resources,
@@ -239,8 +239,8 @@ impl<'a> Index<'a> {
             else {
                 continue;
             };
-            let left = |node: &'a String| {
-                let pods = self.on_node.get(node.as_str()).into_iter().flatten();
+            let left = |node: &'a MachineName| {
+                let pods = self.on_node.get(node).into_iter().flatten();
                 let used = pods.clone().map(|other| other.requests).sum();
                 let staying = pods.filter(|other| other.priority >= pod.priority);
                 let kept = staying.map(|other| other.requests).sum();
@@ -268,8 +268,8 @@ impl<'a> Index<'a> {
 }
 
 /// Returns the machine outside the cluster, such as a load balancer, whose own address a site has.
-fn entrance<'a>(snapshot: &'a Snapshot, site: &Site) -> Option<&'a String> {
-    let is_node = |name: &String| snapshot.nodes.iter().any(|node| node.name == *name);
+fn entrance<'a>(snapshot: &'a Snapshot, site: &Site) -> Option<&'a MachineName> {
+    let is_node = |name: &MachineName| snapshot.nodes.iter().any(|node| node.name == *name);
     let mut machines = snapshot.addresses.iter().filter(|(name, _)| !is_node(name));
     let (name, _) = machines.find(|(_, address)| {
         // The site has its controller's address, which can differ from that in the route's status.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::snapshot::{FailureDomain, PodSnapshot, Resources};
-use quorate_model::{Owner, ServiceName};
+use quorate_model::{MachineName, Owner, ServiceName};
 
 use super::index::{Dependent, Index, Pods};
 use crate::graph::{Certainty, Id, Outcome, State, Thing};
@@ -25,7 +25,7 @@ pub(super) struct Loss<'a> {
     /// The name and Service of each webhook for pods that stays down.
     pub(super) stuck_webhooks: Vec<(&'a String, &'a ServiceName, Id)>,
     /// The lost nodes from which Kubernetes evicts no pods.
-    pub(super) evictions_stopped: BTreeSet<&'a str>,
+    pub(super) evictions_stopped: BTreeSet<&'a MachineName>,
     /// The ready pods that are lost, by workload.
     pub(super) by_owner: BTreeMap<&'a Owner, Pods<'a>>,
 
@@ -50,7 +50,7 @@ pub(super) enum Shortage<'a> {
 
 impl<'a> Loss<'a> {
     pub(super) fn new(index: &'a Index<'a>, domain: &'a FailureDomain) -> Self {
-        let nodes = || domain.nodes.iter().map(String::as_str);
+        let nodes = || domain.nodes.iter();
         let mut loss = Self {
             index,
             domain,
@@ -72,9 +72,7 @@ impl<'a> Loss<'a> {
         loss.apply_simulation();
         let evicted = loss.preempted.iter().copied();
         lost.extend(evicted.filter(|pod| loss.pending.contains_key(pod.name.as_str())));
-        let mut dead: Vec<Thing> = nodes()
-            .map(|node| Thing::Machine(node.to_owned()))
-            .collect();
+        let mut dead: Vec<Thing> = nodes().cloned().map(Thing::Machine).collect();
         for pod in lost.into_iter().filter(|pod| pod.ready) {
             dead.push(Thing::Pod(pod.name.clone()));
             if let Some(owner) = &pod.owner {
@@ -193,7 +191,7 @@ impl<'a> Loss<'a> {
         }
     }
 
-    pub(super) fn contains(&self, node: &str) -> bool {
+    pub(super) fn contains(&self, node: &MachineName) -> bool {
         self.domain.nodes.contains(node)
     }
 

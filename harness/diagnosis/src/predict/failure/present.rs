@@ -17,8 +17,7 @@ pub(super) fn problems(index: &Index<'_>) -> Vec<Prediction> {
     let mut findings = Vec::from_iter(never_evicted(index));
     for workload in index.workloads.values() {
         let name = application(workload.owner);
-        let nodes =
-            BTreeSet::from_iter(workload.ready.iter().filter_map(|pod| pod.node.as_deref()));
+        let nodes = BTreeSet::from_iter(workload.ready.iter().filter_map(|pod| pod.node.as_ref()));
         let warning = |rule: Rule, concern: Concern, summary: String| {
             Prediction::new(Severity::Warning, rule, workload.subject(None), summary)
                 .when(Trigger::Fails, nodes.iter().copied())

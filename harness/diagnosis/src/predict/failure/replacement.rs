@@ -1,7 +1,7 @@
 //! Decides whether and when Kubernetes replaces a lost pod.
 
-use quorate_model::OwnerKind;
 use quorate_model::snapshot::{NodeConstraint, PodObstacle, PodSnapshot, ZONE_LABEL};
+use quorate_model::{MachineName, OwnerKind};
 
 use super::loss::{Loss, Shortage};
 use crate::advice;
@@ -72,12 +72,12 @@ impl<'a> Loss<'a> {
 
     /// Whether so much of the node's zone is unready that Kubernetes suspects a network problem.
     /// It still evicts from a zone that is lost completely, and slowly from a large one.
-    pub(super) fn stops_evictions(&self, node: &str) -> bool {
+    pub(super) fn stops_evictions(&self, node: &MachineName) -> bool {
         let nodes = &self.index.snapshot.nodes;
 
         let zone = nodes
             .iter()
-            .find(|other| other.name == node)
+            .find(|other| other.name == *node)
             .and_then(|node| node.topology.get(ZONE_LABEL));
         let members = nodes
             .iter()
@@ -172,7 +172,7 @@ impl<'a> Loss<'a> {
         if pod.is_recreated()
             && pod
                 .node
-                .as_deref()
+                .as_ref()
                 .is_some_and(|node| self.evictions_stopped.contains(node))
         {
             blockers.push(Blocker::new(

@@ -65,7 +65,7 @@ pub(super) fn site_impact(
 
 /// Lets the pods of `WEB` run only on `nodes`.
 fn restrict(snapshot: &mut Snapshot, nodes: &[&str]) {
-    let names = nodes.iter().map(ToString::to_string).collect();
+    let names = nodes.iter().map(|&node| node.into()).collect();
     snapshot.node_sets.insert("set".to_owned(), names);
     for pod in &mut snapshot.pods[2..] {
         pod.eligible_nodes = Some("set".to_owned());
@@ -207,7 +207,7 @@ fn node_port_is_critical_only_with_replicas() {
 #[test]
 fn dns_and_webhooks_for_pods_are_critical() {
     let mut snapshot = healthy();
-    snapshot.pods[1].node = Some("worker1".to_owned());
+    snapshot.pods[1].node = Some("worker1".into());
     assert_findings(&snapshot, &["Critical NotSpread Dns Fails worker1 355"]);
 
     let mut snapshot = with_web(&["worker1"]);
@@ -465,10 +465,8 @@ fn drain_is_blocked_if_evicted_pods_have_no_other_node() {
 fn machine_outside_the_cluster_takes_down_only_the_sites_at_its_address() {
     let mut snapshot = with_site(&["worker1", "worker2"], &["worker1", "worker2"]);
     for (name, address) in [("balancer", "192.0.2.240"), ("etcd1", "192.0.2.241")] {
-        snapshot.machines.entry(name.to_owned()).or_default();
-        snapshot
-            .addresses
-            .insert(name.to_owned(), address.to_owned());
+        snapshot.machines.entry(name.into()).or_default();
+        snapshot.addresses.insert(name.into(), address.to_owned());
     }
     assert_eq!(site_impact(&snapshot, "balancer"), Some((Down, 100, None)));
     assert_eq!(site_impact(&snapshot, "etcd1"), None);

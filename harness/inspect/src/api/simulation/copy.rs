@@ -51,8 +51,8 @@ impl<'a> ClusterCopy<'a> {
         let owners = BTreeSet::from_iter(owners.filter(|owner| owner.kind.has_replicas()));
         let names = (0..).map(|number| format!("controller{number}"));
         let running = (0..objects.pods.len()).filter(|&index| {
-            let pod = &objects.pods[index].summary;
-            pod.node.is_some() && !pod.terminating
+            let pod = &objects.pods[index];
+            pod.node.is_some() && !pod.summary.terminating
         });
         let copy = Self {
             client,
@@ -78,7 +78,7 @@ impl<'a> ClusterCopy<'a> {
     /// Creates a pod on the node on which it runs in the real cluster.
     pub(super) async fn create_pod(&self, index: usize) -> kube::Result<()> {
         let record = &self.objects.pods[index];
-        let pod = self.pod(index, &pod_name(index), record.summary.node.as_deref());
+        let pod = self.pod(index, &pod_name(index), record.node.as_deref());
         self.post::<Pod>(Some(&record.namespace), &pod).await
     }
 

@@ -3,15 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::{EntryPoint, Site};
+use crate::MachineName;
 use crate::snapshot::{PodSnapshot, Snapshot};
 
 /// The pods that use `hostPort` or `hostNetwork` at the addresses in the status of routes.
 #[derive(Debug)]
 pub struct NodeListeners<'a> {
     addresses: BTreeMap<&'a EntryPoint, &'a [String]>,
-    nodes: HashMap<&'a String, &'a String>,
+    nodes: HashMap<&'a String, &'a MachineName>,
     /// The ready pods with host ports, by node.
-    pods: HashMap<&'a String, Vec<&'a PodSnapshot>>,
+    pods: HashMap<&'a MachineName, Vec<&'a PodSnapshot>>,
 }
 
 impl Snapshot {

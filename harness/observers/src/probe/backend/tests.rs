@@ -46,7 +46,7 @@ async fn serve(weight: u32) -> Server {
 
 fn nodes(names: &[&str]) -> Vec<Machine> {
     let node = |name: &&str| Machine {
-        name: MachineName((*name).to_owned()),
+        name: (*name).into(),
         node: None,
         hostname: None,
         role: Role::Worker,

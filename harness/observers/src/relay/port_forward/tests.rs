@@ -70,7 +70,7 @@ impl Fixture {
         let kubeconfig = Kubeconfig::from_yaml(&kubeconfig.to_string()).unwrap();
         access.use_kubeconfig(kubeconfig, url).unwrap();
         let worker = Machine {
-            name: MachineName("w1".to_owned()),
+            name: "w1".into(),
             node: None,
             hostname: None,
             role: Role::Worker,
@@ -145,7 +145,7 @@ async fn unreachable_kubelet_is_an_outage_only_if_its_machine_is_off() {
     fixture.fail("db.shop.svc").await;
     assert!(fixture.health.problem_since(start).is_some());
 
-    let off = BTreeSet::from([MachineName("w1".to_owned())]);
+    let off = BTreeSet::from(["w1".into()]);
     fixture.switched_off.send_replace(off);
     let (error, is_blamed) = fixture.fail("db.shop.svc").await;
     assert!(!is_blamed, "{error}");

@@ -62,7 +62,7 @@ impl Host {
 
     /// Sets the state of one of the run's machines, which is created if necessary.
     fn machine(&self, name: &str, state: &str) -> MachineName {
-        let machine = MachineName(name.to_owned());
+        let machine = MachineName::from(name);
         let vm = self.site.name(&machine);
         self.write(&vm, "state", state);
         let id = format!("vagrant/.vagrant/machines/{name}/virtualbox/id");
@@ -203,7 +203,7 @@ async fn hang_needs_evidence_that_no_fault_explains() {
     let cluster = quorate_engine::scenario::load_topology(None, &options).unwrap();
     let machine: &Machine = cluster.masters().next().unwrap();
     let hang = async |state, disturbance, seconds| {
-        host.machine(machine.name.as_str(), state);
+        host.machine(&machine.name, state);
         let limit = Duration::from_secs(seconds);
         host.machines()
             .hang(machine, None, disturbance, limit)

@@ -43,7 +43,7 @@ fn log(faults: &[(f64, FaultAction, &str)]) -> LogBuilder {
 /// A container on master2 that ran from 80 s to 82 s, after three restarts.
 fn crash(name: &str) -> Crash {
     Crash {
-        machine: "master2".to_owned(),
+        machine: "master2".into(),
         name: name.to_owned(),
         pod: None,
         started: Some(wall(80.0)),

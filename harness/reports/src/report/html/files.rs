@@ -1,5 +1,6 @@
 //! Lists the artifacts that the HTML report links to.
 
+use quorate_model::MachineName;
 use quorate_model::event::{Event, EventKind, FileRole};
 use serde::Serialize;
 
@@ -8,7 +9,7 @@ use serde::Serialize;
 pub(super) struct File {
     path: String,
     role: FileRole,
-    machine: Option<String>,
+    machine: Option<MachineName>,
 }
 
 /// Returns the files recorded in the event log, with configuration files last.

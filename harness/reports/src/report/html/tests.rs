@@ -158,7 +158,7 @@ fn event_text_is_escaped() {
     log.add(
         1.0,
         EventKind::Machine {
-            machine: evil(),
+            machine: EVIL.into(),
             state: State::Running,
             proof: evil(),
             since: None,

@@ -11,7 +11,7 @@ use quorate_diagnosis::RequestPath;
 use quorate_model::event::{Event, EventKind, Pod, Ready, Silence};
 use quorate_model::history::{History, Holders, Outage, Periods, between, idle, longest_break};
 use quorate_model::text::time;
-use quorate_model::{ClientId, Effect, Moment, Owner, SiteAddress, State};
+use quorate_model::{ClientId, Effect, MachineName, Moment, Owner, SiteAddress, State};
 use serde::Serialize;
 
 use crate::report::Summary;
@@ -50,7 +50,7 @@ pub(super) struct Row {
 /// The rows of one machine.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct Lane {
-    pub(super) name: String,
+    pub(super) name: MachineName,
     pub(super) rows: Vec<Row>,
 }
 
@@ -192,7 +192,7 @@ fn volume_rows(history: &History, axis: &Range<Moment>) -> Vec<Row> {
     let rows = claims.into_iter().filter_map(|(volume, claim)| {
         let changes = history.attachments.changes(volume);
         let states = changes.iter().map(|(since, nodes)| {
-            let holders = Vec::from_iter(nodes.iter().map(String::as_str)).join(" and ");
+            let holders = Vec::from_iter(nodes.iter().cloned()).join(" and ");
             let state = match nodes.len() {
                 0 => bar(
                     "down",
@@ -531,7 +531,7 @@ impl Row {
 
 /// Returns the current state of a machine and its components as `(row class, row name, bar)`. The
 /// caller sets the bars' times.
-fn states(history: &History, machine: &str) -> Vec<(&'static str, String, Bar)> {
+fn states(history: &History, machine: &MachineName) -> Vec<(&'static str, String, Bar)> {
     let mut states = Vec::new();
     let mut add = |class, name: &str, bar: Option<Bar>| {
         states.extend(bar.map(|bar| (class, name.to_owned(), bar)));
@@ -565,7 +565,7 @@ fn states(history: &History, machine: &str) -> Vec<(&'static str, String, Bar)> 
 
 /// Marks a healthy status as outdated if the machine is not running. The API server keeps serving
 /// the last status that it received.
-fn as_reported(reported: Bar, history: &History, machine: &str) -> Bar {
+fn as_reported(reported: Bar, history: &History, machine: &MachineName) -> Bar {
     match history.power_states.get(machine) {
         Some(state) if *state != State::Running && reported.class.starts_with("up") => {
             let Bar { label, title, .. } = reported;
@@ -576,7 +576,7 @@ fn as_reported(reported: Bar, history: &History, machine: &str) -> Bar {
     }
 }
 
-fn machine_bar(history: &History, machine: &str) -> Option<Bar> {
+fn machine_bar(history: &History, machine: &MachineName) -> Option<Bar> {
     let network_state = history
         .active_faults(machine)
         .flat_map(|fault| &fault.action.effects)
@@ -595,7 +595,7 @@ fn machine_bar(history: &History, machine: &str) -> Option<Bar> {
     Some(bar(class, label, format!("machine {machine} is {label}")))
 }
 
-fn node_bar(history: &History, machine: &str) -> Option<Bar> {
+fn node_bar(history: &History, machine: &MachineName) -> Option<Bar> {
     let node = history.nodes.get(machine)?;
     let (class, label) = match node.ready {
         Ready::Absent => return None,
@@ -606,7 +606,7 @@ fn node_bar(history: &History, machine: &str) -> Option<Bar> {
     Some(bar(class, label, title))
 }
 
-fn etcd_bar(history: &History, machine: &str) -> Option<Bar> {
+fn etcd_bar(history: &History, machine: &MachineName) -> Option<Bar> {
     let etcd = history.etcd.statuses().get(machine)?;
     let leads = etcd.member.is_some() && etcd.member == etcd.leader;
     let (class, label) = if etcd.healthy && leads {
@@ -622,7 +622,7 @@ fn etcd_bar(history: &History, machine: &str) -> Option<Bar> {
     Some(bar(class, label, with_error(title, etcd.error.as_deref())))
 }
 
-fn api_server_bar(history: &History, machine: &str) -> Option<Bar> {
+fn api_server_bar(history: &History, machine: &MachineName) -> Option<Bar> {
     let server = history.api_server_readiness.get(machine)?;
     let (class, label) = if server.ready {
         ("up", "ready")
@@ -644,7 +644,7 @@ fn with_error(title: String, error: Option<&str>) -> String {
     }
 }
 
-fn address_bar(history: &History, machine: &str) -> Option<Bar> {
+fn address_bar(history: &History, machine: &MachineName) -> Option<Bar> {
     let is_held =
         **history.holds_virtual_ip.get(machine)? && history.halted_state(machine).is_none();
     let title = format!("{machine} holds the virtual IP");
@@ -653,13 +653,13 @@ fn address_bar(history: &History, machine: &str) -> Option<Bar> {
 
 /// Returns one pod per owner, preferring a ready one. A terminating pod and its replacement briefly
 /// coexist.
-fn pods_by_owner<'a>(history: &'a History, machine: &str) -> BTreeMap<&'a Owner, &'a Pod> {
+fn pods_by_owner<'a>(history: &'a History, machine: &MachineName) -> BTreeMap<&'a Owner, &'a Pod> {
     let mut pods = BTreeMap::new();
     for pod in history.pods.current().values() {
         // Omit infrastructure pods, whose rows would crowd out the applications.
         let is_infrastructure =
             ["quorate-observer", "kube-proxy"].contains(&pod.owner.name.as_str());
-        if pod.node.as_deref() != Some(machine) || is_infrastructure {
+        if pod.node.as_ref() != Some(machine) || is_infrastructure {
             continue;
         }
         let best = pods.entry(&pod.owner).or_insert(pod);
@@ -670,7 +670,7 @@ fn pods_by_owner<'a>(history: &'a History, machine: &str) -> BTreeMap<&'a Owner,
     pods
 }
 
-fn pod_bar(pod: &Pod, machine: &str) -> Bar {
+fn pod_bar(pod: &Pod, machine: &MachineName) -> Bar {
     let (class, label) = match pod.phase.as_str() {
         _ if pod.terminating => ("down", "terminating"),
         _ if pod.ready => ("up", "ready"),
@@ -782,7 +782,7 @@ mod tests {
             for (at, machine) in [(2.0, Some("m1")), (7.0, Some("m2")), (9.0, None)] {
                 let component = "kube-scheduler".to_owned();
                 let holder = machine.unwrap_or_default().to_owned();
-                let machine = machine.map(str::to_owned);
+                let machine = machine.map(Into::into);
                 log.add(
                     at,
                     EventKind::ComponentLease {
@@ -876,7 +876,7 @@ mod tests {
             let owner = "sh-cgi".into();
             let pod = pod.to_owned();
             let phase = phase.to_owned();
-            let node = Some("m1".to_owned());
+            let node = Some("m1".into());
             log.add(
                 at,
                 EventKind::Pod(Pod {

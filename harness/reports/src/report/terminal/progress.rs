@@ -181,7 +181,7 @@ impl Progress {
             return None;
         };
         let running = Running {
-            name: label(*step, machine.as_deref(), title),
+            name: label(*step, machine.as_ref(), title),
             step: *step,
             nested: step.is_some() && self.running.values().any(|other| other.step == *step),
             start: event.at,

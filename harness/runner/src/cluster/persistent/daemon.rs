@@ -58,7 +58,7 @@ impl PersistentCluster {
         let images = Images::new(&recorder);
         images.adopt(images::recorded_digests(directory)?);
         let cluster = record.cluster()?;
-        let nodes = cluster.nodes().map(|node| node.name.as_str());
+        let nodes = cluster.nodes().map(|node| &node.name);
         let registry = Registry::start(
             &images,
             nodes,
@@ -98,7 +98,7 @@ async fn trim_periodically(fleet: &Fleet, directory: &RunDirectory) -> ! {
     loop {
         sleep(TRIM_INTERVAL).await;
         for machine in fleet.machines() {
-            let ssh = Ssh::new(machine.name.as_str(), fleet.logins(), &directory.sockets());
+            let ssh = Ssh::new(&machine.name, fleet.logins(), &directory.sockets());
             if let Err(error) = disk::trim(&ssh).output().await {
                 tracing::debug!(%error, "failed to trim the disks of {}", machine.name);
             }

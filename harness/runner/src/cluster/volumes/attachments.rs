@@ -44,7 +44,7 @@ impl Holder {
             attached
                 .any(|listed| listed.name.contains(volume.id()))
                 .then(|| Self {
-                    machine: MachineName(NodeName(&node.name_any()).short().to_owned()),
+                    machine: NodeName(&node.name_any()).short().into(),
                     boot: status.node_info.as_ref().map(|info| info.boot_id.clone()),
                 })
         });
@@ -95,7 +95,7 @@ impl Volumes {
         if let Some(machine) = from.filter(|_| from != to)
             && self.is_running(machine).await?
         {
-            try_on_machine(volume.withdraw(&self.ssh(machine.as_str()))).await?;
+            try_on_machine(volume.withdraw(&self.ssh(machine))).await?;
         }
         let Some(machine) = to else {
             store.fence(site, volume, None).await?;
@@ -106,7 +106,7 @@ impl Volumes {
         }
         store.fence(site, volume, to).await?;
         let disk = store.connect(site, volume, machine).await?;
-        Ok(try_on_machine(volume.present(&self.ssh(machine.as_str()), &disk)).await?)
+        Ok(try_on_machine(volume.present(&self.ssh(machine), &disk)).await?)
     }
 
     async fn is_running(&self, machine: &MachineName) -> Result<bool, Error> {
@@ -132,11 +132,11 @@ mod tests {
             .unwrap()
         };
         let second = Holder {
-            machine: MachineName("worker2".to_owned()),
+            machine: "worker2".into(),
             boot: None,
         };
         let holder = |nodes: &[Node]| {
-            Holder::among(nodes, &volume, Some(&second)).map(|holder| holder.machine.to_string())
+            Holder::among(nodes, &volume, Some(&second)).map(|holder| holder.machine)
         };
         let both = [node("worker1", volume.id()), node("worker2", volume.id())];
         assert_eq!(holder(&both).unwrap(), "worker2");

@@ -11,7 +11,7 @@ use quorate_model::event::{EventKind, Experiment, ExperimentAction, ExperimentOu
 use quorate_model::history::{History, Request, between};
 use quorate_model::record::Diversion;
 use quorate_model::timeouts::timeout_multiplier;
-use quorate_model::{ClientId, MachineName, Moment, Owner, PodSelector};
+use quorate_model::{ClientId, Moment, Owner, PodSelector};
 use quorate_observers::probe::watch::key;
 use quorate_steps::fault;
 use tokio::time::sleep;
@@ -189,7 +189,7 @@ impl<'a> Laboratory<'a> {
             namespace: Some(workload.namespace.clone()),
         });
         let nodes = self.pods_of(workload).flat_map(|pod| pod.node.clone());
-        let nodes = Vec::from_iter(BTreeSet::from_iter(nodes).into_iter().map(MachineName));
+        let nodes = Vec::from_iter(BTreeSet::from_iter(nodes));
         let faults = self.testbed.faults(None, &self.testbed.cancel);
         faults.inject(&isolation, &nodes).await.ok()
     }

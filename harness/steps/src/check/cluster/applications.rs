@@ -87,7 +87,7 @@ fn shortfall(
 /// for a while after a reboot or a `kill-pod`.
 fn is_ready(pod: &Pod, history: &History) -> bool {
     let is_dead = |node| history.pod_liveness(&pod.pod, node, pod.started) == Liveness::Dead;
-    pod.ready && !pod.node.as_deref().is_some_and(is_dead)
+    pod.ready && !pod.node.as_ref().is_some_and(is_dead)
 }
 
 /// The machines and pods affected by the active faults.
@@ -123,13 +123,10 @@ impl<'a> FaultImpact<'a> {
     /// Returns true if `pod` or its machine has a fault. While a pod-level fault is being injected,
     /// all pods on its machines are considered affected.
     fn affects(&self, pod: &Pod) -> bool {
-        let Some(node) = pod.node.as_deref() else {
+        let Some(node) = pod.node.as_ref() else {
             return false;
         };
-        let node_survives = self
-            .survivors
-            .iter()
-            .any(|machine| machine.name.as_str() == node);
+        let node_survives = self.survivors.iter().any(|machine| machine.name == *node);
         let pod_is_hit = self
             .faults
             .iter()

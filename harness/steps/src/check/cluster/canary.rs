@@ -108,7 +108,7 @@ impl Canary {
             return Err(
                 Evaluation::fails(format!("a new pod has not started on {machine}{why}"))
                     .with(SymptomKind::PodsNotReady)
-                    .with(Subject::machine(machine.as_str())),
+                    .with(Subject::Machine(machine)),
             );
         }
         let endpoints = Api::<Endpoints>::namespaced(self.client.clone(), NAMESPACE);

@@ -250,8 +250,7 @@ impl<'a> SmokeTest<'a> {
         let mut pods = pods.filter(|pod| !pod.has_ended());
         machine.ip.to_string() == address
             || pods.any(|pod| {
-                pod.address.as_deref() == Some(address)
-                    && pod.node.as_deref() == Some(machine.name.as_str())
+                pod.address.as_deref() == Some(address) && pod.node.as_ref() == Some(&machine.name)
             })
     }
 

@@ -7,9 +7,7 @@ use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_model::event::{Etcd, EtcdHash, Event, EventKind, Pod, Ready, Silence, Window, names};
 use quorate_model::history::History;
-use quorate_model::{
-    Cluster, Evaluation, FaultAction, MachineName, Moment, Obstacle, Placement, State,
-};
+use quorate_model::{Cluster, Evaluation, FaultAction, Moment, Obstacle, Placement, State};
 
 use crate::check::{Check, DaemonSet, DeclaredInvariant, Invariant, ThresholdEvaluator, evaluate};
 
@@ -24,10 +22,6 @@ pub(in crate::check) fn cluster() -> Cluster {
     let file =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios/topologies/stacked-3.yaml");
     load_topology(Some(&file), &LoadOptions::default()).unwrap()
-}
-
-pub(in crate::check) fn name(name: &str) -> MachineName {
-    MachineName(name.to_owned())
 }
 
 /// Returns the message of a violation that is detectable while the run is in progress.
@@ -172,7 +166,7 @@ impl HistoryBuilder {
     }
 
     pub(in crate::check) fn runtime(self, at: f64, machine: &str, responds: bool) -> Self {
-        let machine = machine.to_owned();
+        let machine = machine.into();
         self.add(at, EventKind::Runtime { machine, responds })
     }
 
@@ -213,7 +207,7 @@ impl HistoryBuilder {
         let what = EventKind::Pod(Pod {
             owner: "sh-cgi".into(),
             pod: pod.into(),
-            node: node.map(str::to_owned),
+            node: node.map(Into::into),
             phase: phase.into(),
             ready,
             terminating,
@@ -259,7 +253,7 @@ impl HistoryBuilder {
     ) -> Self {
         let owner = owner.into();
         let pod = pod.to_owned();
-        let node = node.map(str::to_owned);
+        let node = node.map(Into::into);
         let phase = "Running".to_owned();
         let ready = !terminating;
         let started = Some(wall(started));
@@ -292,7 +286,7 @@ impl HistoryBuilder {
         let (leader, members) = status.map_or((None, None), |(leader, members)| {
             (Some(leader.to_owned()), Some(members))
         });
-        let machine = machine.to_owned();
+        let machine = machine.into();
         let error = status.err().map(str::to_owned);
         self.add(
             at,
@@ -314,7 +308,7 @@ impl HistoryBuilder {
         self.add(
             at,
             EventKind::Etcd(Etcd {
-                machine: machine.to_owned(),
+                machine: machine.into(),
                 error,
                 silence: Some(silence),
                 ..Etcd::default()
@@ -326,7 +320,7 @@ impl HistoryBuilder {
         self.add(
             at,
             EventKind::Machine {
-                machine: machine.to_owned(),
+                machine: machine.into(),
                 state,
                 proof: String::new(),
                 since: None,
@@ -339,14 +333,14 @@ impl HistoryBuilder {
     pub(in crate::check) fn hashes(self, at: f64, hashes: &[(&str, u32)]) -> Self {
         let hashes = hashes
             .iter()
-            .map(|(machine, hash)| ((*machine).to_owned(), *hash))
+            .map(|(machine, hash)| ((*machine).into(), *hash))
             .collect();
         self.add(
             at,
             EventKind::EtcdHash(EtcdHash {
                 revision: 100,
                 hashes,
-                behind: ["master3".to_owned()].into(),
+                behind: ["master3".into()].into(),
             }),
         )
     }
@@ -413,7 +407,7 @@ impl HistoryBuilder {
             .map(|fault| fault.action.clone())
             .filter(|active| action.ends(active))
             .collect();
-        let machine = machine.to_owned();
+        let machine = machine.into();
         let proof = String::new();
         let begun = wall(begun);
         self.add(
@@ -455,7 +449,7 @@ impl HistoryBuilder {
     ) -> Self {
         let error = (!ok).then(|| "no answer within 4s".to_owned());
         let latency_ms = latency * 1000.0;
-        let server = Some(server.to_owned());
+        let server = Some(server.into());
         self.add(
             sent + latency,
             EventKind::ApiSample {

@@ -82,7 +82,9 @@ fn pod_checks_agree_on_liveness() {
         let action = action(step);
         let builder = after(&action);
         assert_eq!(
-            builder.0.pod_liveness(POD, VICTIM, Some(wall(STARTED))),
+            builder
+                .0
+                .pod_liveness(POD, &VICTIM.into(), Some(wall(STARTED))),
             liveness,
             "{action:?}"
         );
@@ -125,7 +127,11 @@ fn replicas_exclude_dead_pods() {
 #[test]
 fn killed_pod_is_dead_until_restarted() {
     let builder = after(&action("kill-pod: { pods: app=db }"));
-    let liveness = |started| builder.0.pod_liveness(POD, VICTIM, Some(wall(started)));
+    let liveness = |started| {
+        builder
+            .0
+            .pod_liveness(POD, &VICTIM.into(), Some(wall(started)))
+    };
     assert_eq!(liveness(STARTED), Dead);
     assert_eq!(liveness(22.0), Running);
     // Once the node is isolated, the pod could restart unobserved.

@@ -80,7 +80,7 @@ impl HistoryBuilder {
     }
 
     pub(super) fn readyz(self, at: f64, machine: &str, error: Option<&str>) -> Self {
-        let machine = machine.to_owned();
+        let machine = machine.into();
         let ready = error.is_none();
         let error = error.map(str::to_owned);
         self.add(
@@ -96,7 +96,7 @@ impl HistoryBuilder {
 
     fn leads(self, at: f64, component: &str, machine: Option<&str>) -> Self {
         let component = component.to_owned();
-        let machine = machine.map(str::to_owned);
+        let machine = machine.map(Into::into);
         self.add(
             at,
             EventKind::ComponentLease {
@@ -111,7 +111,7 @@ impl HistoryBuilder {
 
     fn alarm(self, at: f64, machine: &str, alarm: &str) -> Self {
         let what = EventKind::Etcd(Etcd {
-            machine: machine.to_owned(),
+            machine: machine.into(),
             healthy: false,
             member: Some("a".to_owned()),
             leader: Some("1".to_owned()),
@@ -249,7 +249,7 @@ fn etcd_alarmed_needs_one_reporting_member() {
 fn api_server_readiness_follows_readyz() {
     let is = |ready| {
         Check::new(ApiIs::Ready {
-            on: StepTarget::Machines(vec![name("master1"), name("master2")]),
+            on: StepTarget::Machines(vec!["master1".into(), "master2".into()]),
             ready,
         })
     };
@@ -715,7 +715,7 @@ fn error_rate_counts_failed_application_requests() {
 #[test]
 fn api_balanced_requires_response_from_each_master() {
     let answer = |builder: HistoryBuilder, at: f64, ok: bool, server: Option<&str>| {
-        let server = server.map(str::to_owned);
+        let server = server.map(Into::into);
         builder.add(
             at,
             EventKind::ApiSample {
@@ -728,10 +728,7 @@ fn api_balanced_requires_response_from_each_master() {
         )
     };
     let of = |names: &[&str]| {
-        let machines = names
-            .iter()
-            .map(|name| MachineName((*name).to_owned()))
-            .collect();
+        let machines = names.iter().map(|&name| name.into()).collect();
         Check::new(ApiIs::Balanced {
             on: StepTarget::Machines(machines),
         })

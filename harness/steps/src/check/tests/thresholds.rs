@@ -227,7 +227,7 @@ fn coverage_rejects_rate_too_low_for_threshold() {
 
 #[test]
 fn coverage_excludes_machine_restarts_and_explains_stalls() {
-    let app = Probe::to(Destination::Api).on(name("master1"));
+    let app = Probe::to(Destination::Api).on("master1".into());
     let answer = || EventKind::AppSample {
         status: None,
         app: app.clone(),

@@ -97,7 +97,7 @@ fn api_unreachable_is_unknown_after_only_a_few_failures() {
 #[test]
 fn api_balanced_needs_ten_responses_per_master() {
     let check = Check::new(ApiIs::Balanced {
-        on: StepTarget::Machines(MASTERS.map(name).into()),
+        on: StepTarget::Machines(Vec::from(MASTERS.map(Into::into))),
     });
     let answers = |count| {
         (0..count).fold(HistoryBuilder::default(), |builder, _| {
@@ -124,7 +124,7 @@ fn api_balanced_needs_ten_responses_per_master() {
 #[test]
 fn api_server_readiness_is_unknown_right_after_fault() {
     let check = Check::new(ApiIs::Ready {
-        on: StepTarget::Machines(vec![name("master1")]),
+        on: StepTarget::Machines(vec!["master1".into()]),
         ready: true,
     });
     for (at, expected) in [(15.25, Some(TooEarly)), (15.5, None)] {
@@ -163,7 +163,7 @@ fn etcd_leaderless_names_the_leader() {
 #[test]
 fn stale_response_is_unknown_with_time_of_last_observation() {
     let check = Check::new(ApiIs::Ready {
-        on: StepTarget::Machines(vec![name("master1")]),
+        on: StepTarget::Machines(vec!["master1".into()]),
         ready: true,
     });
     let builder = HistoryBuilder::default()
@@ -184,7 +184,7 @@ fn api_reachable_requires_every_local_load_balancer() {
     let local = load_topology(Some(file), &LoadOptions::default()).unwrap();
     let answer = |worker: &str, ok: bool| quorate_model::event::EventKind::AppSample {
         status: None,
-        app: quorate_model::ClientId::ApiFromWorker(quorate_model::MachineName(worker.to_owned())),
+        app: quorate_model::ClientId::ApiFromWorker(worker.into()),
         ok,
         latency_ms: 0.0,
         error: (!ok).then(|| "refused".to_owned()),

@@ -320,8 +320,8 @@ impl Client<'_> {
 fn failed_servers<'a>(requests: impl Iterator<Item = &'a Request>) -> Symptom {
     let failed = requests.filter(|request| !request.ok);
     failed
-        .filter_map(|request| request.server.clone())
-        .map(Subject::Machine)
+        .filter_map(|request| request.server.as_ref())
+        .map(Subject::machine)
         .collect()
 }
 

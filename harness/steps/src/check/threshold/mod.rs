@@ -62,7 +62,7 @@ impl<'a> ThresholdEvaluator<'a> {
     /// Returns the periods that are excluded for a client, each with its reason.
     fn exclusions_of(&self, client: &ClientId) -> Vec<(String, Periods)> {
         let first_success = Request::first_answered(self.history.clients.requests_of(client));
-        let mut reasons = self.exceptions(client.machine().map(MachineName::as_str), first_success);
+        let mut reasons = self.exceptions(client.machine(), first_success);
         let downtime = self
             .history
             .client_off_periods(client)
@@ -84,7 +84,7 @@ impl<'a> ThresholdEvaluator<'a> {
 
     fn exceptions(
         &self,
-        machine: Option<&str>,
+        machine: Option<&MachineName>,
         first_success: Option<Moment>,
     ) -> Vec<(String, Periods)> {
         let all = self.always.except.iter();
@@ -120,7 +120,7 @@ impl<'a> ThresholdEvaluator<'a> {
         clients.retain(|client| machines.insert(client.machine().cloned()));
         let places: Vec<_> = match invariant {
             Invariant::NoneCrashed(_) => {
-                let nodes = self.cluster.nodes().map(|node| Some(node.name.as_str()));
+                let nodes = self.cluster.nodes().map(|node| Some(&node.name));
                 nodes
                     .map(|node| (node, self.exceptions(node, None)))
                     .collect()
@@ -129,18 +129,13 @@ impl<'a> ThresholdEvaluator<'a> {
             _ if invariant.is_about_each_write() => Vec::new(),
             _ => clients
                 .iter()
-                .map(|client| {
-                    (
-                        client.machine().map(MachineName::as_str),
-                        self.exclusions_of(client),
-                    )
-                })
+                .map(|client| (client.machine(), self.exclusions_of(client)))
                 .collect(),
         };
         let mut all = Vec::new();
         for (machine, reasons) in places {
             all.extend(reasons.into_iter().map(|(why, periods)| Exclusion {
-                machine: machine.map(str::to_owned),
+                machine: machine.cloned(),
                 why,
                 duration: periods.duration_within(self.window.from..self.window.to),
             }));

@@ -37,7 +37,7 @@ impl Power for PoweredOff {
     }
 
     async fn state(&self, machine: &MachineName) -> std::result::Result<PowerReport, MachineError> {
-        if machine.as_str() == "m2" {
+        if machine == "m2" {
             tokio::time::sleep(std::time::Duration::from_millis(300)).await;
         }
         Ok(PowerReport::new(State::Stopped, "off"))

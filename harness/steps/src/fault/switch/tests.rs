@@ -60,7 +60,7 @@ struct Wiring {
 
 impl Wiring {
     fn targets(&self, machine: &MachineName) -> Vec<String> {
-        match self.miswired.filter(|_| machine.as_str() == "m1") {
+        match self.miswired.filter(|_| machine == "m1") {
             Some(others) => Vec::from_iter(others.iter().map(ToString::to_string)),
             None => vec![machine.to_string()],
         }
@@ -157,7 +157,7 @@ struct Run {
 }
 
 fn name(machine: &str) -> MachineName {
-    MachineName(machine.to_owned())
+    machine.into()
 }
 
 impl Run {

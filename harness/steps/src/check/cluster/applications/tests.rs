@@ -22,7 +22,7 @@ fn pod(uid: &str, state: &str) -> Pod {
         owner: "app".into(),
         pod: name.into(),
         uid: uid.to_owned(),
-        node: (state != "unscheduled").then(|| format!("master{}", &name[name.len() - 1..])),
+        node: (state != "unscheduled").then(|| format!("master{}", &name[name.len() - 1..]).into()),
         phase: phase.to_owned(),
         ready: matches!(state, "ready" | "terminating"),
         terminating: state == "terminating",
@@ -61,7 +61,7 @@ fn history(events: &str) -> History {
             ("injecting", machine) => {
                 let began = EventKind::InjectionBegan {
                     machines: Vec::new(),
-                    pods_on: vec![machine.to_owned()],
+                    pods_on: vec![machine.into()],
                     halts: false,
                 };
                 builder = builder.add(at, began);
