@@ -128,26 +128,11 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
         let fix = format!("{fix}, or use `--ssh root@10.0.0.11,…` or `--kubeconfig FILE` instead");
         return Err(Problem::new(problem, fix).into());
     }
-    let placeholder = |name: &MachineName| {
-        let role = Role::Worker;
-        let ip = Ipv4Addr::UNSPECIFIED;
-        (
-            name.clone(),
-            Machine {
-                name: name.clone(),
-                node: None,
-                hostname: None,
-                role,
-                lacks_kubelet: false,
-                ip,
-                memory: 0,
-                cpus: 0,
-                labels: Vec::new(),
-                taints: Vec::new(),
-            },
-        )
-    };
-    let machines = logins.iter().map(|(name, _)| placeholder(name)).collect();
+    let machines = logins.iter().map(|(name, _)| {
+        let machine = Machine::new(name.clone(), Role::Worker, Ipv4Addr::UNSPECIFIED);
+        (name.clone(), machine)
+    });
+    let machines = machines.collect();
     let handles = logins
         .into_iter()
         .map(|(name, login)| {

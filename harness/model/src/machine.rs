@@ -31,6 +31,22 @@ pub struct Machine {
 }
 
 impl Machine {
+    /// Creates a machine that is named like its node, and has no known size, labels or taints.
+    pub fn new(name: MachineName, role: Role, ip: Ipv4Addr) -> Self {
+        Self {
+            name,
+            node: None,
+            hostname: None,
+            role,
+            lacks_kubelet: false,
+            ip,
+            memory: 0,
+            cpus: 0,
+            labels: Vec::new(),
+            taints: Vec::new(),
+        }
+    }
+
     /// Returns true if the machine belongs to the group that `roles` make up.
     pub fn is_among(&self, roles: &[Role]) -> bool {
         roles.contains(&self.role) && !(self.lacks_kubelet && Role::are_nodes(roles))

@@ -249,6 +249,11 @@ impl Pod {
         self.restart_policy != RestartPolicy::Always && !(has_operator && self.reports_readiness)
     }
 
+    /// Returns true if the pod is bound to the node of `machine`.
+    pub fn is_on(&self, machine: &MachineName) -> bool {
+        self.node.as_ref() == Some(machine)
+    }
+
     /// Returns true if the pod has been deleted from the API.
     pub fn is_gone(&self) -> bool {
         self.phase == "absent"

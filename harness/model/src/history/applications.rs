@@ -87,7 +87,7 @@ impl History {
     /// They identify a machine in clusters whose pods were scheduled differently.
     pub fn stateful_workloads(&self, machine: &MachineName, at: Moment) -> BTreeSet<String> {
         let pods = self.pods.live_at(at);
-        pods.filter(|pod| pod.node.as_ref() == Some(machine))
+        pods.filter(|pod| pod.is_on(machine))
             .filter(|pod| matches!(pod.owner.kind, OwnerKind::StatefulSet | OwnerKind::Other(_)))
             .map(|pod| pod.owner.qualified_name())
             .collect()

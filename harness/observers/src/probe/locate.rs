@@ -301,7 +301,7 @@ fn machine_of(
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::{Machine, MachineName, Role};
+    use quorate_model::{Machine, Role};
 
     use super::*;
 
@@ -347,18 +347,7 @@ mod tests {
             pod("a", "twice", "worker1"),
             pod("b", "twice", "worker2"),
         ];
-        let master = Machine {
-            name: "master1".into(),
-            node: None,
-            hostname: None,
-            role: Role::Master,
-            lacks_kubelet: false,
-            ip: [192, 0, 2, 1].into(),
-            memory: 0,
-            cpus: 0,
-            labels: Vec::new(),
-            taints: Vec::new(),
-        };
+        let master = Machine::new("master1".into(), Role::Master, [192, 0, 2, 1].into());
         let renamed = Machine {
             name: "cp-zone-a".into(),
             node: Some("cp.zone-a".to_owned()),

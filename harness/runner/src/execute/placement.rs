@@ -142,11 +142,9 @@ fn gap(pods: &impl Display, reason: &str) -> Gap {
 async fn replace(testbed: &Testbed, client: &Client, next: &Move) -> Result<(), Error> {
     let ready_at_home = |history: &History| -> BTreeSet<String> {
         let pods = history.pods.live_at(history.now);
-        pods.filter(|pod| {
-            pod.owner == next.owner && pod.ready && pod.node.as_ref() == Some(&next.home)
-        })
-        .map(|pod| pod.uid.clone())
-        .collect()
+        pods.filter(|pod| pod.owner == next.owner && pod.ready && pod.is_on(&next.home))
+            .map(|pod| pod.uid.clone())
+            .collect()
     };
     let before = ready_at_home(&testbed.monitor.history());
     cordons::leave_only(client, &next.home).await?;

@@ -109,11 +109,8 @@ impl Definition for DaemonSet {
                 pod.owner == Owner::named(OwnerKind::DaemonSet, name) && !pod.has_ended()
             })
             .collect();
-        let has_ready_pod = |machine: &MachineName| {
-            owned
-                .iter()
-                .any(|(_, pod)| pod.ready && pod.node.as_ref() == Some(machine))
-        };
+        let has_ready_pod =
+            |machine: &MachineName| owned.iter().any(|(_, pod)| pod.ready && pod.is_on(machine));
         if machines.iter().all(has_ready_pod) {
             // With `maxSurge`, a new pod starts next to the old one, which is not a duplicate.
             let is_elsewhere = |pod: &Pod| {
@@ -123,12 +120,7 @@ impl Definition for DaemonSet {
             };
             owned.retain(|(_, pod)| pod.ready || is_elsewhere(pod));
         }
-        let on = |machine: &MachineName| {
-            owned
-                .iter()
-                .filter(|(_, pod)| pod.node.as_ref() == Some(machine))
-                .count()
-        };
+        let on = |machine: &MachineName| owned.iter().filter(|(_, pod)| pod.is_on(machine)).count();
         let misplacement = |machine: &MachineName| match on(machine) {
             0 => Some(format!("{machine} has no pod of {name}")),
             1 => None,

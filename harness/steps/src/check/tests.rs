@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
-use quorate_model::event::{EventKind, Pod, Ready, names};
+use quorate_model::event::{EventKind, Ready, names};
 use quorate_model::{Evaluation, Moment, Obstacle, Replicated, SelectorRule, State, StepTarget};
 
 use super::invariant::Traffic;
@@ -25,7 +25,7 @@ mod unknowns;
 
 use history_builder::{
     HistoryBuilder, MASTERS, began, cluster, final_violation, measured, one_pod_per_master,
-    violation,
+    running_pod, violation,
 };
 
 fn all_ready() -> Check {
@@ -304,20 +304,7 @@ fn daemonset_rejects_missing_unready_and_misplaced_pods() {
 
 #[test]
 fn daemonset_ignores_pods_of_other_owners() {
-    let other = EventKind::Pod(Pod {
-        owner: "other".into(),
-        pod: "other-1".into(),
-        node: Some("master1".into()),
-        phase: "Running".into(),
-        ready: true,
-        terminating: false,
-        address: None,
-        started: None,
-        first_started: None,
-        restart_policy: Default::default(),
-        reports_readiness: false,
-        uid: String::new(),
-    });
+    let other = EventKind::Pod(running_pod("other", "other-1", Some("master1")));
     HistoryBuilder::healthy()
         .add(11.0, other)
         .assert_true(&one_pod_per_master(), 10.0);

@@ -248,16 +248,11 @@ fn decode_one(
         }
         // Memory and CPUs apply only to machines that Quorate creates.
         return Some(Machine {
-            name,
             node,
             hostname: read("hostname"),
-            role: (*role)?,
             lacks_kubelet,
-            ip: ip?,
-            memory: 0,
-            cpus: 0,
             labels,
-            taints: Vec::new(),
+            ..Machine::new(name, (*role)?, ip?)
         });
     }
     let memory = fields.read("memory", problems, |node, problems| {
@@ -297,15 +292,10 @@ fn decode_one(
         Role::Balancer => (256 << 20, 1),
     };
     Some(Machine {
-        name,
-        node: None,
-        hostname: None,
-        role,
-        lacks_kubelet: false,
-        ip,
         memory: memory.unwrap_or(default_memory),
         cpus: cpus.unwrap_or(default_cpus),
         labels,
         taints: taints.unwrap_or_default(),
+        ..Machine::new(name, role, ip)
     })
 }

@@ -45,18 +45,7 @@ async fn serve(weight: u32) -> Server {
 }
 
 fn nodes(names: &[&str]) -> Vec<Machine> {
-    let node = |name: &&str| Machine {
-        name: (*name).into(),
-        node: None,
-        hostname: None,
-        role: Role::Worker,
-        lacks_kubelet: false,
-        ip: [192, 0, 2, 1].into(),
-        memory: 0,
-        cpus: 0,
-        labels: Vec::new(),
-        taints: Vec::new(),
-    };
+    let node = |&name: &&str| Machine::new(name.into(), Role::Worker, [192, 0, 2, 1].into());
     names.iter().map(node).collect()
 }
 

@@ -69,18 +69,7 @@ impl Fixture {
         });
         let kubeconfig = Kubeconfig::from_yaml(&kubeconfig.to_string()).unwrap();
         access.use_kubeconfig(kubeconfig, url).unwrap();
-        let worker = Machine {
-            name: "w1".into(),
-            node: None,
-            hostname: None,
-            role: Role::Worker,
-            lacks_kubelet: false,
-            ip: [192, 0, 2, 1].into(),
-            memory: 0,
-            cpus: 0,
-            labels: Vec::new(),
-            taints: Vec::new(),
-        };
+        let worker = Machine::new("w1".into(), Role::Worker, [192, 0, 2, 1].into());
         let origin = Origin::Existing(Box::new(Attachment {
             file: "cluster.yaml".into(),
             text: "".into(),

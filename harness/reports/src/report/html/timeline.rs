@@ -459,7 +459,7 @@ impl Lane {
         let mut by_owner = BTreeMap::new();
         for event in pods {
             if let EventKind::Pod(pod) = &event.kind
-                && pod.node.as_ref() == Some(&self.name)
+                && pod.is_on(&self.name)
             {
                 let events = by_owner.entry(&pod.owner).or_insert_with(|| power.clone());
                 events.push(event);
@@ -659,7 +659,7 @@ fn pods_by_owner<'a>(history: &'a History, machine: &MachineName) -> BTreeMap<&'
         // Omit infrastructure pods, whose rows would crowd out the applications.
         let is_infrastructure =
             ["quorate-observer", "kube-proxy"].contains(&pod.owner.name.as_str());
-        if pod.node.as_ref() != Some(machine) || is_infrastructure {
+        if !pod.is_on(machine) || is_infrastructure {
             continue;
         }
         let best = pods.entry(&pod.owner).or_insert(pod);

@@ -249,9 +249,7 @@ impl<'a> SmokeTest<'a> {
         let pods = history.pods.current().values();
         let mut pods = pods.filter(|pod| !pod.has_ended());
         machine.ip.to_string() == address
-            || pods.any(|pod| {
-                pod.address.as_deref() == Some(address) && pod.node.as_ref() == Some(&machine.name)
-            })
+            || pods.any(|pod| pod.address.as_deref() == Some(address) && pod.is_on(&machine.name))
     }
 
     /// Returns the DaemonSet of the observer pods, which may be missing on an existing cluster.

@@ -24,6 +24,24 @@ pub(in crate::check) fn cluster() -> Cluster {
     load_topology(Some(&file), &LoadOptions::default()).unwrap()
 }
 
+/// Returns a running, ready pod.
+pub(in crate::check) fn running_pod(owner: &str, name: &str, node: Option<&str>) -> Pod {
+    Pod {
+        owner: owner.into(),
+        pod: name.into(),
+        uid: String::new(),
+        node: node.map(Into::into),
+        phase: "Running".to_owned(),
+        ready: true,
+        terminating: false,
+        address: None,
+        started: None,
+        first_started: None,
+        restart_policy: Default::default(),
+        reports_readiness: false,
+    }
+}
+
 /// Returns the message of a violation that is detectable while the run is in progress.
 pub(super) fn violation(
     invariant: &Invariant,
@@ -205,18 +223,11 @@ impl HistoryBuilder {
         terminating: bool,
     ) -> Self {
         let what = EventKind::Pod(Pod {
-            owner: "sh-cgi".into(),
-            pod: pod.into(),
-            node: node.map(Into::into),
             phase: phase.into(),
             ready,
             terminating,
-            address: None,
             started: Some(wall(started)),
-            first_started: None,
-            restart_policy: Default::default(),
-            reports_readiness: false,
-            uid: String::new(),
+            ..running_pod("sh-cgi", pod, node)
         });
         self.add(at, what)
     }
@@ -251,29 +262,13 @@ impl HistoryBuilder {
         started: f64,
         terminating: bool,
     ) -> Self {
-        let owner = owner.into();
-        let pod = pod.to_owned();
-        let node = node.map(Into::into);
-        let phase = "Running".to_owned();
-        let ready = !terminating;
-        let started = Some(wall(started));
-        self.add(
-            at,
-            EventKind::Pod(Pod {
-                first_started: None,
-                restart_policy: Default::default(),
-                reports_readiness: false,
-                uid: String::new(),
-                owner,
-                pod: pod.into(),
-                node,
-                phase,
-                ready,
-                terminating,
-                address: None,
-                started,
-            }),
-        )
+        let pod = Pod {
+            ready: !terminating,
+            terminating,
+            started: Some(wall(started)),
+            ..running_pod(owner, pod, node)
+        };
+        self.add(at, EventKind::Pod(pod))
     }
 
     /// Records the status of an etcd member: its leader and member count, or an error.

@@ -1,10 +1,10 @@
 //! Table-driven tests. Each case lists the events of one application, one second apart.
 
 use quorate_model::FaultAction;
-use quorate_model::event::{EventKind, RestartPolicy};
+use quorate_model::event::EventKind;
 
 use super::*;
-use crate::check::tests::history_builder::{HistoryBuilder, cluster};
+use crate::check::tests::history_builder::{HistoryBuilder, cluster, running_pod};
 use crate::fault::testing::action;
 
 /// Builds a pod. The digit in its name selects the master, and `a1'` is a replacement that reuses
@@ -18,19 +18,13 @@ fn pod(uid: &str, state: &str) -> Pod {
         "ready" | "unready" | "terminating" => "Running",
         _ => panic!("unknown state: {state}"),
     };
+    let master = format!("master{}", &name[name.len() - 1..]);
     Pod {
-        owner: "app".into(),
-        pod: name.into(),
         uid: uid.to_owned(),
-        node: (state != "unscheduled").then(|| format!("master{}", &name[name.len() - 1..]).into()),
         phase: phase.to_owned(),
         ready: matches!(state, "ready" | "terminating"),
         terminating: state == "terminating",
-        address: None,
-        started: None,
-        first_started: None,
-        restart_policy: RestartPolicy::Always,
-        reports_readiness: false,
+        ..running_pod("app", name, (state != "unscheduled").then_some(&master))
     }
 }
 
