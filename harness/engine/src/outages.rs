@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_model::event::{Abandonment, EventKind, PlannedFault};
 use quorate_model::gap::{Gap, KNOWN_OUTAGE};
-use quorate_model::{FaultAction, MachineName, StepTarget};
+use quorate_model::{FaultAction, MachineName, StepTarget, split_name};
 use quorate_steps::check::failing_clients;
 
 use crate::Engine;
@@ -65,7 +65,11 @@ impl Engine<'_> {
         let mut names = BTreeSet::new();
         for machine in on {
             names.insert(machine.to_string());
-            names.extend(history.stateful_workloads(machine, history.now));
+            for workload in history.stateful_workloads(machine, history.now) {
+                // Without its namespace, the name could be that of a machine.
+                let (namespace, name) = split_name(&workload);
+                names.insert(format!("{namespace}/{name}"));
+            }
         }
         let ids = names
             .into_iter()

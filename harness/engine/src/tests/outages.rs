@@ -153,6 +153,21 @@ fn accepted_outage_exempts_only_its_own_round() {
 }
 
 #[test]
+fn accepted_outage_finds_a_stateful_set_by_its_namespace_and_name() {
+    let assert_with = |id: &str, verdict| {
+        let text = format!(
+            "{DB}always: [{{ writes: {{ of: db, outage-below: 10s }} }}]\n\
+             accept: [{{ id: '{id}', reason: known }}]\n\
+             steps: [{{ kill: worker1 }}, {{ hold: 40s }}, {{ start: worker1 }}]"
+        );
+        assert_verdict(&text, &[(5.0..30.0, AppDown)], verdict, "");
+    };
+    assert_with("outage:default/db", Passed);
+    assert_with("outage:shop/db", Failed);
+    assert_with("outage:default/web", Failed);
+}
+
+#[test]
 fn failed_round_is_followed_by_the_others_only_on_a_built_cluster() {
     let text = format!(
         "{DB}repeat: per-worker\nkeep-going: true\nsteps: [{{ kill: next-worker }}, {{ hold: 5s }}, \
