@@ -233,7 +233,12 @@ fn expected_and_actual<'a>(summary: &'a Summary, span: Option<&'a Span>) -> (Str
         (None, Some(span)) => label(None, span.machine.as_ref(), &span.title),
         (None, None) => "a complete run".to_owned(),
     };
-    (expected, message.unwrap_or(&summary.reason))
+    // The run's reason continues with a cause that was found later, such as a machine that hung.
+    let continued = message
+        .filter(|_| summary.verdict == Verdict::Error)
+        .and_then(|message| summary.reason.get(summary.reason.find(message)?..));
+    let actual = continued.or(message.map(String::as_str));
+    (expected, actual.unwrap_or(&summary.reason))
 }
 
 /// Returns the most recent Kubernetes warning events about pending pods, and about the objects
@@ -411,6 +416,19 @@ mod tests {
             [run(Verdict::Interrupted), run(Verdict::Passed)],
             [15.0, 17.0]
         );
+    }
+
+    #[test]
+    fn error_includes_the_cause_that_the_run_found_later() {
+        let mut log = LogBuilder::new("hung");
+        log.work(&Work {
+            verdict: Verdict::Error,
+            message: Some("vagrant failed"),
+            ..work(Phase::BringUp, "start the machines", 1.0, 9.0)
+        });
+        log.end(20.0, Verdict::Error, "vagrant failed\nmaster1 hung");
+        let failure = failure(&log.finish());
+        assert_eq!(failure.actual, "vagrant failed\nmaster1 hung");
     }
 
     #[test]
