@@ -267,9 +267,13 @@ async fn test_master(provider: &dyn Provider, site: &MachineSite) -> Result<(), 
         });
         host::output(TOOL, &Vec::from_iter(words));
     }
-    let too_early = remove_unused_masters().await?.contains(&master);
+    let removes_master = async || {
+        let removed = remove_unused_masters().await?;
+        Ok::<_, MachineError>(removed.iter().flatten().any(|vm| *vm == master))
+    };
+    let too_early = removes_master().await?;
     provider.remove(&site.prefix()).await?;
-    let removed = remove_unused_masters().await?.contains(&master);
+    let removed = removes_master().await?;
     check(!too_early, "a master with a clone must stay")?;
     check(
         removed && host::created_by("virtualbox", &master).is_empty(),

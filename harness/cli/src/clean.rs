@@ -58,13 +58,18 @@ pub(crate) async fn run(args: Args) -> Exit {
     }
     if args.runs.is_empty() {
         match remove_unused_masters().await {
-            Ok(removed) => {
-                is_clean &= removed.is_empty();
-                for vm in removed {
-                    let _ = writeln!(out, "removed the unused master VM {vm}");
+            Ok(masters) => {
+                is_clean &= masters.is_empty();
+                for master in masters {
+                    match master {
+                        Ok(vm) => _ = writeln!(out, "removed the unused master VM {vm}"),
+                        Err(error) => code = fail(error.to_string()),
+                    }
                 }
             }
-            Err(error) => (is_clean, code) = (false, fail(error.to_string())),
+            Err(error) if args.all => (is_clean, code) = (false, fail(error.to_string())),
+            // A broken VirtualBox must not stop the nightly job of another provider.
+            Err(error) => output::say(format!("warning: cannot look for master VMs: {error}")),
         }
     }
     if is_clean {

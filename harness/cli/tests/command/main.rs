@@ -4,6 +4,7 @@
 
 mod batch;
 mod check;
+mod clean;
 mod closed_output;
 mod cluster;
 mod common;

@@ -166,11 +166,15 @@ impl ResourceKind {
     pub(super) async fn names(&self, prefix: &str) -> Result<Vec<String>, MachineError> {
         match self.list.clone().output().await {
             Ok(output) => {
-                // VBoxManage prints names in quotes.
-                let names = output
-                    .stdout
-                    .lines()
-                    .filter_map(|line| line.split([' ', '"']).find(|word| !word.is_empty()));
+                // VBoxManage prints names in quotes. None of Quorate's has a space, but a user's copy
+                // of one does, such as `NAME Clone`.
+                let names = output.stdout.lines().filter_map(|line| {
+                    match line.strip_prefix('"') {
+                        Some(quoted) => Some(quoted.rsplit_once('"')?.0),
+                        None => line.split_whitespace().next(),
+                    }
+                    .filter(|name| !name.contains(' '))
+                });
                 // Match whole run IDs: `quorate-1` must not match `quorate-12-master1`.
                 let matches_prefix = |name: &&str| {
                     let rest = name.strip_prefix(prefix);

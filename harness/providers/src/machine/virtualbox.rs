@@ -290,6 +290,7 @@ mod tests {
         let list = "\"MacOS BigSur 115\" {7977bd0d-9c56-41ef-a9f2-5ecabb714ea1}\n\
                     \"<inaccessible>\" {d67896a0-b366-4733-947b-fbed950432b9}\n\
                     \"quorate-1-master1\" {0b3ed0c4-3ab2-4c62-a4bf-2a1c39d0fb0f}\n\
+                    \"quorate-1-master2 Clone\" {1c0e8f0a-52f1-4a55-8c2e-6d1b0f3a7e42}\n\
                     \"quorate-12-master1\" {5d0b3ac1-0c6a-4e3c-9d0e-0f6a1f0d6c11}\n\
                     \"other_1798119979_4711\" {9a1f3b52-7e55-4a0b-8a43-3a9f5f6f3b0e}\n";
         let vms = ResourceKind {

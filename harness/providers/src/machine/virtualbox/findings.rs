@@ -24,6 +24,8 @@ const MIN_VAGRANT: &[(Version, Version)] = &[
 /// rather than when its first VM starts. See `kvm.enable_virt_at_load` in
 /// <https://docs.kernel.org/admin-guide/kernel-parameters.html>.
 const KVM_AT_LOAD: Version = Version::new(6, 12, 0);
+/// Every VirtualBox release since this one can share the processor with a recent KVM.
+const SHARES_WITH_KVM: Version = Version::new(7, 2, 6);
 /// The EFI variable whose last byte is 1 if Secure Boot is enabled.
 const SECURE_BOOT: &str =
     "/sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c";
@@ -185,10 +187,13 @@ fn kvm(host: &Host, virtualbox: &Version) -> Option<HostCheck> {
         return Some(HostCheck::ok("KVM", "does not block VirtualBox"));
     }
     let found = "KVM is using hardware virtualization, so VirtualBox cannot start machines";
-    let fix = format!(
+    let mut fix = format!(
         "shut down all KVM machines (see `virsh list`), then run `sudo modprobe -r {module} kvm`. \
          To make this permanent, boot with `kvm.enable_virt_at_load=0`"
     );
+    if shares_with_kvm(&SHARES_WITH_KVM, &kernel, module == "kvm_amd") {
+        fix += &format!(". Alternatively, install VirtualBox {SHARES_WITH_KVM} or newer");
+    }
     Some(HostCheck::new("KVM", Status::Conflict, found, fix))
 }
 
@@ -202,7 +207,7 @@ fn shares_with_kvm(virtualbox: &Version, kernel: &Version, is_amd: bool) -> bool
         (7, 1, 18..) => true,
         // For AMD, see https://github.com/VirtualBox/virtualbox/issues/81.
         (7, 2, 2..6) => !is_amd && *kernel < Version::new(6, 18, 0),
-        _ => *virtualbox >= Version::new(7, 2, 6),
+        _ => *virtualbox >= SHARES_WITH_KVM,
     }
 }
 

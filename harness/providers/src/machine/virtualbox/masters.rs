@@ -3,7 +3,7 @@
 //! Vagrant imports each box once, as a VM that never runs, and creates machines as linked clones of
 //! it. Not even `vagrant box remove` deletes that VM. If it is missing, Vagrant imports it again.
 
-use quorate_model::{State, paths};
+use quorate_model::paths;
 use quorate_remote::error::{MachineError, cannot};
 
 use super::{VirtualBox, manage};
@@ -11,19 +11,15 @@ use crate::artifact::node::is_box_name;
 use crate::machine::vagrant::creation_lock;
 use crate::machine::vm::{Hypervisor, run_when_idle, value};
 
-/// Removes the master VMs that have no clone, and returns their names.
-pub async fn remove_unused_masters() -> Result<Vec<String>, MachineError> {
-    let mut masters = match VirtualBox.resource_kinds()[0].names("quorate-").await {
-        Ok(vms) => vms,
-        // A broken VirtualBox must not make `clean` fail for the users of other providers.
-        Err(error) => {
-            tracing::warn!(%error, "cannot look for master VMs");
-            Vec::new()
-        }
-    };
+/// Removes the master VMs that have no clone. Returns the name of each, or why it remains.
+///
+/// # Errors
+/// Fails if VirtualBox cannot list its VMs or disks.
+pub async fn remove_unused_masters() -> Result<Vec<Result<String, MachineError>>, MachineError> {
+    let mut masters = VirtualBox.resource_kinds()[0].names("quorate-").await?;
     masters.retain(|vm| is_master(vm));
     if masters.is_empty() {
-        return Ok(masters);
+        return Ok(Vec::new());
     }
     // A run that is creating its machines needs a master before it has any clone.
     let lock = paths::create_private(&paths::cache())
@@ -33,16 +29,22 @@ pub async fn remove_unused_masters() -> Result<Vec<String>, MachineError> {
         return Ok(Vec::new());
     }
     let disks = run_when_idle(&manage(["list", "--long", "hdds"])).await?;
+    masters.retain(|master| !has_clone(master, &disks.stdout));
     let mut removed = Vec::new();
     for master in masters {
-        let settings = run_when_idle(&VirtualBox.state(&master)).await?.stdout;
-        let is_off = VirtualBox.read_state(&settings).state == State::Stopped;
-        if is_off && !has_clone(&master, &disks.stdout) {
-            run_when_idle(&manage(["unregistervm", &master, "--delete"])).await?;
-            removed.push(master);
-        }
+        removed.extend(remove_if_off(master).await.transpose());
     }
     Ok(removed)
+}
+
+/// Any other state, such as `saved`, means that somebody has started the VM.
+async fn remove_if_off(master: String) -> Result<Option<String>, MachineError> {
+    let settings = run_when_idle(&VirtualBox.state(&master)).await?.stdout;
+    if value(&settings, "VMState") != "poweroff" {
+        return Ok(None);
+    }
+    run_when_idle(&manage(["unregistervm", &master, "--delete"])).await?;
+    Ok(Some(master))
 }
 
 /// Vagrant names a master `BOX_MILLISECONDS_RANDOM`.

@@ -1,6 +1,7 @@
 //! Runs the provider against `fake/VBoxManage`, which has what the real one lacks on a host without
 //! virtualization: running VMs.
 
+use std::assert_matches;
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -145,7 +146,11 @@ async fn only_own_masters_without_clones_are_removed() {
     };
     let cloned = MASTER.replace("4711", "471");
     let started = MASTER.replace("4711", "5");
+    let saved = MASTER.replace("4711", "6");
+    let broken = MASTER.replace("4711", "1");
     let mut kept = vec![
+        format!("{MASTER} Clone"),
+        saved.clone(),
         "bookworm64_1798119979000_4711".to_owned(),
         "quorate-1-master1".to_owned(),
         "quorate-node-mine_1798119979000_4711".to_owned(),
@@ -159,6 +164,8 @@ async fn only_own_masters_without_clones_are_removed() {
     }
     host.write("quorate-1-master1", "base", &cloned);
     host.write(&started, "state", "running");
+    host.write(&saved, "state", "saved");
+    host.write(&broken, "state", "inaccessible");
 
     paths::create_private(&paths::cache()).unwrap();
     let creating = paths::open_lock(&creation_lock()).unwrap();
@@ -166,7 +173,10 @@ async fn only_own_masters_without_clones_are_removed() {
     assert_eq!(remove_unused_masters().await.unwrap().len(), 0);
     creating.unlock().unwrap();
 
-    assert_eq!(remove_unused_masters().await.unwrap(), [MASTER]);
+    let removed = remove_unused_masters().await.unwrap();
+    assert_matches!(&removed[..], [Err(_), Ok(name)] if name == MASTER);
+    kept.push(broken);
+    kept.sort();
     assert_eq!(host.vms_with("state"), kept);
 }
 
