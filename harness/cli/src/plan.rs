@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Verdict;
 use quorate_model::{DEFAULT_KUBERNETES, Release, output};
+use quorate_providers::artifact::{ArtifactError, DefaultKubernetes};
 use quorate_providers::machine::host::Host;
 use quorate_providers::machine::{network, providers};
 use quorate_render::Preview;
@@ -72,27 +73,33 @@ pub(crate) async fn run(Args { render, run: args }: Args) -> Exit {
     }
     // The provider and version do not apply to existing clusters.
     if !versions.is_empty() {
-        crate::write_text(&format_pins(provider.as_deref(), &versions))?;
+        crate::write_text(&format_pins(provider.as_deref(), &versions)?)?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
 /// Formats the provider and Kubernetes versions of the runs. `None` means that the value is
 /// selected at run time, and can therefore change between runs.
-fn format_pins(provider: Option<&str>, versions: &BTreeSet<Option<String>>) -> String {
+fn format_pins(
+    provider: Option<&str>,
+    versions: &BTreeSet<Option<String>>,
+) -> Result<String, ArtifactError> {
     let provider = provider.unwrap_or("not pinned (set --provider or QUORATE_PROVIDER)");
-    let default = format!(
-        "{DEFAULT_KUBERNETES}, or {} if that cannot be downloaded",
-        Release::newest_on_conda_forge()
-    );
+    let default = match DefaultKubernetes::recorded()? {
+        Some(version) => format!("{version}, which an earlier run chose"),
+        None => format!(
+            "{DEFAULT_KUBERNETES}, or {} if that cannot be downloaded",
+            Release::newest_on_conda_forge()
+        ),
+    };
     let versions: Vec<&str> = versions
         .iter()
         .map(|version| version.as_deref().unwrap_or(&default))
         .collect();
-    format!(
+    Ok(format!(
         "Provider: {provider}\nKubernetes: {}\n",
         versions.join(", ")
-    )
+    ))
 }
 
 /// Returns the outline of one scenario. Fails if the selected provider or the existing cluster does

@@ -7,7 +7,7 @@ machines:
   master2:  { role: master }
   master3:  { role: master }
   # worker1: { role: worker }
-# kubernetes: { version: "1.34.3" } # your production version
+# kubernetes: { version: "1.38.0" } # your production version
 load-balancer:                      # API server health checks; or use your own config with `haproxy: FILE`
   check: tcp
   fall: 3

@@ -111,6 +111,21 @@ fn plan_uses_the_provider_that_setup_prepared() {
 }
 
 #[test]
+fn plan_names_the_version_that_an_earlier_run_chose() {
+    let cache = tempfile::tempdir().unwrap();
+    let plan = || {
+        let command = common::command(["plan", "kill-master2"]).env("QUORATE_CACHE", cache.path());
+        String::from_utf8(command.run().unwrap().stdout).unwrap()
+    };
+    assert!(plan().contains("Kubernetes: 1.38.0"));
+    let choices = cache.path().join("choices");
+    std::fs::create_dir(&choices).unwrap();
+    let record = r#"{"format":1,"version":"1.37.2"}"#;
+    std::fs::write(choices.join("kubernetes-default.json"), record).unwrap();
+    assert!(plan().contains("Kubernetes: 1.37.2"));
+}
+
+#[test]
 fn plan_says_how_long_a_baseline_takes_and_rejects_too_few_runs() {
     let plan = |line: &str| common::command(line.split(' ')).run().unwrap();
     let output = plan("plan kill-master2 single --save-baseline baselines");

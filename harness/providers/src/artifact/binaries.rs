@@ -62,7 +62,7 @@ pub(super) static ETCD: Project = Project {
 const CONDA_ETCD: Version = Version::new(3, 4, 16);
 
 /// <https://github.com/containerd/containerd/blob/main/docs/getting-started.md>
-static CONTAINERD: Project = Project {
+pub(super) static CONTAINERD: Project = Project {
     name: "containerd",
     binaries: &["containerd", "containerd-shim-runc-v2", "ctr"],
     optional: &[],
@@ -77,7 +77,7 @@ static CONTAINERD: Project = Project {
 };
 
 /// The containerd to download if Debian's is too old.
-const CONTAINERD_RELEASE: Version = Version::new(2, 4, 4);
+pub(super) const CONTAINERD_RELEASE: Version = Version::new(2, 4, 4);
 
 /// <https://github.com/coredns/coredns/releases>
 static COREDNS: Project = Project {
@@ -298,6 +298,12 @@ impl Component for RequiredVersion {
 }
 
 impl Project {
+    /// Returns the URL of a release's checksums on the site at `url`.
+    pub(super) fn checksums_url(&self, url: &str, version: &Version) -> String {
+        let (_, sums) = (self.archive)(version);
+        format!("{url}/v{version}/{sums}")
+    }
+
     fn all_binaries(&self) -> impl Iterator<Item = &&'static str> {
         self.binaries.iter().chain(self.optional)
     }
@@ -540,10 +546,12 @@ pub(super) async fn coredns(
     };
     let found = needed.choose(sources, default, context).await?;
     if found.is_none() {
-        context.recorder.notice(
+        context.recorder.notice(format!(
             "the cluster has no DNS because CoreDNS is not available on this host. To download \
-             it, run `quorate setup fetch --source coredns=upstream,conda-forge`",
-        );
+             it, run `quorate setup fetch --kubernetes-version {} --source \
+             coredns=upstream,conda-forge`",
+            kubernetes.binaries.version
+        ));
     }
     Ok(found)
 }

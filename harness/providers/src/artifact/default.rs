@@ -6,17 +6,18 @@
 
 use quorate_model::record::Recorder;
 use quorate_model::{DEFAULT_KUBERNETES, KubernetesVersion, Release};
+use semver::Version;
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
-use super::binaries::{ETCD, RequiredVersion};
+use super::binaries::{CONTAINERD, CONTAINERD_RELEASE, ETCD, RequiredVersion};
 use super::cache::Cache;
 use super::choice::{Choice, Chosen};
 use super::context::BuildContext;
 use super::error::{ArtifactError, Result};
 use super::kubernetes::{Kubernetes, UPSTREAM, release};
 use super::source::{SoftwareSource, obtain, upstream_url};
-use super::{cache, conda, download};
+use super::{cache, conda, download, parse_version};
 
 /// The default Kubernetes version and its source.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,15 +43,20 @@ impl DefaultKubernetes {
         }
     }
 
+    /// Returns the version that an earlier run chose, without any download.
+    pub fn recorded() -> Result<Option<Version>> {
+        let chosen = Self::choice(&Cache::of_user()?).read()?;
+        Ok(chosen.and_then(|chosen| chosen.version))
+    }
+
     /// Returns the default. The result is cached, so all runs in one process use the same version.
     pub async fn get(cancel: &CancellationToken) -> Result<Self> {
         static DECIDED: OnceCell<DefaultKubernetes> = OnceCell::const_new();
         let decide = || async {
-            let kubernetes = upstream_url(UPSTREAM);
-            let etcd = upstream_url(ETCD.upstream);
             let sources = DefaultSources {
-                kubernetes,
-                etcd,
+                kubernetes: upstream_url(UPSTREAM),
+                etcd: upstream_url(ETCD.upstream),
+                containerd: upstream_url(CONTAINERD.upstream),
                 has_conda: conda::client().is_ok(),
             };
             sources
@@ -77,6 +83,8 @@ struct DefaultSources<'a> {
     kubernetes: &'a str,
     /// The base URL for etcd downloads. Debian's etcd is too old for the newest Kubernetes.
     etcd: &'a str,
+    /// The base URL for containerd downloads. Debian's containerd is too old as well.
+    containerd: &'a str,
     /// Whether a conda client is installed.
     has_conda: bool,
 }
@@ -168,8 +176,9 @@ impl DefaultSources<'_> {
                 format!(
                     "allow access to {} and {}, or install micromamba \
                      (https://mamba.readthedocs.io) to get {version} from conda-forge. To use your \
-                     own mirror or binaries, set QUORATE_SOURCE to kubernetes=mirror:URL or \
-                     kubernetes=directory:PATH",
+                     own mirrors, set QUORATE_SOURCE to \
+                     kubernetes=mirror:URL,etcd=mirror:URL,containerd=mirror:URL. For your own \
+                     binaries, write directory:PATH instead of mirror:URL",
                     self.kubernetes, self.etcd
                 ),
             ));
@@ -181,12 +190,23 @@ impl DefaultSources<'_> {
         })
     }
 
-    /// Fails unless the default version, and the etcd that it needs, can be downloaded.
+    /// Fails unless the default version can be downloaded, with its etcd and containerd.
     async fn check_upstream(&self, cancel: &CancellationToken) -> Result<()> {
         let kubeadm = release::binary_url(self.kubernetes, &DEFAULT_KUBERNETES, "kubeadm");
-        download::text(format!("{kubeadm}.sha256"), cancel).await?;
-        let etcd = format!("{}/v{}/SHA256SUMS", self.etcd, Release::newest().etcd);
-        download::text(etcd, cancel).await?;
+        let Release {
+            etcd,
+            preferred_etcd,
+            ..
+        } = Release::newest();
+        let etcd = parse_version(preferred_etcd.unwrap_or(etcd));
+        let etcd = etcd.expect("the table has valid versions");
+        for url in [
+            format!("{kubeadm}.sha256"),
+            ETCD.checksums_url(self.etcd, &etcd),
+            CONTAINERD.checksums_url(self.containerd, &CONTAINERD_RELEASE),
+        ] {
+            download::text(url, cancel).await?;
+        }
         Ok(())
     }
 }

@@ -29,7 +29,7 @@ use std::path::PathBuf;
 
 use quorate_model::event::{Artifact, EventKind};
 use quorate_model::record::Recorder;
-use quorate_model::{CalicoRelease, ImageName, KubernetesVersion};
+use quorate_model::{CalicoRelease, ImageName, KubernetesVersion, Release};
 use semver::Version;
 pub use sources::Sources;
 use tokio_util::sync::CancellationToken;
@@ -39,7 +39,7 @@ use self::cache::Cache;
 pub use self::calico::{Calico, CalicoImage};
 use self::choice::{Choice, Chosen};
 use self::context::BuildContext;
-pub(crate) use self::default::DefaultKubernetes;
+pub use self::default::DefaultKubernetes;
 pub use self::error::ArtifactError;
 use self::error::Result;
 pub use self::kubernetes::Kubernetes;
@@ -63,8 +63,8 @@ const KUBERNETES_SOURCES: &[SoftwareSource] = &[
 /// The software to install on a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SoftwareRequest {
-    /// The Kubernetes version. `None` selects the newest version of the first source, or the
-    /// default version if no source is specified either.
+    /// The Kubernetes version. `None` selects the default version. If the first source is named
+    /// and is not a mirror, it selects the newest version of that source instead.
     pub version: Option<KubernetesVersion>,
     /// Set if the cluster starts on an older version and is later upgraded to `version`.
     pub upgrade: Option<Upgrade>,
@@ -100,14 +100,22 @@ impl SoftwareRequest {
         let mut version = self.version.clone();
         let mut sources = self.sources.kubernetes.clone();
         let mut choice = None;
+        // A mirror only replaces the official site, so it must not change the version.
+        let is_mirror = matches!(sources.first(), Some(SoftwareSource::Mirror(_)));
         if let Some(default) = self.default_kubernetes(&context.cancel).await? {
             context.recorder.notice(default.to_string());
             version = Some(default.version);
             sources = vec![default.source, SoftwareSource::Cache];
             choice = Some(DefaultKubernetes::choice(&context.cache));
+        } else if is_mirror && version.is_none() {
+            version = Some(KubernetesVersion {
+                release: Release::newest(),
+                exact: None,
+            });
+            choice = Some(DefaultKubernetes::choice(&context.cache));
         } else if let Some(minor) = version
             .as_ref()
-            .filter(|named| named.exact.is_none() && sources.is_empty())
+            .filter(|named| named.exact.is_none() && (is_mirror || sources.is_empty()))
         {
             choice = Some(Choice::named(
                 &format!("kubernetes-{minor}"),

@@ -1,6 +1,7 @@
 use std::net::TcpListener;
 
 use super::*;
+use crate::artifact::SoftwareRequest;
 use crate::artifact::binaries::tests::{fake_containerd, fake_etcd};
 use crate::artifact::cache::site_name;
 use crate::artifact::download::testing::Site;
@@ -26,12 +27,14 @@ fn site(is_up: bool) -> String {
 fn flaky_site(failures: usize) -> String {
     let mut site = Site::default();
     site.failures = failures;
-    let newest = Release::newest();
     let kubeadm = release::binary_url("", &DEFAULT_KUBERNETES, "kubeadm");
-    site.files
-        .insert(format!("{kubeadm}.sha256"), b"sum".to_vec());
-    site.files
-        .insert(format!("/v{}/SHA256SUMS", newest.etcd), b"sums".to_vec());
+    for path in [
+        format!("{kubeadm}.sha256"),
+        "/v3.7.5/SHA256SUMS".to_owned(),
+        CONTAINERD.checksums_url("", &CONTAINERD_RELEASE),
+    ] {
+        site.files.insert(path, b"sum".to_vec());
+    }
     site.serve().0
 }
 
@@ -71,6 +74,7 @@ async fn decide(kubernetes: bool, etcd: bool, has_conda: bool, cached: &[&str]) 
     let sources = DefaultSources {
         kubernetes: &kubernetes,
         etcd: &etcd,
+        containerd: &etcd,
         has_conda,
     };
     match sources.decide(&context(&cache)).await {
@@ -159,6 +163,7 @@ async fn decide_does_not_fall_back_on_temporary_errors() {
         let sources = DefaultSources {
             kubernetes: &site,
             etcd: &site,
+            containerd: &site,
             has_conda: true,
         };
         let decided = sources.decide(&context(&Cache::at(temp.path()))).await;
@@ -172,6 +177,7 @@ async fn decide_keeps_the_choice_of_an_earlier_release() {
     let sources = DefaultSources {
         kubernetes: &site,
         etcd: &site,
+        containerd: &site,
         has_conda: true,
     };
     for (name, version, expected) in [
@@ -196,4 +202,49 @@ async fn decide_keeps_the_choice_of_an_earlier_release() {
         assert_eq!(decided.version.to_string(), version);
         assert_eq!(decided.source, expected);
     }
+}
+
+#[tokio::test]
+async fn decide_falls_back_if_only_containerd_is_unavailable() {
+    let temp = tempfile::tempdir().unwrap();
+    let (up, down) = (site(true), site(false));
+    let sources = DefaultSources {
+        kubernetes: &up,
+        etcd: &up,
+        containerd: &down,
+        has_conda: true,
+    };
+    let decided = sources.decide(&context(&Cache::at(temp.path()))).await;
+    assert_eq!(decided.unwrap().source, SoftwareSource::CondaForge);
+}
+
+#[tokio::test]
+async fn mirror_keeps_the_version_that_was_chosen_first() {
+    let chosen = async |cache: &Cache, newest: &str, version: Option<&str>| {
+        let mut site = Site::default();
+        site.files
+            .insert("/release/stable-1.38.txt".into(), newest.into());
+        let (url, _) = site.serve();
+        for version in ["1.37.2", "1.38.2", "1.38.3"] {
+            let name = format!("{}-v{version}", site_name(&url));
+            fake_binaries(&cache.directory("kubernetes").join(name), version);
+        }
+        let mut request = SoftwareRequest {
+            version: version.map(|version| version.parse().unwrap()),
+            ..SoftwareRequest::default()
+        };
+        request.sources.kubernetes = vec![SoftwareSource::Mirror(url)];
+        let found = request.kubernetes(&context(cache)).await.unwrap();
+        found.binaries.version.to_string()
+    };
+    let temp = tempfile::tempdir().unwrap();
+    let cache = Cache::at(temp.path());
+    for version in [None, Some("1.38")] {
+        assert_eq!(chosen(&cache, "v1.38.2", version).await, "1.38.2");
+        assert_eq!(chosen(&cache, "v1.38.3", version).await, "1.38.2");
+    }
+    let earlier = Version::new(1, 37, 2);
+    let default = DefaultKubernetes::choice(&cache);
+    default.record(Some(&earlier)).unwrap();
+    assert_eq!(chosen(&cache, "v1.38.3", None).await, "1.37.2");
 }

@@ -36,6 +36,8 @@ install_packages() {
   fi
   # Inherit the host's proxy and other download settings.
   apt-config dump | sed -n '/^Acquire::.*;$/p' > "$work/apt.conf"
+  # Let apt read the mirror's credentials in place, so that the tree gets no copy of them.
+  echo 'Dir::Etc { netrc "/etc/apt/auth.conf"; netrcparts "/etc/apt/auth.conf.d"; };' >> "$work/apt.conf"
   mmdebstrap --mode=root --variant=apt --format=directory --include="$(paste -sd , "$tools/packages.txt")" \
     --aptopt="$work/apt.conf" --dpkgopt="$tools/dpkg-quorate" "$suite" "$root" "${from[@]}" 2>&1 < /dev/null |
     while IFS= read -r line; do
