@@ -8,8 +8,9 @@ use crate::common;
 fn broken_virtualbox_fails_only_the_removal_of_everything() {
     let home = tempfile::tempdir().unwrap();
     symlink("/bin/false", home.path().join("VBoxManage")).unwrap();
+    let path = format!("{}:{}", home.path().display(), common::path_with_stubs());
     for (line, code) in [("clean", 0), ("clean --all", 2)] {
-        let clean = common::command_with_path(home.path(), line.split(' '))
+        let clean = common::command_with_path(&path, line.split(' '))
             .env("QUORATE_STATE", home.path().join("state"))
             .env("QUORATE_CACHE", home.path().join("cache"));
         let output = clean.run().unwrap();

@@ -154,17 +154,16 @@ fn accepted_outage_exempts_only_its_own_round() {
 
 #[test]
 fn accepted_outage_finds_a_stateful_set_by_its_namespace_and_name() {
-    let assert_with = |id: &str, verdict| {
+    let is_accepted = |id: &str| {
         let text = format!(
-            "{DB}always: [{{ writes: {{ of: db, outage-below: 10s }} }}]\n\
-             accept: [{{ id: '{id}', reason: known }}]\n\
-             steps: [{{ kill: worker1 }}, {{ hold: 40s }}, {{ start: worker1 }}]"
+            "accept: [{{ id: '{id}', reason: known }}]\n\
+             steps: [{{ kill: worker1 }}, {{ hold: 5s }}, {{ start: worker1 }}]"
         );
-        assert_verdict(&text, &[(5.0..30.0, AppDown)], verdict, "");
+        play(&scenario(&text).unwrap(), &[]).rounds[0].is_accepted
     };
-    assert_with("outage:default/db", Passed);
-    assert_with("outage:shop/db", Failed);
-    assert_with("outage:default/web", Failed);
+    assert!(is_accepted("outage:default/db"));
+    assert!(!is_accepted("outage:shop/db"));
+    assert!(!is_accepted("outage:default/web"));
 }
 
 #[test]
