@@ -13,9 +13,12 @@ fn journey_follows_its_site_and_fails_when_it_hangs(bench: Bench) {
     let run = bench.run(&fixture("journey/journey.yaml"), &[]);
     run.assert(Verdict::Failed).assert_reason(&[
         "the journey order was unavailable",
-        "killed after 3s: logging in with (secret)",
+        "logging in with (secret)",
     ]);
     run.assert_cause("sh-cgi");
+    // The cause quotes the first error. The last one may be a refused connection, because the
+    // paused pods become unready at about the time of the threshold.
+    run.assert_cause("killed after 3s: logging in with (secret)");
     let summary = run.summary();
     assert!(summary.apps.iter().any(|app| app.id == "journey:order"));
     let events = std::fs::read_to_string(run.directory().join("events.jsonl")).unwrap();
