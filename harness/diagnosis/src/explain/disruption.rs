@@ -117,7 +117,7 @@ pub enum Wait {
     Termination,
     /// An application had to reconnect to a Service that was back.
     Reconnection,
-    /// A fault had to end that disturbed pods without stopping them.
+    /// A fault had to end that paused or disturbed pods without stopping them.
     Fault,
     /// The recorded events do not explain the failures.
     Unknown,

@@ -107,6 +107,16 @@ pub(super) fn is_dead(history: &History, pod: &Pod, at: Moment) -> bool {
     dead_periods(history, pod).overlaps(at, at)
 }
 
+/// Whether a fault had suspended the processes of `pod` at `at`.
+pub(super) fn is_paused(history: &History, pod: &Pod, at: Moment) -> bool {
+    history.injected_faults().any(|fault| {
+        fault.action.has(&Effect::PodsFrozen)
+            && fault.machine == *node_of(pod)
+            && fault.pods.contains_key(&pod.pod)
+            && fault.period().contains(&at)
+    })
+}
+
 /// Whether a fault that is not confined to pods was active on the machine at `at`.
 pub(super) fn has_fault(history: &History, machine: &MachineName, at: Moment) -> bool {
     let mut faults = history.machine_level_faults(machine);

@@ -117,6 +117,13 @@ fn recorded_failures_get_their_cause_and_phases() {
 }
 
 #[test]
+fn paused_pods_wait_for_the_fault_to_end_once_they_are_unready() {
+    let summary = Summary::of(&recording("paused-pods"));
+    let waits = waits(finding(&summary).unwrap());
+    assert_eq!(waits, [Wait::PodDetection, Wait::Fault]);
+}
+
+#[test]
 fn phases_add_up_to_the_measured_outage() {
     for name in [
         "ingress-node-lost",

@@ -12,7 +12,7 @@ use crate::explain::disruption::Wait;
 use crate::explain::entrance::Entrance;
 use crate::explain::hop::Hop;
 use crate::explain::liveness::{
-    is_dead, is_lost, is_not_ready, lost, node_of, remedy_for, settings,
+    is_dead, is_lost, is_not_ready, is_paused, lost, node_of, remedy_for, settings,
 };
 use crate::explain::scene::Scene;
 use crate::graph::{Impairment, Thing};
@@ -181,7 +181,11 @@ fn without_pods<'a>(
         }
     });
     // The variants are in the order of a recovery, so this is the pod that is furthest along.
-    let furthest = waits.max_by_key(|it| (it.pod.is_some_and(Pod::is_live), it.wait));
+    // A paused pod makes no progress at all.
+    let furthest = waits.max_by_key(|it| {
+        let is_live = it.pod.is_some_and(Pod::is_live);
+        (is_live, it.wait != Wait::Fault, it.wait)
+    });
     furthest.unwrap_or(Break::new(Wait::Creation, None))
 }
 
@@ -201,6 +205,7 @@ fn wait_for_replacement(history: &History, pod: &Pod, at: Moment) -> Wait {
     };
     let is_recreated = settings(history, &pod.owner).is_some_and(|pod| pod.is_recreated());
     match (loss, pod.terminating) {
+        (_, false) if !is_stranded && is_paused(history, pod, at) => Wait::Fault,
         (_, false) if !is_stranded => Wait::Readiness,
         (_, true) if !is_stranded || pod.owner.kind.is_stateless() => Wait::Creation,
         (None, false) => Wait::Heartbeat,
