@@ -2,16 +2,18 @@
 # Creates the cluster on master1.
 set -euo pipefail
 
-options=() etcd=''
+options=() etcd='' dns=''
 # Preflight checks fail in a container, which shares the host's kernel.
 if [ -e /.dockerenv ]; then options+=(--ignore-preflight-errors=all); fi
 
 # A machine with preloaded images may lack the CoreDNS and etcd versions that kubeadm expects.
-tag=$(ctr --namespace k8s.io images ls --quiet | sed -n 's#.*/etcd:##p' | head -n 1)
-if [ -n "$tag" ]; then
+tag_of() { ctr --namespace k8s.io images ls --quiet | sed -n "s#.*/$1:##p" | head -n 1; }
+etcd_tag=$(tag_of etcd) dns_tag=$(tag_of coredns)
+if [ -n "$etcd_tag" ]; then
   options+=(--skip-phases=addon/coredns)
-  etcd="etcd: { local: { imageTag: $tag } }"
+  etcd="etcd: { local: { imageTag: $etcd_tag } }"
 fi
+if [ -n "$dns_tag" ]; then dns="dns: { imageTag: $dns_tag }"; fi
 
 mkdir -p /etc/kubernetes
 api=$(kubeadm config print init-defaults | head -n 1)
@@ -28,12 +30,26 @@ kubernetesVersion: $(kubeadm version -o short)
 controlPlaneEndpoint: $NETWORK.200:6443
 networking: { podSubnet: 10.244.0.0/16 }
 $etcd
+$dns
 CONFIG
 
 if [ ! -e /etc/kubernetes/admin.conf ]; then
   kubeadm init --config /etc/kubernetes/kubeadm.yaml --upload-certs "${options[@]}"
 fi
 install -D -m 600 /etc/kubernetes/admin.conf ~/.kube/config
+
+# An older CoreDNS rejects kubeadm's configuration. This one resolves only the cluster's own names.
+if [ -n "$dns_tag" ] && ! kubectl --namespace kube-system get deployment coredns &> /dev/null; then
+  kubectl --namespace kube-system create configmap coredns --from-file Corefile=/dev/stdin << COREFILE
+. {
+    errors
+    health
+    ready
+    kubernetes cluster.local in-addr.arpa ip6.arpa
+}
+COREFILE
+  kubeadm init phase addon coredns --config /etc/kubernetes/kubeadm.yaml
+fi
 
 if [ -e /.dockerenv ]; then
   # kube-proxy must not set the size of the host's connection tracking table.

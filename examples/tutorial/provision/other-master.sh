@@ -28,4 +28,10 @@ retry kubectl patch node "$HOSTNAME" --type merge --patch '{"spec": {"taints": n
 
 kubectl wait --for condition=Ready --timeout 5m node "$HOSTNAME"
 retry kubectl wait --for condition=Ready pod --selector name=sh-cgi --field-selector "spec.nodeName=$HOSTNAME"
+
+# Both CoreDNS pods started on master1. Spread them, so that DNS survives the loss of a master.
+if [ "${HOSTNAME%%.*}" = master3 ] && [ -n "$(retry kubectl --namespace kube-system get deployment coredns --ignore-not-found)" ]; then
+  retry kubectl --namespace kube-system rollout restart deployment coredns
+  retry kubectl --namespace kube-system rollout status deployment coredns --timeout 1s
+fi
 kubectl get nodes,pods -o wide
