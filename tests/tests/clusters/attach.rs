@@ -442,6 +442,7 @@ fn run_detects_incomplete_balancer_bad_credentials_and_stopped_machine(bench: Be
         .finish();
     run.assert(Verdict::Error)
         .assert_reason(&["the API rejects this kubeconfig"]);
+    std::fs::write(&file, described).unwrap();
     host::output("docker", &["kill", &tutorial.ids()[3]]);
     let run = bench
         .run_on(&fixture("portable-balanced.yaml"), &file)
