@@ -109,7 +109,7 @@ pub(crate) struct Query<'a> {
 impl Query<'_> {
     /// Returns the samples of a check, or `None` if they cannot be derived from the events.
     pub(crate) fn samples(&self, check: &Json) -> Option<Samples> {
-        let (key, _) = CHECKS.into_iter().find(|entry| !check[entry.0].is_null())?;
+        let &(key, _) = CHECKS.iter().find(|entry| !check[entry.0].is_null())?;
         let check = match key {
             "api" | "writes" | "http" | "tcp" | "lookup" | "journey" => {
                 &client_keys(key, &check[key])

@@ -10,7 +10,8 @@ use crate::log::{Client, Log, at, position, wall_time};
 use crate::time::{FOREVER, Period, Periods};
 
 const REVERTS: [&str; 2] = ["start", "restore"];
-const WITHOUT_REVERT: [&str; 7] = [
+/// The faults that end by themselves.
+pub const WITHOUT_REVERT: &[&str] = &[
     "reboot",
     "crash",
     "kill-service",
@@ -19,7 +20,8 @@ const WITHOUT_REVERT: [&str; 7] = [
     "kill-pod",
     "delete-pod",
 ];
-pub(crate) const POWER_CUTS: [&str; 4] = ["kill", "stop", "reboot", "crash"];
+/// The faults that power a machine off, at least for a moment.
+pub const POWER_CUTS: &[&str] = &["kill", "stop", "reboot", "crash"];
 
 pub(crate) struct Fault<'a> {
     pub(crate) verb: &'a str,

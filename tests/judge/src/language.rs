@@ -63,7 +63,7 @@ pub const CLIENT_KEYS: [&str; 26] = [
 
 /// Every check and its keywords. `pods` must come last, because other checks also have a `pods`
 /// key.
-pub const CHECKS: [(&str, &[&str]); 24] = [
+pub const CHECKS: &[(&str, &[&str])] = &[
     ("not", &[]),
     ("api", &["reachable", "unreachable", "balanced"]),
     ("writes", &["acknowledged", "stopped", "present"]),

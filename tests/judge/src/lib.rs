@@ -15,6 +15,7 @@ mod unwatched;
 
 use check::Query;
 use faults::Faults;
+pub use faults::{POWER_CUTS, WITHOUT_REVERT};
 pub use language::{CHECKS, CLIENT_KEYS, THRESHOLDS};
 use language::{Invariant, excepts_start_up, invariants, list, number, text};
 use log::{Log, Span, at};

@@ -239,7 +239,18 @@ impl What<'_> {
             | Self::Restarted(_)
             | Self::Misroutes { .. } => Part::Weakness(0.9),
             Self::Address(..) | Self::Hindered(_) => Part::Weakness(0.95),
-            _ => Part::Weakness(1.0),
+            Self::NoQuorum { .. }
+            | Self::Split
+            | Self::Alarm(_)
+            | Self::Firewall { .. }
+            | Self::RoutesLost { .. }
+            | Self::Stalls
+            | Self::Foreseen(..)
+            | Self::NoPods { .. }
+            | Self::Unselected(_)
+            | Self::Hampered { .. }
+            | Self::Protected(_)
+            | Self::DataLost(_) => Part::Weakness(1.0),
         }
     }
 

@@ -277,6 +277,23 @@ fn example(key: &fault::Key) -> FaultAction {
     loaded.scenario.steps[0].fault().unwrap().action.clone()
 }
 
+#[test]
+fn second_judge_knows_which_faults_end_by_themselves_or_cut_the_power() {
+    for fault in fault::KEYS.iter().copied().map(example) {
+        let name = &fault.name.as_str();
+        assert_eq!(
+            quorate_judge::WITHOUT_REVERT.contains(name),
+            fault.mode == FaultMode::Transient,
+            "correct `{name}` in the judge's WITHOUT_REVERT"
+        );
+        assert_eq!(
+            quorate_judge::POWER_CUTS.contains(name),
+            fault.powers_off(),
+            "correct `{name}` in the judge's POWER_CUTS"
+        );
+    }
+}
+
 /// Generates one section for each fault, or for each check that has documentation.
 fn sections(kind: &str) -> String {
     let sections: Vec<String> = match kind {

@@ -160,7 +160,10 @@ fn checks_error_without_observers() {
             else {
                 continue;
             };
-            assert_eq!(verdict, Error, "{name}: {check}: {reason}");
+            assert_eq!(
+                verdict, Error,
+                "{name}: {check}: {reason}. Does `CheckSpec::watches` list all that the check reads?"
+            );
         }
     }
 }

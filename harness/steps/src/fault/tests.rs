@@ -8,6 +8,7 @@ use quorate_model::{Direction, FaultMode, Service};
 use serde_json::json;
 
 use super::definition::Mechanism;
+use super::key::ValueSyntax;
 use super::testing::action;
 use super::*;
 
@@ -36,6 +37,19 @@ pub(super) fn example_actions() -> Vec<FaultAction> {
 fn registry_has_no_duplicate_names() {
     let names: BTreeSet<&str> = KEYS.iter().map(|key| key.name()).collect();
     assert_eq!(names.len(), KEYS.len());
+}
+
+#[test]
+fn schema_has_a_short_form_only_if_the_decoder_has_one() {
+    for key in KEYS {
+        let (wrong, right) = match key.value {
+            ValueSyntax::Machines => continue,
+            ValueSyntax::Mapping(_) => (key.short_schema(), "schema"),
+            ValueSyntax::Short(..) => (key.schema(), "short_schema"),
+        };
+        let name = key.name();
+        assert!((key.field.schema)() != wrong, "use `{right}` for `{name}`");
+    }
 }
 
 #[test]

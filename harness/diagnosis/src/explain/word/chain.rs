@@ -328,7 +328,22 @@ pub(super) fn describe(ranking: &Ranking<'_, '_>, change: &Change<'_>) -> Option
         What::Hindered(hindrance) if !hindrance.pod.is_empty() => {
             format!("{} was still not ready", hindrance.pod)
         }
-        _ => return None,
+        // These get no line in the chain.
+        What::UnitStopped(_)
+        | What::Split
+        | What::Alarm(_)
+        | What::Firewall { .. }
+        | What::RoutesLost { .. }
+        | What::Misroutes { .. }
+        | What::Stalls
+        | What::Unnoticed(_)
+        | What::WebhookFails(_)
+        | What::Foreseen(..)
+        | What::Unselected(_)
+        | What::Hindered(_)
+        | What::Outlasts(_)
+        | What::Protected(_)
+        | What::DataLost(_) => return None,
     })
 }
 

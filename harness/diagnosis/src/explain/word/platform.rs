@@ -171,7 +171,31 @@ pub(super) fn finding(ranking: &Ranking<'_, '_>, change: &Change<'_>) -> Finding
                 .evidence(&change.quote)
                 .fix(fix)
         }
-        _ => Finding::new(
+        // These are not causes by themselves, or `services` and `workloads` have their findings.
+        What::Fault(_)
+        | What::Command
+        | What::Restart
+        | What::Logged { .. }
+        | What::Unanswered { .. }
+        | What::Answered(_)
+        | What::NotReady
+        | What::Down
+        | What::Leaderless
+        | What::Unrouted
+        | What::Address(..)
+        | What::NoPods { .. }
+        | What::Unselected(_)
+        | What::DeadPods
+        | What::Outdated(..)
+        | What::Unreached(..)
+        | What::Hampered { .. }
+        | What::Rollout(..)
+        | What::Hindered(_)
+        | What::Restarted(_)
+        | What::Stale(_)
+        | What::Outlasts(_)
+        | What::Protected(_)
+        | What::DataLost(_) => Finding::new(
             FindingKind::NoReadyPod,
             chain::describe(ranking, change)
                 .unwrap_or_else(|| format!("{} failed", name(&change.thing))),
