@@ -118,7 +118,7 @@ impl Foreign {
     }
 
     fn detach(self) {
-        self.kubectl("delete --wait=false --filename -").unwrap();
+        self.kubectl("delete --timeout 3m --filename -").unwrap();
     }
 }
 
