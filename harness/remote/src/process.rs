@@ -38,6 +38,9 @@ const GRACE: Duration = Duration::from_secs(5);
 const MINUTE: Duration = Duration::from_secs(60);
 /// The number of output lines included in an error.
 const TAIL: usize = 12;
+/// How often, and after what pause, [`Command::retry_on`] repeats a command.
+const RETRIES: usize = 20;
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 type OnLine = Arc<dyn Fn(&str) + Send + Sync>;
 
@@ -58,6 +61,7 @@ pub struct Command {
     on_line: Option<OnLine>,
     label: Option<String>,
     stdout: Option<PathBuf>,
+    passing_errors: &'static [&'static str],
 }
 
 /// The output of a successful command.
@@ -184,6 +188,12 @@ impl Command {
         self
     }
 
+    /// Repeats the command for about 10 seconds while it fails with one of these messages.
+    pub fn retry_on(mut self, messages: &'static [&'static str]) -> Self {
+        self.passing_errors = messages;
+        self
+    }
+
     /// Sets the name used in error messages. The default is the command line.
     pub fn label(mut self, label: impl Into<String>) -> Self {
         self.label = Some(label.into());
@@ -219,6 +229,16 @@ impl Command {
     /// Linux kills the process when the spawning thread exits. Runtime threads outlive their
     /// tasks, so this affects only abandoned processes.
     pub async fn run_async(self, cancel: &CancellationToken) -> Result<Output, ProcessError> {
+        for _ in 0..RETRIES {
+            match self.run_once(cancel).await {
+                Err(error) if error.mentions_any(self.passing_errors) => sleep(RETRY_PAUSE).await,
+                ended => return ended,
+            }
+        }
+        self.run_once(cancel).await
+    }
+
+    async fn run_once(&self, cancel: &CancellationToken) -> Result<Output, ProcessError> {
         tracing::debug!(command = %self.display(), "starting");
         let running = self.start()?;
         let cancel = cancel.child_token();

@@ -19,11 +19,19 @@ pub use self::masters::remove_unused_masters;
 use super::finding::HostCheck;
 use super::host::Host;
 use super::provider::{ResourceKind, Switch};
-use super::vm::{Hypervisor, power_report, run_when_idle, value};
+use super::vm::{Hypervisor, power_report, value};
 use super::vm_log::VmLog;
 
 /// The logs of a VM's last four boots, newest first.
 const LOGS: [&str; 4] = ["VBox.log", "VBox.log.1", "VBox.log.2", "VBox.log.3"];
+/// Errors after which a command can be repeated. The first two mean that a VM is still busy with an
+/// earlier command. The last one hits a command that starts just as VirtualBox's server exits, five
+/// seconds after its last client.
+const BUSY: [&str; 3] = [
+    "locked",
+    "The object is not ready",
+    "Failed to create the VirtualBox object",
+];
 
 /// Builds VBoxManage commands and parses their output.
 #[derive(Debug)]
@@ -96,7 +104,7 @@ impl Hypervisor for VirtualBox {
     }
 
     async fn malfunction(&self, vm: &str) -> Option<String> {
-        let settings = run_when_idle(&self.state(vm)).await.ok()?.stdout;
+        let settings = self.state(vm).output().await.ok()?.stdout;
         let state = value(&settings, "VMState");
         matches!(state, "gurumeditation" | "aborted").then(|| state.to_owned())
     }
@@ -155,13 +163,14 @@ fn manage<'a>(args: impl IntoIterator<Item = &'a str>) -> Command {
     Command::new("VBoxManage")
         .envs(super::host::UNTRANSLATED)
         .args(args)
+        .retry_on(&BUSY)
 }
 
 #[cfg(test)]
 mod tests {
     use quorate_model::State;
 
-    use super::super::vm::{ABSENT, BUSY, contains_any};
+    use super::super::vm::{ABSENT, contains_any};
     use super::*;
 
     /// The commands that Quorate uses, as documented for VirtualBox 6.1, 7.0, 7.1 and 7.2 in

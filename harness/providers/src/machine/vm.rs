@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
@@ -11,7 +10,7 @@ use jiff::Timestamp;
 use quorate_model::{Cluster, Machine, MachineName, State};
 use quorate_remote::error::MachineError;
 use quorate_remote::power::{Link, PowerReport};
-use quorate_remote::process::{Command, Output, ProcessError};
+use quorate_remote::process::Command;
 use tokio_util::sync::CancellationToken;
 
 use super::finding::HostCheck;
@@ -77,8 +76,6 @@ pub(super) const ABSENT: [&str; 4] = [
     "failed to get domain",
     "Domain not found",
 ];
-/// Error messages that mean that a VM is still busy with an earlier command.
-pub(super) const BUSY: [&str; 2] = ["locked", "The object is not ready"];
 
 pub(super) fn contains_any(line: &str, messages: &[&str]) -> bool {
     messages.iter().any(|message| line.contains(message))
@@ -112,7 +109,7 @@ pub(super) struct Vms<H>(pub(super) H);
 #[async_trait]
 impl<H: Hypervisor> Provider for Vms<H> {
     async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {
-        run_when_idle(&self.0.switch(id, to)).await?;
+        self.0.switch(id, to).output().await?;
         Ok(())
     }
 
@@ -133,7 +130,7 @@ impl<H: Hypervisor> Provider for Vms<H> {
     }
 
     async fn state(&self, id: &str) -> Result<PowerReport, MachineError> {
-        let output = match run_when_idle(&self.0.state(id)).await {
+        let output = match self.0.state(id).output().await {
             Ok(output) => output,
             Err(error) => match error.tail().iter().find(|line| contains_any(line, &ABSENT)) {
                 Some(line) => return Ok(PowerReport::new(State::Absent, line.clone())),
@@ -195,7 +192,7 @@ impl<H: Hypervisor> Provider for Vms<H> {
     }
 
     async fn storage(&self) -> Option<PathBuf> {
-        let stdout = run_when_idle(&self.0.storage()).await.ok()?.stdout;
+        let stdout = self.0.storage().output().await.ok()?.stdout;
         self.0.read_storage(&stdout).map(PathBuf::from)
     }
 
@@ -215,13 +212,13 @@ impl<H: Hypervisor> Provider for Vms<H> {
             let _ = self.0.switch(&vm, Switch::Off).output().await;
             interfaces.extend(
                 self.0
-                    .host_interface(&run_when_idle(&self.0.state(&vm)).await?.stdout),
+                    .host_interface(&self.0.state(&vm).output().await?.stdout),
             );
         }
         for remove in interfaces.into_values() {
             match remove.output().await {
                 // An earlier, interrupted cleanup already removed the interface.
-                Err(error) if error.tail().iter().any(|line| contains_any(line, &ABSENT)) => {}
+                Err(error) if error.mentions_any(&ABSENT) => {}
                 removed => drop(removed?),
             }
         }
@@ -253,22 +250,6 @@ fn no_interface(id: &str) -> MachineError {
     MachineError::new(problem, "check the run's Vagrantfile")
 }
 
-/// Runs a command, retrying for about 10 seconds while the VM is busy.
-pub(super) async fn run_when_idle(command: &Command) -> Result<Output, ProcessError> {
-    let mut tries = 20;
-    loop {
-        match command.clone().output().await {
-            Err(error)
-                if tries > 0 && error.tail().iter().any(|line| contains_any(line, &BUSY)) =>
-            {
-                tries -= 1;
-            }
-            ended => return ended,
-        }
-        tokio::time::sleep(Duration::from_millis(500)).await;
-    }
-}
-
 /// Returns the names of a run's VMs, without that of `excluded`.
 pub(super) async fn other_vms(
     hypervisor: &impl Hypervisor,
@@ -283,7 +264,7 @@ pub(super) async fn other_vms(
 impl<H: Hypervisor> Vms<H> {
     /// Finds the VM's interface on the private network.
     async fn interface(&self, id: &str) -> Result<String, MachineError> {
-        let output = run_when_idle(&self.0.interfaces(id)).await?;
+        let output = self.0.interfaces(id).output().await?;
         self.0
             .read_interface(&output.stdout)
             .ok_or_else(|| no_interface(id))

@@ -73,6 +73,11 @@ impl ProcessError {
     pub fn mentions(&self, text: &str) -> bool {
         self.tail().iter().any(|line| line.contains(text))
     }
+
+    /// Returns whether the end of the output contains one of `texts`.
+    pub fn mentions_any(&self, texts: &[&str]) -> bool {
+        texts.iter().any(|text| self.mentions(text))
+    }
 }
 
 fn tail_of(tail: &[String], log: &Option<PathBuf>) -> String {

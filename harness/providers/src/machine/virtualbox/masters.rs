@@ -9,7 +9,7 @@ use quorate_remote::error::{MachineError, cannot};
 use super::{VirtualBox, manage};
 use crate::artifact::node::is_box_name;
 use crate::machine::vagrant::creation_lock;
-use crate::machine::vm::{Hypervisor, run_when_idle, value};
+use crate::machine::vm::{Hypervisor, value};
 
 /// Removes the master VMs that have no clone. Returns the name of each, or why it remains.
 ///
@@ -28,7 +28,7 @@ pub async fn remove_unused_masters() -> Result<Vec<Result<String, MachineError>>
     if lock.try_lock().is_err() {
         return Ok(Vec::new());
     }
-    let disks = run_when_idle(&manage(["list", "--long", "hdds"])).await?;
+    let disks = manage(["list", "--long", "hdds"]).output().await?;
     masters.retain(|master| !has_clone(master, &disks.stdout));
     let mut removed = Vec::new();
     for master in masters {
@@ -39,11 +39,13 @@ pub async fn remove_unused_masters() -> Result<Vec<Result<String, MachineError>>
 
 /// Any other state, such as `saved`, means that somebody has started the VM.
 async fn remove_if_off(master: String) -> Result<Option<String>, MachineError> {
-    let settings = run_when_idle(&VirtualBox.state(&master)).await?.stdout;
+    let settings = VirtualBox.state(&master).output().await?.stdout;
     if value(&settings, "VMState") != "poweroff" {
         return Ok(None);
     }
-    run_when_idle(&manage(["unregistervm", &master, "--delete"])).await?;
+    manage(["unregistervm", &master, "--delete"])
+        .output()
+        .await?;
     Ok(Some(master))
 }
 

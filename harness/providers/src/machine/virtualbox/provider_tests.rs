@@ -6,11 +6,12 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_model::{Machine, MachineName, paths};
+use quorate_model::{Machine, MachineName, State, paths};
 
 use super::{VirtualBox, remove_unused_masters};
 use crate::machine::built::{BuiltMachines, Disturbance};
 use crate::machine::hang::Hang;
+use crate::machine::provider::Provider;
 use crate::machine::site::{MachineSite, VmBox};
 use crate::machine::vagrant::creation_lock;
 use crate::machine::vm::Vms;
@@ -137,6 +138,20 @@ async fn volume_that_a_stopped_vm_got_can_leave_it_after_it_starts() {
     host.machine("worker1", "running");
     VirtualBox.fence(site, &volume, None).await.unwrap();
     assert_eq!(host.vms_with("medium").len(), 0);
+}
+
+#[tokio::test]
+async fn commands_outlast_a_server_that_is_exiting() {
+    let Some(host) = Host::of("commands_outlast_a_server_that_is_exiting") else {
+        return;
+    };
+    let machine = host.machine("worker1", "poweroff");
+    let (provider, vm) = (Vms(VirtualBox), host.site.name(&machine));
+    write(host.vms.join(".exiting"), "");
+    assert_eq!(provider.state(&vm).await.unwrap().state, State::Stopped);
+    host.volume().await;
+    let listed = provider.list(&host.site.prefix()).await.unwrap();
+    assert!(listed.contains(&format!("VM {vm}")), "{listed:?}");
 }
 
 #[tokio::test]

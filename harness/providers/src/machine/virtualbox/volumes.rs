@@ -10,7 +10,7 @@ use quorate_remote::process::Command;
 use super::{VirtualBox, manage};
 use crate::machine::provider::ResourceKind;
 use crate::machine::site::MachineSite;
-use crate::machine::vm::{Hypervisor, other_vms, run_when_idle};
+use crate::machine::vm::{Hypervisor, other_vms};
 use crate::machine::volume::{MovableVolume, VolumeStore};
 
 #[async_trait]
@@ -50,9 +50,9 @@ impl VolumeStore for VirtualBox {
         keeper: Option<&MachineName>,
     ) -> Result<(), MachineError> {
         for vm in other_vms(self, site, keeper).await? {
-            let settings = run_when_idle(&self.state(&vm)).await?.stdout;
+            let settings = self.state(&vm).output().await?.stdout;
             if let Some(port) = Port::with(&settings, &file_name(site, volume)) {
-                run_when_idle(&port.plug(&vm).args(["--medium", "none"])).await?;
+                port.plug(&vm).args(["--medium", "none"]).output().await?;
             }
         }
         Ok(())
@@ -65,11 +65,7 @@ impl VolumeStore for VirtualBox {
         machine: &MachineName,
     ) -> Result<String, MachineError> {
         let (vm, name) = (site.name(machine), file_name(site, volume));
-        let read = async || {
-            run_when_idle(&self.state(&vm))
-                .await
-                .map(|read| read.stdout)
-        };
+        let read = async || self.state(&vm).output().await.map(|read| read.stdout);
         let plug = |port: Port<'_>| {
             let plug = port.plug(&vm).args(["--type", "hdd", "--medium"]);
             plug.arg(directory().join(&name))
@@ -82,7 +78,7 @@ impl VolumeStore for VirtualBox {
                     "use fewer volumes on one node, or the box that Quorate builds",
                 )
             })?;
-            run_when_idle(&plug(port)).await?;
+            plug(port).output().await?;
             settings = read().await?;
         }
         // A disk that a running VM gets is hot-pluggable anyway. There, VirtualBox refuses the
@@ -90,7 +86,7 @@ impl VolumeStore for VirtualBox {
         if self.read_state(&settings).state == State::Stopped
             && let Some(port) = Port::with(&settings, &name)
         {
-            run_when_idle(&plug(port).args(["--hotpluggable", "on"])).await?;
+            plug(port).args(["--hotpluggable", "on"]).output().await?;
         }
         let disk = Port::with(&settings, &name).and_then(|port| port.disk(&settings));
         disk.ok_or_else(|| MachineError(format!("VirtualBox did not connect {name} to {machine}")))
@@ -99,7 +95,11 @@ impl VolumeStore for VirtualBox {
     async fn delete(&self, site: &MachineSite, volume: &MovableVolume) -> Result<(), MachineError> {
         let file = directory().join(file_name(site, volume));
         if file.exists() {
-            run_when_idle(&manage(["closemedium", "disk"]).arg(file).arg("--delete")).await?;
+            manage(["closemedium", "disk"])
+                .arg(file)
+                .arg("--delete")
+                .output()
+                .await?;
         }
         Ok(())
     }
