@@ -4,7 +4,7 @@ use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, Finished, fixture, workspace};
 
 crate::case::cases! {
-    Ci, Workers: asynchronous_replication_loses_commits_as_known_failure;
+    Verdicts, Workers: asynchronous_replication_loses_commits_as_known_failure;
     Lifecycle, DedicatedSmall: synchronous_replication_loses_no_commits;
 }
 

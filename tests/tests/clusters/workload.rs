@@ -6,7 +6,7 @@ use quorate_scenarios::registry::{MIRROR, Registry, busybox};
 use quorate_scenarios::{Bench, Finished, fixture};
 
 crate::case::cases! {
-    Ci, DedicatedSmall, Images, Helm: cluster_with_workload_is_reused_after_failure_and_without_registry;
+    Lifecycle, DedicatedSmall, Images, Helm: cluster_with_workload_is_reused_after_failure_and_without_registry;
     Ci, DedicatedSmall: missing_image_is_detected_before_machines_start;
     Lifecycle, DedicatedSmall, Images, Helm: changed_image_rebuilds_cluster_and_crash_logs_are_shown;
     Lifecycle, DedicatedSmall, Images, Helm: changed_workload_rebuilds_cluster_and_objects_are_never_adopted;
