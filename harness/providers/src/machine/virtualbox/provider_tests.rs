@@ -146,7 +146,8 @@ async fn commands_outlast_a_server_that_is_exiting() {
         return;
     };
     let machine = host.machine("worker1", "poweroff");
-    let (provider, vm) = (Vms(VirtualBox), host.site.name(&machine));
+    let vm = host.site.name(&machine);
+    let provider = Vms(VirtualBox);
     write(host.vms.join(".exiting"), "");
     assert_eq!(provider.state(&vm).await.unwrap().state, State::Stopped);
     host.volume().await;
