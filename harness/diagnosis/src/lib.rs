@@ -18,6 +18,6 @@ mod text;
 
 pub use self::explain::{
     Basis, ChainLink, Diagnosis, Disruption, DisruptionPhase, Finding, FindingKind, Hop, Question,
-    Recovery, RequestPath, Stop, Suspect, Wait, diagnose, explain_outage, logs, silent_addresses,
-    stops, weaknesses,
+    Recovery, RequestPath, Stop, Suspect, Wait, diagnose, explain_outage, outlook,
+    silent_addresses, stops, weaknesses,
 };

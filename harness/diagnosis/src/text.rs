@@ -1,19 +1,9 @@
 //! Formatting helpers for findings and predictions.
 
 use quorate_model::snapshot::Difference;
+pub use quorate_model::text::abbreviated;
+pub(crate) use quorate_model::text::list;
 use quorate_model::{Owner, OwnerKind};
-
-/// Joins names as `a`, `a and b`, or `a, b and c`.
-pub(crate) fn list(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
-    let names: Vec<_> = names
-        .into_iter()
-        .map(|name| name.as_ref().to_owned())
-        .collect();
-    match names.split_last() {
-        Some((last, others @ [_, ..])) => format!("{} and {last}", others.join(", ")),
-        _ => names.concat(),
-    }
-}
 
 /// Formats a pod owner for messages, such as `Deployment shop/web`.
 pub(crate) fn application(owner: &Owner) -> String {
@@ -52,16 +42,6 @@ pub(crate) fn describe(difference: &Difference) -> String {
             list(without)
         )
     }
-}
-
-/// Joins names into an English list. Lists of more than five are shortened to
-/// `a, b, c, d and N more`.
-pub fn abbreviated(names: &[impl AsRef<str>]) -> String {
-    if names.len() <= 5 {
-        return list(names);
-    }
-    let named: Vec<_> = names[..4].iter().map(|name| name.as_ref()).collect();
-    format!("{} and {} more", named.join(", "), names.len() - 4)
 }
 
 /// Formats an estimate, such as `about 75 s` or `about 6 min`.

@@ -82,8 +82,10 @@ pub trait Sensors {
         cancel: &CancellationToken,
     ) -> ProbeOutcome;
 
-    /// Records the snapshot that precedes the first fault, unless it exists.
-    async fn take_first_snapshot(&self) {}
+    /// Returns the nodes, starting with those whose loss is predicted to do the most harm.
+    async fn worst_nodes(&self) -> Vec<MachineName> {
+        Vec::new()
+    }
 
     /// Records the cluster's state for the diagnosis of a round whose faults are about to be reverted.
     async fn take_snapshot(&self) {}

@@ -6,7 +6,7 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use quorate_model::event::{Event, EventKind};
-use quorate_model::history::History;
+use quorate_model::history::{History, Outlook};
 use quorate_model::record::Recorder;
 use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Cluster, Moment};
@@ -43,12 +43,14 @@ pub struct Monitor {
 
 impl Monitor {
     /// Creates a monitor that receives every event recorded from now on.
-    pub fn new(recorder: &Recorder, cluster: &Cluster) -> Self {
+    pub fn new(recorder: &Recorder, cluster: &Cluster, outlook: Outlook) -> Self {
+        let mut history = History::default();
+        history.outlook = Some(outlook);
         Self {
             cluster: cluster.clone(),
             recorder: recorder.clone(),
             events: RefCell::new(recorder.follow()),
-            history: RefCell::default(),
+            history: RefCell::new(history),
             trackers: RefCell::default(),
             updated: Cell::default(),
             changed: Notify::new(),

@@ -7,7 +7,6 @@ use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-use quorate_diagnosis::predict::predict;
 use quorate_model::event::EventKind;
 use quorate_model::history::{FaultRecord, History, Liveness};
 use quorate_model::record::Span;
@@ -353,12 +352,8 @@ async fn select_by_rule(
     Ok(match rule {
         _ if rule.rotates() => {
             if engine.scenario.keeps_going && engine.selectors.ranking.get().is_none() {
-                engine.sensors.take_first_snapshot().await;
-                let snapshot = engine.monitor.history().first_snapshot.clone();
-                engine
-                    .selectors
-                    .ranking
-                    .get_or_init(|| predict(&snapshot).worst_nodes());
+                let worst = engine.sensors.worst_nodes().await;
+                engine.selectors.ranking.get_or_init(|| worst);
             }
             Selection::new(vec![next_in_rotation(engine, rule)?], "next in rotation")
         }

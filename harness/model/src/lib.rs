@@ -21,6 +21,7 @@ pub mod gap;
 pub mod haproxy;
 pub mod history;
 pub mod impact;
+pub mod logs;
 mod names;
 mod node_name;
 pub mod output;

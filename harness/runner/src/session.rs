@@ -4,6 +4,7 @@ use std::panic::AssertUnwindSafe;
 use std::path::Path;
 
 use futures::FutureExt;
+use futures::future::LocalBoxFuture;
 use quorate_engine::failure::{bug, last_event, run_error};
 use quorate_engine::record_plan;
 use quorate_engine::scenario::Scenario;
@@ -61,7 +62,14 @@ impl Session {
     /// `inherited` is the cluster left by an earlier run. It is reused if it is healthy and
     /// identical to the one this run would build, and removed otherwise. Returns the cluster that
     /// the next run may reuse.
-    pub async fn run(mut self, inherited: Option<ReusableCluster>) -> Option<ReusableCluster> {
+    pub fn run(
+        self,
+        inherited: Option<ReusableCluster>,
+    ) -> LocalBoxFuture<'static, Option<ReusableCluster>> {
+        Box::pin(self.run_to_end(inherited))
+    }
+
+    async fn run_to_end(mut self, inherited: Option<ReusableCluster>) -> Option<ReusableCluster> {
         self.record_start();
         let outcome = AssertUnwindSafe(cluster::run(&mut self.context, inherited)).catch_unwind();
         let outcome = outcome

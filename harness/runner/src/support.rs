@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use futures::future::LocalBoxFuture;
 use futures::future::join_all;
 use quorate_attach::{DEDICATED_KERNEL, Needs, unmet_requirements};
 use quorate_engine::plan::planner::Planner;
@@ -108,49 +109,53 @@ pub(crate) async fn keeps_unsynced_data(testbed: &Testbed) -> bool {
 ///
 /// # Errors
 /// Fails if a command fails, hangs or prints no known state.
-pub async fn power_states(cluster: &Cluster) -> Result<BTreeMap<MachineName, State>> {
-    let Some(attachment) = cluster.attachment() else {
-        return Ok(BTreeMap::new());
-    };
-    let mut switched = Vec::from_iter(cluster.machines.keys());
-    switched.retain(|name| cluster.power_commands(name).is_some());
-    if switched.is_empty() {
-        return Ok(BTreeMap::new());
-    }
-    let machines = ExistingMachines::new(attachment, cluster)?;
-    let each = switched.into_iter().map(async |name| {
-        let report = machines.state(name).await;
-        let report = report.map_err(cannot(format!("read the state of {name}")))?;
-        Ok::<_, Error>((name.clone(), report.state))
-    });
-    join_all(each).await.into_iter().collect()
+pub fn power_states(cluster: &Cluster) -> LocalBoxFuture<'_, Result<BTreeMap<MachineName, State>>> {
+    Box::pin(async move {
+        let Some(attachment) = cluster.attachment() else {
+            return Ok(BTreeMap::new());
+        };
+        let mut switched = Vec::from_iter(cluster.machines.keys());
+        switched.retain(|name| cluster.power_commands(name).is_some());
+        if switched.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let machines = ExistingMachines::new(attachment, cluster)?;
+        let each = switched.into_iter().map(async |name| {
+            let report = machines.state(name).await;
+            let report = report.map_err(cannot(format!("read the state of {name}")))?;
+            Ok::<_, Error>((name.clone(), report.state))
+        });
+        join_all(each).await.into_iter().collect()
+    })
 }
 
 /// Checks each step against the machines.
 ///
 /// `provider` is `None` for an existing cluster, whose machines are then inspected over ssh without
 /// being modified.
-pub async fn unsupported(
-    scenario: &Scenario,
-    provider: Option<&str>,
-    cancel: &CancellationToken,
-) -> Result<Support> {
-    let provider = provider.map(providers::by_name).transpose()?;
-    let provider = provider.as_deref();
-    let existing = scenario
-        .cluster
-        .attachment()
-        .map(|attachment| ExistingMachines::new(attachment, &scenario.cluster))
-        .transpose()?;
-    let fault_steps = fault_requirements(scenario);
-    let mut support = match (existing, provider) {
-        (Some(existing), _) => check_existing(scenario, &existing, fault_steps, cancel).await?,
-        (None, Some(provider)) => check_provider(provider, &fault_steps).await.into(),
-        (None, None) => Support::default(),
-    };
-    // A repeated step has the same problem in every round.
-    support.problems.sort();
-    Ok(support)
+pub fn unsupported<'a>(
+    scenario: &'a Scenario,
+    provider: Option<&'a str>,
+    cancel: &'a CancellationToken,
+) -> LocalBoxFuture<'a, Result<Support>> {
+    Box::pin(async move {
+        let provider = provider.map(providers::by_name).transpose()?;
+        let provider = provider.as_deref();
+        let existing = scenario
+            .cluster
+            .attachment()
+            .map(|attachment| ExistingMachines::new(attachment, &scenario.cluster))
+            .transpose()?;
+        let fault_steps = fault_requirements(scenario);
+        let mut support = match (existing, provider) {
+            (Some(existing), _) => check_existing(scenario, &existing, fault_steps, cancel).await?,
+            (None, Some(provider)) => check_provider(provider, &fault_steps).await.into(),
+            (None, None) => Support::default(),
+        };
+        // A repeated step has the same problem in every round.
+        support.problems.sort();
+        Ok(support)
+    })
 }
 
 /// Returns the requirements of each fault step.

@@ -21,6 +21,9 @@ const TESTER: &[&str] = &[
     "quorate-reports",
     "quorate-steps",
 ];
+/// These word causes and fixes. Nothing below the runner may need them, so that rewording a
+/// fix rebuilds little.
+const EXPLANATIONS: &[&str] = &["quorate-diagnosis", "quorate-reports"];
 /// What the runner and the commands share. These crates may use both halves.
 const SUPPORT: &[&str] = &[
     "quorate-attach",
@@ -88,10 +91,10 @@ fn forbidden(name: &str) -> Vec<&'static str> {
     let outside_tester = [BUILDER, SUPPORT, RUNNER, LEAVES, OPTIONAL_LIBRARIES].concat();
     match name {
         "quorate-reports" => outside_tester,
-        _ if TESTER.contains(&name) => [&outside_tester[..], PROGRESS_BARS].concat(),
+        _ if TESTER.contains(&name) => [&outside_tester[..], PROGRESS_BARS, EXPLANATIONS].concat(),
         _ if SHARED.contains(&name) => [&outside_tester[..], TESTER].concat(),
         _ if BUILDER.contains(&name) => [TESTER, SUPPORT, RUNNER, LEAVES].concat(),
-        _ if SUPPORT.contains(&name) => [RUNNER, LEAVES].concat(),
+        _ if SUPPORT.contains(&name) => [EXPLANATIONS, RUNNER, LEAVES].concat(),
         _ if RUNNER.contains(&name) || LEAVES.contains(&name) => LEAVES.to_vec(),
         _ if ENTRY_POINTS.contains(&name) => Vec::new(),
         _ => panic!("add the crate {name} to one of the lists in this file"),
@@ -125,14 +128,16 @@ fn crates_follow_the_layout() {
 fn violations_include_indirect_dependencies_but_not_dev_dependencies() {
     let engine = "[dependencies]\nquorate-steps.workspace = true\n\n\
                   [dev-dependencies]\nquorate-builder.workspace = true\n";
-    let steps = "[dependencies]\n# A driver.\nredis = \"1\"\n";
+    let steps = "[dependencies]\n# A driver.\nredis = \"1\"\nquorate-diagnosis.workspace = true\n";
     let graph = [("quorate-engine", engine), ("quorate-steps", steps)]
         .map(|(name, manifest)| (name.to_owned(), dependencies(manifest)));
     assert_eq!(
         violations(&graph.into()),
         [
             "quorate-engine depends on redis",
-            "quorate-steps depends on redis"
+            "quorate-engine depends on quorate-diagnosis",
+            "quorate-steps depends on redis",
+            "quorate-steps depends on quorate-diagnosis",
         ]
     );
 }

@@ -1,6 +1,7 @@
 //! The way of one client's requests, for the timeline, the table of faults and `outages: over`.
 
 use std::cell::OnceCell;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
@@ -127,6 +128,17 @@ impl<'a> RequestPath<'a> {
             .into_iter()
             .chain(hops)
     }
+}
+
+/// The [`Outlook`](quorate_model::history::Outlook) of a run.
+pub fn outlook(history: &History) -> BTreeMap<ClientId, bool> {
+    let mut outlook = BTreeMap::new();
+    for (client, path) in RequestPath::of_clients(history) {
+        outlook
+            .entry(client.clone())
+            .or_insert_with(|| path.awaits_node(history.now));
+    }
+    outlook
 }
 
 /// Explains the worst disruption of a client's requests within `window`. If nothing explains all of

@@ -127,7 +127,7 @@ pub(super) fn events_of(
         let recorder = Recorder::simulated("2026-11-23T06:00:00Z".parse().unwrap());
         let mut events = recorder.follow();
         let cancel = CancellationToken::new();
-        let monitor = Monitor::new(&recorder, &scenario.cluster);
+        let monitor = Monitor::new(&recorder, &scenario.cluster, quorate_diagnosis::outlook);
         let backend = FakeCluster::new(scenario, timeline, &recorder, &cancel);
         let engine = Engine::new(scenario, &backend, &monitor, &recorder, &cancel, 1);
         record_plan(scenario, &recorder);

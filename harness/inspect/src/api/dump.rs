@@ -7,9 +7,9 @@ use std::path::Path;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ApiResource;
-use quorate_diagnosis::predict::abbreviated;
 use quorate_model::gap::Gap;
 use quorate_model::snapshot::Unchecked;
+use quorate_model::text::abbreviated;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 

@@ -6,9 +6,9 @@ use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
-use quorate_diagnosis::predict::abbreviated;
 use quorate_model::gap::Gap;
 use quorate_model::snapshot::{Snapshot, Unchecked};
+use quorate_model::text::abbreviated;
 use quorate_model::{Owner, OwnerKind};
 use serde::Deserialize;
 

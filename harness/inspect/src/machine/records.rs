@@ -11,7 +11,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
 use quorate_connector::{expiry, is_valid_for};
-use quorate_diagnosis::logs::new_messages;
+use quorate_model::logs::new_messages;
 use quorate_model::secret;
 use quorate_model::snapshot::{
     BootChange, EtcdMember, LoggedError, MachineSnapshot, ProgramFile, UnansweredConnection,

@@ -58,6 +58,10 @@ use crate::{ClientId, Effect, Evaluation, FaultAction, MachineName, Moment, Sele
 /// The minimum duration of a shutdown. No pod can restart sooner than this after a reboot begins.
 const MIN_SHUTDOWN_DURATION: SignedDuration = SignedDuration::from_secs(1);
 
+/// Tells for each client whose way to its application is known whether only the return of a node
+/// can end its outage.
+pub type Outlook = fn(&History) -> BTreeMap<ClientId, bool>;
+
 /// The current and past state of the cluster, as observed during a run.
 ///
 /// Build a history with [`History::from_events`], or incrementally with [`History::apply`].
@@ -67,6 +71,8 @@ pub struct History {
     pub now: Moment,
     /// Converts run times to the times shown in messages.
     pub clock: StepClock,
+    /// Lets a run stop waiting for an outage without an end. Only the history of a live run has one.
+    pub outlook: Option<Outlook>,
     /// The periods in which Quorate itself was suspended, as (start, end).
     stalls: Vec<(Moment, Moment)>,
 

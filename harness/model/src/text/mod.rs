@@ -1,4 +1,4 @@
-//! Formats sizes, durations and user input for messages.
+//! Formats sizes, durations, lists and user input for messages.
 
 pub mod member;
 pub mod unit;
@@ -55,6 +55,28 @@ pub fn time(duration: Duration) -> String {
 /// Formats a measured duration in whole seconds, such as `123 s`.
 pub fn whole_seconds(duration: Duration) -> String {
     format!("{:.0} s", duration.as_secs_f64())
+}
+
+/// Joins names as `a`, `a and b`, or `a, b and c`.
+pub fn list(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    let names: Vec<_> = names
+        .into_iter()
+        .map(|name| name.as_ref().to_owned())
+        .collect();
+    match names.split_last() {
+        Some((last, others @ [_, ..])) => format!("{} and {last}", others.join(", ")),
+        _ => names.concat(),
+    }
+}
+
+/// Joins names into an English list. Lists of more than five are shortened to
+/// `a, b, c, d and N more`.
+pub fn abbreviated(names: &[impl AsRef<str>]) -> String {
+    if names.len() <= 5 {
+        return list(names);
+    }
+    let named: Vec<_> = names[..4].iter().map(|name| name.as_ref()).collect();
+    format!("{} and {} more", named.join(", "), names.len() - 4)
 }
 
 /// Wraps user input in backticks for a message, after masking, escaping and truncating it.

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use quorate_diagnosis::logs::condense;
 use quorate_diagnosis::{Diagnosis, FindingKind};
 use quorate_model::event::{Crash, Event, EventKind, Verdict};
+use quorate_model::logs::condense;
 use quorate_model::{MachineName, Moment};
 
 use super::span::FaultSummary;

@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use quorate_diagnosis::logs::condense;
 use quorate_diagnosis::{Diagnosis, Finding, FindingKind, diagnose};
 use quorate_model::event::{Event, EventKind, Phase, Testimony, Verdict};
 use quorate_model::history::History;
+use quorate_model::logs::condense;
 use quorate_model::{Moment, ScenarioPart};
 
 use super::cause::Circumstances;

@@ -33,7 +33,7 @@ pub struct Line {
 impl Line {
     /// Whether the line reports an error or a warning.
     pub fn is_error(&self) -> bool {
-        quorate_diagnosis::logs::is_error(&self.text)
+        quorate_model::logs::is_error(&self.text)
     }
 }
 

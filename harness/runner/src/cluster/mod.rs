@@ -220,7 +220,7 @@ impl RunContext {
             fleet: Arc::new(fleet),
             provider,
             recorder: self.recorder.clone(),
-            monitor: Monitor::new(&self.recorder, cluster),
+            monitor: Monitor::new(&self.recorder, cluster, quorate_diagnosis::outlook),
             cancel: self.cancel.clone(),
             seed: self.seed,
             pauses_on_failure: self.options.pauses_on_failure,

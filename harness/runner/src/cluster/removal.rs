@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use futures::future::LocalBoxFuture;
 use quorate_model::event::REMOVAL_LOG;
 use quorate_model::output;
 use quorate_model::problem::Problem;
@@ -37,7 +38,13 @@ pub async fn clean_up_runs(
 /// kept. The caller must hold the run's lock.
 ///
 /// For an existing cluster, returns notes about each fault and each object that had to be kept.
-pub async fn remove_resources(directory: &RunDirectory) -> Result<Vec<String>, StoreError> {
+pub fn remove_resources(
+    directory: &RunDirectory,
+) -> LocalBoxFuture<'_, Result<Vec<String>, StoreError>> {
+    Box::pin(remove_entries(directory))
+}
+
+async fn remove_entries(directory: &RunDirectory) -> Result<Vec<String>, StoreError> {
     let ledger = directory.ledger()?;
     let mut notes = Vec::new();
     for entry in ledger.iter().rev() {

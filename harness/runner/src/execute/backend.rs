@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::join_all;
 use quorate_diagnosis::Question;
+use quorate_diagnosis::predict::predict;
 use quorate_engine::failure::{Failure, Result, cluster_failure, run_error};
 use quorate_engine::scenario::Step;
 use quorate_engine::{ClusterBackend, Inspection, Inspector, Locator, Sensors};
@@ -77,6 +78,15 @@ fn failure_of(error: FaultError) -> Failure {
             symptom, reason, ..
         } => cluster_failure(symptom, reason),
         error => Failure::Error(ErrorKind::Fault, error.to_string()),
+    }
+}
+
+impl RealBackend<'_> {
+    /// Records the snapshot that precedes the first fault, unless it exists.
+    async fn take_first_snapshot(&self) {
+        if self.testbed.monitor.history().faults.is_empty() {
+            snapshot::record_first(self.testbed).await;
+        }
     }
 }
 
@@ -255,10 +265,9 @@ impl Sensors for RealBackend<'_> {
             .await
     }
 
-    async fn take_first_snapshot(&self) {
-        if self.testbed.monitor.history().faults.is_empty() {
-            snapshot::record_first(self.testbed).await;
-        }
+    async fn worst_nodes(&self) -> Vec<MachineName> {
+        self.take_first_snapshot().await;
+        predict(&self.testbed.monitor.history().first_snapshot).worst_nodes()
     }
 
     async fn take_snapshot(&self) {

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 
 pub use baselines::Baselines;
 pub use conclusion::{Conclusion, REGRESSED};
-use futures::FutureExt;
 use quorate_model::history::log;
 use quorate_model::record::EVENT_LOG_FILE;
 use quorate_model::stored;
@@ -45,7 +44,7 @@ impl Finished {
     ) -> Result<Self, String> {
         let directory = session.path().to_owned();
         let terminal = terminal.follow(&session.recorder);
-        *cluster = session.run(cluster.take()).boxed_local().await;
+        *cluster = session.run(cluster.take()).await;
         let finished = Self::write_reports(&directory)
             .map_err(|error| format!("cannot write the report: {error}"))
             .and_then(|mut run| {

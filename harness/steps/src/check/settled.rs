@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_diagnosis::RequestPath;
 use quorate_model::event::Abandonment;
 use quorate_model::history::{FaultRecord, History, Request};
 use quorate_model::{
@@ -53,7 +52,7 @@ fn watched_clients(cluster: &Cluster, history: &History) -> BTreeSet<ClientId> {
 
 /// Returns the clients with a failure among their latest requests.
 pub fn failing_clients<'a>(cluster: &Cluster, history: &'a History) -> Vec<FailingClient<'a>> {
-    let mut paths = None;
+    let mut outlook = None;
     let mut failing = Vec::new();
     let mut without_path = Vec::new();
     for client in watched_clients(cluster, history) {
@@ -61,11 +60,11 @@ pub fn failing_clients<'a>(cluster: &Cluster, history: &'a History) -> Vec<Faili
         let Some(last_failure) = requests.take(SUCCESSES).find(|request| !request.ok) else {
             continue;
         };
-        let paths = paths.get_or_insert_with(|| RequestPath::of_clients(history));
-        let path = paths.iter().find(|(other, _)| **other == client);
-        let is_endless = has_lost_its_address(&client, cluster, history)
-            || path.is_some_and(|(_, path)| path.awaits_node(history.now));
-        if path.is_none() && !is_endless {
+        let outlook = outlook.get_or_insert_with(|| history.outlook.map(|of| of(history)));
+        let awaits_node = outlook.as_ref().and_then(|all| all.get(&client));
+        let is_endless =
+            has_lost_its_address(&client, cluster, history) || awaits_node == Some(&true);
+        if awaits_node.is_none() && !is_endless {
             without_path.push(failing.len());
         }
         failing.push(FailingClient {

@@ -6,10 +6,10 @@ use quorate_model::history::History;
 use quorate_model::{ClientId, MachineName, Moment, Subject};
 
 use crate::explain::change::{Change, What};
-use crate::explain::logs::is_error;
 use crate::explain::scene::Scene;
 use crate::graph::{Component, Thing};
 use crate::predict::component;
+use quorate_model::logs::is_error;
 
 /// A message that was logged this recently is taken to go on.
 const RECENT: Duration = Duration::from_secs(10);

@@ -12,11 +12,11 @@ use crate::explain::change::{Change, Part, What};
 use crate::explain::diagnosis::{ChainLink, Diagnosis};
 use crate::explain::disruption::Wait;
 use crate::explain::liveness::node_of;
-use crate::explain::logs::condense;
 use crate::explain::observe::recovery::dead_endpoints;
 use crate::explain::rank::{Link, Ranking};
 use crate::graph::Thing;
 use crate::text::{abbreviated, list};
+use quorate_model::logs::condense;
 
 /// Without a cause, only a change that fits the failure this well is worth telling.
 const MIN_STRENGTH: f64 = 0.7;

@@ -12,12 +12,12 @@ use crate::advice::{self, platform};
 use crate::explain::change::{Change, What};
 use crate::explain::finding::{Finding, FindingKind};
 use crate::explain::liveness::has_fault;
-use crate::explain::logs::condense;
 use crate::explain::rank::Ranking;
 use crate::explain::scene::Scene;
 use crate::graph::{NO_MACHINE, Thing, quorum};
 use crate::predict::{Prediction, Rule, Trigger, grace_seconds};
 use crate::text::{describe, list};
+use quorate_model::logs::condense;
 
 /// The maximum number of settings and messages quoted with a finding.
 const MAX_QUOTES: usize = 3;

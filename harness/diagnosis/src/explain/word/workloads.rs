@@ -14,13 +14,13 @@ use crate::advice::{self, replacement};
 use crate::explain::change::{Change, DataLoss, Hindrance, Loss, Reason, What};
 use crate::explain::finding::{Finding, FindingKind};
 use crate::explain::liveness::{node_of, settings};
-use crate::explain::logs::condense;
 use crate::explain::observe::{Losses, hindrances};
 use crate::explain::rank::{Candidate, Ranking};
 use crate::explain::scene::Scene;
 use crate::graph::role::Roles;
 use crate::graph::{Component, Thing};
 use crate::text::{application, list};
+use quorate_model::logs::condense;
 
 pub(super) fn finding(
     ranking: &Ranking<'_, '_>,

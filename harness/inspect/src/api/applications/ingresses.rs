@@ -7,8 +7,8 @@ use k8s_openapi::api::networking::v1::{Ingress, IngressClass};
 use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
-use quorate_diagnosis::predict::abbreviated;
 use quorate_model::snapshot::{PodSnapshot, Snapshot, Unchecked, host_and_port};
+use quorate_model::text::abbreviated;
 use quorate_model::{EntryKind, EntryPoint, ServiceName};
 use serde_json::Value;
 

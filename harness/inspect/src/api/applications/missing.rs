@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use quorate_diagnosis::predict::abbreviated;
 use quorate_model::ServiceName;
 use quorate_model::snapshot::{Snapshot, Unchecked};
+use quorate_model::text::abbreviated;
 
 use crate::api::Objects;
 use crate::api::mentions::ServiceNames;

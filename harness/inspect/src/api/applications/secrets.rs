@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use quorate_diagnosis::predict::abbreviated;
 use quorate_model::Owner;
 use quorate_model::snapshot::{
     Dependency, Evidence, STORE_PROTOCOLS, ServiceSnapshot, Snapshot, Storage, StoreProtocol,
     Unchecked,
 };
+use quorate_model::text::abbreviated;
 
 use crate::api::Objects;
 use crate::api::mentions::words;

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use api_lock::Refusal;
 use futures::FutureExt;
+use futures::future::LocalBoxFuture;
 use lock::Lock;
 use quorate_attach::{api, credentials, user_kubeconfig};
 use quorate_engine::failure::{Failure, Result, end_span, run_error, stopped};
@@ -237,18 +238,20 @@ async fn connect(testbed: &Testbed, attachment: &Attachment, lock: &Lock) -> Res
 
 /// Lists the objects and data that a run would create in an existing cluster, for `quorate plan`.
 /// Runs Helm and Kustomize to render the workload.
-pub async fn changes(scenario: &Scenario) -> Result<Vec<String>, Error> {
-    let workloads = Workloads::render(scenario, None, &CancellationToken::new()).await?;
-    let mut changes = vec![
-        format!("the Namespace `{NAMESPACE}`, with Quorate's own objects"),
-        format!("the Lease `{}`, which keeps other runs out", api_lock::NAME),
-    ];
-    changes.extend(workloads.own.iter().flat_map(owned::describe));
-    changes.extend(
-        scenario
-            .clients
-            .iter()
-            .map(|client| client.destination("RUN")),
-    );
-    Ok(changes)
+pub fn changes(scenario: &Scenario) -> LocalBoxFuture<'_, Result<Vec<String>, Error>> {
+    Box::pin(async move {
+        let workloads = Workloads::render(scenario, None, &CancellationToken::new()).await?;
+        let mut changes = vec![
+            format!("the Namespace `{NAMESPACE}`, with Quorate's own objects"),
+            format!("the Lease `{}`, which keeps other runs out", api_lock::NAME),
+        ];
+        changes.extend(workloads.own.iter().flat_map(owned::describe));
+        changes.extend(
+            scenario
+                .clients
+                .iter()
+                .map(|client| client.destination("RUN")),
+        );
+        Ok(changes)
+    })
 }

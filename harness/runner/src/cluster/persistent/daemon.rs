@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
 use quorate_builder::registry::Registry;
 use quorate_model::problem::Error;
 use quorate_model::record::Recorder;
@@ -31,19 +32,21 @@ impl PersistentCluster {
 
     /// Serves images and volumes between runs, and cleans up after killed runs. Returns when the
     /// cluster is removed, or immediately if another daemon is running.
-    pub async fn run_daemon(&self) -> Result<(), Error> {
-        let Some(_running) = self.directory.try_lock(DAEMON_LOCK)? else {
-            return Ok(());
-        };
-        while let Some(record) = self.record()? {
-            // If cleanup fails, the next command retries it and reports the error.
-            let has_failed = self.clean_up().await.is_err();
-            if has_failed || is_clean(&self.directory)? {
-                self.serve(&record).await?;
+    pub fn run_daemon(&self) -> LocalBoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let Some(_running) = self.directory.try_lock(DAEMON_LOCK)? else {
+                return Ok(());
+            };
+            while let Some(record) = self.record()? {
+                // If cleanup fails, the next command retries it and reports the error.
+                let has_failed = self.clean_up().await.is_err();
+                if has_failed || is_clean(&self.directory)? {
+                    self.serve(&record).await?;
+                }
+                sleep(INTERVAL).await;
             }
-            sleep(INTERVAL).await;
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// Serves images and volumes until the ledger changes, which means that a run has started.

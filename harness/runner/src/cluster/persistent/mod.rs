@@ -20,6 +20,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub(super) use borrow::{find, run};
+use futures::future::LocalBoxFuture;
 use futures::future::try_join_all;
 use quorate_model::problem::{Error, Problem};
 use quorate_model::{Cluster, State, output};
@@ -135,14 +136,16 @@ impl PersistentCluster {
 
     /// Cleans up after a killed run, unless another command holds the lock. Returns a note for each
     /// action.
-    pub async fn clean_up(&self) -> Result<Vec<String>, Error> {
-        match self.try_acquire()? {
-            Some(locked) if !is_clean(&self.directory)? && locked.record()?.is_some() => {
-                let (borrowed, notes) = locked.take().await?;
-                borrowed.return_cluster(true).await.map(|()| notes)
+    pub fn clean_up(&self) -> LocalBoxFuture<'_, Result<Vec<String>, Error>> {
+        Box::pin(async move {
+            match self.try_acquire()? {
+                Some(locked) if !is_clean(&self.directory)? && locked.record()?.is_some() => {
+                    let (borrowed, notes) = locked.take().await?;
+                    borrowed.return_cluster(true).await.map(|()| notes)
+                }
+                _ => Ok(Vec::new()),
             }
-            _ => Ok(Vec::new()),
-        }
+        })
     }
 }
 

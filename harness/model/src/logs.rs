@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use quorate_model::PodName;
-use quorate_model::snapshot::LoggedError;
+use crate::PodName;
+use crate::snapshot::LoggedError;
 
 /// The maximum number of distinct messages kept per program.
 const MAX_PER_PROGRAM: usize = 6;
@@ -133,7 +133,7 @@ fn message_pattern(line: &str) -> Vec<&str> {
 /// Strips the timestamp and source location from a line, masks secrets, and truncates the result.
 fn strip_metadata(line: &str) -> String {
     // Mask before truncating, because a partial secret would not be recognized.
-    let line = quorate_model::secret::mask(line).replace("\\\"", "");
+    let line = crate::secret::mask(line).replace("\\\"", "");
     let message = after_header(&line)
         .or(line.split_once(" msg=").map(|(_, rest)| rest))
         .unwrap_or(&line);
