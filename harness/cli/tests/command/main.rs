@@ -15,6 +15,7 @@ mod doctor;
 mod documentation;
 mod fetch;
 mod init;
+mod isolation;
 mod ledger;
 mod plan;
 mod proxy;
