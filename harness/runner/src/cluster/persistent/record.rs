@@ -140,9 +140,9 @@ impl ClusterRecord {
         Ok(())
     }
 
-    /// Whether `up` has yet to install the workload. After a failure, earlier releases left no parts.
+    /// Whether `up` has yet to install the workload.
     pub fn is_unfinished(&self) -> bool {
-        self.is_installing || self.parts.is_empty() && self.objects.is_empty()
+        self.is_installing
     }
 
     /// The record is stored with the credentials, because the command line may contain passwords.
@@ -427,6 +427,22 @@ mod tests {
                 expected,
                 "{keys}"
             );
+        }
+    }
+
+    /// Both records are as version 0.1.0 wrote them.
+    #[test]
+    fn empty_workload_is_unfinished_only_while_it_is_being_installed() {
+        for (flag, is_unfinished) in [("", false), (r#""is_installing": true,"#, true)] {
+            let json = format!(
+                r#"{{ "format": 1, "command": ["up"], "exports": [], "provider": "docker",
+                "network": "172.27.11.0/24", "objects": [], "parts": {{}}, {flag} "server": null,
+                "machines": [["master1", "master", "172.27.11.10"]], "node_image": "quorate/node",
+                "settings": {{}} }}"#
+            );
+            let record: ClusterRecord = stored::decode(json.as_bytes()).unwrap();
+            let mismatch = record.workload_mismatch(&Workloads::default());
+            assert_eq!(mismatch.is_some(), is_unfinished, "{mismatch:?}");
         }
     }
 }
