@@ -7,8 +7,12 @@ use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::Pod;
 use quorate_model::{Effect, FaultAction, MachineName};
+use serde_json::{Value as Json, json};
 
 use super::error::FaultError;
+
+/// The parameter of a stored power cut that lists the other machines that it may have hit.
+const COLLATERAL: &str = "may-have-hit";
 
 /// Active faults, in injection order. `Name` identifies a machine. It is generic because the
 /// planner uses placeholders for machines that are selected at run time.
@@ -350,6 +354,36 @@ impl FaultTracker {
             .touched
             .insert(machine.clone(), (Instant::now(), true));
         Ok(())
+    }
+
+    /// Stores, with the power cut of `machine`, the `others` that it may have switched off too.
+    pub(super) fn set_collateral(
+        &self,
+        machine: &MachineName,
+        others: &[MachineName],
+    ) -> Result<(), FaultError> {
+        let mut state = self.state();
+        for (on, fault) in &mut state.faults.0 {
+            if on == machine && fault.has(&Effect::PoweredOff) {
+                // Without others, the fault must equal that of its step again.
+                fault.parameters = match others {
+                    [] => Json::Null,
+                    _ => json!({ COLLATERAL: others }),
+                };
+            }
+        }
+        let failed = |error| FaultError::Other(format!("cannot record the power cut: {error}"));
+        self.save(&state).map_err(failed)
+    }
+
+    /// Returns what [`Self::set_collateral`] has stored, in this run or in a killed one.
+    pub(super) fn collateral(&self, machine: &MachineName) -> Vec<MachineName> {
+        let faults = self.faults();
+        let lists = faults
+            .on(machine)
+            .map(|it| it.parameters[COLLATERAL].clone());
+        let mut lists = lists.filter_map(|list| serde_json::from_value(list).ok());
+        lists.next().unwrap_or_default()
     }
 
     /// Removes one fault from a machine after it was reverted.

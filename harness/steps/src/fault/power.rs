@@ -240,6 +240,9 @@ async fn set_power(
         // Track the machine as killed, because an interrupted restart leaves it powered off.
         tools.active.begin(machine, &KILL.action())?;
     }
+    if let Some(witness) = &witness {
+        witness.expect_cut()?;
+    }
     let outcome = apply_power_action(tools, machine, operation, witness.as_ref()).await;
     if restarts && outcome.is_ok() {
         tools.active.forget(machine, &KILL.action());

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::time::Duration;
 
-use futures::future::{join, join_all};
+use futures::future::{join, join_all, join3};
 use jiff::Timestamp;
 use quorate_model::problem::Problem;
 use quorate_model::text::format_duration;
@@ -48,6 +48,8 @@ pub(super) struct Witness<'a> {
     sign: Sign,
     /// The other machines that accepted connections.
     bystanders: Vec<&'a MachineName>,
+    /// The other machines that were on, and that wrong commands could therefore switch off.
+    exposed: Vec<MachineName>,
 }
 
 /// The machines that a power cut has silenced.
@@ -64,8 +66,16 @@ impl<'a> Witness<'a> {
         machine: &'a MachineName,
     ) -> Result<Self> {
         let others = answering(tools, untouched(tools, machine), Knock::Open);
-        let both = tools.unless_cancelled(join(sign::of(tools, machine), others));
-        let (sign, bystanders) = both.await?;
+        let mut switched = untouched(tools, machine);
+        switched.retain(|other| has_commands(tools, other));
+        let mut exposed = Vec::from_iter(switched.into_iter().cloned());
+        let all = join3(
+            sign::of(tools, machine),
+            others,
+            reported_off(tools, &exposed),
+        );
+        let (sign, bystanders, off) = tools.unless_cancelled(all).await?;
+        exposed.retain(|other| bystanders.contains(&other) || !off.contains(other));
         let sign = sign.ok_or_else(|| {
             error(
                 format!(
@@ -80,13 +90,23 @@ impl<'a> Witness<'a> {
             machine,
             sign,
             bystanders,
+            exposed,
         })
+    }
+
+    /// Call this just before the cut. Until [`Self::confirm_off`] knows better, a cleanup also
+    /// powers on the other machines that the commands may have hit.
+    pub(super) fn expect_cut(&self) -> Result<()> {
+        self.tools
+            .active
+            .set_collateral(self.machine, &self.exposed)
     }
 
     /// Fails unless the machine, and no other, has gone silent. `report` is what its switch says.
     pub(super) async fn confirm_off(&self, report: &PowerReport) -> Result<()> {
         let silenced = self.tools.unless_cancelled(self.observe()).await??;
         let machine = self.machine;
+        let silenced = self.settle(silenced).await?;
         let proof = &report.proof;
         Err(match (silenced, report.state) {
             (Silenced::Target, State::Stopped) => return Ok(()),
@@ -113,6 +133,29 @@ impl<'a> Witness<'a> {
                     format!("check that the `power` commands and `id` refer only to {machine}"),
                 )
             }
+        })
+    }
+
+    /// Records which other machines the cut has hit. Some can be seen only through their switches.
+    async fn settle(&self, silenced: Silenced) -> Result<Silenced> {
+        let mut hit = match silenced {
+            // The commands have acted on something that Quorate cannot see.
+            Silenced::Nobody => return Ok(silenced),
+            Silenced::Target => Vec::new(),
+            Silenced::Others(others) => others,
+        };
+        let mut rest = self.exposed.clone();
+        rest.retain(|other| !hit.contains(other) && !self.tools.active.switched_off(other));
+        hit.extend(
+            self.tools
+                .unless_cancelled(reported_off(self.tools, &rest))
+                .await?,
+        );
+        self.tools.active.set_collateral(self.machine, &hit)?;
+        Ok(if hit.is_empty() {
+            Silenced::Target
+        } else {
+            Silenced::Others(hit)
         })
     }
 
@@ -275,15 +318,14 @@ pub(super) async fn start(tools: &FaultTools<'_>, machine: &MachineName) -> Resu
     tools.unless_cancelled(booted).await?
 }
 
-/// Reverts a power cut during a cleanup. The cut may never have been confirmed, so this also
-/// powers on any other machine that the commands may have hit.
+/// Reverts a power cut during a cleanup. Also powers on the other machines that the cut has hit, or
+/// may have hit if it was never confirmed.
 pub(super) async fn recover(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confirmation> {
     let begun = Timestamp::now();
     let fleet = tools.fleet;
-    let others = fleet.cluster().machines.keys().filter(|other| {
-        *other != machine && !tools.active.is_down(other) && has_commands(tools, other)
-    });
-    let others = join_all(others.map(|other| revive_bystander(tools, other)));
+    let mut others = tools.active.collateral(machine);
+    others.retain(|other| !tools.active.is_down(other) && has_commands(tools, other));
+    let others = join_all(others.iter().map(|other| revive_bystander(tools, other)));
     let (was_off, others) = tools
         .unless_cancelled(join(revive(tools, machine), others))
         .await?;
@@ -357,6 +399,14 @@ async fn revive_bystander(
         Err(error) if reports_off(tools, machine).await => Err(error.into()),
         Err(_) => Ok(None),
     }
+}
+
+/// Returns those of `machines` whose switches report them as off.
+async fn reported_off(tools: &FaultTools<'_>, machines: &[MachineName]) -> Vec<MachineName> {
+    let each = machines
+        .iter()
+        .map(async |machine| reports_off(tools, machine).await.then(|| machine.clone()));
+    join_all(each).await.into_iter().flatten().collect()
 }
 
 async fn reports_off(tools: &FaultTools<'_>, machine: &MachineName) -> bool {

@@ -201,6 +201,15 @@ impl Run {
         Box::pin(self.context(None).end_all(|_, _| true)).await
     }
 
+    /// Returns what `quorate clean` knows about this run: only its stored faults.
+    fn after_crash(&self, wiring: Wiring) -> Self {
+        let ledger = serde_json::to_string(&self.active.faults().0).unwrap();
+        Self {
+            active: FaultTracker::saved(serde_json::from_str(&ledger).unwrap(), |_| Ok(())),
+            ..Self::new(wiring)
+        }
+    }
+
     fn off(&self) -> Vec<String> {
         Vec::from_iter(self.rack.wiring().off.clone())
     }
@@ -297,10 +306,12 @@ async fn faulty_switch_is_an_error_and_cleanup_leaves_every_machine_on() {
 #[tokio::test(start_paused = true)]
 async fn cleanup_after_killed_run_outwaits_its_off_command() {
     for (victim, delay) in [("m1", 0), ("m1", 10), ("m2", 0)] {
-        let run = Run {
-            active: FaultTracker::saved(vec![(name("m1"), action("kill"))], |_| Ok(())),
-            ..Run::new(Wiring::default())
-        };
+        let hanging = Run::new(Wiring {
+            hangs: true,
+            ..Wiring::default()
+        });
+        hanging.step("kill", &["m1"]).await.unwrap_err();
+        let run = hanging.after_crash(Wiring::default());
         let late_cut = async {
             if delay > 0 {
                 sleep(Duration::from_secs(delay)).await;
@@ -310,6 +321,35 @@ async fn cleanup_after_killed_run_outwaits_its_off_command() {
         let ((), cleaned) = join(late_cut, run.clean()).await;
         assert_eq!(cleaned.reverted, ["`kill m1`"], "{victim} {delay}");
         assert_eq!(run.off(), [""; 0], "{victim} {delay}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn cleanup_leaves_off_what_someone_else_switched_off() {
+    let hanging = Wiring {
+        hangs: true,
+        ..Wiring::default()
+    };
+    for (wiring, is_off_before) in [
+        (Wiring::default(), false),
+        (miswired(&["m1", "m2"], Report::Truth), false),
+        (hanging, true),
+    ] {
+        for has_crashed in [false, true] {
+            let mut run = Run::new(wiring.clone());
+            run.rack
+                .wiring()
+                .off
+                .extend(is_off_before.then(|| "m3".to_owned()));
+            _ = run.step("kill", &["m1"]).await;
+            run.rack.wiring().off.insert("m3".to_owned());
+            if has_crashed {
+                let wiring = run.rack.wiring().clone();
+                run = run.after_crash(wiring);
+            }
+            assert_eq!(run.clean().await.reverted, ["`kill m1`"], "{wiring:?}");
+            assert_eq!(run.off(), ["m3"], "{wiring:?}");
+        }
     }
 }
 
