@@ -133,8 +133,20 @@ pub type Opening = Pin<Box<dyn Future<Output = std::io::Result<Box<dyn Stream>>>
 /// Opens a connection to a host and a port.
 type Tunnel = Arc<dyn Fn(&str, u16) -> Opening + Send + Sync>;
 
-/// Returns the headers with which a client currently logs in, such as a token that is renewed.
-pub type LoginHeaders = Arc<dyn Fn() -> HeaderMap + Send + Sync>;
+/// A login whose headers can change during a run, such as a token that is renewed.
+pub trait Login: Send + Sync {
+    /// Returns the current headers.
+    fn headers(&self) -> HeaderMap;
+
+    /// Returns other headers for a request that got a 401, if the `rejected` ones have just expired.
+    fn replacement(&self, rejected: HeaderMap) -> Replacement;
+}
+
+/// The future of [`Login::replacement`].
+pub type Replacement = Pin<Box<dyn Future<Output = Option<HeaderMap>> + Send>>;
+
+/// The login that all clients of a cluster share.
+pub type LoginHeaders = Arc<dyn Login>;
 
 /// What an API server needs in each GET request besides the client certificate.
 #[derive(Clone, Default)]
@@ -150,7 +162,16 @@ impl ApiLogin {
     }
 
     fn headers(&self) -> HeaderMap {
-        self.headers.as_ref().map_or_default(|headers| headers())
+        self.headers
+            .as_ref()
+            .map_or_default(|login| login.headers())
+    }
+
+    /// Returns the headers with which to repeat a request that was `sent` with others.
+    async fn retry(&self, status: StatusCode, sent: HeaderMap) -> Option<HeaderMap> {
+        let login = self.headers.as_ref();
+        let login = login.filter(|_| status == StatusCode::UNAUTHORIZED)?;
+        login.replacement(sent).await
     }
 }
 
@@ -438,7 +459,12 @@ impl HttpConnection {
     pub async fn get(&mut self, path: &str) -> Result<(StatusCode, Bytes), RequestError> {
         let path = self.login.path(path);
         let headers = self.login.headers();
-        self.ask(&path, &headers).await?.finish().await
+        let response = self.ask(&path, &headers).await?.finish().await?;
+        let Some(renewed) = self.login.retry(response.0, headers).await else {
+            return Ok(response);
+        };
+        self.sender.ready().await?;
+        self.ask(&path, &renewed).await?.finish().await
     }
 
     /// Sends a POST request, and returns the status and body. An error status is not an `Err`.
@@ -527,12 +553,12 @@ impl ReusedConnection {
         };
         let login = &self.connector.login;
         let uri = self.connector.uri(&login.path(path));
-        let mut request = Request::get(uri).body(Full::default())?;
-        request.headers_mut().extend(login.headers());
-        let response = sender.send_request(request).await?;
-        let status = response.status();
-        response.into_body().collect().await?;
-        Ok(status)
+        let headers = login.headers();
+        let status = status_of(&mut sender, &uri, headers.clone()).await?;
+        match login.retry(status, headers).await {
+            Some(renewed) => status_of(&mut sender, &uri, renewed).await,
+            None => Ok(status),
+        }
     }
 
     /// Returns the server's certificate in DER format, or `None` if no connection is open.
@@ -553,6 +579,19 @@ impl ReusedConnection {
     fn lock_connection(&self) -> MutexGuard<'_, Option<Http2Connection>> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+async fn status_of(
+    sender: &mut http2::SendRequest<Full<Bytes>>,
+    uri: &str,
+    headers: HeaderMap,
+) -> Result<StatusCode, RequestError> {
+    let mut request = Request::get(uri).body(Full::default())?;
+    request.headers_mut().extend(headers);
+    let response = sender.send_request(request).await?;
+    let status = response.status();
+    response.into_body().collect().await?;
+    Ok(status)
 }
 
 /// Removes the brackets that an IPv6 address has in a URL.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use kube::client::{AuthError, Body, ClientBuilder, ConfigExt};
+use kube::client::{AuthError, ConfigExt};
 use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
 use kube::{Client, Config};
 use quorate_connector::{Connector, LoginHeaders};
@@ -17,9 +17,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 use tokio::sync::OnceCell;
-use tower::util::MapRequestLayer;
 
-use crate::login::TokenLogin;
+use crate::login::{self, TokenLogin};
 
 const USE_TOKEN: &str = "or use a ServiceAccount's token from `kubectl create token`";
 /// The timeout for establishing a connection.
@@ -257,7 +256,7 @@ impl Access {
         create: fn(Config, Option<LoginHeaders>) -> Result<T, AccessError>,
     ) -> Result<T, AccessError> {
         let mut config = direct_config(kubeconfig).await?;
-        let headers = self.token_login().await?.map(TokenLogin::headers);
+        let headers = self.token_login().await?.map(TokenLogin::shared);
         let user = &mut config.auth_info;
         if headers.is_some() {
             user.token = None;
@@ -424,7 +423,12 @@ pub fn connector_for(
     server_name: Option<&str>,
     trust: &Trust,
 ) -> Result<Connector, AccessError> {
-    let uri: http::Uri = url.parse().unwrap_or_default();
+    let uri: http::Uri = url.parse().map_err(|error| {
+        Problem::new(
+            format!("`{url}` is not a valid URL: {error}"),
+            "percent-encode its spaces and special characters, such as `%20` for a space",
+        )
+    })?;
     if uri.scheme_str() != Some("https") {
         return Ok(Connector::plain(&uri));
     }
@@ -471,17 +475,15 @@ fn client(mut config: Config, headers: Option<LoginHeaders>) -> Result<Client, A
     config.read_timeout = Some(READ_TIMEOUT);
     config.default_retry = false;
     let plugin = plugin(&config);
-    let log_in = MapRequestLayer::new(move |mut request: http::Request<Body>| {
-        if let Some(headers) = &headers {
-            request.headers_mut().extend(headers());
-        }
-        request
-    });
     let client = match &config.proxy_url {
         Some(url) => crate::proxy::client(&config, url),
-        None => ClientBuilder::try_from(config).map(|it| it.with_layer(&log_in).build()),
+        None => Client::try_from(config),
     };
-    client.map_err(|error| explain_credentials(error, plugin))
+    let client = client.map_err(|error| explain_credentials(error, plugin))?;
+    Ok(match headers {
+        Some(headers) => login::client(client, headers),
+        None => client,
+    })
 }
 
 /// Returns the command of the credential plugin, if there is one.
@@ -612,5 +614,13 @@ users:
         let copy = std::fs::read_to_string(access.identity()).unwrap();
         assert!(!copy.contains("production"), "{copy}");
         assert!(access.is_same_cluster(&staging) && !access.is_same_cluster(&production));
+    }
+
+    #[test]
+    fn connector_for_rejects_a_url_that_does_not_parse() {
+        let connector = |url| connector_for(url, None, &Trust::Any).map(drop);
+        connector("https://shop.test/a%20b").unwrap();
+        let error = connector("https://shop.test/a b").unwrap_err();
+        assert!(error.to_string().contains("not a valid URL"), "{error}");
     }
 }

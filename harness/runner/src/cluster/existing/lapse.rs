@@ -15,8 +15,6 @@ use tokio::time::sleep;
 const INTERVAL: Duration = Duration::from_secs(10);
 /// The time that a run needs to revert its faults and remove its objects.
 const CLEANUP_TIME: Duration = Duration::from_secs(300);
-/// A plugin is asked for a new token in the old one's last minute, so it has failed by now.
-const RENEWAL_OVERDUE: Duration = Duration::from_secs(30);
 
 /// Completes with the reason why the run must stop.
 pub(super) async fn of(access: &Access) -> String {
@@ -44,12 +42,11 @@ pub(super) async fn has_happened(access: &Access) -> Option<Problem> {
 fn expiring(client: &Client, token: Option<&TokenLogin>) -> Option<Problem> {
     // A client keeps the certificate that a plugin gave it.
     let expiry = token.map_or(client.valid_until().map(from_api), TokenLogin::expiry)?;
-    let margin = if token.is_some_and(TokenLogin::is_renewable) {
-        RENEWAL_OVERDUE
-    } else {
-        CLEANUP_TIME
+    let must_stop = match token.filter(|token| token.is_renewable()) {
+        Some(token) => token.is_overdue(),
+        None => Timestamp::now() + CLEANUP_TIME > expiry,
     };
-    (Timestamp::now() + margin > expiry).then(|| {
+    must_stop.then(|| {
         Problem::new(
             format!(
                 "the kubeconfig's login expires at {}, so Quorate stopped in time to clean up{}",
