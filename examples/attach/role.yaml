@@ -4,6 +4,7 @@
 #   kubectl --namespace kube-system create token quorate --duration 24h
 #
 # A scenario's `workload` and a Rust test also need permission to create and delete their objects.
+# A client or a journey that names a Secret needs permission to get that Secret.
 apiVersion: v1
 kind: ServiceAccount
 metadata: { name: quorate, namespace: kube-system }

@@ -181,7 +181,7 @@ async fn resolve_endpoint(
                     service: ServiceName::new(namespace, name),
                 });
                 let services = Api::namespaced(api.clone(), namespace);
-                service_host(await_object(services, name, span).await, address)?
+                service_host(await_object(services, name, span).await?, address)?
             }
             None => host(testbed, address)?,
         };
