@@ -15,7 +15,7 @@ use super::error::{ArtifactError, Result};
 use super::kubernetes::Kubernetes;
 use super::release::{Binaries, RemoteRelease};
 use super::source::{
-    Component, SoftwareSource, obtain, require_files, try_all, upstream_url, user_directory,
+    Component, SoftwareSource, obtain, require_files, try_each, upstream_url, user_directory,
 };
 use super::{cache, conda, download, parse_version};
 
@@ -409,9 +409,10 @@ impl RequiredVersion {
         &self,
         sources: &[SoftwareSource],
         context: &BuildContext,
+        is_temporary: &mut bool,
     ) -> Result<Option<Binaries>> {
         let context = context.step(self.name());
-        let found = match try_all(self, sources, &context).await {
+        let found = match try_each(self, sources, &context, is_temporary).await {
             Err(ArtifactError::Unavailable(_) | ArtifactError::Temporary(_))
                 if self.project.debian.is_none() && sources.contains(&SoftwareSource::Debian) =>
             {
@@ -431,7 +432,7 @@ impl RequiredVersion {
         context: &BuildContext,
     ) -> Result<Option<Binaries>> {
         if !named.is_empty() {
-            return self.optional(named, context).await;
+            return self.optional(named, context, &mut false).await;
         }
         let choice = Choice::named(
             &format!("{}-for-{}", self.name(), self.kubernetes),
@@ -457,8 +458,18 @@ impl RequiredVersion {
             }
             _ => {}
         }
-        let found = self.optional(sources, context).await?;
-        choice.record(found.as_ref().map(|binaries| &binaries.version))?;
+        let mut is_temporary = false;
+        let found = self.optional(sources, context, &mut is_temporary).await?;
+        let version = found.as_ref().map(|binaries| &binaries.version);
+        if is_temporary && version != Some(&self.preferred) {
+            context.recorder.notice(format!(
+                "{} {} cannot be downloaded now, so this run does without it. The next run tries again",
+                self.name(),
+                self.preferred
+            ));
+        } else {
+            choice.record(version)?;
+        }
         Ok(found)
     }
 }
@@ -539,10 +550,11 @@ pub(super) async fn coredns(
     if is_required && !sources.is_empty() {
         return obtain(&needed, sources, context).await.map(Some);
     }
+    // The cache comes second, because it may hold an old version that once had to stand in.
     let default: &[SoftwareSource] = if is_required {
-        &[Cache, Upstream, CondaForge]
+        &[Upstream, Cache, CondaForge]
     } else {
-        &[Cache, Upstream, CondaForge, Debian]
+        &[Upstream, Cache, CondaForge, Debian]
     };
     let found = needed.choose(sources, default, context).await?;
     if found.is_none() {

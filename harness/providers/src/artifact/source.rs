@@ -126,13 +126,22 @@ pub(super) async fn try_all<C: Component>(
     sources: &[SoftwareSource],
     context: &BuildContext,
 ) -> Result<C::Found> {
+    try_each(component, sources, context, &mut false).await
+}
+
+/// Like [`try_all`], and sets `is_temporary` if a source failed that may work next time.
+pub(super) async fn try_each<C: Component>(
+    component: &C,
+    sources: &[SoftwareSource],
+    context: &BuildContext,
+    is_temporary: &mut bool,
+) -> Result<C::Found> {
     let mut reasons = String::new();
-    let mut is_temporary = false;
     for source in sources {
         let reason = match component.get(source, context).await {
             Err(ArtifactError::Unavailable(reason)) => reason,
             Err(ArtifactError::Temporary(reason)) => {
-                is_temporary = true;
+                *is_temporary = true;
                 reason
             }
             result => return result,
@@ -143,7 +152,7 @@ pub(super) async fn try_all<C: Component>(
     let problem = format!("no source has {}:{reasons}", component.wanted());
     let fix = format!("check your internet connection, or add a source with `{option}=mirror:URL`");
     let message = Problem::new(problem, fix).into();
-    Err(if is_temporary {
+    Err(if *is_temporary {
         ArtifactError::Temporary(message)
     } else {
         ArtifactError::Unavailable(message)

@@ -387,3 +387,19 @@ async fn a_chosen_version_outlasts_both_a_failed_and_a_successful_download() {
         "{error}"
     );
 }
+
+#[tokio::test]
+async fn fallback_for_an_overloaded_server_is_not_recorded() {
+    let required = needed_by("1.33.4", "3.5.21-0");
+    let mut site = site("3.5.21", ETCD.binaries);
+    site.failures = 3;
+    let sources = [
+        SoftwareSource::Mirror(site.serve().0),
+        SoftwareSource::Debian,
+    ];
+    let (_temp, cache) = cache();
+    for expected in ["3.5.16", "3.5.21"] {
+        let found = required.choose(&[], &sources, &context(&cache)).await;
+        assert_eq!(found.unwrap().unwrap().version.to_string(), expected);
+    }
+}
