@@ -16,10 +16,11 @@ kubeadm init phase etcd local --config /etc/kubernetes/kubeadm.yaml
 systemctl daemon-reload
 systemctl restart kubelet
 
-for _ in $(seq 300); do
-  response=$(curl --silent --show-error --max-time 2 --cacert "$pki/ca.crt" --cert "$pki/healthcheck-client.crt" \
-    --key "$pki/healthcheck-client.key" "https://$address:2379/health" 2>&1) || true
-  if [[ $response == *'"health":"true"'* ]]; then exit 0; fi
+# AppArmor's profile for curl would not let it read these keys.
+SECONDS=0
+while ((SECONDS < 60)); do
+  if response=$(etcdctl endpoint health --command-timeout 2s --endpoints "https://$address:2379" --cacert "$pki/ca.crt" \
+    --cert "$pki/healthcheck-client.crt" --key "$pki/healthcheck-client.key" 2>&1); then exit 0; fi
   sleep 0.2
 done
 echo "the etcd member is not healthy after 60 s: $response" >&2

@@ -301,8 +301,11 @@ async fn examine_reports_virtualbox_problems() {
 
 #[tokio::test]
 async fn module_advice_mentions_signing_only_with_secure_boot() {
-    let advice = async |secure_boot: char| {
+    let advice = async |secure_boot: char, is_from_oracle: bool| {
         let fake = FakeHost::virtualbox("2.4.9", "7.0.20r163906");
+        if is_from_oracle {
+            fake.file("sbin/vboxconfig", "");
+        }
         fake.remove("dev/vboxdrv");
         fake.file(
             "sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c",
@@ -311,8 +314,10 @@ async fn module_advice_mentions_signing_only_with_secure_boot() {
         fake.only_problem("virtualbox", "vboxdrv", Status::Unusable)
             .await
     };
-    insta::assert_snapshot!(advice('\u{1}').await, @"vboxdrv: run `sudo modprobe vboxdrv`; if the module does not exist, build it with `sudo apt-get install --reinstall linux-headers-$(uname -r) virtualbox-dkms`. Secure Boot is enabled, so the kernel only loads signed modules: enroll the signing key with `sudo mokutil --import KEY` and reboot. KEY is /var/lib/shim-signed/mok/MOK.der, or /var/lib/dkms/mok.pub with Debian's DKMS");
-    insta::assert_snapshot!(advice('\0').await, @"vboxdrv: run `sudo modprobe vboxdrv`; if the module does not exist, build it with `sudo apt-get install --reinstall linux-headers-$(uname -r) virtualbox-dkms`");
+    let from_oracle = advice('\u{1}', true).await;
+    assert!(from_oracle.contains("prints the steps"), "{from_oracle}");
+    insta::assert_snapshot!(advice('\u{1}', false).await, @"vboxdrv: run `sudo modprobe vboxdrv`; if the module does not exist, build it with `sudo apt-get install --reinstall linux-headers-$(uname -r) virtualbox-dkms`. Secure Boot is enabled, so the kernel only loads signed modules: enroll the signing key with `sudo mokutil --import KEY` and reboot. KEY is /var/lib/shim-signed/mok/MOK.der, or /var/lib/dkms/mok.pub with Debian's DKMS");
+    insta::assert_snapshot!(advice('\0', false).await, @"vboxdrv: run `sudo modprobe vboxdrv`; if the module does not exist, build it with `sudo apt-get install --reinstall linux-headers-$(uname -r) virtualbox-dkms`");
 }
 
 #[tokio::test]

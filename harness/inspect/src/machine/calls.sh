@@ -15,10 +15,11 @@ backends() {
     NR > 1 && $column["addr"] ~ /:/ { print "backend", $column["addr"], $column["status"] }'
 }
 
+# Since Kubernetes 1.36, nftables has a Service's endpoints in one map: `{ 0 : ADDRESS . PORT, ... }`.
 dead_targets() { # SILENT...
   { iptables-save --table nat | grep '^-A KUBE-SEP'; nft list table ip kube-proxy; } |
-    sed -nE 's/.*(--to-destination|dnat to) ([0-9.]+):.*/\2/p' |
-    awk -v silent=" $* " 'index(silent, " " $1 " ") && !seen[$1]++ { print "dead-target\t" $1 }'
+    grep --only-matching --extended-regexp '(--to-destination|dnat( ip)? to|[0-9] :) [0-9.]+' |
+    awk -v silent=" $* " 'index(silent, " " $NF " ") && !seen[$NF]++ { print "dead-target\t" $NF }'
 }
 
 # conntrack knows the pod behind a cluster IP, and remembers an attempt that its client has given up.

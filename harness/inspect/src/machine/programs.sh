@@ -143,8 +143,13 @@ validate() { # PROGRAM
 # Queries etcd with the local member's peer certificate. The endpoints used here need no quorum.
 ask_etcd() { # URL [CURL-OPTION]...
   local certificate=${flags["etcd --peer-cert-file"]-}
-  curl --disable --silent --fail --insecure --noproxy '*' --max-time 3 \
-    ${certificate:+--cert "$certificate" --key "${flags["etcd --peer-key-file"]-}"} "${@:2}" "$1"
+  local ask=(curl --disable --silent --fail --insecure --noproxy '*' --max-time 3 "${@:2}" "$1")
+  if [ -z "$certificate" ]; then
+    "${ask[@]}"
+  else
+    # AppArmor's profile for curl does not let it open these files.
+    "${ask[@]}" --cert <(cat "$certificate") --key <(cat "${flags["etcd --peer-key-file"]-}")
+  fi
 }
 
 while read -r key value; do [ "$key" != btime ] || booted=$value; done < ./proc/stat

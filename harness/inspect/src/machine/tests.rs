@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_model::snapshot::{BootChangeKind, MachineSnapshot, ProgramFile};
 
 use super::records::{Reading, errors};
-use super::{BOOT_SCRIPT, LOGS_SCRIPT, PROGRAMS_SCRIPT, SETTINGS_SCRIPT};
+use super::{BOOT_SCRIPT, CALLS_SCRIPT, LOGS_SCRIPT, PROGRAMS_SCRIPT, SETTINGS_SCRIPT};
 
 /// Applies the shell commands in `change` to a healthy fake machine, then runs `scripts` on it.
 fn output(change: &str, scripts: &[&str], args: &[&str]) -> Vec<String> {
@@ -288,4 +288,32 @@ fn logs_script_names_the_changed_settings_without_their_contents() {
     let is_foreign = |path: &String| path.contains("quorate") || path.starts_with("/srv");
     assert!(!changed.keys().any(is_foreign), "{changed:?}");
     assert!(!lines.concat().contains("hunter2"));
+}
+
+#[test]
+fn dead_targets_are_found_in_each_form_of_kube_proxys_rules() {
+    let rules = r"
+        iptables-save() { echo '-A KUBE-SEP-A -p tcp -j DNAT --to-destination 10.1.0.1:80'; }
+        nft() {
+            echo 'meta l4proto tcp dnat to 10.1.0.2:80'
+            echo 'dnat ip to numgen random mod 3 map { 0 : 10.1.0.3 . 80, 1 : 10.1.0.9 . 80, 2 : 10.1.0.4 . 80 }'
+            echo 'elements = { 10.1.0.5 . 10.1.0.5 . tcp . 80, 10.1.0.6 . tcp . 80 : goto service }'
+        }";
+    let function = CALLS_SCRIPT.split_once("\nbackends\n").unwrap().0;
+    let script = format!("{function}\ndead_targets 10.1.0.{{1..6}}");
+    let expected = [1, 2, 3, 4].map(|host| format!("dead-target\t10.1.0.{host}"));
+    assert_eq!(output(rules, &[&script], &[]), expected);
+}
+
+/// AppArmor's profile for curl denies the files under /etc/kubernetes, but no pipe.
+#[test]
+fn curl_gets_etcds_key_through_a_pipe() {
+    let start = PROGRAMS_SCRIPT.find("ask_etcd() {").unwrap();
+    let function = PROGRAMS_SCRIPT[start..].split_inclusive("\n}\n").next();
+    let confined = r#"
+        echo CERT > "$FAKE_ROOT/cert"; echo KEY > "$FAKE_ROOT/key"
+        declare -A flags=(["etcd --peer-cert-file"]=$FAKE_ROOT/cert ["etcd --peer-key-file"]=$FAKE_ROOT/key)
+        curl() { for argument; do [ ! -p "$argument" ] || cat "$argument"; done; }"#;
+    let script = format!("{}ask_etcd URL", function.unwrap());
+    assert_eq!(output(confined, &[&script], &[]), ["CERT", "KEY"]);
 }

@@ -106,8 +106,8 @@ ip() {
 
 curl() {
   case $* in
-  *.30:2380/version) echo 0.000000 ;;
-  */version) echo 0.000300 ;;
+  *.30:2380/version*) echo 0.000000 ;;
+  */version*) echo 0.000300 ;;
   *) echo '{"header":{"member_id":"10"}, "members":[{"ID":"10", "name":"master1", "peerURLs":["https://192.0.2.10:2380"]},
     {"ID":"20", "name":"master2", "peerURLs":["https://192.0.2.20:2380"]}, {"ID":"30", "peerURLs":["https://192.0.2.30:2380"], "isLearner":true}]}' ;;
   esac

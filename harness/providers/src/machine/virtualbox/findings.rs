@@ -145,10 +145,16 @@ fn module(host: &Host, (file, module): (&str, &str)) -> HostCheck {
         return HostCheck::ok(module, "the kernel module is loaded");
     }
     // Only Oracle's packages include vboxconfig. Distribution packages use DKMS.
-    let build = if host.has_file("/sbin/vboxconfig") {
-        "`sudo /sbin/vboxconfig`"
+    let (build, key) = if host.has_file("/sbin/vboxconfig") {
+        (
+            "`sudo /sbin/vboxconfig`",
+            ". If that file does not exist, `sudo /sbin/vboxconfig` prints the steps to create it",
+        )
     } else {
-        "`sudo apt-get install --reinstall linux-headers-$(uname -r) virtualbox-dkms`"
+        (
+            "`sudo apt-get install --reinstall linux-headers-$(uname -r) virtualbox-dkms`",
+            ", or /var/lib/dkms/mok.pub with Debian's DKMS",
+        )
     };
     let mut fix = format!(
         "run `sudo modprobe {module}`; if the module does not exist, build it with {build}"
@@ -158,8 +164,8 @@ fn module(host: &Host, (file, module): (&str, &str)) -> HostCheck {
         .is_some_and(|variable| variable.ends_with('\u{1}'))
     {
         fix += ". Secure Boot is enabled, so the kernel only loads signed modules: enroll the signing key \
-                with `sudo mokutil --import KEY` and reboot. KEY is /var/lib/shim-signed/mok/MOK.der, \
-                or /var/lib/dkms/mok.pub with Debian's DKMS";
+                with `sudo mokutil --import KEY` and reboot. KEY is /var/lib/shim-signed/mok/MOK.der";
+        fix += key;
     }
     HostCheck::new(
         module,
