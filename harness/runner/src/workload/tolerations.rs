@@ -114,12 +114,14 @@ async fn all_pods(client: &Client) -> kube::Result<Vec<Pod>> {
 async fn shift(client: &Client, pod: &Pod, seconds: i64) -> kube::Result<()> {
     let pods = Api::<Pod>::namespaced(client.clone(), &pod.namespace().unwrap_or_default());
     let patch = Patch::Merge(shifted(pod, seconds));
-    match pods
-        .patch(&pod.name_any(), &PatchParams::default(), &patch)
-        .await
-    {
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
-        patched => patched.map(drop),
+    let name = pod.name_any();
+    let Err(error) = pods.patch(&name, &PatchParams::default(), &patch).await else {
+        return Ok(());
+    };
+    // The pod may be gone, or have a successor with the same name.
+    match pods.get_opt(&name).await? {
+        Some(current) if current.uid() == pod.uid() => Err(error),
+        _ => Ok(()),
     }
 }
 
@@ -174,5 +176,29 @@ mod tests {
         let back = shifted(&short, short.annotations()[ANNOTATION].parse().unwrap());
         assert_eq!(back["spec"]["tolerations"], original);
         assert!(back["metadata"]["annotations"][ANNOTATION].is_null());
+    }
+
+    #[tokio::test]
+    async fn refused_patch_is_an_error_only_for_the_same_pod() {
+        let pod = |uid| json!({ "metadata": { "name": "db-0", "namespace": "shop", "uid": uid } });
+        for (current, is_error) in [("old", true), ("new", false)] {
+            let api = tower::service_fn(move |request: http::Request<_>| {
+                let (code, body) = match *request.method() {
+                    http::Method::GET => (200, pod(current)),
+                    _ => (
+                        409,
+                        json!({ "code": 409, "message": "UID in precondition" }),
+                    ),
+                };
+                std::future::ready(
+                    http::Response::builder()
+                        .status(code)
+                        .body(body.to_string()),
+                )
+            });
+            let old = serde_json::from_value(pod("old")).unwrap();
+            let shifted = shift(&Client::new(api, "default"), &old, -285).await;
+            assert_eq!(shifted.is_err(), is_error, "{current}");
+        }
     }
 }
