@@ -131,7 +131,7 @@ fn exclusion(gap_id: &str) -> String {
         .split('#')
         .next()
         .unwrap_or_default();
-    format!("add `exclude: [{name:?}]` to `sites`")
+    format!("add `{name:?}` to the list `exclude` under `sites`")
 }
 
 fn cluster_address(site: &Site) -> String {

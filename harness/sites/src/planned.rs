@@ -363,8 +363,8 @@ mod tests {
             for code in gap.fix.split('`').skip(1).step_by(2) {
                 let keys = match code.split_once(':') {
                     Some(("http" | "journey", _)) => format!("always: [{code}]"),
-                    Some(("exclude", _)) => {
-                        format!("always: [sites: {{ outage-below: 30s, {code} }}]")
+                    _ if code.starts_with('"') => {
+                        format!("always: [sites: {{ outage-below: 30s, exclude: [{code}] }}]")
                     }
                     Some(("address", _)) => {
                         let from = gap

@@ -181,7 +181,7 @@ fn with_labels(
     if machines.is_empty() && !all.is_empty() && scope.complete {
         let known: BTreeSet<_> = all.iter().flat_map(labels_of).map(String::as_str).collect();
         let fix = if known.is_empty() {
-            "add `labels: { KEY: VALUE }` to the intended entries under `machines`".to_owned()
+            "add `KEY: VALUE` to the `labels` of the intended entries under `machines`".to_owned()
         } else {
             format!("use one of the group's labels: {}", listed(known))
         };

@@ -13,6 +13,8 @@ pub(crate) const HOSTNAME: &str = "kubernetes.io/hostname";
 pub(crate) enum Place {
     Workload,
     Pod,
+    /// The start of the pod's lists.
+    PodList,
     Container,
     Service,
 }
@@ -44,14 +46,25 @@ impl Manifests {
     pub(crate) fn set(&mut self, name: &str, place: Place, setting: &Value) -> bool {
         let (kind, pointer) = match place {
             Place::Workload => ("Deployment", "/spec"),
-            Place::Pod => ("Deployment", "/spec/template/spec"),
+            Place::Pod | Place::PodList => ("Deployment", "/spec/template/spec"),
             Place::Container => ("Deployment", "/spec/template/spec/containers/0"),
             Place::Service => ("Service", "/spec"),
         };
         let is_wanted = |it: &&mut Value| it["kind"] == kind && it["metadata"]["name"] == name;
         let object = self.0.iter_mut().find(is_wanted);
         let part = object.and_then(|it| it.pointer_mut(pointer));
-        part.map(|part| merge(part, setting)).is_some()
+        let Some(part) = part else { return false };
+        let mut setting = setting.clone();
+        if let (Place::PodList, Value::Object(lists)) = (place, &mut setting) {
+            for (name, list) in lists {
+                let items = [&*list, &part[name]]
+                    .into_iter()
+                    .filter_map(Value::as_array);
+                *list = items.flatten().cloned().collect();
+            }
+        }
+        merge(part, &setting);
+        true
     }
 
     /// Returns a `List` in JSON.

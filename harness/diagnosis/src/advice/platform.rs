@@ -24,7 +24,7 @@ pub(crate) const KEEP_WEBHOOK_CERTIFICATE: &str = "give the webhook a certificat
 pub(crate) const STOP_API_SERVER_FIRST: &str = "stop a master's API server before its etcd member. An API server without etcd keeps its watches open, but sends no updates";
 pub(crate) const ADD_CHECK: &str = "set `check` on each `server` line";
 pub(crate) const CHECK_SOONER: &str = "set `inter 1s fall 2` on each `server` line";
-pub(crate) const CLOSE_SESSIONS: &str = "set `on-marked-down shutdown-sessions` on each `server` line. In a topology, that is `load-balancer: { shutdown-sessions: true }`";
+pub(crate) const CLOSE_SESSIONS: &str = "set `on-marked-down shutdown-sessions` on each `server` line. In a topology, that is `shutdown-sessions: true` under `load-balancer`";
 pub(crate) const LIST_KNOWN_MASTERS: &str =
     "list the masters by the names or addresses that the cluster file uses";
 pub(crate) const SHORTEN_NGINX_TIMEOUT: &str = "set `proxy_connect_timeout 1s`";

@@ -8,7 +8,8 @@ use crate::graph::role::{Role, Roles, has_data};
 /// The taint detaches volumes, so a node that is still writing to them would corrupt the data. A dead
 /// node closes no connection, so clients without a timeout keep waiting for the old pod.
 pub(crate) const OUT_OF_SERVICE: &str = "power the failed node off, then run `kubectl taint node NODE node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`, and once the new pod is ready, restart the clients that still wait for the old one";
-pub(crate) const EVICT_SOONER: &str = "set `tolerations: [{ key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 10 }, { key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 10 }]` in the pod's `spec`, and keep no toleration that matches every taint";
+/// The first toleration that matches a taint decides.
+pub(crate) const EVICT_SOONER: &str = "insert `{ key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 10 }, { key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 10 }` at the start of the pod's `tolerations`, and keep its other entries";
 pub(crate) const ADD_READINESS_PROBE: &str =
     "give every container a readiness probe that requests a page";
 pub(crate) const DECOUPLE_LIVENESS: &str = "let the liveness probe check only the process itself, and nothing that the process calls; if it already does, give it more time";
@@ -34,7 +35,7 @@ pub(crate) fn delay_shutdown(has_hook: bool) -> &'static str {
             "let the `preStop` hook wait longer, and keep the pod's grace period above that time"
         }
         false => {
-            "set `lifecycle: { preStop: { sleep: { seconds: 5 } } }` in each container, and keep the pod's grace period above that time"
+            "set `preStop: { sleep: { seconds: 5 } }` in each container's `lifecycle`, and keep the pod's grace period above that time"
         }
     }
 }
@@ -119,7 +120,7 @@ fn spread(pod: &PodSnapshot, places: &str) -> String {
             )
         }
         Some((key, revision)) => format!(
-            "set `topologySpreadConstraints: [{{ maxSkew: 1, topologyKey: {key}, whenUnsatisfiable: DoNotSchedule, nodeTaintsPolicy: Honor, labelSelector: {{}}, matchLabelKeys: [{revision}] }}]` in the pod's `spec`"
+            "insert `{{ maxSkew: 1, topologyKey: {key}, whenUnsatisfiable: DoNotSchedule, nodeTaintsPolicy: Honor, labelSelector: {{}}, matchLabelKeys: [{revision}] }}` at the start of the pod's `topologySpreadConstraints`"
         ),
         None => format!("spread the pods across {places}"),
     }

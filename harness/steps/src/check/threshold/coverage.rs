@@ -218,7 +218,7 @@ impl ThresholdEvaluator<'_> {
                     .client_off_periods(&client.id)
                     .overlaps(silence.start - longest_break(), silence.end)
                 {
-                    reason += "; to give a client time to restart with its machine, write `except: { during: cut-off, plus: 1m }`";
+                    reason += "; to give a client time to restart with its machine, add `{ during: cut-off, plus: 1m }` to `except`";
                 }
                 return Err(Unknown::new(obstacle, reason).since(silence.start));
             }
