@@ -6,7 +6,8 @@ use std::cell::RefCell;
 use async_trait::async_trait;
 use quorate_model::history::History;
 use quorate_model::{
-    ClientId, EntryPoint, FaultAction, MachineName, Moment, PodSelector, SymptomKind, Unknown,
+    ClientId, EntryPoint, FaultAction, MachineName, Moment, Owner, PodSelector, SymptomKind,
+    Unknown,
 };
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_steps::check::{Check, ProbeOutcome};
@@ -22,6 +23,10 @@ use crate::scenario::Step;
 pub trait ClusterBackend {
     /// Admits a step submitted during the run. Fails if the cluster does not support the step.
     async fn admit(&self, step: &Step) -> Result<()>;
+
+    /// Returns the workloads whose data would be deleted with the pods of `on`, each with the
+    /// evidence. Asked only on an existing cluster.
+    async fn volatile_data(&self, step: usize, on: &[MachineName]) -> Result<Vec<(Owner, String)>>;
 
     /// Injects a fault or starts machines, and verifies the effect.
     async fn inject(&self, step: usize, action: &FaultAction, on: &[MachineName]) -> Result<()>;

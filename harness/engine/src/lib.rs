@@ -39,6 +39,7 @@ mod server;
 mod tracker;
 mod unsynced;
 mod verdict;
+mod volatile_data;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeSet;
@@ -764,6 +765,7 @@ impl<'a> Engine<'a> {
                 None => self.resolve_target(step, target, span).await?,
             };
             self.remember_selecting_step(step, fault);
+            Box::pin(self.require_data_safe(step, fault, &on)).await?;
             // An invariant may have been violated while the selector was being resolved. Never
             // inject a fault after a failure.
             if !action.reverts() {

@@ -33,6 +33,7 @@ impl Engine<'_> {
         let steps = self.scenario.planned_steps();
         let mut result = Ok(());
         let mut has_round_failed = false;
+        let mut is_round_skipped = false;
         let mut round_began = self.recorder.now();
         for (index, step) in steps.iter().enumerate() {
             if self.scenario.begins_later_round(index) {
@@ -47,9 +48,18 @@ impl Engine<'_> {
                 }
                 Box::pin(self.end_round(round_began, index)).await?;
                 has_round_failed = false;
+                is_round_skipped = false;
                 round_began = self.recorder.now();
             }
-            if has_round_failed {
+            if has_round_failed || is_round_skipped {
+                continue;
+            }
+            if Box::pin(self.skips_for_data(index, step)).await? {
+                // The skipped steps may be the ones that revert the active faults.
+                if !self.active_faults().is_empty() {
+                    break;
+                }
+                is_round_skipped = true;
                 continue;
             }
             match self.run_planned_step(index, step).await {

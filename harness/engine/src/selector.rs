@@ -140,7 +140,7 @@ impl Engine<'_> {
     }
 
     /// Records a selection if `target` is a selector, and returns the selected machines.
-    fn record_selection(
+    pub(super) fn record_selection(
         &self,
         step: usize,
         target: &StepTarget,
@@ -161,7 +161,7 @@ impl Engine<'_> {
     }
 
     /// Resolves `target` without recording the result.
-    async fn select(
+    pub(super) async fn select(
         &self,
         avoided: &[MachineName],
         step: usize,
@@ -263,7 +263,7 @@ impl Engine<'_> {
     }
 
     /// Returns the index of the step whose selection `chosen` or a selection name refers to.
-    fn step_of_selection(&self, target: &StepTarget) -> Option<usize> {
+    pub(super) fn step_of_selection(&self, target: &StepTarget) -> Option<usize> {
         let StepTarget::Chosen(name) = target else {
             return None;
         };
@@ -324,8 +324,8 @@ impl Engine<'_> {
 }
 
 /// Selected machines, with an explanation for the report.
-struct Selection {
-    machines: Vec<MachineName>,
+pub(super) struct Selection {
+    pub(super) machines: Vec<MachineName>,
     reason: String,
 }
 

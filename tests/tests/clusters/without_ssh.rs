@@ -11,6 +11,7 @@ use serde_json::json;
 
 crate::case::cases! {
     Ci, OneMaster: second_run_is_refused_and_clean_powers_the_cluster_on;
+    Ci, OneMaster: node_with_a_database_on_an_empty_dir_is_spared;
     Existing, Readyz: each_node_is_killed_and_drained;
     Existing, Readyz: faulty_switch_is_an_error_and_leaves_every_machine_on;
     Existing, Readyz: clean_restores_cluster_after_run_is_killed_at_random;
@@ -135,6 +136,18 @@ fn second_run_is_refused_and_clean_powers_the_cluster_on(bench: Bench) {
     first.finish();
     cluster.bench.succeed(&["clean"]);
     cluster.assert_restored("after `quorate clean`");
+    cluster.detach();
+}
+
+fn node_with_a_database_on_an_empty_dir_is_spared(bench: Bench) {
+    let cluster = Foreign::attach(bench, &[fixture("without-ssh/database.yaml")]);
+    cluster.kubectl("rollout status deployment orders").unwrap();
+    let pod = || cluster.kubectl("get pods --selector app=orders --output name");
+    let before = pod().unwrap();
+    let run = cluster.run("drain-all").finish();
+    run.assert(Verdict::Error)
+        .assert_reason(&["spared:deployment/", "orders@master1"]);
+    assert_eq!(pod().unwrap(), before);
     cluster.detach();
 }
 

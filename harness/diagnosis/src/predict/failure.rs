@@ -20,11 +20,11 @@ mod standbys;
 mod tests;
 mod workloads;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::Owner;
 use quorate_model::gap::Gap;
 use quorate_model::snapshot::{FailureDomain, Snapshot};
+use quorate_model::{MachineName, Owner};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -102,6 +102,29 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         forecast.findings.extend(quorums::of_loss(loss));
     }
     cluster::predict(&index, &losses, forecast);
+}
+
+/// Returns the workloads that lose their data, or may lose it, if all of `machines` fail, each with
+/// the evidence.
+pub fn lost_data(snapshot: &Snapshot, machines: &[MachineName]) -> BTreeMap<Owner, String> {
+    let domain = FailureDomain {
+        label: None,
+        name: machines.join(", "),
+        nodes: machines.iter().cloned().collect(),
+    };
+    // A pod that is not ready has data too.
+    let mut snapshot = snapshot.clone();
+    for pod in snapshot.pods.iter_mut().filter(|pod| !pod.terminating) {
+        pod.ready |= pod.node.as_ref().is_some_and(|it| machines.contains(it));
+    }
+    let index = Index::new(&snapshot);
+    let mut lost = BTreeMap::new();
+    for finding in workloads::of_loss(&Loss::new(&index, &domain)) {
+        if let (Rule::DataLoss, [owner]) = (finding.rule, finding.subject.owners()) {
+            lost.insert(owner.clone(), finding.evidence[0].clone());
+        }
+    }
+    lost
 }
 
 /// Returns a domain for each machine that is not a node, such as a load balancer or an etcd member.

@@ -29,7 +29,7 @@ use quorate_model::snapshot::{Snapshot, Unchecked};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-pub use self::failure::{Failure, Impact};
+pub use self::failure::{Failure, Impact, lost_data};
 pub(crate) use self::inventory::component;
 pub use self::prediction::{ImpactTarget, Prediction, Severity, Subject, Trigger};
 pub use self::rule::Rule;

@@ -113,6 +113,11 @@ impl Scenario {
         self.keeps_going && self.rounds > 1 && self.cluster.disposable
     }
 
+    /// Returns true for a built-in scenario, and for an unchanged copy of one.
+    pub(crate) fn is_built_in(&self) -> bool {
+        ShippedScenario::all().any(|shipped| self.text.ends_with(shipped.text()))
+    }
+
     /// Returns a gap for each application whose lost writes the user accepts.
     pub fn accepted_losses(&self) -> Vec<Gap> {
         lost_writes::accepted(self)

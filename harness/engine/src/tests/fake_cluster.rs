@@ -74,6 +74,8 @@ pub(super) enum Anomaly {
     WatchErrs,
     /// An acknowledged write is missing.
     WriteLost,
+    /// This node runs a database without a persistent volume.
+    VolatileData(&'static str),
     /// A power cut keeps the data that was never synced.
     UnsyncedDataKept,
     /// The API reports this node as NotReady.
@@ -922,6 +924,16 @@ fn script_error() -> Unknown {
 impl ClusterBackend for FakeCluster<'_> {
     async fn admit(&self, _: &Step) -> Result<()> {
         Ok(())
+    }
+
+    async fn volatile_data(&self, _: usize, on: &[MachineName]) -> Result<Vec<(Owner, String)>> {
+        let is_hit = self.timeline.iter().any(|(_, anomaly)| {
+            matches!(anomaly, Anomaly::VolatileData(node) if on.iter().any(|it| it == node))
+        });
+        let database = Owner::new(quorate_model::OwnerKind::Deployment, "shop", "db");
+        Ok(Vec::from_iter(
+            is_hit.then(|| (database, "it has no volume".to_owned())),
+        ))
     }
 
     async fn inject(&self, step: usize, action: &FaultAction, on: &[MachineName]) -> Result<()> {

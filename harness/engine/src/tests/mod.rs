@@ -19,6 +19,7 @@ mod rust;
 mod second_judge;
 mod time_limits;
 mod verdicts;
+mod volatile_data;
 
 use fake_cluster::{Timeline, events_of};
 use quorate_builder::topology::LoadOptions;

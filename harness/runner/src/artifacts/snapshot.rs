@@ -90,6 +90,22 @@ pub(super) fn machines<'a>(
     }
 }
 
+/// Reads only the API's part of a snapshot, and records nothing.
+pub(crate) async fn of_api(testbed: &Testbed) -> Snapshot {
+    let mut machines = machines(testbed, None, deadline(testbed));
+    machines.all.iter_mut().for_each(|(_, ssh)| *ssh = None);
+    inspection(testbed, machines).await.read().await.0
+}
+
+async fn inspection<'a>(testbed: &'a Testbed, machines: Machines<'a>) -> Inspection<'a> {
+    Inspection {
+        url: testbed.access.server().unwrap_or_default(),
+        api: testbed.api_servers_within(LIST_TIMEOUT).await,
+        namespaces: visible_namespaces(testbed),
+        machines: Some(machines),
+    }
+}
+
 /// Reads a snapshot and saves its API objects to `file`, relative to the run directory.
 async fn read(
     testbed: &Testbed,
@@ -97,13 +113,7 @@ async fn read(
     activity: Option<Activity<'_>>,
     deadline: Instant,
 ) -> Snapshot {
-    let machines = machines(testbed, activity, deadline);
-    let inspection = Inspection {
-        url: testbed.access.server().unwrap_or_default(),
-        api: testbed.api_servers_within(LIST_TIMEOUT).await,
-        namespaces: visible_namespaces(testbed),
-        machines: Some(machines),
-    };
+    let inspection = inspection(testbed, machines(testbed, activity, deadline)).await;
     let (snapshot, objects) = inspection.read().await;
     let text = format!("{:#}\n", objects.readable(&inspection.namespaces));
     match std::fs::write(

@@ -13,8 +13,8 @@ use quorate_engine::{ClusterBackend, Inspection, Inspector, Locator, Sensors};
 use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_model::{
-    ClientId, EntryPoint, ErrorKind, FaultAction, MachineName, Moment, Obstacle, PodSelector,
-    Unknown,
+    ClientId, EntryPoint, ErrorKind, FaultAction, MachineName, Moment, Obstacle, Owner,
+    PodSelector, Unknown,
 };
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_observers::probe::{Observers, locate};
@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::clients::Applications;
 use super::entrances::Entrances;
+use super::volatile_data::VolatileData;
 use super::{admission, eviction, health, journeys, pause, placement, pod_network};
 use crate::artifacts::{diagnosis, snapshot};
 use crate::testbed::{ClusterCondition, Testbed, procedure};
@@ -48,6 +49,7 @@ pub(super) struct RealBackend<'a> {
     pub(super) inventory: OnceCell<Inventory>,
     /// The steps that arrived during the run, from a Rust test.
     pub(super) late_steps: RefCell<Vec<Step>>,
+    pub(super) volatile_data: VolatileData,
 }
 
 /// Collects diagnostics and reverts all faults. Idempotent: later calls return the first result.
@@ -113,6 +115,10 @@ impl ClusterBackend for RealBackend<'_> {
             false,
         )
         .await
+    }
+
+    async fn volatile_data(&self, step: usize, on: &[MachineName]) -> Result<Vec<(Owner, String)>> {
+        self.volatile_data.on(self.testbed, step, on).await
     }
 
     async fn inject(&self, step: usize, action: &FaultAction, on: &[MachineName]) -> Result<()> {

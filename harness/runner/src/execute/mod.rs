@@ -18,6 +18,7 @@ mod placement;
 mod pod_network;
 mod rust_test;
 mod secret_value;
+mod volatile_data;
 mod watchdog;
 
 use std::cell::{Cell, OnceCell, RefCell};
@@ -93,6 +94,7 @@ impl<'a> Execution<'a> {
             writes_at_snapshot: Cell::default(),
             inventory: OnceCell::new(),
             late_steps: RefCell::default(),
+            volatile_data: volatile_data::VolatileData::default(),
         };
         let engine = Engine::new(
             &testbed.scenario,

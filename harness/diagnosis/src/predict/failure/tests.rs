@@ -2,13 +2,13 @@
 
 use quorate_model::snapshot::{
     Budget, NodeConstraint, PodObstacle, PodSnapshot, Rescheduling, Resources, ServicePort,
-    ServiceSnapshot, Snapshot, Volume, ZONE_LABEL,
+    ServiceSnapshot, Sign, Snapshot, Volume, ZONE_LABEL,
 };
 use quorate_model::{EntryKind, EntryPoint, Route, Scheme};
 
 use crate::predict::Impairment::{self, Degraded, Down, Failover};
 use crate::predict::tests::{WEB, assert_findings, healthy, pod, web, with_web};
-use crate::predict::{ImpactTarget, Severity, predict};
+use crate::predict::{ImpactTarget, Severity, lost_data, predict};
 
 const PROXY: &str = "deployment/edge/proxy";
 pub(super) const WORKERS: [&str; 2] = ["worker1", "worker2"];
@@ -477,4 +477,28 @@ fn machine_outside_the_cluster_takes_down_only_the_sites_at_its_address() {
     };
     assert_eq!(finding.id(), "single-instance:machine@balancer");
     assert_eq!(finding.targets[0].name(), "shop.example.com");
+}
+
+#[test]
+fn lost_data_needs_every_copy_to_be_hit_and_counts_unready_pods() {
+    let mut snapshot = healthy();
+    snapshot.services.push(service("shop/db", "10.96.0.9"));
+    for node in WORKERS {
+        let mut member = pod("statefulset/shop/db", "shop/db", node);
+        member
+            .signs
+            .extend([Sign::RunsDatabase, Sign::KeepsNothing]);
+        snapshot.pods.push(member);
+    }
+    let lost = |snapshot: &Snapshot, nodes: &[&str]| {
+        let nodes = Vec::from_iter(nodes.iter().map(|&node| node.into()));
+        Vec::from_iter(lost_data(snapshot, &nodes).into_keys().map(|it| it.name))
+    };
+    assert_eq!(lost(&snapshot, &[]), [""; 0]);
+    assert_eq!(lost(&snapshot, &["worker1"]), [""; 0]);
+    assert_eq!(lost(&snapshot, &WORKERS), ["db"]);
+    snapshot.pods.pop();
+    snapshot.pods.last_mut().unwrap().ready = false;
+    assert_eq!(lost(&snapshot, &["worker1"]), ["db"]);
+    assert_eq!(lost(&snapshot, &["worker2"]), [""; 0]);
 }
