@@ -543,7 +543,25 @@ impl ReusedConnection {
 
     /// Sends a GET request, and returns the status. Concurrent calls share the connection.
     pub async fn get(&self, path: &str) -> Result<StatusCode, RequestError> {
-        let mut sender = match self.live_connection() {
+        let login = &self.connector.login;
+        let headers = login.headers();
+        let status = self.send(self.live_connection(), path, headers.clone());
+        let status = status.await?;
+        match login.retry(status, headers).await {
+            // An API server closes an HTTP/2 connection on which it has rejected a login.
+            Some(renewed) => self.send(None, path, renewed).await,
+            None => Ok(status),
+        }
+    }
+
+    /// Opens a new connection unless there is one.
+    async fn send(
+        &self,
+        connection: Option<Http2Connection>,
+        path: &str,
+        headers: HeaderMap,
+    ) -> Result<StatusCode, RequestError> {
+        let mut sender = match connection {
             Some(connection) => connection.sender,
             None => {
                 let new = self.connector.http2().await?;
@@ -551,14 +569,13 @@ impl ReusedConnection {
                 new.sender
             }
         };
-        let login = &self.connector.login;
-        let uri = self.connector.uri(&login.path(path));
-        let headers = login.headers();
-        let status = status_of(&mut sender, &uri, headers.clone()).await?;
-        match login.retry(status, headers).await {
-            Some(renewed) => status_of(&mut sender, &uri, renewed).await,
-            None => Ok(status),
-        }
+        let uri = self.connector.uri(&self.connector.login.path(path));
+        let mut request = Request::get(uri).body(Full::default())?;
+        request.headers_mut().extend(headers);
+        let response = sender.send_request(request).await?;
+        let status = response.status();
+        response.into_body().collect().await?;
+        Ok(status)
     }
 
     /// Returns the server's certificate in DER format, or `None` if no connection is open.
@@ -579,19 +596,6 @@ impl ReusedConnection {
     fn lock_connection(&self) -> MutexGuard<'_, Option<Http2Connection>> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-async fn status_of(
-    sender: &mut http2::SendRequest<Full<Bytes>>,
-    uri: &str,
-    headers: HeaderMap,
-) -> Result<StatusCode, RequestError> {
-    let mut request = Request::get(uri).body(Full::default())?;
-    request.headers_mut().extend(headers);
-    let response = sender.send_request(request).await?;
-    let status = response.status();
-    response.into_body().collect().await?;
-    Ok(status)
 }
 
 /// Removes the brackets that an IPv6 address has in a URL.

@@ -84,7 +84,7 @@ async fn plugin_renews_the_token_and_only_its_failure_makes_it_overdue() {
     }
 }
 
-/// Serves one connection that accepts only the token `new`, which `plugin` issues only after the
+/// Serves an API that accepts only the token `new`, which `plugin` issues only after the
 /// first rejection.
 fn api(plugin: Plugin) -> http::Uri {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
