@@ -30,7 +30,6 @@ impl Engine<'_> {
             self.record_selection(index, &fault.on, selection, &span);
             self.advance_rotations();
             for gap in gaps {
-                self.recorder.notice(format!("skipped {gap}"));
                 self.recorder.gap(gap);
             }
             Ok(true)
@@ -60,7 +59,7 @@ impl Engine<'_> {
             gaps.push(Gap::new(
                 format!("spared:{owner}@{}", on.join("+")),
                 format!("`{}`", fault.action.describe(&on.join(", "))),
-                format!("it could delete the data of {owner}: {evidence}"),
+                format!("skipped, because it could delete the data of {owner}: {evidence}"),
                 "put the data on a persistent volume. If you can afford to lose it, name the \
                  machine in a scenario of your own",
             ));
