@@ -8,7 +8,7 @@ description: |
 topology: stacked-3
 always:
   - api: { outage-below: 3m }                    # open connections hang while their master's etcd is down
-  - api: { connection: new, outage-below: 20s }
+  - api: { connection: new, outage-below: 90s }  # a third fail while each master's etcd restarts
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

@@ -9,7 +9,7 @@ description: |
 topology: stacked-3
 always:
   - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s
-  - api: { connection: new, outage-below: 30s }
+  - api: { connection: new, outage-below: 1m }   # a third hang, because a frozen master passes the TCP check
   - writes: { none-lost: true }
   - watch: { none-missed: true }
 steps:

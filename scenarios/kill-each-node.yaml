@@ -8,7 +8,7 @@ description: |
   the report's table shows.
 topology: stacked-3
 always:
-  - sites: { outage-below: 30s }
+  - sites: { outage-below: 40s }  # with two pods, half fail until the node is NotReady
 repeat: per-machine
 keep-going: true
 steps:

@@ -9,7 +9,7 @@ description: |
 topology: stacked-3
 always:
   - api: { outage-below: 3m }                    # open connections hang while their master's etcd is down
-  - api: { connection: new, outage-below: 20s }
+  - api: { connection: new, outage-below: 1m }   # a third fail while one master's etcd is down
   - writes: { none-lost: true }
   - watch: { none-missed: true }
 steps:

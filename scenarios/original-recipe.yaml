@@ -8,7 +8,7 @@ description: |
 topology: { extends: stacked-3, kubernetes: { network-plugin: calico } }
 always:
   - api: { outage-below: 3m }                    # open connections hang while their master's etcd is down
-  - api: { connection: new, outage-below: 20s }
+  - api: { connection: new, outage-below: 1m }   # a third fail while one master's etcd is down
   - writes: { none-lost: true }
 steps:
   - expect: { daemonset: sh-cgi, pods: one-per-master, within: 2m }

@@ -9,7 +9,7 @@ description: |
 topology: stacked-3-workers
 workload: web
 always:
-  - http: { url: "http://one-master:30081/", outage-below: 10s }
+  - http: { url: "http://one-master:30081/", outage-below: 40s }  # half fail until the node is NotReady
   - api: { outage-below: 10s }                  # on a busy host, one API server can stall for seconds
   - api: { connection: new, outage-below: 5s }
   - writes: { none-lost: true }

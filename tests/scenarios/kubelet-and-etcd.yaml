@@ -8,7 +8,7 @@ description: |
 topology: stacked-3
 always:
   - api: { outage-below: 6m }                    # open connections hang while their master has no etcd
-  - api: { connection: new, outage-below: 15s }
+  - api: { connection: new, outage-below: 2m }   # a third fail while one master's etcd is down
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

@@ -8,7 +8,7 @@ description: |
   means that the election took even longer.
 topology: stacked-3
 always:
-  - api: { connection: new, outage-below: 30s }  # measures the election, not the connections to the partitioned master
+  - api: { connection: new, outage-below: 1m }   # a third fail during the partition, and all during the election
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

@@ -140,7 +140,7 @@ fn report_notes_missing_runs_and_errors() {
     Runs
       ERROR  long-hold  20261217-091047-7d3a
         master1 is stopped, but not by this scenario (perhaps the host ran out of memory): container is exited, exit code 137
-        the API over new connections: longest outage at least 1.7 s, 13 of 52 requests failed
+        the API over new connections: downtime at least 4.2 s, 13 of 52 requests failed
 
     Weaknesses by priority
       No run passed or failed, so the cluster was not evaluated.

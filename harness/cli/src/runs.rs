@@ -40,7 +40,7 @@ pub(crate) fn run(Args { limit, machines }: &Args) -> Exit {
     writeln!(
         out,
         "{}",
-        format_columns("RUN", "VERDICT", "TIME", "OUTAGE", "SCENARIO")
+        format_columns("RUN", "VERDICT", "TIME", "DOWNTIME", "SCENARIO")
     )?;
     for directory in runs.iter().take(*limit) {
         match log::read(&directory.path().join(EVENT_LOG_FILE)) {
@@ -72,7 +72,7 @@ pub(crate) fn run(Args { limit, machines }: &Args) -> Exit {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Formats a table row with the longest outage of any client and, unless it passed, the failure reason.
+/// Formats a table row with the worst downtime of any client and, unless it passed, the failure reason.
 fn format_run(run: &str, summary: &Summary, is_alive: bool) -> String {
     let is_running = is_alive && !summary.run.ended;
     let verdict = if is_running {
@@ -80,23 +80,11 @@ fn format_run(run: &str, summary: &Summary, is_alive: bool) -> String {
     } else {
         summary.headline()
     };
-    let writers = summary
-        .applications
-        .iter()
-        .flat_map(|application| &application.clients);
-    let clients = summary
-        .apps
-        .iter()
-        .chain(writers)
-        .map(|client| &client.requests);
-    let longest = clients
-        .chain(&summary.api)
-        .map(|requests| requests.longest_outage)
-        .max();
-    let mut effects = summary.rounds.iter().flat_map(|round| &round.effects);
-    let outage = match effects.any(|effect| effect.impact.abandonment().is_some()) {
-        true => "no end".to_owned(),
-        false => longest.map_or("-".to_owned(), text::time),
+    let outage = match summary.worst_downtime() {
+        None => "-".to_owned(),
+        Some(worst) if worst.unwatched.abandoned.is_some() || worst.is_open => "no end".to_owned(),
+        Some(worst) if !worst.unclear.is_zero() => "unclear".to_owned(),
+        Some(worst) => text::time(worst.time),
     };
     let mut scenario = summary.run.scenario.clone();
     if summary.verdict != Verdict::Passed && !is_running {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_model::event::{EventKind, Phase, Window};
-use quorate_model::history::{History, Outage};
+use quorate_model::history::{History, Pause};
 use quorate_model::text::format_duration;
 use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{
@@ -248,7 +248,7 @@ impl Engine<'_> {
         let window = self.window_so_far(&history);
         let mut longest = BTreeMap::new();
         for (client, requests) in history.clients.logs() {
-            let outages = Outage::across(
+            let outages = Pause::across(
                 &history.client_off_periods(client),
                 requests,
                 window.from,
@@ -257,7 +257,7 @@ impl Engine<'_> {
             let known: &mut Duration = longest.entry(client.metric_id()).or_default();
             *known = outages
                 .iter()
-                .map(Outage::duration)
+                .map(Pause::duration)
                 .fold(*known, Duration::max);
         }
         longest

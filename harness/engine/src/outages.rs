@@ -55,26 +55,28 @@ impl Engine<'_> {
         }
     }
 
-    /// Exempts the round that begins with this fault from the thresholds, if the user accepts the
-    /// outage of one of its machines or of a stateful workload on them.
+    /// Exempts this fault's outages from the thresholds, if the user accepts the loss of each of its
+    /// machines, by the machine's name or by that of a stateful workload on it.
     pub(super) fn accept_known_outage(&self, action: &FaultAction, on: &[MachineName]) {
         if action.reverts() || !self.active_faults().is_empty() {
             return;
         }
         let history = self.monitor.history();
-        let mut names = BTreeSet::new();
+        let mut entries = BTreeSet::new();
         for machine in on {
-            names.insert(machine.to_string());
+            let mut ids = vec![format!("{KNOWN_OUTAGE}{machine}")];
             for workload in history.stateful_workloads(machine, history.now) {
                 // Without its namespace, the name could be that of a machine.
                 let (namespace, name) = split_name(&workload);
-                names.insert(format!("{namespace}/{name}"));
+                ids.push(format!("{KNOWN_OUTAGE}{namespace}/{name}"));
             }
+            ids.retain(|id| self.scenario.accepted.reason(id).is_some());
+            if ids.is_empty() {
+                return;
+            }
+            entries.extend(ids);
         }
-        let ids = names
-            .into_iter()
-            .map(|name| format!("{KNOWN_OUTAGE}{name}"));
-        for id in ids.filter(|id| self.scenario.accepted.reason(id).is_some()) {
+        for id in entries {
             self.recorder.gap(Gap::new(
                 id,
                 format!("the outages after `{}`", action.describe(&on.join(", "))),

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use quorate_cells::RECOVERY_TIMEOUT;
 use quorate_model::event::{EventKind, Phase};
-use quorate_model::history::{History, Request};
+use quorate_model::history::{History, Request, unrecovered_failure};
 use quorate_model::record::Span;
 use quorate_model::text::format_duration;
 use quorate_model::timeouts::timeout_multiplier;
@@ -20,11 +21,8 @@ use crate::invariants::WatchedInvariant;
 use crate::tracker::Breach;
 use crate::{Engine, health, patience};
 
-/// How long the next round waits for the clients.
-const RECOVERY_TIMEOUT: Duration = Duration::from_secs(300);
-/// A client has recovered once none of its requests has failed for this long. One success is not
-/// enough, because a partial outage lets some requests through.
-const STEADY: Duration = Duration::from_secs(5);
+/// A client that has not recovered after this long is named as the reason for the wait.
+const BLOCKER_DELAY: Duration = Duration::from_secs(5);
 
 impl Engine<'_> {
     /// Runs the scenario's steps in order. If rounds are independent, a failed step ends only its
@@ -154,10 +152,10 @@ impl Engine<'_> {
             failing = Vec::from_iter(self.measured_clients(history));
             failing.retain(|client| {
                 let requests = history.clients.requests_of(client);
-                has_worked(requests, began) && !has_recovered(requests, ended, history.now)
+                has_worked(requests, began) && !has_recovered(requests, ended)
             });
             if let Some(client) = failing.first()
-                && history.now > ended + STEADY
+                && history.now > ended + BLOCKER_DELAY
             {
                 span.progress(format!("{client} has not recovered yet"));
             }
@@ -276,10 +274,7 @@ fn has_worked(requests: &[Request], began: Moment) -> bool {
     since.iter().any(|request| request.ok)
 }
 
-/// Whether a client has succeeded after `ended`, and has not failed lately.
-fn has_recovered(requests: &[Request], ended: Moment, now: Moment) -> bool {
-    let newest_first = requests.iter().rev();
-    let mut recent = newest_first.take_while(|request| now - request.done < STEADY);
-    let last = requests.last();
-    last.is_some_and(|last| last.ok && last.done > ended) && recent.all(|request| request.ok)
+/// Whether a client has recovered, and has succeeded after `ended`.
+fn has_recovered(requests: &[Request], ended: Moment) -> bool {
+    requests.last().is_some_and(|last| last.done > ended) && unrecovered_failure(requests).is_none()
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
+use quorate_cells::RECOVERY_TIMEOUT;
 use quorate_model::event::{
     EventKind, Exclusion, InvariantOutcome, InvariantResult, Phase, Stage, Verdict, Window,
 };
@@ -209,7 +210,15 @@ impl Engine<'_> {
         });
         // A hung write is not recorded until its client times out.
         let write_timeout = self.scenario.write_timeout();
+        // An accepted outage counts only once the application should have recovered.
+        let has_acceptance = self
+            .monitor
+            .history()
+            .faults
+            .iter()
+            .any(|it| it.is_accepted);
         allowed_times.max().unwrap_or_default()
+            + RECOVERY_TIMEOUT * has_acceptance.into()
             + (EVIDENCE_TIMEOUT + write_timeout) * timeout_multiplier()
     }
 

@@ -56,8 +56,23 @@ pub enum Interference {
     NextFault,
 }
 
-/// What a fault did to a site, journey or database. Only `down` and a `degraded` that ended are
-/// durations. The other times say how long Quorate watched.
+/// What the requests to an application in one round can prove.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Evidence {
+    /// Nothing, because no client measured the round.
+    #[default]
+    Missing,
+    /// Nothing, because the application was failing before the round began.
+    AlreadyFailing,
+    /// A failure, but no success: a connection or a ping may never reach the application.
+    Weak,
+    /// Both a failure and a success, because the application itself answered.
+    Answers,
+}
+
+/// What a fault did to a site, journey or database, or to the API. Only the time of `down` is the
+/// whole downtime. The other times say how long Quorate watched.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(
     tag = "kind",
@@ -68,13 +83,13 @@ pub enum Impact {
     /// The run did not reach the fault, or no client could measure it.
     #[default]
     NotTested,
-    /// No request failed or hung.
+    /// No request failed or was slow.
     Unaffected,
-    /// Some requests failed or were slow, while others succeeded.
+    /// Requests were only slow, or a share of them still failed when Quorate stopped waiting.
     Degraded(Degradation),
-    /// No request succeeded for a while, and then the application recovered.
+    /// Requests failed, and then the application recovered.
     Down {
-        /// The length of the outage in seconds, including `skipped`.
+        /// The downtime in seconds, including `skipped`.
         #[serde(rename = "seconds", with = "crate::seconds")]
         #[schemars(with = "f64")]
         duration: Duration,
@@ -84,13 +99,13 @@ pub enum Impact {
         skipped: Duration,
         /// Whether a runbook's step, such as `out-of-service` or `run`, preceded the recovery.
         needed_runbook: bool,
-        /// The longer period of partial failure around the outage, if there was one.
+        /// The longer period over which the downtime was spread, if it was not one total outage.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         amid: Option<Degradation>,
     },
     /// The application was still down when Quorate stopped waiting or reverted the fault.
     Unfinished {
-        /// The seconds that the outage had lasted, including `skipped`.
+        /// The downtime so far in seconds, including `skipped`.
         #[serde(with = "crate::seconds")]
         #[schemars(with = "f64")]
         at_least: Duration,
@@ -102,6 +117,13 @@ pub enum Impact {
         /// saw no recovery.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         ended_after: Option<Interference>,
+    },
+    /// `--skip-eviction` left out time through which the outage may or may not have lasted.
+    Unclear {
+        /// The downtime without that time, in seconds.
+        #[serde(with = "crate::seconds")]
+        #[schemars(with = "f64")]
+        at_least: Duration,
     },
     /// The outage could not end by itself.
     DownUntilSomeoneActs {
@@ -118,8 +140,11 @@ pub enum Impact {
 pub struct Degradation {
     /// The number of requests that failed. Zero if requests were only slow.
     pub failed: usize,
-    /// Their share of the requests in the period, in percent.
+    /// The share of the period in which requests failed, in percent.
     pub percent: u8,
+    /// The number of outages in the period.
+    #[serde(default)]
+    pub outages: usize,
     /// The length of the period in seconds, including `skipped`.
     #[serde(rename = "seconds", with = "crate::seconds")]
     #[schemars(with = "f64")]
@@ -130,8 +155,8 @@ pub struct Degradation {
 }
 
 impl Impact {
-    /// Returns how long the application was unavailable, as far as Quorate saw it. A partial failure
-    /// counts with its share.
+    /// Returns the downtime, as far as Quorate saw it. For an impact that Quorate 0.1 stored, this
+    /// is only the downtime of the worst outage.
     pub fn lost_time(&self) -> Duration {
         let of_share = |partial: &Degradation| partial.duration * partial.percent.into() / 100;
         match self {
@@ -140,7 +165,7 @@ impl Impact {
             Self::Down { duration, amid, .. } => {
                 amid.iter().map(of_share).fold(*duration, Ord::max)
             }
-            Self::Unfinished { at_least, .. } => *at_least,
+            Self::Unfinished { at_least, .. } | Self::Unclear { at_least } => *at_least,
             Self::DownUntilSomeoneActs { watched } => *watched,
         }
     }
@@ -149,7 +174,7 @@ impl Impact {
     pub fn abandonment(&self) -> Option<Abandonment> {
         match self {
             Self::DownUntilSomeoneActs { .. } => Some(Abandonment::Endless),
-            Self::Unfinished { .. } => Some(Abandonment::Unfinished),
+            Self::Unfinished { .. } | Self::Unclear { .. } => Some(Abandonment::Unfinished),
             Self::Degraded(partial) => partial.unwatched.abandoned,
             Self::NotTested | Self::Unaffected | Self::Down { .. } => None,
         }

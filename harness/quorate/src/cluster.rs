@@ -103,7 +103,7 @@ impl Cluster {
         Some(self.info.cluster.machines.get(machine)?.ip)
     }
 
-    /// Returns the longest outage that a client has measured since the first step. `client` is its
+    /// Returns the longest time without a success of a client since the first step. `client` is its
     /// name in baselines, such as `api`, `ingress/shop` or `writes:db`.
     ///
     /// # Errors

@@ -27,6 +27,8 @@ pub(crate) struct Fault<'a> {
     pub(crate) verb: &'a str,
     pub(crate) machine: &'a str,
     pub(crate) time: Period,
+    /// When the revert began.
+    pub(crate) reverted: f64,
     /// The positions in the log between which the fault was in place.
     pub(crate) positions: Period,
     event: &'a Json,
@@ -36,6 +38,16 @@ impl Fault<'_> {
     /// Whether the fault powers off or pauses a machine, or pauses pods.
     pub(crate) fn is_stopping(&self) -> bool {
         self.verb == "pause" || POWER_CUTS.contains(&self.verb)
+    }
+
+    pub(crate) fn step(&self) -> &Json {
+        &self.event["step"]
+    }
+
+    /// Whether the fault frees the pods of a lost machine, as a runbook does.
+    pub(crate) fn is_runbook(&self) -> bool {
+        self.verb == "out-of-service"
+            || self.verb == "delete-pod" && self.event["parameters"]["force"] == true
     }
 
     fn is_in_pods(&self) -> bool {
@@ -87,6 +99,7 @@ impl<'a> Faults<'a> {
                 verb,
                 machine: text(&event["machine"]),
                 time,
+                reverted: last.and_then(|it| wall_time(it, "begun")).unwrap_or(end),
                 positions: Period::new(position(event), last.map_or(FOREVER, position)),
                 event,
             });

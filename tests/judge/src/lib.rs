@@ -6,6 +6,7 @@
 //! that set. When several results are allowed, the item counts as undecided.
 
 mod check;
+mod downtime;
 mod faults;
 mod language;
 mod log;

@@ -6,11 +6,12 @@
 
 use serde_json::Value as Json;
 
+use crate::downtime::{Meter, RECOVERY, periods};
 use crate::faults::{Faults, POWER_CUTS};
 use crate::language::{excepts_start_up, number, text};
 use crate::log::{Client, Log, Request, api, at, float, wall_time};
 use crate::time::{FOREVER, Period, Periods};
-use crate::unwatched::{abandonments, early_evictions, excluded_by_rounds};
+use crate::unwatched::{abandonments, early_evictions, excluded_by_rounds, is_all_accepted};
 use crate::{Clock, MAX_SILENCE};
 
 /// How long a database client may be ignored after its machine has returned.
@@ -127,6 +128,9 @@ impl Threshold<'_> {
                     Evidence::Pending
                 });
             }
+            if !self.is_lenient && self.has_unclear_skip(&traffic.requests) {
+                evidence = Evidence::Missing;
+            }
             let client_value = match self.key {
                 _ if is_statistic && counted_against.len() < MIN_REQUESTS => Some(0.0),
                 "error-rate-below" => Some(self.error_rate(
@@ -142,11 +146,11 @@ impl Threshold<'_> {
                 }
                 "outage-below" => {
                     let subtracted = self.subtracted(&traffic, &clients);
-                    let outages = self.outages(&traffic.requests, &self.bridges(client)?);
-                    let each = outages
-                        .iter()
-                        .map(|parts| self.length(client, parts, &subtracted));
-                    Some(each.fold(0.0, f64::max))
+                    let (downtime, doubt) = self.downtime(client, &traffic, &subtracted)?;
+                    if !self.is_lenient && downtime + doubt >= self.bound() - 2e-3 && doubt > 0.0 {
+                        evidence = Evidence::Missing;
+                    }
+                    Some(downtime)
                 }
                 "staleness-below" => {
                     has_new_reads |= counted_for.iter().any(|request| {
@@ -177,6 +181,9 @@ impl Threshold<'_> {
             evidence = Evidence::Missing;
         }
         if self.is_outage() && !has_requests || self.key == "staleness-below" && !has_new_reads {
+            evidence = Evidence::Missing;
+        }
+        if (self.is_outage() || is_statistic) && is_all_accepted(self.log, self.faults) {
             evidence = Evidence::Missing;
         }
         if self.subject == "watch" && !self.is_lenient && !self.watch_has_caught_up() {
@@ -211,48 +218,83 @@ impl Threshold<'_> {
             let mut sample = requests.to_vec();
             sample.retain(|request| period.contains(request.time.end));
             let is_current = |it: &Request| !self.is_lenient || period.contains(it.time.start);
-            if sample.iter().any(|it| !it.ok && is_current(it)) {
+            let is_added = !self.is_lenient || eviction.has_ended_outage(requests);
+            if is_added && sample.iter().any(|it| !it.ok && is_current(it)) {
                 all.extend(sample.repeat((eviction.skipped / SAMPLE).round() as usize));
             }
         }
         all
     }
 
-    /// Returns the length of an outage, given the `parts` in which its client was not idle.
-    fn length(&self, client: &Client, parts: &[Period], subtracted: &Periods) -> f64 {
-        let (Some(first), Some(last)) = (parts.first(), parts.last()) else {
-            return 0.0;
+    /// Whether a client failed around an early eviction that may not have ended its outage.
+    fn has_unclear_skip(&self, requests: &[Request]) -> bool {
+        early_evictions(self.log, self.faults)
+            .iter()
+            .any(|eviction| {
+                let recent = Period::new(eviction.at - SAMPLE, eviction.at).widened(-self.bias());
+                let mut failures = requests.iter().filter(|request| !request.ok);
+                failures.any(|it| recent.contains(it.time.end))
+                    && !eviction.has_ended_outage(requests)
+            })
+    }
+
+    /// Returns a client's worst downtime, and the time in which it was idle for long.
+    fn downtime(
+        &self,
+        client: &Client,
+        traffic: &Traffic,
+        subtracted: &Periods,
+    ) -> Option<(f64, f64)> {
+        let window = self.window();
+        let mut requests = traffic.requests.clone();
+        requests.retain(|request| window.contains(request.time.end));
+        let probe = &client.name["probe"];
+        let is_journey = !probe["journey"].is_null();
+        let interval = 1.0 / probe["rate"].as_f64().unwrap_or(1.0);
+        let meter = Meter {
+            requests: &requests,
+            window,
+            excluded: subtracted,
+            bridges: &self.bridges(client)?,
+            max_idle: self.max_idle_time(),
+            usual_wait: MIN_OUTAGE.max(if is_journey { 2.0 * interval } else { 0.0 }) + self.bias(),
+            is_journey,
         };
-        let whole = Period::new(first.start, last.end);
-        let is_down = |time: f64| match self.is_lenient {
-            true => {
-                let before = Period::new(time - MIN_DOWNTIME, time).widened(self.bias());
-                let mut all = parts.iter();
-                all.any(|part| part.contains(before.start) && part.contains(before.end))
+        let mut shares = meter.shares();
+        for eviction in early_evictions(self.log, self.faults) {
+            let seconds = if self.is_lenient {
+                MIN_DOWNTIME
+            } else {
+                SAMPLE
+            };
+            let before = Period::new(eviction.at - seconds, eviction.at).widened(self.bias().abs());
+            let mut recent = requests.iter().filter(|it| before.contains(it.time.end));
+            let is_added = !self.is_lenient
+                || recent.all(|it| !it.ok)
                     && !subtracted.touch(before)
+                    && eviction.has_ended_outage(&traffic.requests);
+            let last = requests
+                .iter()
+                .rposition(|it| !it.ok && before.contains(it.time.end));
+            if let Some(last) = last.filter(|_| is_added) {
+                shares[last].observed += eviction.skipped;
             }
-            false => whole.widened(-self.bias()).contains(time),
-        };
-        let evictions = early_evictions(self.log, self.faults).into_iter();
-        let skipped: f64 = evictions
-            .filter(|it| is_down(it.at))
-            .map(|it| it.skipped)
-            .sum();
-        let each = parts.iter().map(|part| self.longest(&[*part], subtracted));
-        let is_certain = |seconds: &f64| *seconds >= shortest_certain_outage(client) + self.bias();
-        let observed = skipped
-            + each
-                .filter(|it| !self.is_lenient || is_certain(it))
-                .sum::<f64>();
-        if self.is_lenient {
-            return observed;
         }
-        // Idle time lengthens an outage, but never turns it into a violation.
-        let length = skipped + self.longest(&[whole], subtracted);
-        match observed < self.bound() - 2e-3 {
-            true => length.min(self.bound() - 2e-3),
-            false => length,
+        let mut worst: f64 = 0.0;
+        for period in periods(self.faults, self.bias().max(0.0)) {
+            let total = meter.total(&shares, period.widened(-self.bias()));
+            let whole = total.observed + total.unobserved;
+            // Idle time lengthens a downtime, but never turns it into a violation.
+            worst = worst.max(match total.observed < self.bound() - 2e-3 {
+                _ if self.is_lenient => total.observed,
+                true => whole.min(self.bound() - 2e-3),
+                false => whole,
+            });
         }
+        let busy: Periods = requests.iter().map(|request| request.time).collect();
+        let idle = busy.gaps().0.into_iter();
+        let idle = idle.map(|gap| subtracted.subtract_from(gap.within(window)));
+        Some((worst, idle.filter(|it| *it > 2.0 + self.bias()).sum()))
     }
 
     fn traffic(&self, client: &Client) -> Option<Traffic> {
@@ -262,11 +304,6 @@ impl Threshold<'_> {
             let with_reconnection = |it: &Period| Period::new(it.start, it.end + MAX_RECONNECTION);
             off = off.0.iter().map(with_reconnection).collect();
         }
-        let excepted = self
-            .faults
-            .excepted(&self.entry["except"], client)?
-            .union(&excluded_by_rounds(self.log, self.faults, client))
-            .widened(self.bias());
         let blind = self.log.stalls().widened(self.bias()).union(&off);
         let mut requests = self.log.requests(&client.name).to_vec();
         requests.retain(|request| request.ok || !blind.touch(request.time));
@@ -276,6 +313,16 @@ impl Threshold<'_> {
         {
             success.time.start = success.time.end;
         }
+        let excepted = self
+            .faults
+            .excepted(&self.entry["except"], client)?
+            .union(&excluded_by_rounds(
+                self.log,
+                self.faults,
+                client,
+                &requests,
+            ))
+            .widened(self.bias());
         let excluded = excepted.union(&off);
         Some(Traffic {
             requests,
@@ -721,7 +768,13 @@ impl Threshold<'_> {
         let is_complete = match (self.is_outage(), self.is_lenient) {
             (false, _) => again.next().is_some(),
             (true, true) => again.any(|request| request.ok) || self.is_outage_of("watch"),
-            (true, false) => again.next_back().is_some_and(|request| request.ok),
+            (true, false) => {
+                let known = sent
+                    .iter()
+                    .filter(|it| it.time.end <= end.end && !it.is_late);
+                let mut latest = known.rev().take(RECOVERY);
+                again.next_back().is_some_and(|request| request.ok) && latest.all(|it| it.ok)
+            }
         };
         let are_all_off = self.all_off(all).contain(FOREVER / 2.0);
         let is_excluded = match self.key {
@@ -813,16 +866,6 @@ fn between_successes(traffic: &Traffic, period: Period) -> Period {
     let before = successes.clone().rfind(|end| *end <= period.start);
     let after = successes.find(|end| *end >= period.end);
     Period::new(before.unwrap_or(-FOREVER), after.unwrap_or(FOREVER))
-}
-
-/// Returns the length from which every wait of a client counts as an outage. For a journey, a wait
-/// of less than two intervals may be normal.
-fn shortest_certain_outage(client: &Client) -> f64 {
-    let probe = &client.name["probe"];
-    if probe["journey"].is_null() {
-        return MIN_OUTAGE;
-    }
-    MIN_OUTAGE.max(2.0 / probe["rate"].as_f64().unwrap_or(1.0))
 }
 
 /// Returns the nearest-rank 99th percentile, skipping the slowest 1% of `count` requests.

@@ -3,28 +3,90 @@
 
 use serde_json::Value as Json;
 
-use crate::faults::Faults;
+use crate::downtime::{RECOVERY, end_of, rounds};
+use crate::faults::{Fault, Faults};
 use crate::language::{list, text};
-use crate::log::{Client, Log, at, float, position};
+use crate::log::{Client, Log, Request, at, float, position, wall_time};
 use crate::time::{FOREVER, Period, Periods};
 
 /// An eviction that came early, because Quorate had shortened the pods' tolerations.
 pub(crate) struct Eviction {
     pub(crate) at: f64,
     pub(crate) skipped: f64,
+    /// When each replacement of the evicted pods became ready.
+    replaced: Vec<f64>,
 }
 
-/// Returns the periods that the rounds of a run exclude for `client`.
-pub(crate) fn excluded_by_rounds(log: &Log, faults: &Faults<'_>, client: &Client) -> Periods {
+/// How long an application gets to recover after the revert of an accepted fault.
+const MAX_RECOVERY: f64 = 300.0;
+
+impl Eviction {
+    /// Whether a replacement ended the outage that a client had at the eviction.
+    pub(crate) fn has_ended_outage(&self, requests: &[Request]) -> bool {
+        let (mut last_failure, mut successes) = (None, 0);
+        for request in requests {
+            successes = if request.ok { successes + 1 } else { 0 };
+            last_failure = (!request.ok).then_some(request.time).or(last_failure);
+            if request.time.end >= self.at && successes >= RECOVERY {
+                let mut ready = self.replaced.iter();
+                return last_failure.is_some_and(|last| {
+                    last.start >= self.at
+                        && ready.any(|at| (at - 5.0..=at + 30.0).contains(&last.end))
+                });
+            }
+        }
+        false
+    }
+}
+
+fn is_accepted(log: &Log, faults: &Faults<'_>, fault: &Fault<'_>) -> bool {
+    log.all("outage-accepted").iter().any(|accepted| {
+        let mut places = faults.all.iter().map(|it| it.positions.start);
+        places.find(|place| *place > position(accepted)) == Some(fault.positions.start)
+    })
+}
+
+/// Returns the faults of a round that the acceptance of its first one does not cover.
+fn uncovered<'a>(round: &[&'a Fault<'a>]) -> impl Iterator<Item = &'a Fault<'a>> {
+    let all = round.iter().copied();
+    all.filter(|fault| fault.step() != round[0].step() && !fault.is_runbook())
+}
+
+/// Whether the run has faults, and the user accepts the outages of them all.
+pub(crate) fn is_all_accepted(log: &Log, faults: &Faults<'_>) -> bool {
+    let rounds = rounds(faults, 0.0);
+    let mut each = rounds.iter();
+    !rounds.is_empty()
+        && each.all(|it| is_accepted(log, faults, it[0]) && uncovered(it).next().is_none())
+}
+
+/// Returns the periods that the rounds of a run exclude for `client`, which sent `requests`.
+pub(crate) fn excluded_by_rounds(
+    log: &Log,
+    faults: &Faults<'_>,
+    client: &Client,
+    requests: &[Request],
+) -> Periods {
     let mut periods = Vec::new();
-    for accepted in log.all("outage-accepted") {
-        let begins_round = |injection: &&Json| {
-            let place = position(injection);
-            let mut all = faults.all.iter();
-            place > position(accepted) && !all.any(|fault| fault.positions.contains(place))
-        };
-        let next = log.all("injection-began").iter().find(begins_round);
-        periods.push(Period::new(at(accepted), next.map_or(FOREVER, at)));
+    let rounds = rounds(faults, 0.0);
+    for (index, round) in rounds.iter().enumerate() {
+        if !is_accepted(log, faults, round[0]) {
+            continue;
+        }
+        let reverted = end_of(round);
+        let mut ends = vec![reverted + MAX_RECOVERY];
+        ends.extend(rounds.get(index + 1).map(|next| next[0].time.start));
+        ends.extend(uncovered(round).map(|fault| fault.time.start));
+        let commands = log.all("procedure").iter();
+        let commands = commands.map(|it| wall_time(it, "since").unwrap_or(at(it)));
+        ends.extend(commands.filter(|start| *start >= reverted));
+        let mut streaks = requests.windows(RECOVERY);
+        let recovery = streaks.find(|it| it[0].time.end >= reverted && it.iter().all(|it| it.ok));
+        ends.extend(recovery.map(|streak| streak[0].time.end));
+        periods.push(Period::new(
+            round[0].time.start,
+            ends.into_iter().fold(FOREVER, f64::min),
+        ));
     }
     if !is_of_api(client) {
         for ends in log.all("pods-returning").chunks(2) {
@@ -60,13 +122,38 @@ pub(crate) fn early_evictions(log: &Log, faults: &Faults<'_>) -> Vec<Eviction> {
         };
         let mut later = log.all("tolerations-shortened").iter();
         let replaced = later.find(|it| it["machine"] == machine && at(it) > at(shortened));
-        let first = log.all("pod").iter().find(is_evicted).map(at);
-        if let Some(time) = first.filter(|time| *time < replaced.map_or(FOREVER, at)) {
-            evictions.push(Eviction {
-                at: time,
-                skipped: float(&shortened["skipped"]),
-            });
+        let mut gone = Vec::new();
+        let first = log.all("pod").iter().filter(is_evicted).find(|pod| {
+            if !gone.contains(&&pod["uid"]) {
+                gone.push(&pod["uid"]);
+            }
+            !is_ready(at(pod) - 10.0) || gone.len() == list(&shortened["pods"]).len()
+        });
+        let Some(time) = first
+            .map(at)
+            .filter(|time| *time < replaced.map_or(FOREVER, at))
+        else {
+            continue;
+        };
+        let pods = log.all("pod").iter();
+        let evicted = pods
+            .clone()
+            .filter(|it| list(&shortened["pods"]).contains(&it["uid"]));
+        let owners = Vec::from_iter(evicted.map(|pod| &pod["owner"]));
+        let mut known = Vec::new();
+        let mut replaced = Vec::new();
+        for pod in pods.filter(|pod| owners.contains(&&pod["owner"])) {
+            let is_new = at(pod) > time && pod["ready"] == true && pod["terminating"] != true;
+            if (at(pod) <= time || is_new) && !known.contains(&&pod["uid"]) {
+                known.push(&pod["uid"]);
+                replaced.extend(is_new.then(|| at(pod)));
+            }
         }
+        evictions.push(Eviction {
+            at: time,
+            skipped: float(&shortened["skipped"]),
+            replaced,
+        });
     }
     evictions
 }

@@ -14,6 +14,7 @@ const SHARED: &[&str] = &[
 ];
 const BUILDER: &[&str] = &["quorate-builder", "quorate-providers"];
 const TESTER: &[&str] = &[
+    "quorate-cells",
     "quorate-diagnosis",
     "quorate-engine",
     "quorate-inspect",

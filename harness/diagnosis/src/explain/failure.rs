@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use quorate_model::history::{History, Outage, Periods, Request, between};
+use quorate_model::history::{History, Pause, Periods, Request, between};
 use quorate_model::{ClientId, Moment, Subject, Symptom, SymptomKind};
 
 use super::entrance::{self, Entrance};
@@ -228,32 +228,22 @@ pub(super) fn disruptions(
     let first_success = Request::first_answered(requests).filter(|at| *at < window.end);
     let start = first_success.map_or(window.start, |at| at.max(window.start));
     let failed = between(requests, start, window.end).filter(|request| !request.ok);
-    let outages = Outage::among(requests, start, window.end).into_iter();
+    let outages = Pause::among(requests, start, window.end).into_iter();
     let outages = outages
         .filter(|it| it.failed > 0)
         .map(|it| it.start..it.end);
     let failures = failed.map(|request| request.sent..request.sent + TICK);
-    let rounds = round_starts(history);
+    let rounds = quorate_cells::rounds(history);
     let mut periods = Vec::from_iter(Periods::from_iter(failures.chain(outages)).iter());
     periods.dedup_by(|later, earlier| {
         // A fault can break a request that was sent just before it.
         let gap = earlier.end..later.start + TICK;
-        let is_same =
-            later.start <= earlier.end + MAX_GAP && !rounds.iter().any(|at| gap.contains(at));
+        let is_same = later.start <= earlier.end + MAX_GAP
+            && !rounds.iter().any(|it| gap.contains(&it.time.start));
         if is_same {
             earlier.end = later.end;
         }
         is_same
     });
     periods
-}
-
-/// Returns the moments at which a fault began while no other was active.
-fn round_starts(history: &History) -> Vec<Moment> {
-    let is_alone = |at: &Moment| {
-        let mut faults = history.injected_faults();
-        !faults.any(|other| other.begun < *at && other.period().contains(at))
-    };
-    let starts = history.injected_faults().map(|fault| fault.begun);
-    starts.filter(is_alone).collect()
 }

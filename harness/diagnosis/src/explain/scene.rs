@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use quorate_model::event::Pod;
-use quorate_model::history::{History, Outage, Periods};
+use quorate_model::history::{History, Pause, Periods};
 use quorate_model::snapshot::Snapshot;
 use quorate_model::{Moment, Owner, PodName, Symptom, SymptomKind};
 
@@ -194,7 +194,7 @@ fn whole_run(history: &History) -> Snapshot {
 
 /// Returns the periods from a long outage of the API servers until a controller manager led again.
 fn control_plane_outages(history: &History) -> Periods {
-    let outages = Outage::among(history.clients.api_writes(), Moment::START, Moment::NEVER);
+    let outages = Pause::among(history.clients.api_writes(), Moment::START, Moment::NEVER);
     // The controller manager uses its own master's API server, so it survives the load balancer.
     let unready = liveness::without_api_server(history);
     let long = outages.iter().filter(|it| {

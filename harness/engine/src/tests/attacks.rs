@@ -92,7 +92,7 @@ fn short_stall_does_not_hide_outage() {
     let text = "always: [{ api: { outage-below: 2s } }]\nsteps: [{ hold: 20s }]";
     assert_verdict(
         text,
-        &[(5.0..8.0, ApiFrozen)],
+        &[(5.0..10.0, ApiFrozen)],
         SymptomKind::ApiUnavailable,
         "",
     );

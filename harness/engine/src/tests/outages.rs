@@ -10,9 +10,9 @@ use quorate_model::impact::{Impact, Interference};
 use quorate_reports::report::Summary;
 use serde_json::json;
 
-use super::fake_cluster::Anomaly::{ApiDown, AppDown, Stall, WritesUnlisted};
+use super::fake_cluster::Anomaly::{ApiDown, ApiFlaky, ApiSlow, AppDown, Stall, WritesUnlisted};
 use super::fake_cluster::{Timeline, events_of};
-use super::{assert_verdict, measured, play, scenario, second_judge};
+use super::{Expected, assert_verdict, measured, play, scenario, second_judge};
 
 const DB: &str = "clients: { db: { redis: 'redis://db.default.svc', from: master1 } }\n";
 
@@ -30,8 +30,9 @@ fn with_events(threshold: &str, events: &[EventKind]) -> Summary {
     let timeline: &Timeline = &[(2.0..72.0, AppDown)];
     let recorded = events_of(&scenario, timeline, async |engine| {
         let record = async {
-            tokio::time::sleep(Duration::from_secs(65)).await;
+            tokio::time::sleep(Duration::from_secs(64)).await;
             for event in events {
+                tokio::time::sleep(Duration::from_secs(1)).await;
                 engine.recorder.record(event.clone());
             }
         };
@@ -47,7 +48,8 @@ fn with_events(threshold: &str, events: &[EventKind]) -> Summary {
     assert_eq!(
         disagreements(&without).is_empty(),
         summary.verdict == Passed,
-        "{threshold}"
+        "{threshold}: {}",
+        summary.reason
     );
     summary
 }
@@ -82,7 +84,11 @@ fn thresholds_apply_to_the_sum_of_measured_and_skipped_time() {
             "kind": "pod", "owner": "deployment/db", "pod": "db-1", "uid": evicted, "node": "worker1",
             "phase": "Running", "ready": false, "terminating": true,
         });
-        Vec::from([shortened, pod].map(|event| serde_json::from_value(event).unwrap()))
+        let replacement = json!({
+            "kind": "pod", "owner": "deployment/db", "pod": "db-2", "uid": "two", "node": "worker2",
+            "phase": "Running", "ready": true, "terminating": false,
+        });
+        Vec::from([shortened, pod, replacement].map(|event| serde_json::from_value(event).unwrap()))
     };
     let skipped = with_events("outage-below: 2m", &events("one"));
     assert_eq!(skipped.verdict, Failed);
@@ -99,6 +105,9 @@ fn thresholds_apply_to_the_sum_of_measured_and_skipped_time() {
 
     for threshold in ["outage-below: 2m", "error-rate-below: 80%"] {
         assert_eq!(with_events(threshold, &events("another")).verdict, Passed);
+        let never_replaced = with_events(threshold, &events("one")[..2]);
+        Expected::from(Error).assert(&never_replaced, "without that option");
+        assert_matches!(impact(&never_replaced), Impact::Unclear { .. });
     }
 }
 
@@ -150,6 +159,66 @@ fn accepted_outage_exempts_only_its_own_round() {
     let second = (passed.rounds[1].start.unwrap() - passed.rounds[0].start.unwrap()).as_secs_f64();
     let both = [(5.0..30.0, AppDown), (second + 5.0..second + 30.0, AppDown)];
     assert_verdict(&text, &both, Failed, "db");
+}
+
+#[test]
+fn acceptance_excuses_nothing_else() {
+    let text = |steps: &str| {
+        format!(
+            "always: [{{ http: {{ url: 'http://master1:30080/', outage-below: 10s }} }}]\n\
+             accept: [{{ id: 'outage:worker1', reason: known }}]\nsteps: [{steps}]"
+        )
+    };
+    let other = "{ kill: worker2 }, { start: worker2 }, { hold: 10s }";
+    let own = "{ kill: worker1 }, { hold: 30s }, { start: worker1 }";
+    let both = text(&format!("{other}, {own}, {{ hold: 60s }}"));
+    assert_verdict(&both, &[(12.0..70.0, AppDown)], Passed, "");
+    // The site never comes back, or fails again after its recovery.
+    assert_verdict(&both, &[(12.0..f64::MAX, AppDown)], Failed, "unavailable");
+    let again = [(12.0..45.0, AppDown), (60.0..75.0, AppDown)];
+    assert_verdict(&both, &again, Failed, "unavailable");
+
+    let down = [(2.0..25.0, AppDown)];
+    assert_verdict(&text(own), &down, Error, "no fault was judged");
+    for steps in [
+        "{ kill: workers }, { hold: 30s }, { start: workers }",
+        "{ kill: worker1 }, { hold: 5s }, { kill: worker2 }, { hold: 30s }, { start: workers }",
+    ] {
+        assert_verdict(&text(steps), &down, Failed, "unavailable");
+    }
+}
+
+#[test]
+fn threshold_applies_to_the_downtime_of_each_round() {
+    let text = "always: [{ api: { connection: new, outage-below: 15s } }]\nrepeat: per-worker\n\
+                steps: [{ kill: next-worker }, { hold: 100s }, { start: chosen }]";
+    let downtime = |timeline: &Timeline, verdict| {
+        let summary = assert_verdict(text, timeline, verdict, "");
+        let cells = summary.rounds.iter().flat_map(|round| &round.api);
+        let in_cells = cells.filter(|it| it.application.contains("new"));
+        let in_cells = in_cells.map(|it| it.impact.lost_time()).max().unwrap();
+        assert_eq!(in_cells, summary.api.as_ref().unwrap().downtime.time);
+        assert!((in_cells.as_secs_f64() - measured(&summary, 0)).abs() < 0.01);
+        in_cells.as_secs_f64().round()
+    };
+    assert_eq!(downtime(&[(5.0..35.0, ApiFlaky)], Passed), 10.0);
+    assert!(downtime(&[(5.0..95.0, ApiFlaky)], Failed) >= 15.0);
+    assert_eq!(downtime(&[(5.0..95.0, ApiSlow)], Passed), 0.0);
+    let twice = |second: f64| [(5.0..15.0, ApiDown), (second..second + 10.0, ApiDown)];
+    assert!(downtime(&twice(50.0), Failed) >= 15.0);
+    assert_eq!(downtime(&twice(150.0), Passed), 10.0);
+}
+
+#[test]
+fn run_waits_for_a_partial_failure_that_outlasts_its_steps() {
+    let text = "always: [{ api: { connection: new, outage-below: 15s } }]\nsteps: [{ hold: 5s }]";
+    assert_verdict(text, &[(2.0..20.0, ApiFlaky)], Passed, "");
+    assert_verdict(
+        text,
+        &[(2.0..f64::MAX, ApiFlaky)],
+        Failed,
+        "in total within",
+    );
 }
 
 #[test]

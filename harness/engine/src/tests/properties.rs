@@ -249,11 +249,11 @@ fn is_exceeded(threshold: &Invariant, summary: &Summary) -> bool {
     let watch = summary.observed.watch.clone().unwrap_or_default();
     match threshold {
         Invariant::OutageBelow(Traffic::Client(ClientId::ApiWriter), bound) => {
-            writes.longest_gap >= *bound
+            writes.downtime.time >= *bound
         }
         Invariant::OutageBelow(Traffic::Watch, bound) => watch.longest_gap >= *bound,
         Invariant::OutageBelow(on, bound) => {
-            requests(on).any(|client| client.longest_outage >= *bound)
+            requests(on).any(|client| client.downtime.time >= *bound)
         }
         Invariant::ErrorRateBelow(on, bound) => requests(on)
             .any(|client| 100.0 * client.failed as f64 / client.samples as f64 >= bound.0),
@@ -330,8 +330,9 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn outage_is_measured_within_half_a_second(at in 1.0..12.0_f64, lasts in 0.0..12.0_f64, hangs: bool) {
-        prop_assume!((lasts - 5.0).abs() > 0.5);
+    fn outage_is_measured_within_a_second(at in 1.0..12.0_f64, lasts in 0.0..12.0_f64, hangs: bool) {
+        // If requests hang, the last half second does not count.
+        prop_assume!(!(4.5..if hangs { 6.0 } else { 5.5 }).contains(&lasts));
         let timeline = [(at..at + lasts, if hangs { Anomaly::ApiFrozen } else { Anomaly::ApiDown })];
         for threshold in ["api: { connection: new, outage-below: 5s }", "writes: { outage-below: 5s }"] {
             let (verdict, reason) = verdict(TEMPLATES[2].1, threshold, "12s", &timeline).unwrap();

@@ -85,8 +85,10 @@ pub(super) fn log(scenario: &Scenario, events: &[Event]) -> String {
         json!({ "kind": "run-started", "text": scenario.text }).to_string(),
         json!({ "kind": "settings", "settings": settings }).to_string(),
     ];
+    let is_skip = |event: &Event| matches!(event.kind, EventKind::TolerationsShortened { .. });
+    let has_skip = events.iter().any(is_skip);
     let needed = events.iter().filter(|event| match &event.kind {
-        EventKind::Pod(pod) => pod.terminating,
+        EventKind::Pod(pod) => pod.terminating || has_skip,
         EventKind::Progress { .. }
         | EventKind::ComponentLease { .. }
         | EventKind::VirtualIp { .. } => false,

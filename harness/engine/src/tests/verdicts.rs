@@ -253,14 +253,15 @@ fn probe_errors_are_inconclusive() {
 }
 
 #[test]
-fn hung_requests_count_as_outage() {
+fn hung_requests_are_downtime_only_once_one_of_them_fails() {
     let text = "always: [{ api: { connection: new, outage-below: 1s } }]\nsteps: [{ hold: 5s }, { run: { command: sleep 3, within: 30s } }, { hold: 5s }]";
-    let summary = assert_verdict(
+    assert_verdict(
         text,
-        &[(5.0..8.0, ApiFrozen)],
+        &[(5.0..10.0, ApiFrozen)],
         SymptomKind::ApiUnavailable,
         "1s",
     );
+    let summary = assert_verdict(text, &[(5.0..8.0, ApiFrozen)], Passed, "");
     assert_eq!(
         summary.api.map(|api| (api.failed, api.longest_outage)),
         Some((0, Duration::from_secs(3)))
@@ -268,18 +269,15 @@ fn hung_requests_count_as_outage() {
 }
 
 #[test]
-fn intermittent_errors_are_not_an_outage() {
+fn intermittent_errors_count_in_proportion() {
     let timeline = [(2.0..12.0, ApiFlaky)];
     let summary = assert_verdict(
-        "always: [{ api: { connection: new, outage-below: 1s } }]\nsteps: [{ hold: 20s }]",
+        "always: [{ api: { connection: new, outage-below: 4s } }]\nsteps: [{ hold: 20s }]",
         &timeline,
         Passed,
         "",
     );
-    assert_eq!(
-        summary.api.map(|api| (api.longest_outage, api.failed > 0)),
-        Some((Duration::ZERO, true))
-    );
+    assert_eq!(summary.api.map(|api| api.downtime.time.as_secs()), Some(3));
     let text =
         "always: [{ api: { connection: new, error-rate-below: 10% } }]\nsteps: [{ hold: 20s }]";
     let summary = assert_verdict(text, &timeline, SymptomKind::ApiUnavailable, "");
@@ -827,7 +825,7 @@ fn threshold_below_measurement_resolution_is_rejected() {
         "always: [{ api: { connection: new, outage-below: 500ms } }]\nsteps: [{ hold: 5s }]",
     )
     .unwrap();
-    assert_eq!(play(&shortest, &[(2.0..2.8, ApiFrozen)]).verdict, Failed);
+    assert_eq!(play(&shortest, &[(2.0..2.8, ApiDown)]).verdict, Failed);
 }
 
 #[test]
@@ -858,6 +856,6 @@ fn api_threshold_covers_a_stalled_connection_to_any_master() {
             panic!("{:?}", summary.apps)
         };
         assert!((44.0..=46.0).contains(&measured), "{measured}");
-        assert!((reused.requests.longest_outage.as_secs_f64() - measured).abs() < 0.1);
+        assert!((reused.requests.downtime.time.as_secs_f64() - measured).abs() < 0.1);
     }
 }

@@ -91,7 +91,7 @@ pub struct Exclusion {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Measurement {
-    /// The name of the metric, such as `longest outage`.
+    /// The name of the metric, such as `downtime`.
     pub name: String,
     /// The unit of `value` and `threshold`.
     pub unit: Unit,

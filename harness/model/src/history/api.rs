@@ -1,4 +1,4 @@
-//! Client requests, and the outages computed from them.
+//! Client requests, and the pauses between their successes.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -51,8 +51,10 @@ pub struct Sequel {
     pub unwatched: Unwatched,
     /// The number of requests like this one that the skipped time would have had.
     pub repeats: usize,
-    /// Whether the client was down then, as opposed to failing only a share of its requests.
-    pub is_down: bool,
+    /// The skipped time for which it is unclear whether the failures would have lasted through it.
+    pub unclear: Duration,
+    /// The share of its requests that the client was failing then, from 0 to 1.
+    pub failed_share: f64,
 }
 
 impl Request {
@@ -158,10 +160,11 @@ impl Request {
     }
 }
 
-/// A period in which none of a client's requests succeeded, because they either failed or hung.
+/// A period in which none of a client's requests succeeded, because they failed or were slow. No
+/// threshold applies to a pause: `quorate-cells` defines outages and downtime.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct Outage {
+pub struct Pause {
     /// When the first request after the last success was sent, in seconds since the run started.
     pub start: Moment,
     /// When the next success arrived or, if none did, when the last request ended.
@@ -184,7 +187,7 @@ pub struct Outage {
     pub unwatched: Unwatched,
 }
 
-impl Outage {
+impl Pause {
     /// Returns the length of the outage, excluding time in which the client's machine was off.
     pub fn duration(&self) -> Duration {
         (self.end - self.start).saturating_sub(self.off) + self.unwatched.skipped
@@ -227,7 +230,7 @@ impl Outage {
                     ..Self::default()
                 }),
             }
-            if request.sequel.is_down
+            if request.sequel.failed_share == 1.0
                 && !off.overlaps(request.sent, request.done)
                 && let Some(outage) = outages.last_mut()
             {
@@ -248,8 +251,6 @@ impl Outage {
 
     /// Returns the outages within `from..to` of a client whose machine was down during `off`. Only a
     /// success ends an outage. The periods `off` do not count toward its duration.
-    ///
-    /// Thresholds, reports and baselines all get their outages from this function.
     pub fn across(off: &Periods, requests: &[Request], from: Moment, to: Moment) -> Vec<Self> {
         let successes = success_times(requests, from, to);
         let mut joined: Vec<Self> = Vec::new();
@@ -315,7 +316,8 @@ fn sorted_by_send_time(requests: &[Request], from: Moment, to: Moment) -> Vec<&R
     requests
 }
 
-pub(super) fn ended_since(requests: &[Request], from: Moment) -> &[Request] {
+/// Returns the requests that completed at `from` or later.
+pub fn ended_since(requests: &[Request], from: Moment) -> &[Request] {
     &requests[requests.partition_point(|request| request.done < from)..]
 }
 
@@ -363,7 +365,7 @@ mod tests {
             for request in &mut all {
                 request.usual_wait = Duration::from_secs(2);
             }
-            let outages = Outage::among(&all, Moment::from_secs(3.0), Moment::NEVER);
+            let outages = Pause::among(&all, Moment::from_secs(3.0), Moment::NEVER);
             outages.iter().map(|it| it.duration().as_secs()).max()
         };
         assert_eq!(longest((2.0, 5.0, true), (4.0, 5.9, true)), None);
@@ -458,7 +460,7 @@ mod tests {
             ),
         ];
         for (name, all, expected) in cases {
-            let outages = Outage::among(
+            let outages = Pause::among(
                 &requests(all),
                 Moment::from_secs(0.5),
                 Moment::from_secs(10.0),
@@ -489,7 +491,7 @@ mod tests {
 
     #[test]
     fn outage_is_clipped_to_window_start() {
-        let outages = Outage::among(
+        let outages = Pause::among(
             &requests(&[(1.0, 9.0, true)]),
             Moment::from_secs(2.0),
             Moment::from_secs(10.0),
@@ -500,7 +502,7 @@ mod tests {
     #[test]
     fn only_a_success_ends_an_outage() {
         let lengths = |all: &[(f64, f64, bool)]| {
-            let outages = Outage::across(
+            let outages = Pause::across(
                 &Periods::default(),
                 &requests(all),
                 Moment::START,

@@ -69,20 +69,6 @@ impl History {
         periods.into_iter().collect()
     }
 
-    /// Returns the rounds whose outages the user accepts.
-    pub fn accepted_periods(&self) -> Periods {
-        self.accepted_rounds.iter().cloned().collect()
-    }
-
-    /// Ends an accepted round, unless the fault that begins at `at` joins one that is active.
-    pub(super) fn end_accepted_round(&mut self, at: Moment) {
-        if self.faults.iter().all(|fault| !fault.is_active())
-            && let Some(last) = self.accepted_rounds.last_mut()
-        {
-            last.end = last.end.min(at);
-        }
-    }
-
     /// Returns the names of the StatefulSets and operators' workloads that had a pod on `machine`.
     /// They identify a machine in clusters whose pods were scheduled differently.
     pub fn stateful_workloads(&self, machine: &MachineName, at: Moment) -> BTreeSet<String> {

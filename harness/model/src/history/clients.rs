@@ -1,7 +1,6 @@
 //! The requests of Quorate's clients, and the audits of their writes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use super::{Observation, Periods, Request, unwatched};
 use crate::event::{Abandonment, StaleRead, WritesAudit};
@@ -104,10 +103,8 @@ impl ClientHistory {
         }
     }
 
-    pub(super) fn skip(&mut self, at: Moment, skipped: Duration) {
-        for requests in self.logs.values_mut() {
-            unwatched::skip(requests, at, skipped);
-        }
+    pub(super) fn logs_mut(&mut self) -> &mut BTreeMap<ClientId, Vec<Request>> {
+        &mut self.logs
     }
 
     /// Discards the failures and latencies that any client measured during `from..to`.

@@ -1,7 +1,7 @@
 //! The gaps in the long-lived watch that should deliver each of Quorate's API writes.
 
 use super::api::ended_since;
-use super::{History, MIN_OUTAGE, Outage, Periods};
+use super::{History, MIN_OUTAGE, Pause, Periods};
 use crate::Moment;
 use crate::event::{EventKind, StreamState};
 
@@ -83,7 +83,7 @@ impl History {
         }
         // During an API outage there are no writes to deliver, so the watch cannot detect a gap
         // itself. Count the parts of each outage in which no write succeeded.
-        for outage in Outage::among(self.clients.api_reads(), from, to) {
+        for outage in Pause::among(self.clients.api_reads(), from, to) {
             let write_times = ended_since(self.clients.api_writes(), outage.start)
                 .iter()
                 .take_while(|write| write.done <= outage.end)

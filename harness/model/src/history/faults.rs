@@ -32,6 +32,8 @@ pub struct FaultRecord {
     pub ended_at: Option<Moment>,
     /// When the revert completed. This is later than `over` if the machine had to boot.
     pub restored: Option<Moment>,
+    /// Whether the user accepts the outages of the round that this fault begins.
+    pub is_accepted: bool,
 }
 
 /// An injection or revert in flight. An injection becomes a [`FaultRecord`] once it is verified.
@@ -221,7 +223,7 @@ impl History {
 }
 
 /// Applies a `Fault` event: ends the faults that it reverted, or records a new fault.
-pub(super) fn apply(faults: &mut Vec<FaultRecord>, event: &Event) {
+pub(super) fn apply(faults: &mut Vec<FaultRecord>, event: &Event, is_accepted: bool) {
     let EventKind::Fault {
         step,
         action,
@@ -260,6 +262,7 @@ pub(super) fn apply(faults: &mut Vec<FaultRecord>, event: &Event) {
         proof,
         ended_at: over,
         restored: over,
+        is_accepted,
     });
 }
 

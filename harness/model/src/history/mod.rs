@@ -22,6 +22,7 @@ pub mod log;
 mod periods;
 mod pods;
 mod primaries;
+mod recovery;
 mod sites;
 mod step_clock;
 mod unwatched;
@@ -31,7 +32,9 @@ use std::ops::{Deref, Range};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use api::{MIN_OUTAGE, Outage, Request, Sequel, between, idle, longest_break, percentile};
+pub use api::{
+    MIN_OUTAGE, Pause, Request, Sequel, between, ended_since, idle, longest_break, percentile,
+};
 pub use attachments::{AttachmentHistory, Holders};
 pub use clients::ClientHistory;
 pub use deliveries::WatchDeliveries;
@@ -45,10 +48,11 @@ pub use log::Log;
 pub use periods::Periods;
 pub use pods::{ContainerExit, Liveness, PodDeletion, PodHistory, PodWarning, Refusal};
 pub use primaries::SplitBrain;
+pub use recovery::{RECOVERY_SUCCESSES, unrecovered_failure};
 pub use sites::SiteHistory;
 pub use step_clock::StepClock;
-use unwatched::EarlyEviction;
 pub use unwatched::MIN_DOWNTIME;
+use unwatched::{EarlyEviction, Skip};
 
 use crate::event::{Event, EventKind, ProbeResult, Ready, Readyz};
 use crate::snapshot::Snapshot;
@@ -78,10 +82,12 @@ pub struct History {
 
     /// The periods in which Quorate moved pods back between rounds.
     returns: Vec<Range<Moment>>,
-    /// The rounds whose outages the user accepts.
-    accepted_rounds: Vec<Range<Moment>>,
+    /// Whether the user accepts the outages of the injection in flight.
+    is_next_fault_accepted: bool,
     /// The pods whose tolerations Quorate has shortened, until the first of them is evicted.
     early_evictions: Vec<EarlyEviction>,
+    /// The early evictions so far.
+    skips: Vec<Skip>,
     /// The total wait for evictions that was skipped.
     pub skipped: Duration,
 
@@ -124,6 +130,8 @@ pub struct History {
 
     /// All faults, in order of verification.
     pub faults: Vec<FaultRecord>,
+    /// When each revert began.
+    pub reverts: Vec<Moment>,
     /// The latest fault.
     pub last_fault: Option<LastFault>,
     /// The injection or revert in flight, if any.
@@ -431,7 +439,7 @@ impl History {
                 self.clients.record_unsent(at, client, unknown);
             }
             EventKind::OutageAbandoned { client, why } => self.clients.abandon(at, client, *why),
-            EventKind::OutageAccepted => self.accepted_rounds.push(at..Moment::NEVER),
+            EventKind::OutageAccepted => self.is_next_fault_accepted = true,
             EventKind::StaleRead(read) => self.clients.record_stale_read(at, read),
             EventKind::WritesAudit(audit) => self.clients.record_audit(at, audit),
             EventKind::Stream { .. } => self.deliveries.record(at, &event.kind),
@@ -454,7 +462,6 @@ impl History {
                 pods_on,
                 halts,
             } => {
-                self.end_accepted_round(at);
                 self.injection = Some(Injection {
                     begun: at,
                     machines: machines.clone(),
@@ -470,7 +477,8 @@ impl History {
                 }
             }
             EventKind::Fault { machine, .. } => {
-                faults::apply(&mut self.faults, event);
+                let is_accepted = std::mem::take(&mut self.is_next_fault_accepted);
+                faults::apply(&mut self.faults, event, is_accepted);
                 self.clients
                     .discard_while_off(machine, &self.off_periods(machine));
                 self.update_after_fault(event);
@@ -623,6 +631,7 @@ impl History {
         let pauses: Vec<_> = off.chain(self.stalls.iter().copied()).collect();
         self.clients
             .record_request(client, Request::from_event(event, &pauses));
+        self.settle_skips(client);
     }
 
     fn record_node(&mut self, at: Moment, name: &MachineName, ready: Ready, reason: &str) {
@@ -683,6 +692,9 @@ impl History {
         });
         if let Some(booted) = booted {
             self.booted_at.insert(machine.clone(), booted);
+        }
+        if action.reverts() {
+            self.reverts.push(event.began());
         }
         let acted = if action.reverts() { *begun } else { event.wall };
         self.last_cluster_change_at = self.last_cluster_change_at.max(Some(acted));

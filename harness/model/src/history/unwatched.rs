@@ -2,20 +2,27 @@
 //! skipped the wait for an eviction.
 //!
 //! Both are attached to the last request that failed before, so every outage and error rate that
-//! contains this request accounts for them.
+//! contains this request accounts for them. Skipped time starts as unclear. Only the client's
+//! recovery shows whether the eviction ended its outage, and so whether the time belongs to it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{History, Request};
+use super::{History, Request, ended_since, unrecovered_failure};
 use crate::event::{Abandonment, Pod, Ready};
-use crate::{MachineName, Moment};
+use crate::{ClientId, MachineName, Moment, Owner};
 
 /// A client is down once it has had no success for this long. Shorter gaps occur by chance while
 /// only a share of the requests fails.
 pub const MIN_DOWNTIME: Duration = Duration::from_secs(3);
 /// The requests of this long before an eviction stand for those of the skipped time.
 const SAMPLE: Duration = Duration::from_secs(10);
+/// A pod that leaves sooner after its node became NotReady was not evicted for its toleration.
+const MIN_TOLERATION: Duration = Duration::from_secs(10);
+/// Quorate can learn this much later than the clients that a pod is ready.
+const MAX_WATCH_DELAY: Duration = Duration::from_secs(5);
+/// Failures that go on for longer after a replacement became ready were ended by something else.
+const MAX_REPLACEMENT_DELAY: Duration = Duration::from_secs(30);
 
 /// The pods of one node that will be evicted early.
 #[derive(Debug, Clone)]
@@ -25,63 +32,137 @@ pub(super) struct EarlyEviction {
     pub(super) skipped: Duration,
 }
 
-fn is_down(requests: &[Request], at: Moment) -> bool {
-    let mut recent = requests
-        .iter()
-        .rev()
-        .take_while(|it| at - it.done < MIN_DOWNTIME);
-    requests.last().is_some_and(|last| !last.ok) && recent.all(|request| !request.ok)
+/// An early eviction that has taken place.
+#[derive(Debug, Clone)]
+pub(super) struct Skip {
+    at: Moment,
+    /// The clients that were failing then, and have not recovered yet.
+    failing: BTreeSet<ClientId>,
+    /// The workloads that had a pod on the node.
+    owners: BTreeSet<Owner>,
+    /// The pods that cannot be replacements, because they existed then or have been counted.
+    known_pods: BTreeSet<String>,
+    /// When each replacement became ready.
+    replaced: Vec<Moment>,
+}
+
+/// Returns the share of a client's requests that were failing at `at`.
+fn failed_share(requests: &[Request], at: Moment) -> f64 {
+    let is_failing = requests.last().is_some_and(|last| !last.ok);
+    let latest = ended_since(requests, at - MIN_DOWNTIME);
+    if is_failing && latest.iter().all(|request| !request.ok) {
+        return 1.0;
+    }
+    let sample = ended_since(requests, at - SAMPLE);
+    let failed = sample.iter().filter(|request| !request.ok).count();
+    failed as f64 / sample.len().max(1) as f64
 }
 
 /// Notes that Quorate gave up on a client's failures at `at`.
 pub(super) fn abandon(requests: &mut [Request], at: Moment, why: Abandonment) {
-    let is_down = is_down(requests, at);
+    let share = failed_share(requests, at);
     if let Some(last) = requests.iter_mut().rfind(|request| !request.ok) {
         last.sequel.unwatched.abandoned = Some(why);
-        last.sequel.is_down = is_down;
+        last.sequel.failed_share = share;
     }
 }
 
-/// Adds the time that was skipped at `at` to a client that was still failing then.
-pub(super) fn skip(requests: &mut [Request], at: Moment, skipped: Duration) {
-    let is_down = is_down(requests, at);
-    let first = requests.partition_point(|request| at - request.done > SAMPLE);
-    let first = first.min(requests.len().saturating_sub(1));
-    let recent = &mut requests[first..];
-    // A request that hung can fail long after its client has recovered.
-    let is_current = |request: &Request| is_down || at - request.sent <= SAMPLE;
-    let Some(last) = recent.iter_mut().rfind(|it| !it.ok && is_current(it)) else {
-        return;
+/// Notes that time was skipped at `at`, and returns whether the client was failing then.
+fn skip(requests: &mut [Request], at: Moment, skipped: Duration) -> bool {
+    let share = failed_share(requests, at);
+    let last = requests.iter_mut().rfind(|request| !request.ok);
+    let Some(last) = last.filter(|_| share > 0.0) else {
+        return false;
     };
-    last.sequel.unwatched.skipped += skipped;
-    last.sequel.is_down = is_down;
-    for request in recent {
-        request.sequel.repeats += skipped.div_duration_f64(SAMPLE).round() as usize;
+    last.sequel.unclear += skipped;
+    last.sequel.failed_share = share;
+    true
+}
+
+impl Skip {
+    /// Decides whether the skipped time belongs to the outage from which a client has recovered.
+    fn settle(&self, requests: &mut [Request]) {
+        let Some(last) = requests.iter().rfind(|request| !request.ok) else {
+            return;
+        };
+        let has_outlasted_eviction = last.sent >= self.at;
+        let has_ended_with_replacement = self.replaced.iter().any(|ready| {
+            (*ready - MAX_WATCH_DELAY..=*ready + MAX_REPLACEMENT_DELAY).contains(&last.done)
+        });
+        if has_outlasted_eviction != has_ended_with_replacement {
+            return;
+        }
+        let end = requests.partition_point(|request| request.done <= self.at);
+        let before = &mut requests[..end];
+        let Some(marked) = before.iter_mut().rfind(|it| !it.sequel.unclear.is_zero()) else {
+            return;
+        };
+        let skipped = std::mem::take(&mut marked.sequel.unclear);
+        if !has_ended_with_replacement {
+            return;
+        }
+        marked.sequel.unwatched.skipped += skipped;
+        let first = before.partition_point(|request| self.at - request.done > SAMPLE);
+        for request in &mut before[first.min(end - 1)..] {
+            request.sequel.repeats += skipped.div_duration_f64(SAMPLE).round() as usize;
+        }
     }
 }
 
 impl History {
-    /// Accounts for the skipped time if `pod` is the first whose shortened toleration has expired.
+    /// Notices if `pod` is the first whose shortened toleration has expired, or replaces such a pod.
     pub(super) fn notice_early_eviction(&mut self, at: Moment, pod: &Pod) {
         if pod.is_live() {
+            for skip in self.skips.iter_mut().filter(|_| pod.ready) {
+                if skip.owners.contains(&pod.owner) && skip.known_pods.insert(pod.uid.clone()) {
+                    skip.replaced.push(at);
+                }
+            }
             return;
         }
-        let mut expected = self.early_evictions.iter();
-        let Some(index) = expected.position(|early| early.pods.contains(&pod.uid)) else {
+        let mut expected = self.early_evictions.iter_mut();
+        let Some(index) = expected.position(|early| early.pods.remove(&pod.uid)) else {
             return;
         };
-        let machine = &self.early_evictions[index].machine;
-        let is_ready = self
-            .nodes
-            .get(machine)
-            .is_some_and(|it| it.ready == Ready::True);
+        let EarlyEviction { machine, pods, .. } = &self.early_evictions[index];
+        let change = self.nodes.get(machine).and_then(|it| it.transitions.last());
+        let is_ready = change.is_some_and(|(_, ready)| *ready == Ready::True);
+        // If every pod leaves that soon, Quorate learned late that the node was NotReady.
+        let is_too_soon = change.is_some_and(|(since, _)| at - *since < MIN_TOLERATION);
         // A runbook's step removes the pods at once in real time too.
         let is_freed = self.active_faults(machine).any(|it| it.action.frees_pods());
-        if is_ready || is_freed {
+        if is_ready || is_freed || is_too_soon && !pods.is_empty() {
             return;
         }
-        let skipped = self.early_evictions.remove(index).skipped;
+        let EarlyEviction { pods, skipped, .. } = self.early_evictions.remove(index);
         self.skipped += skipped;
-        self.clients.skip(at, skipped);
+        let live = Vec::from_iter(self.pods.live_at(at));
+        let evicted = live.iter().filter(|it| pods.contains(&it.uid));
+        let mut failing = BTreeSet::new();
+        for (client, requests) in self.clients.logs_mut() {
+            if skip(requests, at, skipped) {
+                failing.insert(client.clone());
+            }
+        }
+        self.skips.push(Skip {
+            at,
+            failing,
+            owners: evicted.chain([&pod]).map(|it| it.owner.clone()).collect(),
+            known_pods: live.iter().map(|it| it.uid.clone()).collect(),
+            replaced: Vec::new(),
+        });
+    }
+
+    /// Settles the time that was skipped during the outage of `client`, if that has just ended.
+    pub(super) fn settle_skips(&mut self, client: &ClientId) {
+        for skip in &mut self.skips {
+            if skip.failing.contains(client)
+                && let Some(requests) = self.clients.logs_mut().get_mut(client)
+                && unrecovered_failure(requests).is_none()
+            {
+                skip.failing.remove(client);
+                skip.settle(requests);
+            }
+        }
     }
 }

@@ -50,6 +50,7 @@ pub(super) fn applications(
     let application = |name: &str| {
         let client = |client: &quorate_model::ClientId| {
             let requests = Requests::of_run(
+                &quorate_cells::periods(history),
                 &history.client_blind_periods(client),
                 history.clients.requests_of(client),
                 from,

@@ -7,7 +7,7 @@ use quorate_model::{ClientId, Destination, Probe, SymptomKind};
 
 use super::Summary;
 use super::applications::Application;
-use super::formatting::outage;
+use super::formatting::downtime;
 use super::requests::ClientRequests;
 use super::requests::Requests;
 
@@ -16,18 +16,20 @@ use super::requests::Requests;
 const EXTRA_OUTAGE: Duration = Duration::from_secs(2);
 
 /// Returns one line per API or application client, such as
-/// `the API over new connections: longest outage 2.5 s, 36 of 542 requests failed`.
+/// `the API over new connections: downtime 2.5 s, 36 of 542 requests failed`.
 pub fn client_results(summary: &Summary) -> Vec<String> {
     let Some(api) = &summary.api else {
         return Vec::new();
     };
     let mut lines = vec![describe_requests("the API over new connections", api)];
-    let is_worse = |outage: Duration| outage > api.longest_outage + EXTRA_OUTAGE;
+    let is_worse = |outage: Duration| outage > api.downtime.time + EXTRA_OUTAGE;
     if let Some(writes) = &summary.observed.writes
-        && is_worse(writes.longest_gap)
+        && is_worse(writes.downtime.time)
     {
-        let longest = outage(writes.longest_gap, writes.is_truncated);
-        lines.push(format!("API writes: longest outage {longest}"));
+        lines.push(format!(
+            "API writes: downtime {}",
+            downtime(&writes.downtime)
+        ));
     }
     let reused = ClientId::Probe(Probe {
         is_reused: true,
@@ -37,7 +39,7 @@ pub fn client_results(summary: &Summary) -> Vec<String> {
     let apps = summary
         .apps
         .iter()
-        .filter(|app| app.id != reused || is_worse(app.requests.longest_outage));
+        .filter(|app| app.id != reused || is_worse(app.requests.downtime.time));
     let (of_api, of_users): (Vec<_>, Vec<_>) =
         apps.partition(|app| app.id.starts_with("api") || app.id.starts_with("local-api"));
     let describe = |app: &ClientRequests| describe_requests(&app.name, &app.requests);
@@ -77,11 +79,11 @@ fn describe_requests(name: &str, requests: &Requests) -> String {
     let Requests {
         samples, failed, ..
     } = requests;
-    if *failed == 0 && requests.longest_outage.is_zero() {
+    if *failed == 0 && requests.downtime.time.is_zero() {
         return format!("{name}: all {samples} requests succeeded");
     }
-    let longest = requests.longest();
-    format!("{name}: longest outage {longest}, {failed} of {samples} requests failed")
+    let downtime = downtime(&requests.downtime);
+    format!("{name}: downtime {downtime}, {failed} of {samples} requests failed")
 }
 
 /// Describes an application's clients, its longest split brain and its lost writes.
@@ -90,9 +92,9 @@ fn describe_writes(application: &Application) -> Vec<String> {
     let clients = application.clients.iter();
     let mut lines = Vec::from_iter(clients.map(|client| {
         format!(
-            "{}: longest pause {}",
+            "{}: downtime {}",
             client.name,
-            client.requests.longest()
+            downtime(&client.requests.downtime)
         )
     }));
     lines.extend(describe_split_brain(application));

@@ -3,14 +3,23 @@
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
+use quorate_cells::Downtime;
 use quorate_model::MachineName;
-use quorate_model::event::Phase;
+use quorate_model::event::{Abandonment, Phase, skipped_part};
 use quorate_model::text::time;
 
 /// Formats an outage's duration, prefixed with "at least" if it was still in progress at the end.
 pub(super) fn outage(duration: Duration, is_truncated: bool) -> String {
     let at_least = if is_truncated { "at least " } else { "" };
     format!("{at_least}{}", time(duration))
+}
+
+/// Formats a downtime, such as `at least 53.0 s`.
+pub(super) fn downtime(downtime: &Downtime) -> String {
+    if downtime.unwatched.abandoned == Some(Abandonment::Endless) {
+        return "until someone acts".to_owned();
+    }
+    outage(downtime.time, downtime.is_lower_bound()) + &skipped_part(downtime.unwatched.skipped)
 }
 
 /// Formats a time within the run, such as `101.3 s`.

@@ -114,9 +114,9 @@ mod tests {
     #[test]
     fn verdict_gives_each_outage_once() {
         let mut summary = Summary::of(&testing::passed());
-        let outage = summary.api.as_ref().unwrap().longest_outage;
+        let outage = summary.api.as_ref().unwrap().downtime.time;
         summary.always[0].result.measurement = Some(Measurement::new(
-            "longest outage",
+            "downtime",
             Unit::Seconds,
             outage.as_secs_f64(),
             15.0,

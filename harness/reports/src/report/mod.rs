@@ -14,7 +14,6 @@ mod failure;
 mod formatting;
 mod headline;
 pub mod html;
-mod impact;
 mod invariants;
 pub mod json;
 pub mod junit;

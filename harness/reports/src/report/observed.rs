@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use quorate_cells::Downtime;
 use quorate_model::Moment;
 use quorate_model::event::WritesAudit;
-use quorate_model::history::{History, Request};
+use quorate_model::history::{History, Periods};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +31,9 @@ pub struct Writes {
     pub acknowledged: usize,
     /// The number of unacknowledged writes. These may still have been applied.
     pub unacknowledged: usize,
+    /// The worst downtime of any round.
+    #[serde(default)]
+    pub downtime: Downtime,
     /// The longest period without an acknowledged write, in seconds.
     #[serde(default, with = "quorate_model::seconds")]
     #[schemars(with = "f64")]
@@ -89,7 +93,7 @@ pub(super) fn observed(
         .filter(|election| window.contains(&election.at));
     let audit = last_read_back(history, None, steps_ended);
     Observations {
-        writes: summarize_writes(history.clients.api_writes(), from, to).map(|writes| Writes {
+        writes: summarize_writes(history, from, to).map(|writes| Writes {
             lost: audit.map(|audit| audit.lost),
             out_of_order: audit.map(|audit| audit.out_of_order),
             leftover: audit.map_or(0, |audit| audit.leftover),
@@ -115,9 +119,14 @@ pub(super) fn last_read_back<'a>(
     (audit.at >= steps_ended || audit.lost > 0).then_some(audit)
 }
 
-fn summarize_writes(all: &[Request], from: Moment, to: Moment) -> Option<Writes> {
-    let requests = Requests::among(all, from, to)?;
+fn summarize_writes(history: &History, from: Moment, to: Moment) -> Option<Writes> {
+    let (periods, all) = (
+        quorate_cells::periods(history),
+        history.clients.api_writes(),
+    );
+    let requests = Requests::of_run(&periods, &Periods::default(), all, from, to, to)?;
     Some(Writes {
+        downtime: requests.downtime,
         acknowledged: requests.samples - requests.failed,
         unacknowledged: requests.failed,
         longest_gap: requests.longest_outage,
@@ -204,6 +213,7 @@ mod tests {
             max: 4.0,
         });
         let writes = Writes {
+            downtime: observed.writes.as_ref().unwrap().downtime,
             acknowledged,
             unacknowledged,
             longest_gap: Duration::from_millis(1004),

@@ -1,13 +1,14 @@
 //! Words the answer to "how long are we down, and do we lose data?" once for every format.
 
+use quorate_cells::Downtime;
 use quorate_diagnosis::predict::abbreviated;
 use quorate_model::event::{Abandonment, skipped_part};
 use quorate_model::history::MIN_DOWNTIME;
-use quorate_model::impact::{Degradation, Impact, Interference};
+use quorate_model::impact::{Degradation, Evidence, Impact, Interference};
 use quorate_model::text::time;
 
 use super::data::DataAnswer;
-use super::rounds::Round;
+use super::rounds::{Round, RoundEffect};
 use super::summary::Summary;
 use crate::matrix::{Cell, Harm, Matrix};
 
@@ -28,9 +29,12 @@ pub(crate) fn describe(impact: &Impact) -> String {
             } else {
                 ""
             };
-            let amid = amid.map_or_default(|it| format!("; {}", describe_partial(&it)));
+            let amid = amid.map_or_default(|it| match it.outages {
+                2.. => format!(" in {} outages", it.outages),
+                _ => format!(" ({}% for {})", it.percent, time(it.duration)),
+            });
             format!(
-                "down for {}{}{runbook}{amid}",
+                "down for {}{amid}{}{runbook}",
                 time(*duration),
                 skipped_part(*skipped)
             )
@@ -49,6 +53,7 @@ pub(crate) fn describe(impact: &Impact) -> String {
                 }
             }
         }
+        Impact::Unclear { .. } => "unclear with --skip-eviction".to_owned(),
         Impact::DownUntilSomeoneActs { .. } => "down until someone acts".to_owned(),
     }
 }
@@ -73,9 +78,24 @@ pub(crate) fn cell(impact: &Impact) -> Cell {
         Impact::NotTested => Harm::Untested,
         Impact::Unaffected => Harm::Unaffected,
         Impact::Degraded(partial) if partial.unwatched.abandoned.is_none() => Harm::Suffers,
+        Impact::Down { duration, .. } if *duration < MIN_DOWNTIME => Harm::Suffers,
         _ => Harm::Stops,
     };
     Cell::new(harm, describe(impact))
+}
+
+fn cell_of_effect(effect: &RoundEffect) -> Cell {
+    let mut text = match effect.evidence {
+        Evidence::AlreadyFailing => "already failing".to_owned(),
+        _ => describe(&effect.impact),
+    };
+    if let Some(after) = &effect.after_return {
+        text += &format!("; after the return, {}", describe(after));
+    }
+    Cell {
+        text,
+        ..cell(&effect.worst())
+    }
 }
 
 /// Names a fault with the data that its machines held, such as `kill worker1 (git/postgres)`.
@@ -123,7 +143,9 @@ impl Summary {
                     && [row[0], round]
                         .iter()
                         .all(|it| it.machines.len() == 1 && it.stateful.is_empty())
-                    && pairs.all(|(one, other)| one.impact == other.impact && !one.impact.is_harm())
+                    && pairs.all(|(one, other)| {
+                        cell_of_effect(one) == cell_of_effect(other) && !one.worst().is_harm()
+                    })
             };
             match rows.iter_mut().find(is_alike) {
                 Some(row) => row.push(round),
@@ -138,7 +160,9 @@ impl Summary {
         let rows = self.rows();
         let applications = &self.rounds.first().filter(|_| self.has_table())?.effects;
         let columns = applications.iter().enumerate().map(|(index, effect)| {
-            let cells = rows.iter().map(|row| cell(&row[0].effects[index].impact));
+            let cells = rows
+                .iter()
+                .map(|row| cell_of_effect(&row[0].effects[index]));
             (effect.application.clone(), cells.collect())
         });
         Some(Matrix::new(
@@ -199,6 +223,15 @@ impl Summary {
         lines
     }
 
+    /// Returns the worst downtime of any client in any round, or `None` if nothing was measured.
+    pub fn worst_downtime(&self) -> Option<Downtime> {
+        let writers = self.applications.iter().flat_map(|it| &it.clients);
+        let clients = self.apps.iter().chain(writers).map(|it| &it.requests);
+        let each = clients.chain(&self.api).map(|requests| requests.downtime);
+        let writes = self.observed.writes.iter().map(|writes| writes.downtime);
+        each.chain(writes).max_by_key(Downtime::severity)
+    }
+
     /// Returns the fix for the worst outage, with the fault and the cause that it belongs to.
     pub fn first_fix(&self) -> Option<String> {
         let (round, finding) = self.worst_outage()?;
@@ -214,12 +247,12 @@ impl Summary {
     pub(super) fn round_details(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for round in self.rounds.iter().filter(|_| self.is_survey()) {
-            for effect in round.effects.iter().filter(|it| it.impact.is_harm()) {
+            for effect in round.effects.iter().filter(|it| it.worst().is_harm()) {
                 lines.push(format!(
                     "  {}: {}: {} ({} of {} requests failed)",
                     round.fault,
                     effect.application,
-                    describe(&effect.impact),
+                    cell_of_effect(effect).text,
                     effect.failed,
                     effect.requests
                 ));

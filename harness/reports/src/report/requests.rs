@@ -1,16 +1,15 @@
 //! Computes a client's error rate, outages and latency from its request samples.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
-use quorate_model::event::{Abandonment, skipped_part};
-use quorate_model::history::{ErrorRate, Outage, Periods, Request, between, percentile};
+use quorate_cells::{Downtime, Outages};
+use quorate_model::history::{ErrorRate, Pause, Periods, Request, between, percentile};
 use quorate_model::milliseconds;
 use quorate_model::{ClientId, Moment};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-use super::formatting::outage;
 
 /// Statistics for a client's requests during the scenario's steps.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -31,12 +30,15 @@ pub struct Requests {
     /// and the successes while pods moved back. Baselines of format 1 store this figure.
     #[serde(default)]
     pub diluted_percent: f64,
-    /// The duration of the longest outage, in seconds.
+    /// The worst downtime of any round. `outage-below` applies to this figure.
+    #[serde(default)]
+    pub downtime: Downtime,
+    /// The longest period without a success, in seconds.
     #[serde(with = "quorate_model::seconds")]
     #[schemars(with = "f64")]
     pub longest_outage: Duration,
-    /// All outages, in chronological order.
-    pub outages: Vec<Outage>,
+    /// All periods without a success, in chronological order.
+    pub outages: Vec<Pause>,
     /// The latency of successful requests. Absent if there were none.
     pub latency_ms: Option<Latency>,
 }
@@ -84,24 +86,6 @@ pub struct Latency {
 }
 
 impl Requests {
-    /// Formats the duration of the worst outage.
-    pub(super) fn longest(&self) -> String {
-        let worst = self
-            .outages
-            .iter()
-            .max_by_key(|it| (it.unwatched.abandoned, it.duration()));
-        match worst {
-            Some(worst) if worst.unwatched.abandoned == Some(Abandonment::Endless) => {
-                "until someone acts".to_owned()
-            }
-            Some(worst) => {
-                let is_lower_bound = worst.open || worst.unwatched.abandoned.is_some();
-                outage(worst.duration(), is_lower_bound) + &skipped_part(worst.unwatched.skipped)
-            }
-            None => outage(self.longest_outage, false),
-        }
-    }
-
     /// Whether Quorate gave up on an outage, so that the totals depend on how long it waited.
     pub(crate) fn is_abandoned(&self) -> bool {
         self.outages
@@ -118,6 +102,7 @@ impl Requests {
     /// Merges another client, keeping the worse outage, error rate and latency independently. Each
     /// threshold also picks its own worst client, so the report agrees with all of them.
     pub(super) fn keep_worst(&mut self, other: Self) {
+        self.downtime = std::cmp::max_by_key(other.downtime, self.downtime, Downtime::severity);
         if other.longest_outage > self.longest_outage {
             self.longest_outage = other.longest_outage;
             self.outages = other.outages;
@@ -138,21 +123,14 @@ impl Requests {
     /// Computes statistics for the requests sent after `from` and completed before `to`. Returns
     /// `None` if there are none.
     pub(super) fn among(requests: &[Request], from: Moment, to: Moment) -> Option<Self> {
-        Self::across(&Periods::default(), requests, from, to)
+        let all_time = Moment::DISTANT_PAST..Moment::NEVER;
+        Self::of_run(&[all_time], &Periods::default(), requests, from, to, to)
     }
 
-    /// Like [`Self::among`], for a client whose machine was off during the periods `off`.
-    pub(super) fn across(
-        off: &Periods,
-        requests: &[Request],
-        from: Moment,
-        to: Moment,
-    ) -> Option<Self> {
-        Self::of_run(off, requests, from, to, to)
-    }
-
-    /// Like [`Self::across`], for a period that continues after the last step.
+    /// Like [`Self::among`], for a run whose `periods` each have their own downtime, and a client
+    /// whose machine was off during `off`.
     pub(super) fn of_run(
+        periods: &[Range<Moment>],
         off: &Periods,
         requests: &[Request],
         from: Moment,
@@ -176,16 +154,17 @@ impl Requests {
         for server in failures.iter().filter_map(|request| request.server.clone()) {
             *failed_by_server.entry(server).or_default() += 1;
         }
-        let outages = Outage::across(off, requests, from, to);
+        let outages = Pause::across(off, requests, from, to);
         Some(Self {
             samples: rate.requests,
             failed: rate.failed,
             failed_by_server,
             failed_percent: rounded_percent(rate),
             diluted_percent: rounded_percent(diluted),
+            downtime: Outages::of(requests, off, &(from..to)).worst(periods),
             longest_outage: outages
                 .iter()
-                .map(Outage::duration)
+                .map(Pause::duration)
                 .max()
                 .unwrap_or_default(),
             outages,
@@ -300,10 +279,12 @@ mod tests {
             log.add(at, serde_json::from_value(write).unwrap());
         }
         let history = History::from_events(&log.finish());
-        let requests = Requests::across(
+        let requests = Requests::of_run(
+            &[],
             &history.client_off_periods(&client),
             history.clients.requests_of(&client),
             Moment::START,
+            history.now,
             history.now,
         );
         let requests = requests.unwrap();

@@ -5,16 +5,15 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
+use quorate_cells::Application;
 use quorate_diagnosis::predict::abbreviated;
 use quorate_diagnosis::{ChainLink, Diagnosis, Finding, RequestPath, explain_outage};
 use quorate_model::event::{Event, EventKind, PlannedFault};
-use quorate_model::history::{FaultRecord, History};
-use quorate_model::impact::Impact;
+use quorate_model::history::History;
+use quorate_model::impact::{Evidence, Impact};
 use quorate_model::{ClientId, MachineName, Moment, Owner};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-use super::impact::{Observer, Steps};
 
 /// A fault, and its effects until the next fault that began while no other was active.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -40,6 +39,8 @@ pub struct Round {
     pub moved: Vec<String>,
     /// The effect on each site, journey and database.
     pub effects: Vec<RoundEffect>,
+    /// The effect on each way of using the Kubernetes API. These have no `cause`.
+    pub api: Vec<RoundEffect>,
 }
 
 /// What one application suffered during a [`Round`].
@@ -49,9 +50,14 @@ pub struct RoundEffect {
     /// The name of the site, journey or database.
     #[serde(rename = "client")]
     pub application: String,
+    /// What the requests can prove.
+    pub evidence: Evidence,
     /// What the fault did to it, according to its worst client.
     pub impact: Impact,
-    /// The longest outage, in seconds. Null if it did not end by itself, or was not measured.
+    /// What happened after the revert, if another outage began then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after_return: Option<Impact>,
+    /// The downtime of `impact`, in seconds. Null if it did not end by itself, or was not measured.
     #[serde(with = "quorate_model::seconds::optional")]
     #[schemars(with = "Option<f64>")]
     pub outage: Option<Duration>,
@@ -70,6 +76,14 @@ pub struct RoundEffect {
     pub chain: Vec<ChainLink>,
 }
 
+impl RoundEffect {
+    /// Returns the worse of the fault's impact and that of its revert.
+    pub fn worst(&self) -> Impact {
+        let after = self.after_return.unwrap_or_default();
+        std::cmp::max_by_key(after, self.impact, Impact::severity)
+    }
+}
+
 impl Round {
     /// Describes the fault in a way that does not depend on names, such as `kill worker`.
     pub(crate) fn kind(&self) -> String {
@@ -80,12 +94,12 @@ impl Round {
     /// Returns the index of the worst effect. Among equals, that is the last one with a fix:
     /// databases come last, and their causes lie deepest.
     pub(crate) fn worst_effect(&self) -> Option<usize> {
-        let harmed = (0..self.effects.len()).filter(|index| self.effects[*index].impact.is_harm());
+        let harmed = (0..self.effects.len()).filter(|index| self.effects[*index].worst().is_harm());
         harmed.max_by_key(|index| {
-            let RoundEffect { impact, cause, .. } = &self.effects[*index];
+            let effect = &self.effects[*index];
             (
-                impact.severity(),
-                cause.as_ref().is_some_and(|it| it.fix.is_some()),
+                effect.worst().severity(),
+                effect.cause.as_ref().is_some_and(|it| it.fix.is_some()),
             )
         })
     }
@@ -93,7 +107,7 @@ impl Round {
     /// Returns a key that sorts the worst round last: by its worst effect, and then by the number of
     /// applications that suffer as much.
     pub(crate) fn severity(&self) -> ((u8, Duration), usize) {
-        let all = self.effects.iter().map(|effect| effect.impact.severity());
+        let all = self.effects.iter().map(|effect| effect.worst().severity());
         let worst = all.clone().max().unwrap_or_default();
         (worst, all.filter(|other| *other == worst).count())
     }
@@ -117,8 +131,8 @@ pub(super) fn rounds(
     measured: &Range<Moment>,
     role: impl Fn(&MachineName) -> Option<String>,
 ) -> Vec<Round> {
-    let groups = groups(history);
-    let Some(first) = groups.first().map(|group| group[0].begun) else {
+    let reached = quorate_cells::rounds(history);
+    let Some(first) = reached.first().map(|round| round.time.start) else {
         return Vec::new();
     };
     let paths = RequestPath::of_clients(history);
@@ -127,22 +141,20 @@ pub(super) fn rounds(
         hops.flat_map(|hop| hop.endpoints(first))
             .map(|it| &it.owner),
     );
-    let applications = applications(history, measured);
-    let steps = Steps::of(events, history);
-    let ends = groups.iter().skip(1).map(|group| group[0].begun);
+    let applications = Application::all(history, measured);
     let mut rounds = Vec::new();
-    for (group, end) in groups.iter().zip(ends.chain([measured.end])) {
-        let fault = group[0];
-        let window = fault.begun..end;
-        let of_step = group.iter().filter(|other| other.step == fault.step);
+    for reached in &reached {
+        let fault = reached.faults[0];
+        let of_step = reached
+            .faults
+            .iter()
+            .filter(|other| other.step == fault.step);
         let machines = Vec::from_iter(of_step.map(|other| other.machine.clone()));
         let mut round = Round {
             fault: fault.action.describe(&abbreviated(&machines)),
             action: fault.action.to_string(),
             start: Some(fault.begun),
-            is_accepted: history
-                .accepted_periods()
-                .overlaps(fault.confirmed, fault.confirmed),
+            is_accepted: reached.is_accepted(),
             ..Round::default()
         };
         if !fault.action.hits_only_pods() {
@@ -160,44 +172,39 @@ pub(super) fn rounds(
                 round.moved.push(owner.qualified_name());
             }
         }
-        for (name, observers) in &applications {
-            let mut effect = effect(history, &paths, observers, &steps, fault, &window);
-            effect.application.clone_from(name);
-            round.effects.push(effect);
+        for application in &applications {
+            if application.is_api {
+                round
+                    .api
+                    .push(effect(application, reached, measured.end, &[]));
+            } else {
+                round
+                    .effects
+                    .push(effect(application, reached, measured.end, &paths));
+            }
         }
         round.machines = machines;
         rounds.push(round);
     }
     for PlannedFault { action, machine } in unreached(events, history) {
-        let effects = applications.iter().map(|(name, _)| RoundEffect {
-            application: name.clone(),
-            ..RoundEffect::default()
-        });
+        let untested = |is_api: bool| {
+            let each = applications.iter().filter(|it| it.is_api == is_api);
+            Vec::from_iter(each.map(|application| RoundEffect {
+                application: application.name.clone(),
+                ..RoundEffect::default()
+            }))
+        };
         rounds.push(Round {
             fault: format!("{action} {machine}"),
             action: action.clone(),
             machines: vec![machine.clone()],
             roles: Vec::from_iter(role(machine)),
-            effects: effects.collect(),
+            effects: untested(false),
+            api: untested(true),
             ..Round::default()
         });
     }
     rounds
-}
-
-/// Groups the faults that one step injected, or that began while another was active.
-fn groups(history: &History) -> Vec<Vec<&FaultRecord>> {
-    let mut groups: Vec<Vec<&FaultRecord>> = Vec::new();
-    for fault in history.injected_faults() {
-        let joins = |other: &&FaultRecord| {
-            other.step == fault.step || other.period().contains(&fault.begun)
-        };
-        match groups.last_mut().filter(|group| group.iter().any(joins)) {
-            Some(group) => group.push(fault),
-            None => groups.push(vec![fault]),
-        }
-    }
-    groups
 }
 
 fn unreached<'a>(events: &'a [Event], history: &History) -> Vec<&'a PlannedFault> {
@@ -214,27 +221,6 @@ fn unreached<'a>(events: &'a [Event], history: &History) -> Vec<&'a PlannedFault
     planned
 }
 
-/// Returns each application's name with its clients: sites, then journeys, then databases.
-fn applications<'a>(
-    history: &'a History,
-    measured: &Range<Moment>,
-) -> Vec<(String, Vec<Observer<'a>>)> {
-    let mut clients = Vec::from_iter(history.clients.logs().keys());
-    clients.sort_by_key(|client| (client.probe().is_none(), client.journey().is_some()));
-    let mut applications: Vec<(String, Vec<Observer<'a>>)> = Vec::new();
-    for client in clients {
-        let Some(name) = history.application_of(client) else {
-            continue;
-        };
-        let observer = Observer::new(history, client, measured);
-        match applications.iter_mut().find(|(other, _)| *other == name) {
-            Some((_, observers)) => observers.push(observer),
-            None => applications.push((name, vec![observer])),
-        }
-    }
-    applications
-}
-
 fn nodes<'a>(history: &'a History, owner: &Owner, at: Moment) -> Vec<&'a MachineName> {
     let pods = history.pods.live_at(at).filter(|pod| pod.owner == *owner);
     let mut nodes: Vec<_> = pods.flat_map(|pod| &pod.node).collect();
@@ -242,46 +228,37 @@ fn nodes<'a>(history: &'a History, owner: &Owner, at: Moment) -> Vec<&'a Machine
     nodes
 }
 
-/// Combines what the clients of one application saw in a round.
+/// Measures the cell of an application, and explains its failures until `end`.
 fn effect(
-    history: &History,
+    application: &Application<'_>,
+    round: &quorate_cells::Round<'_>,
+    end: Moment,
     paths: &[(&ClientId, RequestPath<'_>)],
-    observers: &[Observer<'_>],
-    steps: &Steps,
-    fault: &FaultRecord,
-    window: &Range<Moment>,
 ) -> RoundEffect {
-    let losses = observers.iter().map(|it| it.lost_writes(history, window));
+    let cell = application.measure(round);
+    let needed_revert = cell.impact.abandonment().is_some();
+    let is_measured = cell.impact != Impact::NotTested && !needed_revert;
     let mut effect = RoundEffect {
-        lost_writes: losses.sum(),
+        application: application.name.clone(),
+        evidence: cell.evidence,
+        impact: cell.impact,
+        after_return: cell.after_return,
+        outage: is_measured.then(|| cell.impact.lost_time()),
+        needed_revert,
+        failed: cell.failed,
+        requests: cell.requests,
+        lost_writes: cell.lost_writes,
         ..RoundEffect::default()
     };
-    if observers.iter().all(|it| it.went_down_with(history, fault)) {
-        return effect;
-    }
-    let each = observers.iter().map(|it| (it, it.measure(window, steps)));
-    let Some((observer, seen)) =
-        each.max_by_key(|(_, seen)| (seen.impact.severity(), seen.requests))
-    else {
-        return effect;
-    };
-    if !seen.impact.is_harm() && observers.iter().all(|it| it.missed(fault, window)) {
-        return effect;
-    }
-    effect.impact = seen.impact;
-    effect.needed_revert = seen.impact.abandonment().is_some();
-    let is_measured = seen.impact != Impact::NotTested && !effect.needed_revert;
-    effect.outage = is_measured.then_some(seen.longest_outage);
-    effect.failed = seen.failed;
-    effect.requests = seen.requests;
-    if seen.impact.is_harm()
-        && let Some((_, path)) = paths.iter().find(|(other, _)| *other == observer.client)
-        && let Some(mut diagnosis) = explain_outage(path, window)
+    let window = round.time.start..round.time.end.min(end);
+    if effect.worst().is_harm()
+        && let Some((_, path)) = paths.iter().find(|(other, _)| Some(*other) == cell.client)
+        && let Some(mut diagnosis) = explain_outage(path, &window)
     {
         // What fails after the revert is not why the outage had no end.
         let cause = |it: &Diagnosis| it.findings.first().map(|it| it.cause.clone());
-        let until_revert = window.start..window.end.min(fault.period().end);
-        if effect.needed_revert
+        let until_revert = window.start..window.end.min(round.faults[0].period().end);
+        if needed_revert
             && let Some(earlier) = explain_outage(path, &until_revert)
             && cause(&earlier) != cause(&diagnosis)
         {

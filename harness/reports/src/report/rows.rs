@@ -3,7 +3,7 @@
 use quorate_model::text::time;
 
 use super::applications::Application;
-use super::formatting::{label, outage};
+use super::formatting::{downtime, label, outage};
 use super::metrics::Metric;
 use super::observed::{Watch, Writes};
 use super::requests::Requests;
@@ -52,8 +52,8 @@ pub(super) fn metrics(summary: &Summary) -> Vec<[String; 3]> {
         } = app.requests;
         let details = format!("{failed} of {samples} requests failed");
         row(
-            &format!("{}: longest outage", app.name),
-            app.requests.longest(),
+            &format!("{}: downtime", app.name),
+            downtime(&app.requests.downtime),
             details,
         )
     }));
@@ -114,15 +114,15 @@ fn format_failures(api: &Requests) -> String {
 }
 
 fn api_rows(api: &Requests) -> Vec<[String; 3]> {
-    let details = if api.is_truncated() {
+    let details = if api.downtime.is_open {
         "still ongoing when the scenario ended"
     } else {
         ""
     };
     let mut rows = vec![
         row(
-            "the API over new connections: longest outage",
-            api.longest(),
+            "the API over new connections: downtime",
+            downtime(&api.downtime),
             details,
         ),
         row(
@@ -155,9 +155,9 @@ fn application_rows(application: &Application) -> Vec<[String; 3]> {
         row(&name, read.acknowledged.to_string(), details)
     });
     let pauses = application.clients.iter().map(|client| {
-        let name = format!("{}: longest pause", client.name);
+        let name = format!("{}: downtime", client.name);
         let details = format!("{} writes not acknowledged", client.requests.failed);
-        row(&name, client.requests.longest(), details)
+        row(&name, downtime(&client.requests.downtime), details)
     });
     read_back.chain(pauses).collect()
 }
@@ -184,11 +184,7 @@ fn write_rows(writes: &Writes) -> [[String; 3]; 2] {
             writes.acknowledged.to_string(),
             details,
         ),
-        row(
-            "API writes: longest gap",
-            outage(writes.longest_gap, writes.is_truncated),
-            "",
-        ),
+        row("API writes: downtime", downtime(&writes.downtime), ""),
     ]
 }
 
@@ -228,6 +224,10 @@ mod tests {
         let out_of_order = Some(2);
         let leftover = 3;
         summary.observed.writes = Some(Writes {
+            downtime: quorate_cells::Downtime {
+                time: Duration::from_millis(12_200),
+                ..Default::default()
+            },
             acknowledged,
             unacknowledged,
             longest_gap: Duration::from_secs_f64(longest_gap),
@@ -253,7 +253,7 @@ mod tests {
         let first = rows.iter().position(|row| row.contains(" = 480 ")).unwrap();
         insta::assert_snapshot!(rows[first..first + 4].join("\n"), @"
         API writes: acknowledged = 480 (3 not acknowledged, 1 lost, 2 out of order, 3 newer than the restored snapshot)
-        API writes: longest gap = 12.2 s ()
+        API writes: downtime = 12.2 s ()
         watch on API writes: interruptions = 4 (5 changes missed, 6 repeated)
         watch on API writes: longest gap = 13.0 s ()
         ");

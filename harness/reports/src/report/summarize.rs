@@ -47,7 +47,15 @@ impl Summary {
         }
         let last_step_ended = summary.last_step_ended();
         let api = history.clients.api_reads();
-        summary.api = Requests::of_run(&Periods::default(), api, from, last_step_ended, to);
+        let periods = quorate_cells::periods(&history);
+        summary.api = Requests::of_run(
+            &periods,
+            &Periods::default(),
+            api,
+            from,
+            last_step_ended,
+            to,
+        );
         summary.apps = apps(&history, from, last_step_ended, to);
         summary.applications =
             applications(&history, from, last_step_ended, to, summary.steps_ended());
@@ -346,6 +354,7 @@ fn apps(
     last_step_ended: Moment,
     to: Moment,
 ) -> Vec<ClientRequests> {
+    let periods = quorate_cells::periods(history);
     let mut apps: Vec<ClientRequests> = Vec::new();
     for (client, all) in history.clients.logs() {
         // `applications` lists the writers, and the API has its own summary.
@@ -354,7 +363,7 @@ fn apps(
         }
         let since = Request::first_answered(all).map_or(from, |sent| sent.max(from));
         let off = history.client_off_periods(client);
-        if let Some(requests) = Requests::of_run(&off, all, since, last_step_ended, to) {
+        if let Some(requests) = Requests::of_run(&periods, &off, all, since, last_step_ended, to) {
             match apps.iter_mut().find(|app| app.id == client.metric_id()) {
                 Some(app) => app.requests.keep_worst(requests),
                 None => apps.push(ClientRequests::new(client, requests)),

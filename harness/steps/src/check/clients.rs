@@ -17,7 +17,8 @@ use super::{journey, site_selection};
 
 pub(super) const OUTAGE: Field = Field::optional(
     "outage-below: 15s",
-    "Every outage (a period in which a client has no success) must be shorter than this",
+    "The downtime after each fault must be shorter than this. Partial failure counts in proportion, \
+     and repeated outages add up",
     duration::schema,
 );
 const ERROR_RATE: Field = Field::optional(

@@ -69,7 +69,7 @@ impl fmt::Display for DeclaredInvariant {
 /// A statement that must be true for the whole scenario.
 #[derive(Debug, Clone)]
 pub enum Invariant {
-    /// Every outage is shorter than the duration.
+    /// The downtime after each fault is shorter than the duration.
     OutageBelow(Traffic, Duration),
     /// The percentage of failed requests is below the threshold.
     ErrorRateBelow(Traffic, Percentage),
@@ -640,7 +640,7 @@ fn decode_threshold(
                      then counts as failed"
                 );
                 problems
-                    .warning(&node.place, problem)
+                    .error(&node.place, problem)
                     .fix("use a lower threshold, such as `latency-p99-below: 2s`");
             }
             Invariant::P99LatencyBelow(traffic, bound)

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_model::event::Abandonment;
-use quorate_model::history::{FaultRecord, History, Request};
+use quorate_model::history::{
+    FaultRecord, History, RECOVERY_SUCCESSES, Request, unrecovered_failure,
+};
 use quorate_model::{
     ClientId, Cluster, Evaluation, Moment, Obstacle, SiteAddress, SymptomKind, Unknown,
 };
@@ -13,8 +15,6 @@ use super::definition::{CheckSpec, Definition};
 use super::key::{Key, keyword_check};
 use super::{app, observations};
 
-/// The number of requests in a row that must succeed, because a share of them may still fail.
-const SUCCESSES: usize = 20;
 /// How long a machine must have been off before the check can pass. Its effects take time to show.
 const MIN_WATCH: Duration = Duration::from_secs(15);
 /// How long an application gets to recover without any help from Kubernetes.
@@ -56,8 +56,7 @@ pub fn failing_clients<'a>(cluster: &Cluster, history: &'a History) -> Vec<Faili
     let mut failing = Vec::new();
     let mut without_path = Vec::new();
     for client in watched_clients(cluster, history) {
-        let requests = history.clients.requests_of(&client).iter().rev();
-        let Some(last_failure) = requests.take(SUCCESSES).find(|request| !request.ok) else {
+        let Some(last_failure) = unrecovered_failure(history.clients.requests_of(&client)) else {
             continue;
         };
         let outlook = outlook.get_or_insert_with(|| history.outlook.map(|of| of(history)));
@@ -141,7 +140,7 @@ impl Definition for Settled {
             let current =
                 observations::requests(&format!("request to {client}"), requests, history, since);
             let is_last_failed = requests.last().is_some_and(|last| !last.ok);
-            let oldest = requests.iter().rev().nth(SUCCESSES - 1);
+            let oldest = requests.iter().rev().nth(RECOVERY_SUCCESSES - 1);
             each.push(match failing.iter().find(|it| it.client == client) {
                 Some(failing) if failing.abandonment.is_some() && is_last_failed => {
                     Evaluation::True

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use quorate_model::event::{Etcd, Silence};
-use quorate_model::history::{History, Outage, between};
+use quorate_model::history::{History, Pause, between};
 use quorate_model::snapshot::host_and_port;
 use quorate_model::{ClientId, MachineName, Moment, Service};
 
@@ -231,7 +231,7 @@ pub(super) fn reused_connections<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
         if let ClientId::ReusedApi(route, master) = client
             && (route.machine().is_some() || !is_built_in)
         {
-            let stalls = Outage::among(requests, Moment::START, Moment::NEVER).into_iter();
+            let stalls = Pause::among(requests, Moment::START, Moment::NEVER).into_iter();
             let avoidable = stalls.filter(|stall| was_avoidable(history, master, stall));
             changes.extend(avoidable.map(|stall| {
                 let thing = Thing::Connection(master.clone());
@@ -245,7 +245,7 @@ pub(super) fn reused_connections<'a>(scene: &Scene<'a>) -> Vec<Change<'a>> {
 
 /// Whether closing the connection would have helped: the master had a fault that the load balancer
 /// can detect, and other masters were answering.
-fn was_avoidable(history: &History, master: &MachineName, stall: &Outage) -> bool {
+fn was_avoidable(history: &History, master: &MachineName, stall: &Pause) -> bool {
     // Leave a margin, because all clients recover at about the same time after a full outage.
     let late = stall.end - MIN_STALL / 2;
     let new = between(history.clients.api_reads(), late - MIN_STALL / 2, late);

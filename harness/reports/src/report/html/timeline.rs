@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_diagnosis::RequestPath;
 use quorate_model::event::{Event, EventKind, Pod, Ready, Silence};
-use quorate_model::history::{History, Holders, Outage, Periods, between, idle, longest_break};
+use quorate_model::history::{History, Holders, Pause, Periods, between, idle, longest_break};
 use quorate_model::text::time;
 use quorate_model::{ClientId, Effect, MachineName, Moment, Owner, SiteAddress, State};
 use serde::Serialize;
@@ -245,7 +245,7 @@ fn client_row(name: &str, client: &ClientId, history: &History, axis: &Range<Mom
     let unmeasured = idle(requests, axis.start, axis.end)
         .into_iter()
         .filter(|gap| gap.end - gap.start > longest_break() || gap == axis);
-    let outages = Outage::across(&client_downtime, requests, axis.start, axis.end);
+    let outages = Pause::across(&client_downtime, requests, axis.start, axis.end);
     let down: Periods = outages
         .iter()
         .map(|outage| outage.start..outage.end)

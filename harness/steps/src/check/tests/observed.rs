@@ -498,11 +498,11 @@ fn write_outage_is_clipped_to_window() {
     assert_eq!(violated(&below(8), &builder, 12.0), None);
     let over = builder.write(4, 18.0, 20.0, true).sample(90.0, 90.1, true);
     assert_eq!(
-        began(&below(10), &over.0, 0.0),
+        began(&below(9), &over.0, 0.0),
         Some(10.0),
         "a pause still counts after it has ended"
     );
-    assert_eq!(began(&below(11), &over.0, 0.0), None);
+    assert_eq!(began(&below(10), &over.0, 0.0), None);
 }
 
 #[test]

@@ -163,19 +163,6 @@ fn timeout_multiplier_extends_response_age() {
 }
 
 #[test]
-fn outage_reports_its_own_last_error() {
-    let builder = HistoryBuilder::default()
-        .samples(10..15, false)
-        .samples(15..16, true)
-        .sample_from(16.0, 4.0, "master1", false);
-    let message = final_violation(&outage_below(5, Traffic::API), &builder.0, 0.0).unwrap();
-    assert!(
-        message.contains("connection refused") && !message.contains("master1"),
-        "{message}"
-    );
-}
-
-#[test]
 fn watch_must_report_after_writer_stops() {
     for (reported, expected) in [(9.0, Some(Quorate)), (10.0, None), (11.0, None)] {
         let builder = HistoryBuilder::default()

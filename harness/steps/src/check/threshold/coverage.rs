@@ -6,11 +6,15 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use quorate_cells::Round;
 use quorate_model::event::Window;
-use quorate_model::history::{MIN_OUTAGE, Outage, Periods, between, idle, longest_break};
+use quorate_model::history::{
+    MIN_OUTAGE, Periods, Request, between, idle, longest_break, unrecovered_failure,
+};
 use quorate_model::timeouts::timeout_multiplier;
 use quorate_model::{Evaluation, Moment, Obstacle, Unknown};
 
+use super::downtime::unclear_skip;
 use super::{Client, MIN_REQUESTS, ThresholdEvaluator};
 use crate::check::containers;
 use crate::check::invariant::{Invariant, Traffic};
@@ -76,7 +80,9 @@ impl ThresholdEvaluator<'_> {
                     format!(
                         "an outage of {} has not ended: {}",
                         client.id,
-                        last.error_message()
+                        unrecovered_failure(client.requests)
+                            .unwrap_or(last)
+                            .error_message()
                     )
                 };
                 return Err(Unknown::new(Obstacle::TooEarly, reason));
@@ -112,10 +118,9 @@ impl ThresholdEvaluator<'_> {
             return self.history.deliveries.gap_since.is_some()
                 || !(has_succeeded || reads.any(|read| read.ok));
         }
-        !has_succeeded
-            || Outage::among(client.requests, client.success_before(to), to)
-                .iter()
-                .any(|outage| outage.open)
+        let known = client.requests.partition_point(|it| it.done <= to);
+        let failure = unrecovered_failure(&client.requests[..known]);
+        !has_succeeded || failure.is_some_and(|failure| failure.done >= self.window.from)
     }
 
     fn has_enough_requests(&self, client: &Client<'_>) -> Result<(), Unknown> {
@@ -149,6 +154,9 @@ impl ThresholdEvaluator<'_> {
         let clients = self.clients();
         for client in &clients {
             self.require_coverage(client)?;
+            if let Some(bound) = self.longest_outage().filter(|_| !self.is_about_watch()) {
+                self.require_clear_downtime(client, bound)?;
+            }
         }
         let lack = match &self.always.invariant {
             Invariant::WritesNoneLost(on)
@@ -186,9 +194,20 @@ impl ThresholdEvaluator<'_> {
                 counted
                     .iter()
                     .try_for_each(|client| self.has_enough_requests(client))?;
-                counted
-                    .is_empty()
-                    .then_some("all of its requests are excluded")
+                if let Invariant::ErrorRateBelow(..) = self.always.invariant {
+                    let is_unclear = |it: &Request| !it.sequel.unclear.is_zero();
+                    if let Some(client) = counted.iter().find(|it| it.counted().any(is_unclear)) {
+                        return Err(unclear_skip(client));
+                    }
+                }
+                let rounds = quorate_cells::rounds(self.history);
+                if !rounds.is_empty() && rounds.iter().all(Round::is_exempt) {
+                    Some("the outage of every fault is accepted, so no fault was judged")
+                } else {
+                    counted
+                        .is_empty()
+                        .then_some("all of its requests are excluded")
+                }
             }
         };
         lack.map_or(Ok(()), |lack| Err(Unknown::new(Obstacle::Quorate, lack)))
@@ -205,25 +224,29 @@ impl ThresholdEvaluator<'_> {
                     .longest_outage()
                     .is_some_and(|threshold| self.max_hidden_outage(client, &silence) >= threshold)
             {
-                let Unknown {
-                    obstacle, reason, ..
-                } = self.explain_gap(client, &silence);
-                let mut reason = format!(
-                    "from {} to {}, {reason}",
-                    self.history.clock.show(silence.start),
-                    self.history.clock.show(silence.end)
-                );
-                if self
-                    .history
-                    .client_off_periods(&client.id)
-                    .overlaps(silence.start - longest_break(), silence.end)
-                {
-                    reason += "; to give a client time to restart with its machine, add `{ during: cut-off, plus: 1m }` to `except`";
-                }
-                return Err(Unknown::new(obstacle, reason).since(silence.start));
+                return Err(self.explain_silence(client, &silence));
             }
         }
         Ok(())
+    }
+
+    pub(super) fn explain_silence(&self, client: &Client<'_>, silence: &Range<Moment>) -> Unknown {
+        let Unknown {
+            obstacle, reason, ..
+        } = self.explain_gap(client, silence);
+        let mut reason = format!(
+            "from {} to {}, {reason}",
+            self.history.clock.show(silence.start),
+            self.history.clock.show(silence.end)
+        );
+        if self
+            .history
+            .client_off_periods(&client.id)
+            .overlaps(silence.start - longest_break(), silence.end)
+        {
+            reason += "; to give a client time to restart with its machine, add `{ during: cut-off, plus: 1m }` to `except`";
+        }
+        Unknown::new(obstacle, reason).since(silence.start)
     }
 
     /// Returns the length of the longest outage that could include `silence`.
@@ -257,7 +280,7 @@ impl ThresholdEvaluator<'_> {
 
     /// Returns the periods in which a client should have had a request in flight but had none.
     /// Excluded time shortens such a period without splitting it.
-    fn silences(&self, client: &Client<'_>) -> Vec<Range<Moment>> {
+    pub(super) fn silences(&self, client: &Client<'_>) -> Vec<Range<Moment>> {
         let mut silences = Vec::new();
         for time in idle(client.requests, self.window.from, self.window.to) {
             let parts = Periods::from(time).without(&client.excluded);

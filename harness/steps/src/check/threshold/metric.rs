@@ -1,9 +1,9 @@
-//! Computes the metric of each threshold, such as the longest outage, and explains violations.
+//! Computes the metric of each threshold, such as the error rate, and explains violations.
 
 use std::time::Duration;
 
-use quorate_model::event::{Abandonment, Measurement, Unit, WritesAudit};
-use quorate_model::history::{ErrorRate, Outage, Request, between, percentile};
+use quorate_model::event::{Measurement, Unit, WritesAudit};
+use quorate_model::history::{ErrorRate, Request, percentile};
 use quorate_model::impact::Unwatched;
 use quorate_model::text::format_duration;
 use quorate_model::timeouts::timeout_multiplier;
@@ -24,7 +24,7 @@ pub struct Metric {
 }
 
 impl Metric {
-    fn new(measurement: Measurement, explain: impl FnOnce(&str) -> Violation) -> Self {
+    pub(super) fn new(measurement: Measurement, explain: impl FnOnce(&str) -> Violation) -> Self {
         Self {
             violation: measurement
                 .is_violation()
@@ -45,7 +45,7 @@ impl Metric {
 impl ThresholdEvaluator<'_> {
     /// Measures the whole window. Returns `None` if there is not enough data.
     pub fn measure(&self) -> Option<Metric> {
-        self.measure_since(self.window.from)
+        self.measure_since(None)
     }
 
     /// Returns a violation that later events cannot undo, assuming that there was none at time
@@ -56,13 +56,14 @@ impl ThresholdEvaluator<'_> {
             | Invariant::StalenessBelow(..)
             | Invariant::WatchNoneMissed
             | Invariant::WatchNoneRepeated
-            | Invariant::NoneCrashed(_) => self.measure_since(checked)?.violation,
+            | Invariant::NoneCrashed(_) => self.measure_since(Some(checked))?.violation,
             _ => None,
         }
     }
 
-    /// Like [`measure`](Self::measure), but skips outages that ended before `checked`.
-    fn measure_since(&self, checked: Moment) -> Option<Metric> {
+    /// Like [`measure`](Self::measure), but during a run it skips what ended before the last poll.
+    fn measure_since(&self, last_poll: Option<Moment>) -> Option<Metric> {
+        let checked = last_poll.unwrap_or(self.window.from);
         const WATCH: &str = "the watch through the load balancer";
         let stream = &self.history.deliveries;
         match &self.always.invariant {
@@ -70,7 +71,7 @@ impl ThresholdEvaluator<'_> {
                 self.worst_metric(|client| Some(self.gap_metric(client, *bound, checked)))
             }
             Invariant::OutageBelow(_, bound) => {
-                self.worst_metric(|client| Some(self.outage_metric(client, *bound, checked)))
+                self.worst_metric(|client| self.downtime_metric(client, *bound, last_poll))
             }
             Invariant::ErrorRateBelow(_, bound) => {
                 self.worst_metric(|client| self.error_rate(client, *bound))
@@ -144,57 +145,6 @@ impl ThresholdEvaluator<'_> {
         (audit.at >= self.window.to && audit.acknowledged >= acknowledged.max(1)).then_some(audit)
     }
 
-    fn outage_metric(&self, client: &Client<'_>, bound: Duration, checked: Moment) -> Metric {
-        let on = &client.id;
-        let (name, what) = match on {
-            _ if *on == ClientId::API => (
-                "longest outage",
-                "the API was unreachable through the load balancer".to_owned(),
-            ),
-            ClientId::ApiWriter => (
-                "longest pause",
-                "no write to the API was acknowledged".to_owned(),
-            ),
-            ClientId::Writer(..) => ("longest pause", format!("{on} could not write")),
-            _ => ("longest outage", format!("{on} was unavailable")),
-        };
-        let outages = Outage::across(
-            &client.excluded,
-            client.requests,
-            client.success_before(checked),
-            self.window.to,
-        );
-        let (outage, measurement) = client.longest(outages, name, bound);
-        let extent = match measurement.unwatched.abandoned {
-            Some(Abandonment::Endless) => ", and that lasts",
-            Some(Abandonment::Unfinished) => " until Quorate stopped waiting, for",
-            None => " for",
-        };
-        Metric::new(measurement, |amount| {
-            let why = between(client.requests, outage.start, self.window.to)
-                .rfind(|request| !request.ok && request.sent <= outage.end)
-                .map_or("the requests hung".to_owned(), |request| {
-                    format!("last error: {}", request.error_message())
-                });
-            let mut message = format!(
-                "{what}{extent} {amount} (threshold {}); {why}",
-                format_duration(bound)
-            );
-            let during = between(client.requests, outage.start, self.window.to)
-                .filter(|request| request.sent <= outage.end);
-            if *on == ClientId::API
-                && let Some(servers) = api::failures(during.clone())
-            {
-                message += &format!("; failed requests: {servers}");
-            }
-            Violation {
-                message,
-                began: Some(outage.start),
-                symptom: failed_servers(during),
-            }
-        })
-    }
-
     fn gap_metric(&self, writer: &Client<'_>, bound: Duration, checked: Moment) -> Metric {
         // Look back far enough to find a gap as long as the threshold, even if it is reported late.
         let excluded = writer.excluded.duration_within(self.window.from..checked);
@@ -204,13 +154,14 @@ impl ThresholdEvaluator<'_> {
             .history
             .watch_gaps(from, self.window.to)
             .without(&self.history.stall_periods());
-        let gaps = gaps.iter().map(|gap| Outage {
-            start: gap.start,
-            end: gap.end,
-            open: gap.end >= self.window.to,
-            ..Outage::default()
-        });
-        let (gap, measurement) = writer.longest(gaps, "longest gap", bound);
+        let longest = gaps.iter().max_by_key(|it| writer.counted_time(it.clone()));
+        let gap = longest.unwrap_or_default();
+        let to = self.window.to;
+        let length = seconds::of(writer.counted_time(gap.clone()));
+        let measurement = Measurement {
+            is_truncated: gap.end >= to && !writer.excluded.overlaps(to, to),
+            ..Measurement::new("longest gap", Unit::Seconds, length, seconds::of(bound))
+        };
         let error = self.history.deliveries.error.as_deref();
         Metric::new(measurement, |amount| Violation {
             message: format!(
@@ -277,47 +228,8 @@ impl ThresholdEvaluator<'_> {
     }
 }
 
-impl Client<'_> {
-    /// Returns the longest outage, not counting excluded time, and its measurement.
-    fn longest(
-        &self,
-        outages: impl IntoIterator<Item = Outage>,
-        name: &str,
-        bound: Duration,
-    ) -> (Outage, Measurement) {
-        let measure = |outage: Outage| {
-            let whole = self.counted_time(outage.start..outage.end) + outage.unwatched.skipped;
-            let observed = whole.saturating_sub(outage.unobserved);
-            // Time in which Quorate saw nothing must not fail a run. `coverage` keeps it from passing.
-            let is_in_doubt = observed < bound && bound <= whole;
-            (
-                outage,
-                if is_in_doubt { observed } else { whole },
-                is_in_doubt,
-            )
-        };
-        let (outage, duration, is_in_doubt) = outages
-            .into_iter()
-            .map(measure)
-            .max_by_key(|(outage, duration, _)| (outage.unwatched.abandoned, *duration))
-            .unwrap_or_default();
-        let is_ongoing = outage.open && !self.excluded.overlaps(self.window.to, self.window.to);
-        let measurement = Measurement {
-            is_truncated: is_ongoing || is_in_doubt,
-            unwatched: outage.unwatched,
-            ..Measurement::new(
-                name,
-                Unit::Seconds,
-                seconds::of(duration),
-                seconds::of(bound),
-            )
-        };
-        (outage, measurement)
-    }
-}
-
 /// Returns the machines whose API servers received the failed requests.
-fn failed_servers<'a>(requests: impl Iterator<Item = &'a Request>) -> Symptom {
+pub(super) fn failed_servers<'a>(requests: impl Iterator<Item = &'a Request>) -> Symptom {
     let failed = requests.filter(|request| !request.ok);
     failed
         .filter_map(|request| request.server.as_ref())

@@ -3,10 +3,12 @@
 //!
 //! - `metric` computes the value that is compared with the threshold.
 //! - `coverage` decides whether there were enough observations to rule out a violation.
+//! - `downtime` applies `outage-below` to each round.
 //! - `consistency` does both for `staleness-below` and `one-primary`.
 
 mod consistency;
 mod coverage;
+mod downtime;
 mod metric;
 
 use std::collections::BTreeSet;
@@ -71,7 +73,7 @@ impl<'a> ThresholdEvaluator<'a> {
         reasons.push(("while it was off".to_owned(), downtime));
         let reconnecting = self.history.reconnect_periods(client);
         reasons.push(("while it reconnected after a boot".to_owned(), reconnecting));
-        let accepted = self.history.accepted_periods();
+        let accepted = quorate_cells::accepted_periods(self.history, client);
         reasons.push(("for accepted outages".to_owned(), accepted));
         if !client.is_api() {
             reasons.push((

@@ -1,0 +1,36 @@
+//! Decides which of a client's failures an `accept` entry for an outage covers.
+
+use std::time::Duration;
+
+use quorate_model::history::{History, Periods, RECOVERY_SUCCESSES, ended_since};
+use quorate_model::{ClientId, Moment};
+
+use crate::rounds;
+
+/// How long an application gets to recover after a revert. A container in a crash loop waits this
+/// long for its next start.
+pub const RECOVERY_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Returns the periods in which the user accepts the failures of `client`.
+///
+/// Each begins with its fault. It ends when the client has recovered from the revert, or should
+/// have. Another fault ends it sooner, and so does a command after the revert. While the fault is
+/// active, commands and faults that free its pods are the runbook for it.
+pub fn accepted_periods(history: &History, client: &ClientId) -> Periods {
+    let mut periods = Vec::new();
+    for round in rounds(history).iter().filter(|it| it.is_accepted()) {
+        let restored = round.restored();
+        let requests = ended_since(history.clients.requests_of(client), restored);
+        let mut streaks = requests.windows(RECOVERY_SUCCESSES);
+        let recovered = streaks.find(|streak| streak.iter().all(|request| request.ok));
+        let commands = history.procedures.iter().map(|command| command.start);
+        let ends = round
+            .further_faults()
+            .map(|fault| fault.begun)
+            .chain(commands.filter(|start| *start >= restored))
+            .chain(recovered.map(|streak| streak[0].done))
+            .chain([restored + RECOVERY_TIMEOUT]);
+        periods.push(round.time.start..ends.fold(round.time.end, Moment::min));
+    }
+    periods.into_iter().collect()
+}
