@@ -1,14 +1,14 @@
 //! Tests batch reports and merging, using recordings of real runs.
 
+mod laws;
+
 use std::path::Path;
 
 use console::strip_ansi_codes;
-use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use quorate_diagnosis::FindingKind;
 use quorate_diagnosis::predict::Rule;
 use quorate_model::event::{Event, EventKind, Verdict};
-use quorate_model::gap::{self, Accepted};
+use quorate_model::gap::Accepted;
 use quorate_model::record::EVENT_LOG_FILE;
 use quorate_model::stored;
 use serde_json::json;
@@ -515,58 +515,27 @@ fn ledger_read_rejects_invalid_plans() {
     }
 }
 
-/// A way in which the results of one run can fail to arrive.
-#[derive(Debug, Clone, Copy)]
-enum Damage {
-    PartMissing,
-    LedgerDamaged,
-    LogMissing,
-    LogDamaged,
-    RunKilled,
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig { cases: 24, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
-
-    #[test]
-    fn losing_any_one_run_or_part_is_never_green(
-        parts in 2..4_usize,
-        victim in any::<prop::sample::Index>(),
-        run in 0..2_usize,
-        damage in prop::sample::select(vec![
-            Damage::PartMissing, Damage::LedgerDamaged, Damage::LogMissing, Damage::LogDamaged, Damage::RunKilled,
-        ]),
-    ) {
-        let directory = tempfile::tempdir().unwrap();
-        let root = [directory.path().to_owned()];
-        let passed = recorded("passed");
-        for part in 1..=parts {
-            let id = part.to_string();
-            host(&root[0].join(&id), &id, &format!("{part}/{parts}"), &[&passed, &passed]);
-        }
-        assert_eq!(merged(&root[0]).gaps, []);
-
-        let id = (victim.index(parts) + 1).to_string();
-        let state = root[0].join(&id);
-        let log = state.join(format!("runs/{run}/{EVENT_LOG_FILE}"));
-        match damage {
-            Damage::PartMissing => std::fs::remove_dir_all(&state),
-            Damage::LedgerDamaged => std::fs::write(state.join("batches").join(&id).join(LEDGER), "{"),
-            Damage::LogMissing => std::fs::remove_file(&log),
-            Damage::LogDamaged => std::fs::write(&log, jsonl(&passed[..2]) + "garbage\n"),
-            Damage::RunKilled => std::fs::write(&log, jsonl(&passed[..passed.len() / 2])),
-        }
-        .unwrap();
-
-        let results = merge(&root, &Accepted::default()).unwrap();
-        let gaps = results.gaps();
-        assert!(results.done.len() >= 2 * parts - 2, "the other runs are reported");
-        assert_eq!(gap::verdict(Verdict::Passed, &gaps), Verdict::Error);
-        let mut junit = Vec::new();
-        results.junit(&mut junit).unwrap();
-        assert!(String::from_utf8(junit).unwrap().contains("<error"));
-
-        let accepted = Accepted(gaps.into_iter().map(|gap| (gap.id, "known".to_owned())).collect());
-        assert_eq!(gap::explain(&merge(&root, &accepted).unwrap().gaps()), None);
+#[test]
+fn only_a_place_for_a_host_is_a_gap() {
+    let directory = tempfile::tempdir().unwrap();
+    let root = directory.path();
+    host(&root.join("a"), TONIGHT[0], "1/1", &[]);
+    for file in [
+        "a.tar.gz",
+        "job.log",
+        ".git/HEAD",
+        "merged/report.json",
+        "a/locks/lock",
+    ] {
+        std::fs::create_dir_all(root.join(file).parent().unwrap()).unwrap();
+        std::fs::write(root.join(file), "").unwrap();
     }
+    std::os::unix::fs::symlink(root, root.join("a/loop")).unwrap();
+    assert_eq!(merged(root).gaps, []);
+    assert_eq!(merged(&root.join("a/batches")).gaps, []);
+
+    std::fs::create_dir(root.join("b")).unwrap();
+    std::fs::write(root.join("c.zip"), "").unwrap();
+    std::os::unix::fs::symlink("unmounted", root.join("d")).unwrap();
+    assert_eq!(gap_ids(&merged(root)), ["host:b", "host:c.zip", "host:d"]);
 }

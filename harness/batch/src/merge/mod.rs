@@ -1,10 +1,11 @@
 //! Merges batches and runs from several state directories, for `quorate report --batch`.
 
+mod find;
 mod hosts;
 mod parts;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
@@ -12,15 +13,12 @@ use quorate_model::comparison::Comparison;
 use quorate_model::event::Verdict;
 use quorate_model::gap::{Accepted, Gap};
 use quorate_model::problem::Problem;
-use quorate_model::record::EVENT_LOG_FILE;
 use quorate_runner::results::Finished;
 
+use self::find::Found;
 use crate::plan::{BatchKind, CompletedTask, Plan, Task};
 use crate::results::Results;
-use crate::store::{LEDGER, Ledger, id};
-
-/// The maximum directory depth at which runs and batches are found.
-const DEPTH: usize = 6;
+use crate::store::{Ledger, id};
 
 /// Merges the results of all batches and runs found under `directories`.
 ///
@@ -56,24 +54,8 @@ pub fn merge(directories: &[PathBuf], accepted: &Accepted) -> Result<Results, Bo
     for ledger in ledgers {
         add_batch(&mut results, ledger)?;
     }
-    // Standalone runs, such as those started by nextest, are included only in a `BatchKind::List`.
-    if let BatchKind::List(names) = &mut results.plan.kind {
-        for directory in standalone_runs {
-            let run = match Finished::read(&directory) {
-                Ok(run) => run,
-                Err(error) => {
-                    results
-                        .unmerged
-                        .push(damaged("run", &directory, &error.to_string()));
-                    continue;
-                }
-            };
-            names.push(run.summary.run.scenario.clone());
-            if run.summary.verdict != Verdict::Interrupted {
-                let task = Task::Listed;
-                results.done.push(CompletedTask { task, run });
-            }
-        }
+    for directory in standalone_runs {
+        add_run(&mut results, &directory);
     }
     results.comparisons = comparisons(&results);
     let gaps = results.comparisons.iter().flat_map(Comparison::gaps);
@@ -116,44 +98,25 @@ fn find_batches_and_runs(
     directories: &[PathBuf],
     gaps: &mut Vec<Gap>,
 ) -> Result<(Vec<Ledger>, Vec<PathBuf>), Box<dyn Error>> {
-    let mut found = BTreeSet::new();
+    let mut found = Found::default();
     for directory in directories {
-        let path = directory.canonicalize();
-        let path = path.map_err(|error| format!("{}: {error}", directory.display()))?;
-        let nested = find_result_directories(&path, DEPTH);
-        if nested.is_empty() {
-            let problem = format!("no runs or batches found in {}", directory.display());
-            return Err(Problem::new(problem, "pass a state directory, or a copy of one").into());
-        }
-        found.extend(nested);
+        found.add(directory)?;
     }
-    let (batches, mut runs): (Vec<_>, Vec<_>) = found
-        .into_iter()
-        .partition(|directory| directory.join(LEDGER).is_file());
+    gaps.append(&mut found.gaps);
     let mut ledgers = Vec::new();
-    for directory in &batches {
+    for directory in &found.batches {
         match Ledger::read(directory) {
             Ok(ledger) => ledgers.push(ledger),
             Err(error) => gaps.push(damaged("batch", directory, &error)),
         }
     }
-    let in_batches: BTreeSet<_> = ledgers.iter().flat_map(Ledger::run_directories).collect();
-    runs.retain(|run| !in_batches.contains(run));
+    for run in ledgers.iter().flat_map(Ledger::run_directories) {
+        found.runs.remove(&run.canonicalize().unwrap_or(run));
+    }
     // If a batch was copied, keep the copy with the most runs.
     ledgers.sort_by_key(|ledger| (id(&ledger.directory), Reverse(ledger.runs.len())));
     ledgers.dedup_by_key(|ledger| id(&ledger.directory));
-    Ok((ledgers, runs))
-}
-
-fn find_result_directories(directory: &Path, depth: usize) -> Vec<PathBuf> {
-    if directory.join(LEDGER).is_file() || directory.join(EVENT_LOG_FILE).is_file() {
-        return vec![directory.to_owned()];
-    }
-    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
-    entries
-        .filter(|entry| depth > 0 && entry.file_type().is_ok_and(|kind| kind.is_dir()))
-        .flat_map(|entry| find_result_directories(&entry.path(), depth - 1))
-        .collect()
+    Ok((ledgers, Vec::from_iter(found.runs)))
 }
 
 /// Explains why two batches cannot be merged.
@@ -164,6 +127,32 @@ fn describe_mismatch(one: &BatchKind, other: &BatchKind) -> &'static str {
         }
         _ => "cannot merge a batch of scenarios with an exploration",
     }
+}
+
+/// Adds a run that belongs to no batch, such as one that nextest started.
+fn add_run(results: &mut Results, directory: &Path) {
+    let gap = match (Finished::read(directory), &mut results.plan.kind) {
+        (Err(error), _) => damaged("run", directory, &error.to_string()),
+        (Ok(run), BatchKind::List(names)) => {
+            names.push(run.summary.run.scenario.clone());
+            if run.summary.verdict != Verdict::Interrupted {
+                let task = Task::Listed;
+                results.done.push(CompletedTask { task, run });
+            }
+            return;
+        }
+        (Ok(run), _) if run.summary.effective_verdict() == Verdict::Passed => return,
+        (Ok(_), _) => {
+            let mut gap = damaged(
+                "run",
+                directory,
+                "it did not pass, and is not part of the exploration",
+            );
+            gap.fix = "see its own report, or pass only the exploration's batches".to_owned();
+            gap
+        }
+    };
+    results.unmerged.push(gap);
 }
 
 fn add_batch(results: &mut Results, ledger: Ledger) -> Result<(), Problem> {

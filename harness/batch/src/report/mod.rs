@@ -27,7 +27,8 @@ use quorate_reports::report::{Summary, clients};
 /// The format version. Increase it if older readers would misinterpret the file.
 const SCHEMA: &str = "quorate-batch/1";
 /// The subdirectory for the scenarios that an exploration generates.
-const FOUND: &str = "found";
+pub(crate) const FOUND: &str = "found";
+pub(crate) const JSON_FILE: &str = "report.json";
 
 /// The combined result of a batch of runs.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
@@ -120,7 +121,7 @@ impl Report {
     /// Writes the report to `directory` in all formats, along with any generated scenarios.
     pub fn write(&self, directory: &Path) -> Result<(), Box<dyn Error>> {
         stored::replace(&directory.join(HTML_FILE), self.html()?)?;
-        stored::replace(&directory.join("report.json"), self.json()?)?;
+        stored::replace(&directory.join(JSON_FILE), self.json()?)?;
         stored::replace(&directory.join("report.md"), self.markdown())?;
         for finding in self.coverage.iter().flat_map(|coverage| &coverage.findings) {
             std::fs::create_dir_all(directory.join(FOUND))?;

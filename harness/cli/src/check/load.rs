@@ -78,23 +78,44 @@ fn is_snapshot(text: &str) -> bool {
 
 /// Adds every file below `root`. A file that yields no objects is named in a note or in a gap.
 fn add_directory(dump: &mut Dump, root: &Path) -> Result<(), Problem> {
-    let mut unread = Vec::new();
+    let (read, others): (Vec<_>, Vec<_>) = files::below(root)
+        .map_err(|error| problem(root, &error))?
+        .into_iter()
+        .partition(|file| files::is_data(file) || files::starts_like_dump(file));
+    let name = |file: &Path| {
+        file.strip_prefix(root)
+            .unwrap_or(file)
+            .display()
+            .to_string()
+    };
+    let gap = |file: &Path, reason: &dyn Display| {
+        let name = name(file);
+        let fix = "write the file again, or remove it if it is not part of the dump";
+        Gap::new(
+            format!("dump:file:{name}"),
+            format!("the file {name}"),
+            reason,
+            fix,
+        )
+    };
     let mut unrelated = Vec::new();
-    for file in files::below(root).map_err(|error| problem(root, &error))? {
-        let name = file.strip_prefix(root).unwrap_or(&file).display();
-        if !files::is_data(&file) && !files::starts_like_dump(&file) {
-            unread.push(name.to_string());
-            continue;
-        }
+    for file in read {
         match add_member(dump, &file) {
             Ok(true) => {}
-            Ok(false) => unrelated.push(name.to_string()),
-            Err(error) => dump.gaps.push(Gap::new(
-                format!("dump:file:{name}"),
-                format!("the file {name}"),
-                error,
-                "write the file again, or remove it if it is not part of the dump",
-            )),
+            Ok(false) => unrelated.push(name(&file)),
+            Err(error) => dump.gaps.push(gap(&file, &error)),
+        }
+    }
+    let mut unread = Vec::new();
+    for file in others {
+        // Bundles often have kubectl's table beside the objects themselves.
+        match Dump::promised_kind(&file).filter(|kind| !dump.covers(kind)) {
+            Some(kind) => {
+                let reason = format!("it is not JSON or YAML, and no other file has any {kind}");
+                dump.gaps.push(gap(&file, &reason));
+            }
+            None if !file.exists() => dump.gaps.push(gap(&file, &"it is a broken link")),
+            None => unread.push(name(&file)),
         }
     }
     dump.note_files(&unread, "not JSON or YAML");
@@ -102,7 +123,7 @@ fn add_directory(dump: &mut Dump, root: &Path) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Adds a file of a directory. Bundles also hold other files, which need not even be valid.
+/// Adds a file of a directory, and returns whether it has objects. Bundles also hold other data.
 fn add_member(dump: &mut Dump, file: &Path) -> Result<bool, Box<dyn Error>> {
     let bytes = files::read(file)?;
     let text = source::decode(&bytes)?;
@@ -121,10 +142,23 @@ fn add_member(dump: &mut Dump, file: &Path) -> Result<bool, Box<dyn Error>> {
     if text.trim().is_empty() {
         return Err("it is empty".into());
     }
-    let has_key = |key| text.contains(key);
-    match add(dump, file, &text) {
-        Err(_) if !["apiVersion", "items", "metadata"].into_iter().any(has_key) => Ok(false),
-        result => result,
+    // Go writes an empty list as `null`.
+    if text.trim() == "null" {
+        return Ok(false);
+    }
+    if add(dump, file, &text)? {
+        return Ok(true);
+    }
+    if let Some(kind) = Dump::promised_kind(file) {
+        return Err(format!("its name promises a list of {kind}, but it has none").into());
+    }
+    // An error message with a colon is valid YAML, but its first key would have spaces.
+    let (rest, _) = noise::remove(file, &text);
+    let mut lines = rest.lines().filter(|line| !line.starts_with('#'));
+    let first = lines.find_map(|line| line.split_whitespace().next());
+    match first {
+        Some(word) if word.starts_with(['{', '[', '-']) || word.ends_with(':') => Ok(false),
+        _ => Err("it has text instead of objects".into()),
     }
 }
 

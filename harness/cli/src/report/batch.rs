@@ -21,10 +21,11 @@ pub(super) fn show(
 ) -> Exit {
     let directories: Result<Vec<_>, _> = parts.iter().map(|part| resolve_batch(part)).collect();
     let directories = directories?;
+    // Merge first, because a new, empty `out` among the hosts would look like a host without results.
+    let results = quorate_batch::merge(&directories, accepted)?;
     let base = out.unwrap_or(Path::new("."));
     let resolved = std::fs::create_dir_all(base).and_then(|()| base.canonicalize());
     let base = resolved.map_err(|error| format!("cannot create {}: {error}", base.display()))?;
-    let results = quorate_batch::merge(&directories, accepted)?;
     if let Some(note) = results.unmatched_note(accepted) {
         output::say(note);
     }

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod dumps;
+mod laws;
 mod predictions;
 
 use std::collections::BTreeSet;

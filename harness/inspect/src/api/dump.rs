@@ -3,7 +3,7 @@
 mod kinds;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ApiResource;
@@ -28,6 +28,11 @@ pub struct Dump {
     pub(super) ended: BTreeSet<(Kind, String)>,
     /// The number of lists of pods, including empty ones.
     pub(super) pod_lists: usize,
+    /// The kinds of the lists that state one. kubectl's lists do not, and are also empty after an
+    /// error.
+    pub(super) listed: BTreeSet<Kind>,
+    /// The files that have Namespaces.
+    pub(super) namespace_files: BTreeSet<PathBuf>,
     /// The objects that appear with several UIDs.
     pub(super) recreated: BTreeSet<(Kind, Name)>,
     /// The latest `creationTimestamp`.
@@ -103,6 +108,11 @@ impl Dump {
         Ok(has_objects)
     }
 
+    /// Returns the kind of object that the path of `file` promises, as `ingresses.json` does.
+    pub fn promised_kind(file: &Path) -> Option<String> {
+        Kind::of_file(file).map(|kind| kind.name)
+    }
+
     /// Notes that `files` were left out.
     pub fn note_files(&mut self, files: &[String], reason: &str) {
         if !files.is_empty() {
@@ -139,6 +149,9 @@ impl Dump {
             if let Some(time) = metadata.creation_timestamp.filter(|it| *it > self.newest) {
                 self.newest = time;
             }
+            if kind.is("Namespace") {
+                self.namespace_files.insert(file.to_owned());
+            }
             self.insert(
                 &kind,
                 (metadata.namespace.unwrap_or_default(), name),
@@ -157,6 +170,7 @@ impl Dump {
         // The API omits the kind of a list's items.
         let stated = of_items.filter(|kind| !kind.is_empty());
         let stated = stated.map(|kind| Kind::new(version, kind));
+        self.listed.extend(stated.clone());
         let implied = stated.as_ref().or(implied);
         let items = header.items.unwrap_or_default();
         let kind = match self.add_items(file, &items, implied) {
@@ -228,6 +242,12 @@ impl Dump {
         self.of_kind("Pod").any(|(name, pod)| {
             matches(name, pod, UNFINISHED) && serde_json::from_str::<Pod>(&pod.json).is_ok()
         })
+    }
+
+    /// Returns whether the dump has an object of one of Kubernetes' own kinds, or the API's own
+    /// answer that there is none.
+    pub fn covers(&self, kind: &str) -> bool {
+        self.has(kind) || self.listed.contains(&Kind::new(None, kind))
     }
 
     pub(super) fn has(&self, kind: &str) -> bool {

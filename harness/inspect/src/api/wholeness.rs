@@ -7,9 +7,9 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use quorate_model::gap::Gap;
-use quorate_model::snapshot::{Snapshot, Unchecked};
+use quorate_model::snapshot::{Sign, Snapshot, Unchecked};
 use quorate_model::text::abbreviated;
-use quorate_model::{Owner, OwnerKind};
+use quorate_model::{Owner, OwnerKind, Scheme};
 use serde::Deserialize;
 
 use super::applications::MissingServices;
@@ -20,6 +20,9 @@ use super::{Dump, Objects, full_name};
 const MAX_TIME_SPAN: SignedDuration = SignedDuration::from_hours(6);
 /// Kubernetes puts this ConfigMap into every namespace.
 const ROOT_CA: &str = "kube-root-ca.crt";
+
+/// Every cluster has these namespaces.
+const BUILT_IN: [&str; 2] = ["default", "kube-system"];
 
 const INCOMPLETE: &str = "other objects in the dump refer to them";
 const MIXED: &str = "the dump mixes objects from different times";
@@ -42,6 +45,7 @@ impl Dump {
         };
         audit.pages();
         audit.namespaces();
+        audit.kinds();
         audit.times();
         audit.controllers();
         audit.budgets();
@@ -119,10 +123,17 @@ impl<'a> Audit<'a> {
         let names = dump.objects.values().flat_map(|objects| objects.keys());
         let mut populated: BTreeSet<&str> = names.map(|(namespace, _)| &**namespace).collect();
         populated.remove("");
-        // `kubectl cluster-info dump` has no Namespaces, but a list of pods for each that it covers.
-        // By default, those are `kube-system` and the current one.
-        if !dump.has("Namespace") && self.is_recorded() && populated.len().max(dump.pod_lists) <= 2
-        {
+        let known = BTreeSet::from_iter(dump.of_kind("Namespace").map(|((_, name), _)| &**name));
+        let is_selection = if known.is_empty() {
+            // `kubectl cluster-info dump` has no Namespaces, but a list of pods for each that it
+            // covers. By default, those are `kube-system` and the current one.
+            populated.len().max(dump.pod_lists) <= 2
+        } else {
+            // A must-gather never lists the Namespaces. It has a file for each that it collected.
+            dump.namespace_files.len() == known.len()
+                || BUILT_IN.iter().any(|name| !known.contains(name))
+        };
+        if is_selection && self.is_recorded() {
             let names = abbreviated(&Vec::from_iter(&populated));
             let what = format!("the namespaces other than {names}");
             self.gap(
@@ -145,6 +156,61 @@ impl<'a> Audit<'a> {
             }
         }
         self.missing("Namespace", empty, "the dump has none of their objects");
+    }
+
+    /// Finds the kinds that are missing altogether, although the other objects would have a use for
+    /// them. No object names a route or a webhook, so nothing else shows that they are missing.
+    fn kinds(&mut self) {
+        let Self { dump, snapshot, .. } = *self;
+        if !self.is_recorded() {
+            return;
+        }
+        let has_routes = !snapshot.routes.is_empty() || !snapshot.foreign_routes.is_empty();
+        if !has_routes
+            && !dump.covers("Ingress")
+            && let Some(entrance) = self.entrance()
+        {
+            let reason = format!("the dump has none, although {entrance} may serve some");
+            self.gap(
+                "routes",
+                "the Ingresses and other routes".to_owned(),
+                &reason,
+            );
+        }
+
+        let mut services = snapshot.services.iter().map(|service| &service.name);
+        if !dump.covers("MutatingWebhookConfiguration")
+            && !dump.covers("ValidatingWebhookConfiguration")
+            && let Some(name) =
+                services.find(|it| it.contains("webhook") || it.contains("admission"))
+        {
+            let reason = format!("the dump has none, although Service {name} may serve some");
+            self.gap("webhooks", "the admission webhooks".to_owned(), &reason);
+        }
+
+        if !dump.has("ConfigMap") && self.pods().any(|pod| !pod.config_maps.is_empty()) {
+            let reason = "pods use some, but the dump has none";
+            self.gap("configmaps", "the ConfigMaps".to_owned(), reason);
+        }
+    }
+
+    /// Names something that could pass requests from outside the cluster on to routes.
+    fn entrance(&self) -> Option<String> {
+        if let Some(((_, name), _)) = self.dump.of_kind("IngressClass").next() {
+            return Some(format!("the controller of IngressClass {name}"));
+        }
+        for service in &self.snapshot.services {
+            let mut schemes = service.ports.iter().map(|port| port.scheme);
+            if service.is_exposed() && schemes.any(|it| matches!(it, Scheme::Http | Scheme::Https))
+            {
+                return Some(format!("Service {}", service.name));
+            }
+        }
+        let pod = self.snapshot.pods.iter().find(|pod| {
+            pod.signs.contains(&Sign::ServesIngresses)
+                || pod.host_ports.iter().any(|port| [80, 443].contains(port))
+        })?;
+        Some(format!("pod {}", pod.name))
     }
 
     fn times(&mut self) {

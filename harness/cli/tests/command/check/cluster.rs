@@ -138,6 +138,12 @@ impl Cluster {
             )
         };
         let mut cluster = Self(EVERYWHERE.iter().map(node).collect());
+        cluster
+            .0
+            .push(object("v1", "Namespace", "default", &json!({})));
+        cluster
+            .0
+            .push(object("v1", "Service", "default/kubernetes", &json!({})));
         let controller = app("edge/door", EVERYWHERE)
             .exposed(CONTROLLER_ADDRESS)
             .container(&json!({ "args": ["--controller-class=door.example/controller"] }));
@@ -250,14 +256,19 @@ impl Cluster {
         ));
     }
 
+    /// Returns the objects, followed by the API's answer that there are no further Ingresses.
+    pub(super) fn dump(&self) -> String {
+        format!("{}{}", list(&self.0), json!({ "kind": "IngressList" }))
+    }
+
     pub(super) fn check(&self) -> Checked {
-        check_text(list(&self.0).to_string())
+        check_text(self.dump())
     }
 
     /// Returns the default report for a terminal.
     pub(super) fn text(&self) -> String {
         let file = tempfile::NamedTempFile::new().unwrap();
-        fs::write(file.path(), list(&self.0).to_string()).unwrap();
+        fs::write(file.path(), self.dump()).unwrap();
         let run = command(["check", "--load", file.path().to_str().unwrap()]);
         let report = String::from_utf8(run.run().unwrap().stdout).unwrap();
         Vec::from_iter(report.split_whitespace()).join(" ")

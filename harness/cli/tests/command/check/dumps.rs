@@ -19,7 +19,7 @@ fn shop() -> Cluster {
 }
 
 /// Returns the objects of each kind.
-fn kinds(cluster: &Cluster) -> Vec<Vec<Value>> {
+pub(super) fn kinds(cluster: &Cluster) -> Vec<Vec<Value>> {
     let mut objects = cluster.0.clone();
     objects.sort_by_key(|it| it["kind"].to_string());
     objects
@@ -34,7 +34,7 @@ fn yaml(items: &[Value]) -> String {
     format!("apiVersion: v1\nitems:\n{items}kind: List\n")
 }
 
-fn write(path: &Path, contents: impl AsRef<[u8]>) {
+pub(super) fn write(path: &Path, contents: impl AsRef<[u8]>) {
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     fs::write(path, contents).unwrap();
 }
@@ -150,8 +150,40 @@ fn file_of_a_directory_is_read_by_its_content_or_is_a_gap() {
             r#"{"kind": "Status", "status": "Failure", "code": 403}"#,
         ),
         ("ingress-errors.json", r#"["forbidden"]"#),
+        ("ingresses.json", r#"{"message": "Unauthorized"}"#),
+        ("ingresses.txt", "NAMESPACE   NAME\nshop        till\n"),
+        ("routes.json", "<html><h1>502 Bad Gateway</h1></html>"),
+        ("routes.json", r#"{"apiVer"#),
+        (
+            "routes.yaml",
+            "The connection to the server was refused: try again",
+        ),
     ] {
-        assert_eq!(check(name, contents).gaps(), [format!("dump:file:{name}")]);
+        let gaps = [&format!("dump:file:{name}"), "dump:routes"];
+        assert_eq!(check(name, contents).gaps(), gaps);
+    }
+    assert_eq!(check("pods.txt", "NAME   READY\n").gaps(), ["dump:routes"]);
+}
+
+#[test]
+fn missing_kind_is_a_gap_if_the_cluster_has_a_use_for_it() {
+    let gaps = |cluster: Cluster| check_text(list(&cluster.0).to_string()).gaps().join(" ");
+    let closed = Cluster::of([])
+        .without("Pod", "door")
+        .without("Deployment", "door");
+    let closed = closed
+        .without("Service", "door")
+        .without("Endpoints", "door");
+    assert_eq!(gaps(closed), "");
+    assert_eq!(gaps(Cluster::of([])), "dump:routes");
+    for (app, gap) in [
+        (
+            app("shop/till", EVERYWHERE).config_map("till"),
+            "dump:configmaps",
+        ),
+        (app("shop/policy-webhook", EVERYWHERE), "dump:webhooks"),
+    ] {
+        assert_eq!(gaps(Cluster::of([app]).site("shop/till")), gap);
     }
 }
 
@@ -283,6 +315,10 @@ fn partial_dump_is_a_gap() {
         ),
         (
             only(shop(), &["kube-system", "edge"]).without("Namespace", ""),
+            "dump:namespaces",
+        ),
+        (
+            only(shop(), &["kube-system", "edge", "shop"]).without("Namespace", "default"),
             "dump:namespaces",
         ),
         (shop().without("Node", "n1"), "dump:node/n1"),
