@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::error::Error;
 use std::process::ExitCode;
 
+use quorate_builder::recipe::Recipe;
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Verdict;
-use quorate_model::{DEFAULT_KUBERNETES, Release, output};
-use quorate_providers::artifact::{ArtifactError, DefaultKubernetes};
+use quorate_model::output;
 use quorate_providers::machine::host::Host;
 use quorate_providers::machine::{network, providers};
 use quorate_render::Preview;
+use quorate_runner::cluster::software;
 use quorate_runner::outline::Outline;
 use quorate_runner::support::{power_states, unsupported};
 use quorate_sites::planned_sites;
@@ -63,8 +64,9 @@ pub(crate) async fn run(Args { render, run: args }: Args) -> Exit {
         let mut outline =
             outline(&mut scenario, provider.as_deref(), render || !disposable).await?;
         outline.power = power.clone().unwrap_or_default();
-        if disposable {
-            versions.insert(outline.kubernetes_version());
+        if let Some(Recipe { kubernetes, .. }) = Recipe::of(&spec.scenario.cluster) {
+            let request = software::request(&spec.scenario, kubernetes, &spec.options.sources);
+            versions.insert(request.planned_kubernetes()?);
         }
         crate::write_text(&format!("{outline}\n"))?;
     }
@@ -73,33 +75,12 @@ pub(crate) async fn run(Args { render, run: args }: Args) -> Exit {
     }
     // The provider and version do not apply to existing clusters.
     if !versions.is_empty() {
-        crate::write_text(&format_pins(provider.as_deref(), &versions)?)?;
+        let unpinned = "not pinned (set --provider or QUORATE_PROVIDER)";
+        let provider = provider.as_deref().unwrap_or(unpinned);
+        let versions = Vec::from_iter(versions).join(", ");
+        crate::write_text(&format!("Provider: {provider}\nKubernetes: {versions}\n"))?;
     }
     Ok(ExitCode::SUCCESS)
-}
-
-/// Formats the provider and Kubernetes versions of the runs. `None` means that the value is
-/// selected at run time, and can therefore change between runs.
-fn format_pins(
-    provider: Option<&str>,
-    versions: &BTreeSet<Option<String>>,
-) -> Result<String, ArtifactError> {
-    let provider = provider.unwrap_or("not pinned (set --provider or QUORATE_PROVIDER)");
-    let default = match DefaultKubernetes::recorded()? {
-        Some(version) => format!("{version}, which an earlier run chose"),
-        None => format!(
-            "{DEFAULT_KUBERNETES}, or {} if that cannot be downloaded",
-            Release::newest_on_conda_forge()
-        ),
-    };
-    let versions: Vec<&str> = versions
-        .iter()
-        .map(|version| version.as_deref().unwrap_or(&default))
-        .collect();
-    Ok(format!(
-        "Provider: {provider}\nKubernetes: {}\n",
-        versions.join(", ")
-    ))
 }
 
 /// Returns the outline of one scenario. Fails if the selected provider or the existing cluster does

@@ -70,7 +70,7 @@ pub(crate) struct Args {
     /// Run each scenario N times
     ///
     /// Without this option, a scenario runs once. With --baseline, a scenario that looks worse runs
-    /// again until the comparison is decided, up to six runs in all.
+    /// again until the comparison is decided, up to nine runs in all.
     #[arg(short = 'n', long, value_name = "N", value_parser = count, help_heading = BATCH)]
     count: Option<usize>,
     /// Run up to N scenarios in parallel, each on its own cluster
@@ -86,6 +86,8 @@ pub(crate) struct Args {
     #[arg(long, value_name = "DIRECTORY", conflicts_with = "baseline", help_heading = BATCH)]
     save_baseline: Option<PathBuf>,
     /// Compare the runs with a baseline: a directory from --save-baseline, or one of its files
+    ///
+    /// The runs use the baseline's Kubernetes version, unless an option or the topology names one.
     #[arg(long, value_name = "PATH", help_heading = BATCH)]
     baseline: Option<PathBuf>,
     /// Name or path of a topology to use instead of the scenario's

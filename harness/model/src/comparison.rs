@@ -9,10 +9,10 @@ use crate::gap::{Accepted, Gap};
 use crate::impact::Impact;
 use crate::named::named;
 
-/// The most runs that Quorate starts to decide a comparison. Six confirm a regression even if one of
-/// five baseline runs was just as slow.
-pub const MAX_RUNS: usize = 6;
-/// The fewest baseline runs against which [`MAX_RUNS`] can confirm a regression.
+/// The most runs that Quorate starts to decide a comparison. With fewer, chance alone would keep the
+/// median of some metric beyond its tolerance in more than 2% of healthy nights.
+pub const MAX_RUNS: usize = 9;
+/// The fewest runs in a baseline. Their median is then immune to one unusual run.
 pub const MIN_BASELINE_RUNS: usize = 3;
 /// The fewest runs that can confirm a change if both sides have equally many.
 pub const RUNS_ON_EACH_SIDE: usize = 5;
@@ -20,7 +20,8 @@ pub const RUNS_ON_EACH_SIDE: usize = 5;
 /// The setting that only runs with `--skip-eviction` have.
 pub const EVICTION_SETTING: &str = "wait-for-eviction";
 
-const SAVE: &str = "save a new baseline with `--save-baseline`";
+/// The fix for a baseline that does not fit the new runs.
+pub const SAVE: &str = "save a new baseline with `--save-baseline`";
 
 /// A comparison of new runs of a scenario with baseline runs.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -59,6 +60,9 @@ pub struct Comparison {
     /// The IDs of the new runs that did not pass. A comparison with a baseline file leaves them out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded: Vec<String>,
+    /// The ways in which the baseline is unfit to judge the new runs, such as another provider.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unfit: Vec<Gap>,
     /// The user's reason for each accepted gap of the comparison, by its ID.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub accepted: BTreeMap<String, String>,
@@ -130,7 +134,7 @@ pub struct MetricResult {
     pub before: Option<Spread>,
     /// The distribution in the new runs.
     pub after: Option<Spread>,
-    /// The change in the metric (Hodges-Lehmann estimate).
+    /// The change in the median.
     pub change: Option<f64>,
     /// The largest deterioration that is tolerated.
     pub allowed: f64,
@@ -151,6 +155,14 @@ impl MetricResult {
     fn without_step(&self) -> Option<&str> {
         Some(self.metric.strip_prefix("step-")?.split_once('.')?.1)
     }
+}
+
+/// Whether a metric is about the platform, not about its users.
+pub fn is_platform(id: &str) -> bool {
+    let (owner, _) = id.rsplit_once('.').unwrap_or((id, ""));
+    let owner = owner.split(['@', '+']).next().unwrap_or_default();
+    let is_own = ["api", "local-api", "etcd", "watch", "writes"].contains(&owner);
+    is_own || id.starts_with("step-") || !id.contains('.')
 }
 
 /// Summary statistics for a set of values.
@@ -213,7 +225,7 @@ pub enum Conclusion {
     Unclear,
     /// Better by more than the tolerance, but not statistically significant.
     Promising,
-    /// Worse beyond the tolerance on the whole, but not consistently worse than the baseline's runs.
+    /// Worse beyond the tolerance, but the metric is noisy, and the baseline has such runs too.
     Noise,
     /// No significant difference.
     Same,
@@ -227,7 +239,7 @@ impl Comparison {
     pub fn gaps(&self) -> Vec<Gap> {
         let scenario = &self.scenario;
         let what = format!("the comparison of {scenario}");
-        let mut gaps = Vec::new();
+        let mut gaps = self.unfit.clone();
         if let Some(reason) = self.mismatch() {
             gaps.push(Gap::new(
                 format!("baseline:{scenario}"),
@@ -386,13 +398,14 @@ impl Comparison {
         is_open && !self.looks_normal && !self.regressed()
     }
 
-    /// Returns true if the scenario should run again. After a run that did not pass, no further run
-    /// can make the result green.
+    /// Returns true if the scenario should run again. After a run that did not pass, or with an unfit
+    /// baseline, no further run can make the result green.
     pub fn needs_more_runs(&self) -> bool {
         let is_open = |gap: &Gap| !self.accepted.contains_key(&gap.id);
         let lacks_metric = self.metric_gaps().iter().any(is_open) && !self.regressed();
         (self.is_undecided() || lacks_metric)
             && self.excluded.is_empty()
+            && !self.unfit.iter().any(is_open)
             && self.after.runs.len() < MAX_RUNS
     }
 

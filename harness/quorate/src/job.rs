@@ -197,9 +197,9 @@ impl Job {
         cancel: &CancellationToken,
     ) -> Result {
         let baselines = Baselines::read(
-            std::slice::from_ref(&self.scenario),
+            std::slice::from_mut(&mut self.scenario),
             self.baseline.as_deref(),
-            1,
+            &self.environment.options.sources,
         )
         .map_err(Error::run_error)?;
         let mut comparisons = Vec::new();

@@ -40,13 +40,6 @@ impl<'a> Outline<'a> {
         }
     }
 
-    /// Returns the requested Kubernetes version, or `None` if the run uses the default version or
-    /// an existing cluster.
-    pub fn kubernetes_version(&self) -> Option<String> {
-        let kubernetes = &Recipe::of(&self.scenario.cluster)?.kubernetes;
-        kubernetes.version.as_ref().map(ToString::to_string)
-    }
-
     fn write_machines(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let cluster = &self.scenario.cluster;
         write!(f, "machines ({}", cluster.name)?;
@@ -60,7 +53,7 @@ impl<'a> Outline<'a> {
                 Some(from) => write!(f, "upgraded from {from} to ")?,
                 None => write!(f, "upgraded from the previous release to ")?,
             }
-            let version = self.kubernetes_version();
+            let version = kubernetes.version.as_ref().map(ToString::to_string);
             let version = version.as_deref().unwrap_or("(default version)");
             let plugin = &kubernetes.network_plugin;
             write!(f, "Kubernetes {version}, network plugin {plugin}")?;

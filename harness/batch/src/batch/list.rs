@@ -48,12 +48,16 @@ pub struct List {
 
 impl Batch {
     /// Plans a list of runs. Fails if a baseline is missing or invalid.
-    pub fn list(list: List) -> Result<Self, Box<dyn Error>> {
+    pub fn list(mut list: List) -> Result<Self, Box<dyn Error>> {
         let saves_baseline = list.save_baseline.is_some();
         let count = list
             .count
             .unwrap_or(if saves_baseline { BASELINE_RUNS } else { 1 });
-        let baselines = Baselines::read(&list.scenarios, list.baseline.as_deref(), count)?;
+        let has_baseline = saves_baseline || list.baseline.is_some();
+        // All parts must have the same fingerprint, although their baselines may differ.
+        let fingerprint = fingerprint(&list.scenarios, (count, has_baseline));
+        let path = list.baseline.as_deref();
+        let baselines = Baselines::read(&mut list.scenarios, path, &list.options.sources)?;
         if saves_baseline && count < MIN_BASELINE_RUNS {
             let fix = format!("use `-n {BASELINE_RUNS}`, or remove `-n`");
             return Err(
@@ -65,7 +69,7 @@ impl Batch {
             repetition: None,
             reuses_clusters: list.scenarios.len() > 1 && list.options.uses_persistent,
             is_repeated: count > 1,
-            has_baseline: saves_baseline || list.baseline.is_some(),
+            has_baseline,
         };
         for scenario in list.scenarios {
             let options = list.options.clone();
@@ -75,8 +79,6 @@ impl Batch {
                 remaining: count,
             });
         }
-        // Compute the fingerprint before partitioning, so that it is equal for all parts.
-        let fingerprint = fingerprint(queue.specs(), (count, queue.has_baseline));
         queue.keep_part(list.partition);
         let name = |entry: &Entry| vec![entry.spec.scenario.name.clone(); entry.remaining];
         let plan = Plan {

@@ -3,23 +3,22 @@
 use std::fmt::Debug;
 use std::process::Command;
 
+use quorate_engine::scenario::Scenario;
 use quorate_model::DEFAULT_NETWORK;
 use sha2::{Digest, Sha256};
-
-use super::RunSpec;
 
 /// Returns a hash of the scenarios with their clusters, workloads and waivers, of Quorate's version,
 /// and of the `settings` that decide how the runs are split.
 ///
 /// Hosts may differ in their provider, their network and the location of their checkout.
 pub(super) fn fingerprint<'a>(
-    specs: impl IntoIterator<Item = &'a RunSpec>,
+    scenarios: impl IntoIterator<Item = &'a Scenario>,
     settings: impl Debug,
 ) -> String {
     let directory = std::env::current_dir().unwrap_or_default();
     let directory = directory.display().to_string();
     let mut hash = Sha256::new_with_prefix(format!("{} {settings:?}", env!("CARGO_PKG_VERSION")));
-    for RunSpec { scenario, .. } in specs {
+    for scenario in scenarios {
         let mut cluster = scenario.cluster.clone();
         cluster.move_to(DEFAULT_NETWORK);
         let with_paths = format!("{cluster:?} {:?}", scenario.workload);

@@ -59,7 +59,7 @@ impl Batch {
         let plan = Plan {
             kind: BatchKind::Explore(strategy.exploration.clone()),
             partition,
-            fingerprint: fingerprint(strategy.specs(), ()),
+            fingerprint: fingerprint(strategy.specs().iter().map(|spec| &spec.scenario), ()),
             commit: current_commit(),
             skipped,
             gaps,

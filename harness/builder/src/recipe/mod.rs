@@ -46,7 +46,7 @@ impl Recipe {
     }
 
     /// Changes the recipe of a cluster. Does nothing for an existing cluster.
-    pub(crate) fn edit(cluster: &mut Cluster, change: impl FnOnce(&mut Self)) {
+    pub fn edit(cluster: &mut Cluster, change: impl FnOnce(&mut Self)) {
         if let Some(mut recipe) = Self::of(cluster).cloned() {
             change(&mut recipe);
             cluster.origin = Origin::Built(Arc::new(recipe));

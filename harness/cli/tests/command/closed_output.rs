@@ -22,7 +22,7 @@ const COMMANDS: [(&str, i32); 24] = [
     ),
     (
         "compare --save new.yaml 20270105-135558-be65,20270105-135609-4a9e",
-        0,
+        2,
     ),
     ("doctor missing.yaml", 2),
     ("down", 0),

@@ -235,10 +235,14 @@ fn saving_loses_nothing_unasked() {
     assert_eq!(read(), edited);
 
     let one_run = [runs[0].as_str(); 5].join(",");
-    state.output(&["compare", "--save", "b.yaml", &one_run], 2);
+    let fewer = runs[..3].join(",");
+    state.output(&["compare", "--save", "--force", "b.yaml", &one_run], 2);
+    state.output(&["compare", "--save", "b.yaml", &fewer], 2);
     assert_eq!(read(), edited);
-    state.output(&["compare", "--save", "--force", "b.yaml", &one_run], 0);
-    assert!(read().contains("samples: [60.0]") && read().contains("40.0 # agreed with Ana"));
+    state.output(&["compare", "--save", "--force", "b.yaml", &fewer], 0);
+    assert!(
+        read().contains("samples: [60.0, 61.0, 62.5]") && read().contains("40.0 # agreed with Ana")
+    );
 }
 
 #[test]
@@ -303,7 +307,11 @@ fn run_rejects_an_invalid_retention_limit_before_the_first_run() {
 fn run_with_baseline_repeats_a_run_that_did_not_pass_only_on_request() {
     for (earlier, options, expected) in [(5, &[][..], 1), (5, &["-n", "4"], 4), (2, &[], 0)] {
         let state = State::new();
-        state.baseline(&state.runs("01", "kill-master2", &BEFORE[..earlier]));
+        let file = state.baseline(&state.runs("01", "kill-master2", &BEFORE));
+        if earlier < BEFORE.len() {
+            let small = "{ quorate-baseline: 2, scenario: kill-master2, environment: {}, runs: [a, b], metrics: {} }";
+            std::fs::write(file, small).unwrap();
+        }
         let run = "run kill-master2 --provider docker --baseline b.yaml".split(' ');
         let command = common::command_with_path("/nowhere", run.chain(options.iter().copied()))
             .env("QUORATE_STATE", state.0.path())
@@ -315,10 +323,38 @@ fn run_with_baseline_repeats_a_run_that_did_not_pass_only_on_request() {
         assert_eq!(new.count(), expected, "{printed}");
         if expected == 0 {
             insta::assert_snapshot!(printed, @"
-            error: the baseline has too few runs to detect a regression (found 2)
-              fix: record a larger baseline with `quorate run SCENARIO --save-baseline DIRECTORY`
+            error: a baseline needs 3 runs that passed, but this one has 2
+              fix: record a baseline with `quorate run SCENARIO --save-baseline DIRECTORY`
             ");
         }
+    }
+}
+
+#[test]
+fn baseline_selects_its_kubernetes_version_unless_the_user_names_one() {
+    let state = State::new();
+    let file = state.baseline(&state.runs("01", "single", &BEFORE));
+    let text = std::fs::read_to_string(&file).unwrap();
+    let text = text.replace("environment:\n", "environment:\n  kubernetes: 1.32.4\n");
+    std::fs::write(file, text).unwrap();
+    for (options, expected) in [
+        (&[][..], "1.32.4"),
+        (&["--source", "kubernetes=conda-forge"], "1.32.4"),
+        (&["--kubernetes-version", "1.33"], "1.33"),
+        (&["--set", "kubernetes.version=1.33"], "1.33"),
+        (
+            &["--source", "kubernetes=directory:bin"],
+            "the version in bin",
+        ),
+    ] {
+        let text = state.output(
+            &[&["plan", "single", "--baseline", "b.yaml"], options].concat(),
+            0,
+        );
+        assert!(
+            text.contains(&format!("\nKubernetes: {expected}\n")),
+            "{text}"
+        );
     }
 }
 

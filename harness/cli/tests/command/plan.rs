@@ -126,6 +126,21 @@ fn plan_names_the_version_that_an_earlier_run_chose() {
 }
 
 #[test]
+fn plan_names_the_version_that_a_source_decides() {
+    for (source, expected) in [
+        ("kubernetes=conda-forge", "1.34, "),
+        ("kubernetes=directory:bin", "the version in bin"),
+    ] {
+        let command = common::command(["plan", "single", "--source", source]);
+        let printed = String::from_utf8(command.run().unwrap().stdout).unwrap();
+        assert!(
+            printed.contains(&format!("\nKubernetes: {expected}")),
+            "{printed}"
+        );
+    }
+}
+
+#[test]
 fn plan_says_how_long_a_baseline_takes_and_rejects_too_few_runs() {
     let plan = |line: &str| common::command(line.split(' ')).run().unwrap();
     let output = plan("plan kill-master2 single --save-baseline baselines");

@@ -86,7 +86,9 @@ fn old_runs_and_batches_open_whole() {
 fn old_baselines_match_their_runs() {
     for release in RELEASES {
         let state = State::of(release);
-        let table = state.output(&["compare", "baseline.yaml", "last"], 0);
+        let table = state.output(&["compare", "baseline.yaml", "last"], 2);
+        assert_eq!(table.matches("not covered").count(), 1, "{table}");
+        assert!(table.contains("a baseline needs 3 runs"), "{table}");
         let baseline = fs::read_to_string(state.path("baseline.yaml")).unwrap();
         let own_timings = if baseline.contains("bring-up:") { 3 } else { 0 };
         assert_eq!(
@@ -100,18 +102,17 @@ fn old_baselines_match_their_runs() {
 #[test]
 fn error_rate_is_measured_as_the_baseline_defines_it() {
     let state = State::of("00b4f3a5");
-    let error_rates = |file: &str| {
-        let table = state.output(&["compare", file, "last"], 0);
+    let error_rates = |before: &str, exit_code| {
+        let table = state.output(&["compare", before, "last"], exit_code);
         let row = table
             .lines()
             .find(|line| line.contains("api.failed-requests"));
         let cells = Vec::from_iter(row.unwrap().split_whitespace());
         [cells[1], cells[3]].map(|cell| cell.parse::<f64>().unwrap())
     };
-    let [old, now] = error_rates("baseline.yaml");
+    let [old, now] = error_rates("baseline.yaml", 2);
     assert!((old - now).abs() < 0.01);
-    state.output(&["compare", "--save", "baseline.yaml", "last"], 0);
-    let [new, now] = error_rates("baseline.yaml");
+    let [new, now] = error_rates("last", 0);
     assert!((new - now).abs() < 0.01 && new > 1.25 * old, "{old} {new}");
 }
 

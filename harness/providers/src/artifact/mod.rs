@@ -29,7 +29,7 @@ use std::path::PathBuf;
 
 use quorate_model::event::{Artifact, EventKind};
 use quorate_model::record::Recorder;
-use quorate_model::{CalicoRelease, ImageName, KubernetesVersion, Release};
+use quorate_model::{CalicoRelease, DEFAULT_KUBERNETES, ImageName, KubernetesVersion, Release};
 use semver::Version;
 pub use sources::Sources;
 use tokio_util::sync::CancellationToken;
@@ -86,6 +86,30 @@ impl SoftwareRequest {
             return Ok(None);
         }
         DefaultKubernetes::get(cancel).await.map(Some)
+    }
+
+    /// Describes the Kubernetes version that a run would use, without any download.
+    pub fn planned_kubernetes(&self) -> Result<String> {
+        let on_conda_forge = Release::newest_on_conda_forge();
+        Ok(match (&self.version, self.sources.kubernetes.first()) {
+            (Some(version), _) => version.to_string(),
+            (None, source @ (None | Some(SoftwareSource::Mirror(_)))) => {
+                match (DefaultKubernetes::recorded()?, source) {
+                    (Some(version), _) => format!("{version}, which an earlier run chose"),
+                    (None, Some(_)) => Release::newest().to_string(),
+                    (None, None) => format!(
+                        "{DEFAULT_KUBERNETES}, or {on_conda_forge} if that cannot be downloaded"
+                    ),
+                }
+            }
+            (None, Some(SoftwareSource::CondaForge)) => {
+                format!("{on_conda_forge}, the newest on conda-forge")
+            }
+            (None, Some(SoftwareSource::Directory(path))) => {
+                format!("the version in {}", path.display())
+            }
+            (None, Some(source)) => format!("the newest from the source `{source}`"),
+        })
     }
 
     /// Returns the requested version of component `name` if a different one was substituted.

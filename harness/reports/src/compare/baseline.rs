@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use indexmap::IndexMap;
-use quorate_model::comparison::Difference;
+use quorate_model::comparison::{Difference, MIN_BASELINE_RUNS, is_platform};
 use quorate_model::event::Verdict;
 use quorate_model::problem::Problem;
-use quorate_model::{source, stored};
+use quorate_model::{KubernetesVersion, source, stored};
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -24,7 +24,7 @@ use crate::report::rounds::Round;
 /// The file format version. Increase it if older readers would misinterpret the file, or if a
 /// metric's definition changes. Samples cannot be converted, so new runs are measured in the way
 /// that the baseline's format defines.
-pub const FORMAT: u32 = 2;
+pub const FORMAT: u32 = 3;
 
 const RECORD: &str = "record a baseline with `quorate run SCENARIO --save-baseline DIRECTORY`";
 
@@ -144,7 +144,32 @@ impl Baseline {
                 merged.add(&run);
             }
         }
+        merged.mark_noisy(|_| true);
         Ok(merged)
+    }
+
+    /// Decides which of the metrics that `may_be` selects are noisy.
+    pub(super) fn mark_noisy(&mut self, may_be: fn(&str) -> bool) {
+        for (id, entry) in &mut self.metrics {
+            entry.noisy = may_be(id) && entry.is_noisy(id);
+        }
+    }
+
+    /// Returns the Kubernetes version of the runs, and the one that they upgraded to, if any.
+    pub fn kubernetes(&self) -> [Option<KubernetesVersion>; 2] {
+        ["kubernetes", "kubernetes-upgrade"].map(|name| self.environment.get(name)?.parse().ok())
+    }
+
+    /// Fails if the runs are too few to judge others.
+    pub fn require_enough_runs(&self) -> Result<(), Problem> {
+        let runs = self.runs.len();
+        if runs >= MIN_BASELINE_RUNS {
+            return Ok(());
+        }
+        let problem = format!(
+            "a baseline needs {MIN_BASELINE_RUNS} runs that passed, but this one has {runs}"
+        );
+        Err(Problem::new(problem, RECORD))
     }
 
     /// Appends the runs of `other`. For metrics that both have, this baseline's tolerances are
@@ -208,6 +233,7 @@ impl Baseline {
             self.metrics
                 .insert(id.clone(), BaselineEntry { samples, ..*old });
         }
+        self.mark_noisy(|_| true);
         self
     }
 
@@ -230,16 +256,10 @@ impl Baseline {
     /// already there. Returns a message that describes the file.
     ///
     /// # Errors
-    /// Fails if the file cannot be written, or is not a baseline of the same scenario.
-    pub fn save(self, path: &Path) -> Result<String, String> {
-        let runs = self.runs.len();
-        let noun = if runs == 1 { "run" } else { "runs" };
-        let message = format!(
-            "saved {}: {} metrics from {runs} {noun} of {}",
-            path.display(),
-            self.metrics.len(),
-            self.scenario
-        );
+    /// Fails if the runs are too few, or if the file cannot be written or is not a baseline of the
+    /// same scenario.
+    pub fn save(mut self, path: &Path) -> Result<String, String> {
+        self.require_enough_runs()?;
         let text = if path.exists() {
             let existing = Self::read(path)?;
             if existing.scenario != self.scenario {
@@ -252,8 +272,9 @@ impl Baseline {
                 return Err(Problem::new(problem, "save the baseline to a different file").into());
             }
             let old = read_text(path)?;
-            let new = self.with_tolerances_of(&existing).yaml();
-            new.and_then(|new| comments::carry_over(&old, &new).map_err(|error| error.to_string()))
+            self = self.with_tolerances_of(&existing);
+            self.yaml()
+                .and_then(|new| comments::carry_over(&old, &new).map_err(|error| error.to_string()))
         } else {
             self.text()
         };
@@ -262,6 +283,20 @@ impl Baseline {
         directory
             .and_then(|()| stored::replace(path, text))
             .map_err(|error| file_error(path, &error.to_string()))?;
+        let mut message = format!(
+            "saved {}: {} metrics from {} runs of {}",
+            path.display(),
+            self.metrics.len(),
+            self.runs.len(),
+            self.scenario
+        );
+        let noisy = self.metrics.iter().filter(|(_, entry)| entry.noisy);
+        let noisy = Vec::from_iter(noisy.map(|(id, _)| id.as_str()));
+        if !noisy.is_empty() {
+            message += "\n  These metrics vary by more than their tolerance, so they are unguarded against a \
+                        slowdown that spares some runs:\n    ";
+            message += &noisy.join("\n    ");
+        }
         Ok(message)
     }
 
@@ -287,9 +322,13 @@ impl Baseline {
         if format == 0 {
             return Err(ParseError::Invalid("there is no format 0".to_owned()));
         }
-        let baseline: Self = deserialize(text)?;
+        let mut baseline: Self = deserialize(text)?;
         for (id, entry) in &baseline.metrics {
             check_entry(id, entry, baseline.runs.len()).map_err(ParseError::Invalid)?;
+        }
+        // Nobody was told of these files' noisy metrics, so those of applications stay guarded.
+        if format < 3 {
+            baseline.mark_noisy(is_platform);
         }
         Ok(baseline)
     }
@@ -442,8 +481,8 @@ mod tests {
         let text = baseline().text().unwrap();
         for (from, to, problem) in [
             (
-                "quorate-baseline: 2",
-                "quorate-baseline: 3\nlater: 1",
+                "quorate-baseline: 3",
+                "quorate-baseline: 4\nlater: 1",
                 "fix: upgrade Quorate",
             ),
             (

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use quorate_model::comparison::{
-    Comparison, Conclusion, EVICTION_SETTING, MIN_BASELINE_RUNS, MetricResult, Side, Spread,
+    Comparison, Conclusion, EVICTION_SETTING, MIN_BASELINE_RUNS, MetricResult, SAVE, Side, Spread,
+    is_platform,
 };
+use quorate_model::gap::Gap;
 use quorate_model::problem::Problem;
 
-use super::baseline::{Baseline, BaselineEntry, WorseDirection};
+use super::baseline::{Baseline, BaselineEntry};
 use super::faults;
 use super::metric::{LOST_WRITES_SUFFIX, is_own_timing, is_total};
 use super::permutation::{lowest_p_value, p_values};
@@ -17,7 +19,8 @@ pub(crate) const ALPHA: f64 = 0.02;
 /// The upper bound of the search in [`runs_needed`].
 const SEARCH_LIMIT: usize = 1000;
 /// This many extreme runs look worse, however many normal runs there are. Two would be too few,
-/// because a healthy cluster can have slow runs that its baseline happens to lack.
+/// because a healthy cluster can have slow runs that its baseline happens to lack. The platform's
+/// many metrics need one more.
 const EXTREME_RUNS: usize = 3;
 
 /// Compares the new runs `after` with the baseline `before`, which was read from `file`. Fails if
@@ -75,6 +78,11 @@ pub fn compare(
         lost_writes,
         has_different_faults,
         first_fix: None,
+        unfit: if is_gate {
+            unfit(before, after)
+        } else {
+            Vec::new()
+        },
         excluded: Vec::new(),
         accepted: BTreeMap::new(),
     })
@@ -139,16 +147,29 @@ pub fn check_scenarios(before: &str, after: &str) -> Result<(), String> {
     Err(Problem::new(problem, fix).into())
 }
 
-/// Fails if `baseline` is too small for a decision, even with the `requested` number of new runs.
-pub fn require_comparable(baseline: &Baseline, requested: usize) -> Result<(), Problem> {
-    let earlier = baseline.runs.len();
-    if earlier >= MIN_BASELINE_RUNS || runs_needed(earlier).is_some_and(|new| new <= requested) {
-        return Ok(());
+/// Returns the reasons why `before` cannot judge `after`, whatever their metrics.
+fn unfit(before: &Baseline, after: &Baseline) -> Vec<Gap> {
+    let scenario = &before.scenario;
+    let what = format!("the comparison of {scenario}");
+    let mut gaps = Vec::new();
+    if let Err(Problem { message, fix }) = before.require_enough_runs() {
+        gaps.push(Gap::new(
+            format!("baseline:{scenario}"),
+            &what,
+            message,
+            fix,
+        ));
     }
-    Err(Problem::new(
-        format!("the baseline has too few runs to detect a regression (found {earlier})"),
-        "record a larger baseline with `quorate run SCENARIO --save-baseline DIRECTORY`",
-    ))
+    let [old, new] = [before, after].map(|side| {
+        let provider = side.environment.get("provider");
+        provider.map_or("an existing cluster", String::as_str)
+    });
+    if old != new {
+        let reason = format!("the baseline ran on {old}, but the new runs on {new}");
+        let fix = format!("run on {old}, or {SAVE}");
+        gaps.push(Gap::new(format!("provider:{scenario}"), &what, reason, fix));
+    }
+    gaps
 }
 
 /// Whether a metric gives no reason for more runs.
@@ -167,86 +188,51 @@ fn runs_needed(earlier: usize) -> Option<usize> {
 
 /// Evaluates one metric. The first `earlier` samples belong to the baseline.
 fn evaluate_metric(id: &str, entry: &BaselineEntry, earlier: usize, p: f64) -> MetricResult {
-    let (before, after) = entry.samples.0.split_at(earlier);
-    let [before, after] =
-        [before, after].map(|side| side.iter().flatten().copied().collect::<Vec<f64>>());
-    let change = change(&before, &after);
-    let spread = Spread::of(before.clone());
-    let allowed = entry.allow.of(spread.map_or(0.0, |spread| spread.median));
-    let is_suspect = is_suspect(entry.worse, &before, &after, allowed);
+    let (old, new) = entry.samples.0.split_at(earlier);
+    let [old, new] = [old, new].map(|side| Vec::from_iter(side.iter().flatten().copied()));
+    let [before, after] = [&old, &new].map(|side| Spread::of(side.clone()));
+    let median = before.map_or(0.0, |spread| spread.median);
+    let allowed = entry.allow.of(median);
+    let change = before.and(after).map(|spread| spread.median - median);
+    let conclusion = change.map_or(Conclusion::Absent, |change| {
+        // How much worse than the baseline's median each run is, worst first.
+        let [old, new] = [old, new].map(|side| {
+            let mut worse = Vec::from_iter(side.iter().map(|it| entry.worse.of(it - median)));
+            worse.sort_by(|one, other| other.total_cmp(one));
+            worse
+        });
+        let worse = entry.worse.of(change);
+        let is_suspect = if entry.noisy {
+            // The best new run must be normal. For the platform, normal includes a second mode.
+            let second = old.get(1).filter(|_| is_platform(id));
+            let normal = second.map_or(allowed, |second| second.max(allowed));
+            worse > old[0] + allowed || new.iter().all(|it| *it > normal)
+        } else {
+            worse > allowed
+        };
+        let extreme = old[0].max(median + 2.0 * allowed);
+        let has_extremes = new
+            .get(EXTREME_RUNS - usize::from(!is_platform(id)))
+            .is_some_and(|it| *it > extreme);
+        match (is_suspect || has_extremes, p <= ALPHA) {
+            (true, true) if worse > allowed => Conclusion::Regressed,
+            (true, _) => Conclusion::Unclear,
+            _ if worse > allowed => Conclusion::Noise,
+            (_, true) if worse > 0.0 => Conclusion::Tolerated,
+            (_, true) if worse < 0.0 => Conclusion::Improved,
+            _ if -worse > allowed => Conclusion::Promising,
+            _ => Conclusion::Same,
+        }
+    });
     MetricResult {
         metric: id.to_owned(),
         unit: entry.unit,
-        before: spread,
-        after: Spread::of(after),
+        before,
+        after,
         change,
         allowed,
         p: change.map(|_| p),
-        conclusion: match change.map(|change| evaluate(entry.worse, change, allowed, p <= ALPHA)) {
-            None => Conclusion::Absent,
-            Some(Conclusion::Regressed) => Conclusion::Regressed,
-            Some(_) if is_suspect => Conclusion::Unclear,
-            Some(conclusion) => conclusion,
-        },
-    }
-}
-
-/// Whether the new values look worse than the baseline, whatever their significance.
-fn is_suspect(worse: WorseDirection, before: &[f64], after: &[f64], allowed: f64) -> bool {
-    let negated = |values: &[f64]| Vec::from_iter(values.iter().map(|value| -value));
-    let is_higher = looks_higher(before, after, allowed);
-    let is_lower = looks_higher(&negated(before), &negated(after), allowed);
-    match worse {
-        WorseDirection::Higher => is_higher,
-        WorseDirection::Lower => is_lower,
-        WorseDirection::Either => is_higher || is_lower,
-    }
-}
-
-/// Whether all new values are above the usual range, two thirds of them are far above it, or
-/// [`EXTREME_RUNS`] are far above it and also above every baseline run.
-///
-/// The usual range covers the tolerance, and every baseline run but the highest. If it included
-/// the highest, one slow run would hide every regression up to that run's value.
-fn looks_higher(before: &[f64], after: &[f64], allowed: f64) -> bool {
-    let Some(Spread { median, max, .. }) = Spread::of(before.to_vec()) else {
-        return false;
-    };
-    let mut sorted = before.to_vec();
-    sorted.sort_by(f64::total_cmp);
-    let limit = sorted[sorted.len().saturating_sub(2)].max(median + allowed);
-    let above = |limit: f64| after.iter().filter(|value| **value > limit).count();
-    let far = limit + limit.abs();
-    let is_consistent = above(limit) == after.len() || 3 * above(far) >= 2 * after.len();
-    !after.is_empty() && (is_consistent || above(far.max(max)) >= EXTREME_RUNS)
-}
-
-/// Estimates how much higher `after` is than `before`, using the median of all pairwise differences
-/// (the Hodges-Lehmann estimator). Returns `None` if either side is empty.
-fn change(before: &[f64], after: &[f64]) -> Option<f64> {
-    Spread::of(differences(before, after)).map(|differences| differences.median)
-}
-
-/// Returns `new - old` for every pair of values.
-fn differences(before: &[f64], after: &[f64]) -> Vec<f64> {
-    let differences_from_before =
-        |after: &f64| before.iter().map(|old| after - old).collect::<Vec<_>>();
-    after.iter().flat_map(differences_from_before).collect()
-}
-
-fn evaluate(worse: WorseDirection, change: f64, allowed: f64, significant: bool) -> Conclusion {
-    let worse = match worse {
-        WorseDirection::Higher => change,
-        WorseDirection::Lower => -change,
-        WorseDirection::Either => change.abs(),
-    };
-    match (significant, worse > allowed) {
-        (true, true) => Conclusion::Regressed,
-        (true, false) if worse > 0.0 => Conclusion::Tolerated,
-        (true, false) if worse < 0.0 => Conclusion::Improved,
-        (false, true) => Conclusion::Noise,
-        (false, false) if -worse > allowed => Conclusion::Promising,
-        (_, false) => Conclusion::Same,
+        conclusion,
     }
 }
 

@@ -2,7 +2,7 @@
 //! tolerance and direction of regression.
 
 use indexmap::IndexMap;
-use quorate_model::comparison::Unit;
+use quorate_model::comparison::{Spread, Unit, is_platform};
 
 use quorate_model::impact::Impact;
 use quorate_model::{event, seconds};
@@ -26,9 +26,31 @@ pub struct BaselineEntry {
     pub worse: WorseDirection,
     /// How much worse the metric may get before it counts as a regression.
     pub allow: Tolerance,
+    /// Whether the baseline's own runs exceed the tolerance, so that the median of healthy runs
+    /// would too. Then a slowdown that spares some runs can go unnoticed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub noisy: bool,
     /// The value in each run, or `null` for a run without this metric.
     #[schemars(with = "Vec<Option<f64>>")]
     pub samples: FlowSeq<Vec<Option<f64>>>,
+}
+
+impl BaselineEntry {
+    /// Whether a healthy cluster often exceeds the tolerance. The platform has many metrics, so one
+    /// slow run in each would add up to many false alarms. For an application, it takes more
+    /// than one in five.
+    pub(super) fn is_noisy(&self, id: &str) -> bool {
+        let values = Vec::from_iter(self.samples.0.iter().flatten().copied());
+        Spread::of(values.clone()).is_some_and(|Spread { median, .. }| {
+            let is_slow = |value: &&f64| self.worse.of(**value - median) > self.allow.of(median);
+            let slow = values.iter().filter(is_slow).count();
+            slow > if is_platform(id) {
+                0
+            } else {
+                values.len().div_ceil(5)
+            }
+        })
+    }
 }
 
 /// The direction in which a metric gets worse.
@@ -41,6 +63,17 @@ pub enum WorseDirection {
     Lower,
     /// Any change is worse.
     Either,
+}
+
+impl WorseDirection {
+    /// Returns how much worse a `change` makes the metric.
+    pub(super) fn of(self, change: f64) -> f64 {
+        match self {
+            Self::Higher => change,
+            Self::Lower => -change,
+            Self::Either => change.abs(),
+        }
+    }
 }
 
 /// How much worse a metric may get. The larger of the two bounds applies.
@@ -83,6 +116,7 @@ impl Rule {
             unit: self.unit,
             worse: self.worse,
             allow: self.allow,
+            noisy: false,
             samples: FlowSeq(vec![Some(value)]),
         }
     }
@@ -130,8 +164,9 @@ const DOWNTIME_OF_FAULT: Rule = Rule::higher_is_worse(Unit::Seconds, 25.0, 10.0)
 const NEVER_MORE: Rule = Rule::higher_is_worse(Unit::Times, 0.0, 0.0);
 const OUTAGE: Rule = Rule::higher_is_worse(Unit::Seconds, 25.0, 1.0);
 const FAILED_REQUESTS: Rule = Rule::higher_is_worse(Unit::Percent, 25.0, 1.0);
-const MEDIAN_LATENCY: Rule = Rule::higher_is_worse(Unit::Milliseconds, 25.0, 10.0);
-const P99_LATENCY: Rule = Rule::higher_is_worse(Unit::Milliseconds, 50.0, 100.0);
+/// The load of the host alone moves the latencies by this much.
+const MEDIAN_LATENCY: Rule = Rule::higher_is_worse(Unit::Milliseconds, 25.0, 25.0);
+const P99_LATENCY: Rule = Rule::higher_is_worse(Unit::Milliseconds, 50.0, 500.0);
 const COUNT: Rule = Rule::higher_is_worse(Unit::Times, 50.0, 2.0);
 const LOST_WRITES: Rule = Rule::higher_is_worse(Unit::Times, 25.0, 0.0);
 /// The tolerance is wide because a hanging write or watch takes several seconds to time out.

@@ -208,6 +208,7 @@ mod tests {
                     unit,
                     worse,
                     allow,
+                    noisy: false,
                     samples: FlowSeq(samples),
                 },
             )

@@ -29,6 +29,7 @@ pub(super) fn of_rows(ids: &[&str], rows: &[Vec<f64>], batch: usize) -> Baseline
                 unit: Unit::Seconds,
                 worse: WorseDirection::Higher,
                 allow,
+                noisy: false,
                 samples,
             },
         )

@@ -1,7 +1,7 @@
 //! Words a comparison once for every format, and renders it as text.
 
 use quorate_model::comparison::{
-    Comparison, Conclusion, MAX_RUNS, MetricResult, RUNS_ON_EACH_SIDE, Spread, Unit,
+    Comparison, Conclusion, MAX_RUNS, MetricResult, RUNS_ON_EACH_SIDE, Spread, Unit, is_platform,
 };
 use quorate_model::gap;
 use serde::Serialize;
@@ -12,18 +12,6 @@ use crate::matrix::{Cell, left_aligned};
 
 pub(crate) const COLUMNS: [&str; 7] = [
     "Metric", "Before", "Now", "Change", "Allowed", "P", "Result",
-];
-/// The prefixes of the metrics that are about the platform, not about its users.
-const PLATFORM: [&str; 9] = [
-    "api",
-    "etcd.",
-    "lease-",
-    "local-api",
-    "step-",
-    "time-to-",
-    "watch",
-    "writes.",
-    "writes+",
 ];
 
 /// The content of every format.
@@ -70,13 +58,10 @@ impl Wording {
 /// Returns what users felt, followed by the platform's metrics. A comparison that only shows what
 /// a change did omits the platform's metrics that stayed the same.
 fn shown(comparison: &Comparison) -> Vec<&MetricResult> {
-    let is_platform = |result: &&MetricResult| {
-        PLATFORM
-            .iter()
-            .any(|prefix| result.metric.starts_with(prefix))
-    };
-    let (mut platform, mut users): (Vec<_>, Vec<_>) =
-        comparison.findings.iter().partition(is_platform);
+    let (mut platform, mut users): (Vec<_>, Vec<_>) = comparison
+        .findings
+        .iter()
+        .partition(|it| is_platform(&it.metric));
     if !comparison.is_gate() && !users.is_empty() {
         platform.retain(|result| result.conclusion != Conclusion::Same);
     }

@@ -491,6 +491,7 @@ pub(crate) fn regressed() -> Vec<Event> {
         lost_writes: std::collections::BTreeMap::new(),
         has_different_faults: false,
         first_fix: None,
+        unfit: Vec::new(),
         excluded: Vec::new(),
         accepted: std::collections::BTreeMap::new(),
         scenario: "kill-master2".to_owned(),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
+use quorate_builder::recipe::Recipe;
 use quorate_engine::scenario::Scenario;
 use quorate_model::comparison::{Comparison, MIN_BASELINE_RUNS};
 use quorate_model::event::{EventKind, Verdict};
@@ -12,6 +13,7 @@ use quorate_model::history::log;
 use quorate_model::problem::Problem;
 use quorate_model::record::EVENT_LOG_FILE;
 use quorate_model::{output, record};
+use quorate_providers::artifact::{SoftwareSource, Sources};
 use quorate_reports::compare::baseline::{Baseline, FORMAT};
 use quorate_reports::compare::evaluate;
 use quorate_reports::report::Summary;
@@ -32,9 +34,13 @@ struct Loaded {
 
 impl Baselines {
     /// Reads the baselines. Call this before the first run, to report a missing or invalid baseline
-    /// early. `path` is a file, or a directory with one `SCENARIO.yaml` per scenario. Each
-    /// scenario runs at least `count` times.
-    pub fn read(scenarios: &[Scenario], path: Option<&Path>, count: usize) -> Result<Self, String> {
+    /// early. `path` is a file, or a directory with one `SCENARIO.yaml` per scenario. A
+    /// scenario that names no Kubernetes version gets that of its baseline.
+    pub fn read(
+        scenarios: &mut [Scenario],
+        path: Option<&Path>,
+        sources: &Sources,
+    ) -> Result<Self, String> {
         let Some(path) = path else {
             return Ok(Self::default());
         };
@@ -62,7 +68,14 @@ impl Baselines {
             let baseline = Baseline::read(&file)?;
             evaluate::check_scenarios(&baseline.scenario, name)?;
             evaluate::require_same_clock(&baseline, scenario.skips_eviction)?;
-            evaluate::require_comparable(&baseline, count)?;
+            baseline.require_enough_runs()?;
+            // A directory of binaries is the user's own choice of version.
+            if !matches!(
+                sources.kubernetes.first(),
+                Some(SoftwareSource::Directory(_))
+            ) {
+                select_kubernetes(scenario, &baseline);
+            }
             let accepted = scenario.accepted.clone();
             baselines.push(Loaded {
                 file,
@@ -146,6 +159,19 @@ impl Baselines {
         }
         Ok(comparisons)
     }
+}
+
+/// Selects the baseline's exact Kubernetes version, unless the user has named one.
+fn select_kubernetes(scenario: &mut Scenario, baseline: &Baseline) {
+    let (version, upgraded_from) = match baseline.kubernetes() {
+        [from, to @ Some(_)] => (to, from),
+        [version, None] => (version, None),
+    };
+    Recipe::edit(&mut scenario.cluster, |Recipe { kubernetes, .. }| {
+        if kubernetes.version.is_none() {
+            (kubernetes.version, kubernetes.upgraded_from) = (version, upgraded_from);
+        }
+    });
 }
 
 /// Appends a comparison to a run's event log, and rewrites the run's reports.

@@ -159,10 +159,10 @@ fn scenario_is_repeated_only_while_it_looks_worse() {
         (1, 0, 1),
         (1, 1, 2),
         (1, 3, 4),
-        (1, 9, 6),
+        (1, 12, 9),
         (3, 0, 3),
         (3, 4, 5),
-        (8, 9, 8),
+        (11, 12, 11),
     ] {
         let mut queue = queue(&MIXED[..1]);
         queue.entries[0].remaining = planned;

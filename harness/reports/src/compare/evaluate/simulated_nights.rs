@@ -6,6 +6,9 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
+use crate::compare::baseline::FORMAT;
+use crate::compare::metric;
+use crate::report::{Summary, testing};
 
 const RECORDED_RUNS: usize = 5;
 /// The metric that was either about 21 s or about 110 s in the baseline of `stop-etcd`.
@@ -106,17 +109,23 @@ fn healthy_nights_are_green_and_short() {
     let mut as_recorded = Nights::new();
     // A drawn baseline can lack a slow run that the new runs then have.
     let mut drawn = Nights::new();
+    let defaults = metric::of(&Summary::of(&testing::passed()), FORMAT);
     for source in recorded() {
-        for _ in 0..400 {
+        for _ in 0..1000 {
             as_recorded.simulate(&source, &source);
-            let before = drawn.draw(&source, RECORDED_RUNS);
+            let mut before = drawn.draw(&source, RECORDED_RUNS);
+            // It is saved as a new baseline would be.
+            for (id, entry) in &mut before.metrics {
+                entry.allow = defaults.get(id).map_or(entry.allow, |it| it.allow);
+            }
+            before.mark_noisy(|_| true);
             drawn.simulate(&before, &source);
         }
     }
     as_recorded.print("healthy, recorded baselines");
     drawn.print("healthy, drawn baselines");
     for nights in [as_recorded, drawn] {
-        assert!(nights.percent(nights.not_green) <= 2.0 && nights.mean_runs() < 1.6);
+        assert!(nights.percent(nights.not_green) <= 2.0 && nights.mean_runs() < 1.7);
     }
 }
 
@@ -163,5 +172,5 @@ fn slowdown_of_a_metric_with_two_modes_is_sometimes_detected() {
         nights.print(&format!("two modes, {factor} times"));
         nights.percent(nights.not_green)
     });
-    assert!(healthy <= 3.0 && slow >= 10.0);
+    assert!(healthy <= 3.0 && slow >= 25.0);
 }

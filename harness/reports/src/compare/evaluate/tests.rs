@@ -4,6 +4,7 @@ use quorate_model::comparison::{MAX_RUNS, RUNS_ON_EACH_SIDE, Unit};
 use quorate_model::gap;
 
 use super::*;
+use crate::compare::baseline::WorseDirection;
 use crate::compare::testing::{Noise, baseline, of_rows};
 
 const IDS: [&str; 10] = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
@@ -158,35 +159,68 @@ fn conclusion_depends_on_direction_and_tolerance() {
         (times(1.1), Conclusion::Tolerated),
         (times(1.5), Conclusion::Regressed),
         (times(0.5), Conclusion::Improved),
-        ([10.0, 10.1, 20.0, 20.2, 20.1], Conclusion::Noise),
+        ([10.0, 10.1, 20.0, 20.2, 20.1], Conclusion::Unclear),
     ] {
         assert_eq!(evaluated(&before, &after).conclusion, expected, "{after:?}");
     }
-    for (worse, change, expected) in [
-        (WorseDirection::Higher, -5.0, Conclusion::Improved),
-        (WorseDirection::Lower, -5.0, Conclusion::Regressed),
-        (WorseDirection::Lower, 5.0, Conclusion::Improved),
-        (WorseDirection::Either, -5.0, Conclusion::Regressed),
-        (WorseDirection::Either, 0.5, Conclusion::Tolerated),
-        (WorseDirection::Higher, 0.0, Conclusion::Same),
+    for (worse, factor, expected) in [
+        (WorseDirection::Lower, 0.5, Conclusion::Regressed),
+        (WorseDirection::Lower, 1.5, Conclusion::Improved),
+        (WorseDirection::Either, 0.5, Conclusion::Regressed),
+        (WorseDirection::Either, 1.1, Conclusion::Tolerated),
     ] {
-        assert_eq!(
-            evaluate(worse, change, 1.0, true),
-            expected,
-            "{worse:?} {change}"
-        );
+        let mut before = baseline(&before, 1);
+        before.metrics[0].worse = worse;
+        let found = compare(&before, None, &baseline(&times(factor), 2)).unwrap();
+        assert_eq!(found.findings[0].conclusion, expected, "{worse:?} {factor}");
     }
 }
 
 #[test]
-fn change_is_robust_to_outliers() {
-    let before = [10.0, 11.0, 12.0, 13.0, 14.0];
-    let after = before.map(|value| value + 3.0);
-    assert!((change(&before, &after).unwrap() - 3.0).abs() < 1e-9);
-    let mut wild = after;
-    wild[4] = 1e6;
-    assert!((change(&before, &wild).unwrap() - 3.0).abs() < 1.0);
-    assert_eq!(change(&[], &after), None);
+fn two_slow_baseline_runs_do_not_hide_that_every_new_run_is_slow() {
+    let side = |values: &[f64], batch| {
+        let rows = Vec::from_iter(values.iter().map(|value| vec![*value]));
+        of_rows(&["shop.downtime"], &rows, batch)
+    };
+    let mut before = side(&[6.8, 4.5, 21.0, 6.0, 21.0], 1);
+    let is_green = |before: &Baseline, after: &[f64]| {
+        let found = compare(before, None, &side(after, 2)).unwrap();
+        !found.regressed() && found.gaps().is_empty()
+    };
+    assert!(!is_green(&before, &[20.5, 20.5, 7.0]));
+
+    before.mark_noisy(|_| true);
+    let directory = tempfile::tempdir().unwrap();
+    let message = before
+        .clone()
+        .save(&directory.path().join("b.yaml"))
+        .unwrap();
+    assert!(message.contains("unguarded") && message.ends_with("shop.downtime"));
+    assert!(is_green(&before, &[20.5, 20.5, 7.0]));
+    assert!(!is_green(&before, &[60.0, 60.0, 7.0]));
+    assert!((1..=MAX_RUNS).all(|runs| !is_green(&before, &vec![20.5; runs])));
+}
+
+#[test]
+fn baseline_from_another_provider_or_from_too_few_runs_is_a_gap() {
+    let on = |provider: &str, runs| {
+        let mut side = baseline(&vec![10.0; runs], runs);
+        side.environment
+            .insert("provider".to_owned(), provider.to_owned());
+        side
+    };
+    let file = || Some("b.yaml".to_owned());
+    for (before, file, expected) in [
+        (on("docker", 5), file(), &[][..]),
+        (on("virtualbox", 5), file(), &["provider:kill"]),
+        (on("virtualbox", 5), None, &["provider:kill"]),
+        (on("docker", 2), file(), &["baseline:kill"]),
+        (on("virtualbox", 2), None, &[]),
+    ] {
+        let found = compare(&before, file, &on("docker", 1)).unwrap();
+        assert_eq!(gap_ids(&found), expected);
+        assert!(!found.needs_more_runs());
+    }
 }
 
 #[test]
@@ -283,33 +317,38 @@ fn one_slow_baseline_run_does_not_hide_a_regression() {
     let before = baseline(&[6.8, 4.5, 8.0, 5.0, 21.0], 1);
     let gate = |after: &[f64]| compare(&before, None, &baseline(after, 2)).unwrap();
     let slow = [20.5, 20.4, 20.6, 20.5, 20.3, 20.7];
-    for runs in 1..MAX_RUNS {
+    for runs in 1..slow.len() {
         let comparison = gate(&slow[..runs]);
         assert!(comparison.needs_more_runs(), "{runs}");
         assert_eq!(comparison.gaps().len(), 1, "{runs}");
     }
     assert!(gate(&slow).regressed());
 
-    for healthy in [&[7.0][..], &[20.5, 7.0], &[9.0, 9.5, 6.0]] {
+    for healthy in [&[7.0][..], &[20.5, 7.0, 6.0], &[9.0, 8.0, 6.0]] {
         assert_eq!(gate(healthy).gaps(), [], "{healthy:?}");
     }
-    let at_limit = gate(&[20.5, 20.4, 7.0, 20.5, 6.0, 20.7]);
+    let at_limit = gate(&[20.5, 20.4, 7.0, 20.5, 6.0, 20.7, 7.0, 20.6, 6.5]);
     assert!(!at_limit.needs_more_runs());
     assert_eq!(at_limit.gaps()[0].id, "undecided:kill/time-to-healthy");
 }
 
 #[test]
-fn normal_runs_do_not_outweigh_three_extreme_ones() {
-    for (slowest, is_green) in [(10.3, false), (30.0, false), (41.0, true)] {
-        let before = baseline(&[10.0, 10.1, 9.9, 10.2, slowest], 1);
-        for normal in 2..8 {
-            let after = [vec![40.0; 3], vec![10.0; normal]].concat();
-            let found = compare(&before, None, &baseline(&after, 2)).unwrap();
-            assert_eq!(
-                !found.regressed() && found.gaps().is_empty(),
-                is_green,
-                "{slowest} {after:?}"
-            );
+fn normal_runs_do_not_outweigh_extreme_ones() {
+    for (id, extremes) in [("shop.longest-outage", 3), ("time-to-healthy", 4)] {
+        let side = |values: &[f64], batch| {
+            of_rows(
+                &[id],
+                &Vec::from_iter(values.iter().map(|it| vec![*it])),
+                batch,
+            )
+        };
+        for (slowest, is_green) in [(10.3, false), (30.0, false), (41.0, true)] {
+            let before = side(&[10.0, 10.1, 9.9, 10.2, slowest], 1);
+            for normal in 5..8 {
+                let after = [vec![40.0; extremes], vec![10.0; normal]].concat();
+                let found = compare(&before, None, &side(&after, 2)).unwrap();
+                assert_eq!(found.looks_normal, is_green, "{slowest} {after:?}");
+            }
         }
     }
 }
@@ -342,7 +381,6 @@ fn client_on_only_one_side_is_a_gap() {
 #[test]
 fn limits_follow_from_the_significance_level() {
     assert!(runs_needed(MIN_BASELINE_RUNS).unwrap() <= MAX_RUNS);
-    assert!(runs_needed(MIN_BASELINE_RUNS - 1).unwrap() > MAX_RUNS);
     let is_enough = |runs: &usize| lowest_p_value(*runs, *runs) <= ALPHA;
     assert_eq!((1..10).find(is_enough), Some(RUNS_ON_EACH_SIDE));
 }
