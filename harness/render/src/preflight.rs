@@ -14,8 +14,8 @@ pub(super) fn host_risk<'a>(parts: impl IntoIterator<Item = &'a RenderedPart>) -
             let Placed { value, place } = manifest.privileged.first()?;
             Some(format!(
                 "{}: the container `{value}` is privileged, and these machines share the host's \
-                 kernel. Quorate does not undo its changes, such as sysctls or BPF programs. Virtual \
-                 machines are safer",
+                 kernel. Its sysctls apply only if they are specific to the pod, and Quorate does not \
+                 undo its other changes, such as BPF programs. Virtual machines are safer",
                 part.locate(place)
             ))
         })

@@ -44,7 +44,7 @@ async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<Str
                 machine,
                 "node",
                 include_str!("node.sh"),
-                &[&address, &multiplier],
+                &[&address, &multiplier, include_str!("runc.sh")],
             )
             .await?;
         super::capacity::limit(provisioner, machine).await?;

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Prepares a machine for kubeadm, and prints its cgroup driver.
-# Usage: node.sh ADDRESS TIMEOUT-MULTIPLIER
+# Usage: node.sh ADDRESS TIMEOUT-MULTIPLIER RUNC-WRAPPER
 set -euo pipefail
 # The last line is the result. On a stream of its own, a warning could arrive after that line.
 exec 2>&1
-address=$1 multiplier=$2
+address=$1 multiplier=$2 runc=$3
 
 # Older kube-proxy versions duplicate their rules if other tools use the nft backend. Containers
 # select their backend at boot.
@@ -30,6 +30,12 @@ else
   cgroup_driver=cgroupfs systemd_cgroup=false
 fi
 sed -i "s/SystemdCgroup = .*/SystemdCgroup = $systemd_cgroup/" /etc/containerd/config.toml
+
+# This directory comes first on containerd's PATH.
+if [ -e /.dockerenv ]; then
+  printf '%s' "$runc" >/usr/local/sbin/runc
+  chmod 755 /usr/local/sbin/runc
+fi
 
 # CNI plugins install to /opt/cni/bin, but Debian's containerd uses /usr/lib/cni. Move aside any
 # plugins that came with the box.
