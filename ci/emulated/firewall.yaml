@@ -20,7 +20,12 @@ steps:
         ip address add fd00::1/64 dev "$INTERFACE" nodad
         is_refused nc -vzw 2 fd00::2 22
         ip address delete fd00::1/64 dev "$INTERFACE"
-
+# During the steps, losing the firewall would stop the run.
+finally:
+  - run:
+      on: master1
+      within: 1m
+      command: |
         nft delete table inet quorate-firewall
         trap 'nft --file /etc/quorate-firewall.nft' EXIT
-        nc -vzw 2 "$host" 22
+        nc -vzw 2 "${IP_MASTER1%.*}.1" 22

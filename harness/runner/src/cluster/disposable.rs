@@ -13,7 +13,9 @@ use quorate_providers::machine::site::{MachineSite, VmBox};
 use quorate_state::RunDirectory;
 
 use super::volumes::Volumes;
-use super::{RunContext, RunOutcome, balancer, disk_space, hypervisor, images, refused, restarts};
+use super::{
+    RunContext, RunOutcome, balancer, disk_space, firewall, hypervisor, images, refused, restarts,
+};
 use crate::execute::Execution;
 use crate::testbed::{ClusterCondition, PersistentClusterState, Testbed, secrets};
 use crate::workload::clear::{ClearScope, clear_until_done};
@@ -87,6 +89,7 @@ impl<'a> DisposableCluster<'a> {
         );
         let needs_volumes = testbed.persistent.is_some() || testbed.scenario.may_claim_volumes();
 
+        let are_vms = !self.machines.in_containers();
         let execution = Execution::new(testbed);
         let work = async {
             let brought_up = bring_up.await;
@@ -95,7 +98,15 @@ impl<'a> DisposableCluster<'a> {
             balancer::start_keepalived(testbed).await?;
             balancer::start_host_balancer(testbed).await?;
             let host_full = disk_space::wait_until_full(self.machines.provider.as_ref());
-            execution.run(self.context.link.take(), host_full).await
+            let host_failure = async {
+                tokio::select! {
+                    reason = host_full => reason,
+                    reason = firewall::wait_until_lost(testbed), if are_vms => reason,
+                }
+            };
+            execution
+                .run(self.context.link.take(), host_failure.boxed_local())
+                .await
         };
         let ended = tokio::select! {
             ended = work.boxed_local() => ended,
@@ -113,10 +124,12 @@ impl<'a> DisposableCluster<'a> {
         }
         let reverted = execution.wind_down(&ended).await;
         hypervisor::collect_logs(testbed, &self.machines, &ended).await;
-        refused::report(testbed, self.machines.in_containers()).await;
+        // The firewall may have gone since the last look, or on a machine that was paused.
+        let confined = refused::report(testbed, are_vms).await.map_err(run_error);
         let finished = execution.clean_up().await;
         registry.stop().await;
         let cleaned_up = reverted
+            .and(confined)
             .and(finished)
             .and(balancer::restore_kubeconfig_server(testbed));
         let is_intact = cleaned_up.is_ok()

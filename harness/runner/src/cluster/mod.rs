@@ -15,6 +15,7 @@ mod build;
 mod disk_space;
 mod disposable;
 mod existing;
+mod firewall;
 mod hypervisor;
 mod images;
 pub mod persistent;

@@ -11,9 +11,11 @@ use kube::ResourceExt;
 use quorate_builder::recipe::Recipe;
 use quorate_model::MachineName;
 use quorate_model::event::EventKind;
+use quorate_model::problem::Problem;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::firewall;
 use crate::testbed::Testbed;
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -42,7 +44,8 @@ struct FirewallReport {
 }
 
 /// Records a caveat for each pod or machine that tried to reach something outside the cluster.
-pub(super) async fn report(testbed: &Testbed, in_containers: bool) {
+/// Fails if a virtual machine has lost its firewall.
+pub(super) async fn report(testbed: &Testbed, are_vms: bool) -> Result<(), Problem> {
     let fleet = &testbed.fleet;
     let caveat = |message| testbed.recorder.record(EventKind::Caveat { message });
     let each = fleet
@@ -50,6 +53,7 @@ pub(super) async fn report(testbed: &Testbed, in_containers: bool) {
         .map(async |machine| Some((&machine.name, query_firewall(testbed, &machine.name).await?)));
     let mut refused = Vec::new();
     let mut lookups = Vec::new();
+    let mut confined = Ok(());
     for (machine, report) in join_all(each).await.into_iter().flatten() {
         lookups.extend(report.lookups);
         match report.connections {
@@ -58,17 +62,15 @@ pub(super) async fn report(testbed: &Testbed, in_containers: bool) {
                     .into_iter()
                     .map(|connection| (machine, connection)),
             ),
-            None if in_containers => caveat(format!(
+            None if are_vms => confined = Err(firewall::lost(machine)),
+            None => caveat(format!(
                 "the egress firewall inside {machine} was removed. The host's firewall still \
                  applies, but does not list refused connections"
-            )),
-            None => caveat(format!(
-                "the egress firewall on {machine} was removed, so packets could leave the cluster"
             )),
         }
     }
     if refused.is_empty() && lookups.is_empty() {
-        return;
+        return confined;
     }
     let pods = testbed.list::<Pod>("").await.unwrap_or_default();
     // Ignore Service addresses: clients often call a new Service before its rules exist.
@@ -92,6 +94,7 @@ pub(super) async fn report(testbed: &Testbed, in_containers: bool) {
             "{sender} looked up {names}, but the cluster cannot resolve external names"
         ));
     }
+    confined
 }
 
 /// Returns whether `address` is in the Service subnet. The firewall drops such packets silently.

@@ -62,6 +62,11 @@ fn faults_and_restore_fail_without_nft() {
 }
 
 #[test]
+fn lost_egress_firewall_is_reported_and_restored() {
+    run("lost_firewall");
+}
+
+#[test]
 fn block_and_isolate_act_on_one_pod() {
     run("faults_in_a_pod");
 }

@@ -179,6 +179,25 @@ changed_rules() {
   has_no_tables m1
 }
 
+lost_firewall() {
+  local change
+  look() { on m1 bash src/cluster/firewall.sh /run/firewall.nft; }
+  {
+    printf 'define gateway = 192.0.2.2\ndefine login_network = 192.0.2.0/24\n'
+    sed -e '/{%- for/,/{%- endfor/d' -e 's/{{ host }}/198.51.100.1/' ../builder/src/provision/firewall.nft
+  } > /run/firewall.nft
+  on m1 nft --file /run/firewall.nft
+  # Neither a refused connection nor another table is a change.
+  on m1 nft 'add element inet quorate-firewall refused { 192.0.2.1 . 192.0.2.3 . tcp . 80 }; add table ip other'
+  [[ -z $(look) ]]
+  for change in 'flush ruleset' 'flush chain inet quorate-firewall leaving' 'insert rule inet quorate-firewall check accept' \
+    'add table inet quorate-firewall { flags dormant; }'; do
+    on m1 nft "$change"
+    [[ $(look) == lost ]]
+    [[ -z $(look) ]]
+  done
+}
+
 broken_nft() {
   mkdir /run/bin
   ln --symbolic /bin/false /run/bin/nft
