@@ -12,12 +12,14 @@
 )]
 
 pub mod client;
+mod enclosure;
 mod loopback;
 pub mod probe;
 mod relay;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+pub use enclosure::Enclosure;
 pub use loopback::LoopbackPort;
 pub use relay::Relay;
 

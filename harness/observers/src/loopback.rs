@@ -28,8 +28,16 @@ impl LoopbackPort {
     ) -> io::Result<Self> {
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
+        Self::serve(TcpListener::from_std(listener)?, serve, on_error)
+    }
+
+    /// Like [`open`](Self::open), for a port that is already listening.
+    pub(crate) fn serve<F: Future<Output: Send> + Send + 'static>(
+        listener: TcpListener,
+        serve: impl Fn(TcpStream) -> F + Send + 'static,
+        on_error: impl Fn(io::Error) + Send + 'static,
+    ) -> io::Result<Self> {
         let number = listener.local_addr()?.port();
-        let listener = TcpListener::from_std(listener)?;
         let task = tokio::spawn(async move {
             let mut connections = JoinSet::new();
             loop {

@@ -105,6 +105,14 @@ impl Command {
         self
     }
 
+    /// Runs the command through a program such as `nsenter`, which then executes it.
+    pub fn through(mut self, program: &str, options: &[&str]) -> Self {
+        let own = std::mem::replace(&mut self.program, program.into());
+        let before = options.iter().map(OsString::from).chain([own]);
+        self.args.splice(..0, before);
+        self
+    }
+
     /// Sets an environment variable. All other variables are inherited.
     pub fn env(mut self, name: impl AsRef<OsStr>, value: impl AsRef<OsStr>) -> Self {
         self.env

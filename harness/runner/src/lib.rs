@@ -5,8 +5,8 @@
 //! 1. [`cluster`] builds or reuses a cluster, or connects to a persistent or existing one. Each
 //!    path produces a `Testbed` and has its own cleanup.
 //! 2. `execute` runs the scenario on the testbed, regardless of where the cluster came from.
-//!    `workload` installs applications, `sites` starts their probes, and `artifacts` collects logs
-//!    and snapshots.
+//!    `workload` installs applications, `sites` starts their probes, `confinement` keeps journeys
+//!    inside the cluster, and `artifacts` collects logs and snapshots.
 //! 3. [`results`] writes the reports.
 //!
 //! The other modules support runs and commands:
@@ -25,6 +25,7 @@
 
 mod artifacts;
 pub mod cluster;
+mod confinement;
 mod execute;
 pub mod jobs;
 mod options;

@@ -257,8 +257,11 @@ impl AppClients {
         let cluster = self.fleet.cluster();
         let host = client.host();
         let address = cluster.address_of(&host).map(IpAddr::V4);
-        if let (Some(address), None) = (address.or(host.parse().ok()), &probe.from) {
-            self.admit(address)?;
+        match address.or(host.parse().ok()) {
+            _ if probe.from.is_some() || host.is_empty() => {}
+            Some(address) => self.admit(address)?,
+            None if cluster.disposable => return Err(foreign(&host)),
+            None => {}
         }
         Ok(with_addresses(probe, &host, cluster))
     }

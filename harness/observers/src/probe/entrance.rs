@@ -14,13 +14,15 @@ use tokio::io::copy_bidirectional;
 use tokio::net::TcpStream;
 
 use super::node_ports::{HealthyNodes, NodePorts};
-use crate::{LoopbackPort, Relay, lock};
+use crate::{Enclosure, LoopbackPort, Relay, lock};
 
 /// The way to one site. Clones share the site's current location.
 #[derive(Clone)]
 pub struct Entrance {
     /// The URL that the site's users open, without a trailing slash.
     pub url: String,
+    /// The namespace in which the program runs, or `None` for that of the host.
+    pub enclosure: Option<Arc<Enclosure>>,
     /// The ports that stand for the site's current one: that of `url`, and that of its scheme.
     own_ports: [u16; 2],
     location: Arc<Mutex<Location>>,
@@ -111,6 +113,7 @@ impl Entrance {
             own_ports: [location.port, default_port(is_https)],
             location: Arc::new(Mutex::new(location)),
             nodes,
+            enclosure: None,
             relay: None,
             attempts: Arc::default(),
         }
@@ -137,23 +140,26 @@ impl Entrance {
     ///
     /// # Errors
     /// Fails if the host cannot listen on another port.
-    pub fn forward(&self) -> io::Result<LoopbackPort> {
+    pub async fn forward(&self) -> io::Result<LoopbackPort> {
         self.listen(|entrance, mut client| async move {
             copy_bidirectional(&mut client, &mut entrance.connect(None).await?).await
         })
+        .await
     }
 
     /// Opens a loopback port, and runs `serve` for each of its connections.
-    pub(super) fn listen<F: Future<Output: Send> + Send + 'static>(
+    pub(super) async fn listen<F: Future<Output: Send> + Send + 'static>(
         &self,
         serve: fn(Self, TcpStream) -> F,
     ) -> io::Result<LoopbackPort> {
         let entrance = self.clone();
         let attempts = Arc::clone(&self.attempts);
-        LoopbackPort::open(
-            move |client| serve(entrance.clone(), client),
-            move |error| lock(&attempts).host_error = Some(error.into()),
-        )
+        let serve = move |client| serve(entrance.clone(), client);
+        let on_error = move |error: io::Error| lock(&attempts).host_error = Some(error.into());
+        match &self.enclosure {
+            Some(enclosure) => LoopbackPort::serve(enclosure.listen().await?, serve, on_error),
+            None => LoopbackPort::open(serve, on_error),
+        }
     }
 
     /// Connects to the site's address. Another port than the site's own serves redirects, such as

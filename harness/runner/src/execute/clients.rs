@@ -72,18 +72,31 @@ pub(super) async fn start(
         for spec in specs {
             let spec = &database_url::resolve(testbed, api, spec, &span).await?;
             let mut endpoint = resolve_endpoint(testbed, api, spec, &span).await?;
+            let mut factory = factory(testbed, spec)?;
             if let Some(site) = &spec.site {
                 let writer = ClientId::Writer(spec.name.clone(), None);
                 let probe = Probe::to(Destination::Site(site.clone()));
-                let entrance = entrances
+                let mut entrance = entrances
                     .open(testbed, observers.clients(), writer, &probe)
                     .await?;
+                let mut command = match &spec.kind {
+                    Kind::Command(text, directory) => {
+                        Some(procedure::strict_on_host(testbed, text, directory)?)
+                    }
+                    _ => None,
+                };
+                let confined =
+                    entrances
+                        .confinement
+                        .apply(testbed, &mut entrance, command.as_mut());
+                confined.await.map_err(run_error)?;
+                factory = command.map_or(factory, client::on_host);
                 endpoint.host = Ipv4Addr::LOCALHOST.to_string();
-                endpoint.port = entrances.forward(&entrance)?;
+                endpoint.port = entrances.forward(&entrance).await?;
                 endpoint.url = Some(entrance.url);
             }
-            let writers = writers(testbed, api, spec, &endpoint).await?;
-            let readers = readers(testbed, api, spec, &endpoint, &span).await?;
+            let writers = writers(testbed, api, spec, &factory, &endpoint).await?;
+            let readers = readers(testbed, api, spec, (&factory, &endpoint), &span).await?;
             if !testbed.scenario.cluster.disposable {
                 let entry = Entry::Writes {
                     application: spec.name.clone(),
@@ -196,6 +209,7 @@ async fn writers(
     testbed: &Testbed,
     api: &Client,
     spec: &ClientSpec,
+    factory: &Factory,
     endpoint: &Endpoint,
 ) -> Result<Vec<Writer>> {
     let mut writers = Vec::new();
@@ -209,11 +223,10 @@ async fn writers(
             }
             None => endpoint.clone(),
         };
-        let factory = factory(testbed, spec)?;
         writers.push(Writer::new(
             spec,
             node,
-            factory,
+            factory.clone(),
             endpoint,
             &testbed.recorder,
         ));
@@ -253,7 +266,7 @@ async fn readers(
     testbed: &Testbed,
     api: &Client,
     spec: &ClientSpec,
-    of_writers: &Endpoint,
+    of_writers: (&Factory, &Endpoint),
     span: &Span,
 ) -> Result<Vec<Writer>> {
     if !testbed
@@ -265,13 +278,15 @@ async fn readers(
         return Ok(Vec::new());
     }
     if spec.read_address.is_none() {
-        return writers(testbed, api, spec, of_writers).await;
+        let (factory, endpoint) = of_writers;
+        return writers(testbed, api, spec, factory, endpoint).await;
     }
     let spec = &spec.for_reads();
     writers(
         testbed,
         api,
         spec,
+        &factory(testbed, spec)?,
         &resolve_endpoint(testbed, api, spec, span).await?,
     )
     .await

@@ -10,6 +10,7 @@ use quorate_model::{ClientId, ErrorKind, Probe};
 use quorate_observers::LoopbackPort;
 use quorate_observers::probe::{AppClients, Entrance};
 
+use crate::confinement::Confinement;
 use crate::sites;
 use crate::testbed::Testbed;
 
@@ -22,6 +23,7 @@ pub(super) struct Entrances {
     followed: RefCell<Vec<Followed>>,
     /// The ports of custom clients, which stay open until the clients have cleaned up.
     ports: RefCell<Vec<LoopbackPort>>,
+    pub(super) confinement: Confinement,
 }
 
 #[derive(Clone)]
@@ -58,8 +60,8 @@ impl Entrances {
     }
 
     /// Returns a loopback port that forwards to `entrance` for the rest of the run.
-    pub(super) fn forward(&self, entrance: &Entrance) -> Result<u16> {
-        let port = entrance.forward().map_err(run_error)?;
+    pub(super) async fn forward(&self, entrance: &Entrance) -> Result<u16> {
+        let port = entrance.forward().await.map_err(run_error)?;
         Ok(self.ports.borrow_mut().push_mut(port).number)
     }
 

@@ -45,7 +45,7 @@ pub(super) async fn start(
                 },
             ) = client
             {
-                let entrance = match client.site() {
+                let mut entrance = match client.site() {
                     Some(_) => {
                         entrances
                             .open(testbed, apps, (*client).clone(), probe)
@@ -53,8 +53,15 @@ pub(super) async fn start(
                     }
                     None => apps.entrance_to_url(probe).map_err(run_error)?,
                 };
+                let mut code = code(testbed, journey)?;
+                let command = match &mut code {
+                    JourneyCode::Command(code) => Some(&mut code.command),
+                    JourneyCode::Closure(_) => None,
+                };
+                let confined = entrances.confinement.apply(testbed, &mut entrance, command);
+                confined.await.map_err(run_error)?;
                 let journey = JourneyClient {
-                    code: code(testbed, journey)?,
+                    code,
                     entrance,
                     env: env(observers.balancer(), journey, &span).await?,
                     timeout: testbed.fleet.timeout(journey.script.timeout),
@@ -125,7 +132,8 @@ async fn await_first_success(testbed: &Testbed, client: &ClientId) -> Result<()>
     };
     let problem = Problem::new(
         format!("{client} never succeeded: {error}"),
-        "correct the journey, which must succeed once before the first fault",
+        "correct the journey, which must succeed once before the first fault. It can reach its \
+         site only through `$http_proxy`, or at `$HOST` and `$PORT`",
     );
     Err(Failure::Error(
         ErrorKind::ClientNeverWorked,

@@ -105,8 +105,8 @@ impl JourneyClient {
 
     async fn visit(&self, entrance: &Entrance, cancel: &CancellationToken) -> io::Result<Ending> {
         static NEXT: AtomicU64 = AtomicU64::new(1);
-        let forward = entrance.forward()?;
-        let proxy = entrance.listen(proxy::serve)?;
+        let forward = entrance.forward().await?;
+        let proxy = entrance.listen(proxy::serve).await?;
         let visit = Visit {
             url: entrance.url.clone(),
             proxy: format!("http://{}:{}", Ipv4Addr::LOCALHOST, proxy.number),

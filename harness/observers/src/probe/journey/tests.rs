@@ -1,4 +1,5 @@
 use std::assert_matches;
+use std::net::SocketAddrV4;
 use std::path::Path;
 
 use quorate_model::{Destination, EntryKind, EntryPoint, Probe, Scheme, Site, SiteAddress};
@@ -7,7 +8,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
 use super::*;
-use crate::LoopbackPort;
+use crate::{Enclosure, LoopbackPort};
 
 /// Starts a server that answers with its `name`, and the line and headers of the request.
 fn server(name: &'static str) -> LoopbackPort {
@@ -81,6 +82,31 @@ async fn command_reaches_its_site_by_name_and_follows_it() {
     journey.entrance.move_to(&site(second.number));
     assert_eq!(execute(&journey).await, Ok(()));
     assert_eq!(scratch.path().read_dir().unwrap().count(), 0);
+}
+
+#[tokio::test]
+async fn enclosed_command_reaches_only_its_site_and_what_is_allowed() {
+    let scratch = tempfile::tempdir().unwrap();
+    let [own, allowed, real] = ["own", "allowed", "real"].map(server);
+    let direct = |port: &str| format!("curl -qsS --noproxy '*' http://127.0.0.1:{port}/");
+    let script = format!(
+        "curl -qsS $URL | grep ^own; {} | grep ^own; {} | grep ^allowed; ! {}",
+        direct("$PORT"),
+        direct(&allowed.number.to_string()),
+        // The namespace may give one of its own ports the same number.
+        direct(&real.number.to_string()) + " | grep ^real",
+    );
+    let mut journey = bash(&script, scratch.path(), own.number);
+    assert!(execute(&journey).await.unwrap_err().contains("real GET"));
+
+    let allowed = [SocketAddrV4::new(Ipv4Addr::LOCALHOST, allowed.number)];
+    let enclosure = Enclosure::open(&allowed).await.unwrap();
+    if let JourneyCode::Command(code) = &mut journey.code {
+        code.command = enclosure.enter(code.command.clone());
+    }
+    journey.entrance.enclosure = Some(enclosure.into());
+    let executions = futures::future::join_all([(); 3].map(|()| execute(&journey)));
+    assert_eq!(executions.await, [Ok(()), Ok(()), Ok(())]);
 }
 
 #[tokio::test]
