@@ -8,6 +8,7 @@ use quorate_builder::recipe::Recipe;
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Verdict;
 use quorate_model::output;
+use quorate_model::problem::Problem;
 use quorate_providers::machine::host::Host;
 use quorate_providers::machine::{network, providers};
 use quorate_render::Preview;
@@ -25,7 +26,7 @@ use crate::{Exit, run};
 /// Prints the machines, invariants and steps of each scenario. Runs and downloads nothing that a
 /// scenario names, unless you pass --render or --cluster. With Docker, also tests the kernel's
 /// support for network faults in a temporary network namespace. Accepts the same options as
-/// `quorate run`.
+/// `quorate run`. Exits with 2 if a run would stop before its first step.
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 #[command(after_long_help = "")]
@@ -39,8 +40,7 @@ pub(crate) struct Args {
 
 /// Limitations of the egress firewall on virtual machines, which have no second layer on the host.
 const VM_FIREWALL_NOTE: &str = ". On virtual machines, the firewall runs only inside the guest: it is \
-    inactive during the first boot, `nft flush ruleset` removes it, and eBPF network plugins can \
-    bypass it";
+    inactive during the first boot, and eBPF network plugins can bypass it";
 
 pub(crate) async fn run(Args { render, run: args }: Args) -> Exit {
     let Some(batch) = args.batch().await? else {
@@ -51,6 +51,7 @@ pub(crate) async fn run(Args { render, run: args }: Args) -> Exit {
     let mut versions = BTreeSet::new();
     // All scenarios share the cluster file, so its switches are asked only once.
     let mut power = None;
+    let mut exit = ExitCode::SUCCESS;
     for spec in batch.specs() {
         let mut scenario = spec.scenario.clone();
         let disposable = scenario.cluster.disposable;
@@ -61,7 +62,7 @@ pub(crate) async fn run(Args { render, run: args }: Args) -> Exit {
                     .map_err(|it| it.to_string())?,
             );
         }
-        let mut outline =
+        let (mut outline, stops) =
             outline(&mut scenario, provider.as_deref(), render || !disposable).await?;
         outline.power = power.clone().unwrap_or_default();
         if let Some(Recipe { kubernetes, .. }) = Recipe::of(&spec.scenario.cluster) {
@@ -69,6 +70,12 @@ pub(crate) async fn run(Args { render, run: args }: Args) -> Exit {
             versions.insert(request.planned_kubernetes()?);
         }
         crate::write_text(&format!("{outline}\n"))?;
+        for problem in stops {
+            output::say(format!(
+                "error: the run would stop before its first step: {problem}"
+            ));
+            exit = ExitCode::from(Verdict::Error.exit_code());
+        }
     }
     if let Some(estimate) = batch.baseline_estimate() {
         crate::write_text(&format!("{estimate}\n"))?;
@@ -80,16 +87,17 @@ pub(crate) async fn run(Args { render, run: args }: Args) -> Exit {
         let versions = Vec::from_iter(versions).join(", ");
         crate::write_text(&format!("Provider: {provider}\nKubernetes: {versions}\n"))?;
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(exit)
 }
 
-/// Returns the outline of one scenario. Fails if the selected provider or the existing cluster does
-/// not support one of its steps, or if its workload cannot be rendered.
+/// Returns the outline of one scenario, and the problems with its sites that would stop the run.
+/// Fails if the selected provider or the existing cluster does not support one of its steps, or if
+/// its workload cannot be rendered.
 async fn outline<'a>(
     scenario: &'a mut Scenario,
     provider: Option<&str>,
     renders: bool,
-) -> Result<Outline<'a>, Box<dyn Error>> {
+) -> Result<(Outline<'a>, Vec<Problem>), Box<dyn Error>> {
     let machines = providers::by_name(provider.unwrap_or("docker"))?;
     let is_pinned = provider.is_some() || scenario.cluster.attachment().is_some();
     let support = unsupported(scenario, Some(machines.name()), &CancellationToken::new()).await;
@@ -119,11 +127,12 @@ async fn outline<'a>(
         outline.firewall_note = VM_FIREWALL_NOTE;
     }
     let sites = planned_sites(scenario, &preview, connect::api_of(&scenario.cluster)).await;
-    outline.sites = sites.map_err(|error| format!("cannot list the sites: {error}"))?;
+    let sites = sites.map_err(|error| format!("cannot list the sites: {error}"))?;
+    outline.sites = sites.lines;
     if scenario.cluster.attachment().is_some() {
         outline.creates = quorate_runner::cluster::changes(scenario)
             .await
             .map_err(|error| error.to_string())?;
     }
-    Ok(outline)
+    Ok((outline, sites.stops))
 }

@@ -23,7 +23,7 @@ use tokio::time::timeout;
 
 pub use self::api::{
     ApiError, ApiServers, Dump, Listed, Objects, planned_request_path, read_proxies,
-    read_request_path, simulate,
+    read_readiness_paths, read_request_path, simulate,
 };
 pub use self::machine::{Activity, Machines};
 

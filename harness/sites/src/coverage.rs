@@ -9,6 +9,7 @@ use quorate_model::problem::Problem;
 use quorate_model::snapshot::{Snapshot, host_and_port};
 use quorate_model::{ClientId, Destination, EntryKind, ForeignRoute, Probe, ServiceName, Site};
 
+use super::approach::precedence;
 use super::discovery::{Discovered, Discovery, port_number, target};
 use super::doubt::Doubt;
 use super::selection::select;
@@ -135,11 +136,12 @@ fn notes(discovery: &Discovery) -> Vec<String> {
 /// Returns the clients that test `site`.
 fn of_site(scenario: &Scenario, snapshot: &Snapshot, site: &Site, doubt: &Doubt) -> Vec<ClientId> {
     let is_hidden = matches!(doubt, Doubt::Hidden(_));
+    let needs_http = is_hidden || *doubt == Doubt::NoSafePath;
     let mut clients = Vec::new();
     for client in scenario.required_clients() {
         if let Some(wanted) = client.site()
             && let Some(Ok(named)) = client.probe().map(|probe| select(snapshot, &probe))
-            && (wanted.is_http || !is_hidden)
+            && (wanted.is_http || !needs_http)
             && (target(&named) == target(site)
                 || client.journey().is_some() && share_url(&named, site))
         {
@@ -148,7 +150,10 @@ fn of_site(scenario: &Scenario, snapshot: &Snapshot, site: &Site, doubt: &Doubt)
     }
     if let Some(host) = &site.host {
         // A plain request to a URL counts the proxy's redirect as a success.
-        let proves = |client: &ClientId| !is_hidden || is_more_than_a_get(client);
+        let proves = |client: &ClientId| match doubt {
+            Doubt::NoSafePath => requests_route(client, snapshot, site),
+            _ => !is_hidden || is_more_than_a_get(client),
+        };
         clients.extend(of_host(scenario, host).into_iter().filter(proves));
     }
     for spec in &scenario.clients {
@@ -173,6 +178,15 @@ fn of_site(scenario: &Scenario, snapshot: &Snapshot, site: &Site, doubt: &Doubt)
 fn share_url(one: &Site, other: &Site) -> bool {
     one.entry.kind != EntryKind::Service
         && (&one.host, &one.address, &one.path) == (&other.host, &other.address, &other.path)
+}
+
+/// Returns whether the path in a client's URL leads to the backends of `site`.
+fn requests_route(client: &ClientId, snapshot: &Snapshot, site: &Site) -> bool {
+    let url = client.address().parse::<http::Uri>().unwrap_or_default();
+    let mut routes = snapshot.sites();
+    routes.retain(|it| it.address == site.address && it.serves(site.host.as_deref(), url.path()));
+    let route = routes.iter().max_by_key(|it| precedence(it));
+    url.scheme().is_some() && route.is_some_and(|it| target(it) == target(site))
 }
 
 fn is_more_than_a_get(client: &ClientId) -> bool {

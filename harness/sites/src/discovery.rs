@@ -8,7 +8,7 @@ use quorate_model::{
     BackendPort, Destination, EntryKind, ForeignRoute, PathMatch, Probe, Scheme, Site, SiteAddress,
     SiteProbe, Trust, qualified_name, split_name,
 };
-use quorate_steps::check::SiteSelection;
+use quorate_steps::check::{SiteName, SiteSelection};
 use quorate_syntax::did_you_mean;
 
 use super::approach::{Approach, backends};
@@ -38,6 +38,8 @@ pub struct Discovered {
     pub site: Site,
     /// How to probe it.
     pub approach: Approach,
+    /// The path that the backends get. `None` if none is known to be safe.
+    pub path: Option<String>,
     pub(crate) gap_id: String,
     /// Whether some route at this address takes the requests for unknown hosts.
     pub has_catch_all: bool,
@@ -95,10 +97,10 @@ pub fn discover(snapshot: &Snapshot, selection: &SiteSelection) -> Discovery {
     let mut known_names = Vec::new();
     let mut left_out = BTreeSet::new();
     // The first name is that of the object.
-    let mut selects = |names: Vec<String>| {
+    let mut selects = |names: Vec<SiteName>| {
         let is_selected = selection.selects(&names);
         if !is_selected {
-            left_out.insert(names[0].clone());
+            left_out.insert(names[0].as_str().to_owned());
         }
         known_names.extend(names);
         is_selected
@@ -107,7 +109,7 @@ pub fn discover(snapshot: &Snapshot, selection: &SiteSelection) -> Discovery {
     let mut foreign_routes = snapshot.foreign_routes.clone();
     foreign_routes.retain(|route| selects(foreign_names(route)));
 
-    let (datagram, found): (Vec<_>, Vec<_>) = describe(snapshot, &sites)
+    let (datagram, found): (Vec<_>, Vec<_>) = describe(snapshot, selection, &sites)
         .into_iter()
         .partition(|found| found.site.scheme == Scheme::Other);
     let mut found = most_general(found);
@@ -121,7 +123,7 @@ pub fn discover(snapshot: &Snapshot, selection: &SiteSelection) -> Discovery {
         datagram_ports: datagram.into_iter().map(|found| found.site).collect(),
         left_out,
         unknown_name: selection.unmatched(&known_names).map(|name| {
-            let fix = did_you_mean(name, known_names.iter().map(String::as_str));
+            let fix = did_you_mean(name, known_names.iter().map(SiteName::as_str));
             Problem::new(
                 format!("`sites` names `{name}`, but the cluster has no such site"),
                 fix.unwrap_or_else(|| {
@@ -134,7 +136,11 @@ pub fn discover(snapshot: &Snapshot, selection: &SiteSelection) -> Discovery {
 
 /// Gives each selected site its request and its names. The others count too, so that excluding one
 /// site renames no other.
-fn describe(snapshot: &Snapshot, sites: &[(&Site, bool)]) -> Vec<Discovered> {
+fn describe(
+    snapshot: &Snapshot,
+    selection: &SiteSelection,
+    sites: &[(&Site, bool)],
+) -> Vec<Discovered> {
     let mut found = Vec::new();
     for of_entry in sites.chunk_by(|(one, _), (other, _)| one.entry == other.entry) {
         let has_several_hosts = of_entry
@@ -149,16 +155,17 @@ fn describe(snapshot: &Snapshot, sites: &[(&Site, bool)]) -> Vec<Discovered> {
                 other.entry.kind != EntryKind::Service
                     && (&other.address, other.port) == (&site.address, site.port)
             });
-            let approach =
-                port.map_or_else(|| Approach::to_route(site, &neighbors), Approach::to_port);
-            let is_ping = approach == Approach::Ping;
-            // Baselines know the first probe of each host by the name of its entry point alone.
-            let needs_path = !hosts.insert(site.host_header()) || is_ping;
-            let path = if is_ping {
-                site.written_path()
-            } else {
-                &site.path
+            let (approach, safe_path) = match port {
+                Some(port) => (Approach::to_port(port), Some(site.path.clone())),
+                None => Approach::to_route(snapshot, site, is_named(selection, site), &neighbors),
             };
+            let is_ping = approach == Approach::Ping;
+            let path = match &safe_path {
+                Some(path) if !is_ping => path,
+                _ => site.written_path(),
+            };
+            // Baselines know the first probe of each host by the name of its entry point alone.
+            let needs_path = !hosts.insert(site.host_header()) || is_ping || path != site.path;
 
             let mut gap_id = gap_id(site);
             let mut rule = Vec::from_iter(site.rule.method.clone().filter(|_| needs_path));
@@ -188,10 +195,22 @@ fn describe(snapshot: &Snapshot, sites: &[(&Site, bool)]) -> Vec<Discovered> {
                 },
                 host: site.host_header().filter(|_| has_several_hosts),
                 rate: USUAL_RATE,
+                path: safe_path,
             });
         }
     }
     found
+}
+
+/// Returns whether `include` spells out the path of a route.
+fn is_named(selection: &SiteSelection, site: &Site) -> bool {
+    let host = site.host.as_deref().unwrap_or_default();
+    let own = format!("{host}{}", site.path.trim_end_matches('/'));
+    let with_object = format!("{}:{own}", site.entry);
+    selection.include.iter().any(|name| {
+        let without_slash = name.trim_end_matches('/');
+        without_slash == with_object || name.contains('/') && without_slash == own
+    })
 }
 
 /// Returns what a probe of `site` covers. Routes with the same target fail together.
@@ -213,8 +232,14 @@ pub(crate) fn target(site: &Site) -> impl Ord + use<'_> {
 /// Keeps the most general route to each target.
 fn most_general(found: Vec<Discovered>) -> Vec<Discovered> {
     let narrowness = |index: &usize| {
-        let Discovered { site, approach, .. } = &found[*index];
+        let Discovered {
+            site,
+            approach,
+            path,
+            ..
+        } = &found[*index];
         (
+            path.is_none(),
             *approach == Approach::Ping,
             *approach == Approach::SharedGet,
             site.rule.path == PathMatch::Exact,
@@ -246,36 +271,43 @@ fn rate(selection: &SiteSelection, count: usize) -> u32 {
 }
 
 /// Returns the names by which `include` and `exclude` know a site.
-fn names(site: &Site) -> Vec<String> {
-    let mut names = object_names(
+fn names(site: &Site) -> Vec<SiteName> {
+    let mut objects = object_names(
         site.entry.kind.as_str(),
         site.entry.namespace(),
         split_name(&site.entry.name).1,
     );
-    if let Some(number) = port_number(site) {
-        names.extend(Vec::from_iter(
-            names.iter().map(|object| format!("{object}:{number}")),
+    let port = port_number(site);
+    if let Some(number) = port {
+        objects.extend(Vec::from_iter(
+            objects.iter().map(|object| format!("{object}:{number}")),
         ));
-        return names;
     }
-    let host = site.host.as_deref().unwrap_or_default();
-    names.push(format!("{}:{host}{}", site.entry, site.path));
+    let mut names = Vec::from_iter(objects.into_iter().map(SiteName::Object));
+    if port.is_none() {
+        let host = site.host.as_deref().unwrap_or_default();
+        names.push(SiteName::Rule(format!(
+            "{}:{host}{}",
+            site.entry, site.path
+        )));
+    }
     if let Some(host) = &site.host {
-        names.push(host.clone());
-        names.push(format!("{host}{}", site.written_path()));
+        let mut paths = vec!["", site.written_path()];
         // A path also names the routes below it, with or without a final slash.
         let path = format!("{}/", site.path.trim_end_matches('/'));
         for (index, _) in path.match_indices('/') {
-            names.push(format!("{host}{}", &path[..index]));
-            names.push(format!("{host}{}", &path[..=index]));
+            paths.extend([&path[..index], &path[..=index]]);
         }
+        names.extend(paths.iter().map(|it| SiteName::Url(format!("{host}{it}"))));
     }
     names
 }
 
-fn foreign_names(route: &ForeignRoute) -> Vec<String> {
+fn foreign_names(route: &ForeignRoute) -> Vec<SiteName> {
     let objects = object_names(&route.kind.to_lowercase(), &route.namespace, &route.name);
-    [objects, route.hosts.clone()].concat()
+    let hosts = route.hosts.iter().cloned().map(SiteName::Url);
+    let objects = objects.into_iter().map(SiteName::Object);
+    objects.chain(hosts).collect()
 }
 
 /// An object in the `default` namespace has a name with and without it.

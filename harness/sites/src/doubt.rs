@@ -6,7 +6,7 @@ use quorate_model::gap::Gap;
 use quorate_model::{EntryKind, Scheme, ServiceName, Site};
 
 use super::discovery::port_number;
-use super::harm::Fragile;
+use super::fragile::Fragile;
 
 /// Why Quorate cannot tell by itself whether a site works.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +20,8 @@ pub enum Doubt {
     /// No request through the proxy proves that the application works, and its backend does not
     /// either.
     Hidden(Hindrance),
+    /// No path is known to be safe, so the site gets only pings.
+    NoSafePath,
     /// Even a connection would do harm.
     Fragile(Fragile),
 }
@@ -88,8 +90,16 @@ impl Doubt {
                 format!("no answer proves that the application works, because {hindrance}"),
                 format!(
                     "add a request that reaches the application under `always`, either `{}` or `{}`",
-                    http_entry(site),
+                    http_entry(site, Some("Authorization: Bearer TOKEN")),
                     journey_entry(site)
+                ),
+            ),
+            Self::NoSafePath => (
+                "it gets only pings, because no request for it is known to be harmless".to_owned(),
+                format!(
+                    "give its pods a `readinessProbe` with `httpGet` on the route's port. Or add \
+                     `{}` under `always`, with a path that is safe to request",
+                    http_entry(site, None)
                 ),
             ),
             Self::Fragile(Fragile::MySql) => (
@@ -148,24 +158,24 @@ fn cluster_address(site: &Site) -> String {
 fn destination(site: &Site) -> String {
     let mut keys = format!("{}: {}", site.entry.kind, site.entry.name);
     keys.extend(port_number(site).map(|port| format!(", port: {port}")));
-    if site.path != "/" {
+    if site.path != "/" || site.rule.may_rewrite {
         keys += &format!(", path: {:?}", site.path);
     }
     keys
 }
 
-fn http_entry(site: &Site) -> String {
-    let host = site
-        .host_header()
-        .map_or_default(|host| format!("Host: {host:?}, "));
+fn http_entry(site: &Site, header: Option<&str>) -> String {
+    let mut headers = Vec::from_iter(site.host_header().map(|host| format!("Host: {host:?}")));
+    headers.extend(header.map(str::to_owned));
     let insecure = if site.scheme == Scheme::Https {
         ", insecure: true"
     } else {
         ""
     };
     format!(
-        "http: {{ {}, headers: {{ {host}Authorization: Bearer TOKEN }}{insecure}, outage-below: 30s }}",
-        destination(site)
+        "http: {{ {}, headers: {{ {} }}{insecure}, outage-below: 30s }}",
+        destination(site),
+        headers.join(", ")
     )
 }
 

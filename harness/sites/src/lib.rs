@@ -7,7 +7,7 @@ mod approach;
 mod coverage;
 mod discovery;
 mod doubt;
-mod harm;
+mod fragile;
 mod planned;
 mod selection;
 
@@ -15,6 +15,6 @@ pub use approach::Approach;
 pub use coverage::{Coverage, Weakness, nothing_to_probe};
 pub use discovery::{Discovered, Discovery, discover, gap_id};
 pub use doubt::{Doubt, Hindrance};
-pub use harm::Fragile;
-pub use planned::planned_sites;
+pub use fragile::Fragile;
+pub use planned::{PlannedSites, planned_sites};
 pub use selection::{backends, names_sites, probe_of, require_address, route_of, select};

@@ -1,8 +1,8 @@
 //! Lists the sites that a run would probe, for `quorate plan`.
 
 use quorate_engine::scenario::Scenario;
-use quorate_inspect::{ApiServers, planned_request_path, read_request_path};
-use quorate_model::problem::Error;
+use quorate_inspect::{ApiServers, planned_request_path, read_readiness_paths, read_request_path};
+use quorate_model::problem::{Error, Problem};
 use quorate_model::snapshot::Snapshot;
 use quorate_model::{ClientId, Destination, EntryKind, Site, SiteAddress, SiteProbe};
 use quorate_render::Preview;
@@ -12,10 +12,32 @@ use super::approach::{Approach, is_ssh};
 use super::coverage::{Coverage, nothing_to_probe};
 use super::discovery::{Discovered, discover, service_port};
 use super::doubt::{Doubt, Hindrance};
-use super::selection::{backends, names_sites, select};
+use super::selection::{backends, names_sites, require_address, select};
 
 const CONNECT: &str = "TCP connect to";
 const MYSQL_PORT: u16 = 3306;
+
+/// What a run would do with the sites.
+#[derive(Default)]
+pub struct PlannedSites {
+    /// The requests, notes and gaps.
+    pub lines: Vec<String>,
+    /// Why the run would stop before its first step.
+    pub stops: Vec<Problem>,
+}
+
+impl PlannedSites {
+    /// Adds a problem that stops the run, unless an object that the plan lacks solves it.
+    fn stop(&mut self, problem: Problem, is_certain: bool) {
+        if is_certain {
+            self.stops.push(problem);
+        } else {
+            let message = problem.message;
+            self.lines
+                .push(format!("{message}, unless the run creates more objects"));
+        }
+    }
+}
 
 /// Lists the URLs that a run would probe by name. Objects that the run installs have no address yet.
 /// `existing_api` is awaited only to read the objects of an existing cluster.
@@ -23,11 +45,12 @@ pub async fn planned_sites(
     scenario: &Scenario,
     preview: &Preview,
     existing_api: impl Future<Output = Result<ApiServers, Error>>,
-) -> Result<Vec<String>, Error> {
+) -> Result<PlannedSites, Error> {
     let mut clients = scenario.required_clients();
     clients.retain(|client| names_sites(client));
+    let mut planned = PlannedSites::default();
     if clients.is_empty() {
-        return Ok(Vec::new());
+        return Ok(planned);
     }
 
     let mut objects = Vec::new();
@@ -44,16 +67,19 @@ pub async fn planned_sites(
     resolve_target_ports(&mut objects);
     let mut snapshot = planned_request_path(&objects);
     if scenario.cluster.attachment().is_some() {
-        let existing = read_request_path(&existing_api.await?).await?;
+        let api = existing_api.await?;
+        let mut existing = read_request_path(&api).await?;
+        if !existing.routes.is_empty() {
+            read_readiness_paths(&api, &mut existing).await?;
+        }
         snapshot.services.extend(existing.services);
         snapshot.routes.extend(existing.routes);
         snapshot.foreign_routes.extend(existing.foreign_routes);
         snapshot.gaps = existing.gaps;
     }
-    let mut lines = Vec::new();
     for probe in clients.into_iter().filter_map(ClientId::probe) {
         if probe.to == Destination::AllSites {
-            lines.extend(describe_all(scenario, &snapshot));
+            describe_all(scenario, &snapshot, &mut planned);
             continue;
         }
         let exchange = probe.exchange.clone().unwrap_or_default();
@@ -61,7 +87,7 @@ pub async fn planned_sites(
             Destination::Site(wanted) if wanted.is_http => exchange.method(),
             _ => CONNECT,
         };
-        lines.push(match select(&snapshot, &probe) {
+        match select(&snapshot, &probe) {
             Ok(mut site) => {
                 if let Destination::Site(SiteProbe {
                     path: Some(path), ..
@@ -69,12 +95,25 @@ pub async fn planned_sites(
                 {
                     site.path.clone_from(path);
                 }
-                describe(&site, request)
+                planned.lines.push(describe(&site, request));
+                if is_final(scenario) {
+                    planned.stops.extend(require_address(&site).err());
+                }
             }
-            Err(problem) => format!("{probe}: {}", problem.message),
-        });
+            Err(problem) => planned.stop(problem, knows_objects(scenario)),
+        }
     }
-    Ok(lines)
+    Ok(planned)
+}
+
+/// Returns whether the run installs nothing, so that even the addresses are known.
+fn is_final(scenario: &Scenario) -> bool {
+    scenario.cluster.attachment().is_some() && scenario.workload_parts().next().is_none()
+}
+
+/// Returns false if a chart, an operator or a command may add objects.
+fn knows_objects(scenario: &Scenario) -> bool {
+    !scenario.workload.has_unknown_objects() && !scenario.cluster.workload.has_unknown_objects()
 }
 
 /// Replaces a named `targetPort` with its number, if that is MySQL's. A run needs no such step,
@@ -110,11 +149,9 @@ fn resolve_target_ports(objects: &mut [Value]) {
     }
 }
 
-fn describe_all(scenario: &Scenario, snapshot: &Snapshot) -> Vec<String> {
+fn describe_all(scenario: &Scenario, snapshot: &Snapshot, planned: &mut PlannedSites) {
     let discovery = discover(snapshot, &scenario.sites);
-    // Otherwise, the snapshot lacks addresses and the objects of charts that are not rendered.
-    let is_final =
-        scenario.cluster.attachment().is_some() && scenario.workload_parts().next().is_none();
+    let is_final = is_final(scenario);
     let mut lines = Vec::new();
     let mut doubts = Vec::new();
     for found in &discovery.sites {
@@ -125,20 +162,18 @@ fn describe_all(scenario: &Scenario, snapshot: &Snapshot) -> Vec<String> {
                 found.site.entry,
                 found.site.url()
             )),
-            None => lines.push(describe_probe(found)),
+            None => {
+                lines.push(describe_probe(found));
+                doubts.extend(found.path.is_none().then_some((found, Doubt::NoSafePath)));
+            }
         }
     }
     let coverage = Coverage::of(scenario, snapshot, &discovery, &doubts, &[]);
     if let Some(problem) = &discovery.unknown_name {
-        lines.push(format!(
-            "{}, which stops the run\n  fix: {}",
-            problem.message, problem.fix
-        ));
-    } else if is_final && lines.is_empty() && coverage.stand_ins.is_empty() {
-        return vec![format!(
-            "the run stops before the first step, because {}",
-            nothing_to_probe(&coverage)
-        )];
+        planned.stop(problem.clone(), knows_objects(scenario));
+    } else if knows_objects(scenario) && lines.is_empty() && coverage.stand_ins.is_empty() {
+        planned.stops.push(nothing_to_probe(&coverage));
+        return;
     }
     lines.extend(coverage.notes.iter().map(|note| format!("note: {note}")));
     for gap in coverage.gaps {
@@ -152,11 +187,8 @@ fn describe_all(scenario: &Scenario, snapshot: &Snapshot) -> Vec<String> {
             format!("accepted gap: {gap}")
         });
     }
-    lines
-        .iter()
-        .flat_map(|line| line.lines())
-        .map(str::to_owned)
-        .collect()
+    let lines = lines.iter().flat_map(|line| line.lines());
+    planned.lines.extend(lines.map(str::to_owned));
 }
 
 /// Returns why a site cannot be probed, if that is known without sending a request.
@@ -182,7 +214,11 @@ fn describe_probe(found: &Discovered) -> String {
     } else {
         format!(" ({conditions})")
     };
-    let get = describe(&site, "GET") + &with;
+    let requested = Site {
+        path: found.path.clone().unwrap_or_default(),
+        ..site.clone()
+    };
+    let get = describe(&requested, "GET") + &with;
     match found.approach {
         Approach::Connect | Approach::Avoid(_) => describe(&site, CONNECT),
         Approach::Detect => format!("{get}, or TCP connects if that gets no HTTP response"),
@@ -190,8 +226,9 @@ fn describe_probe(found: &Discovered) -> String {
         Approach::Get => format!("{get}, for {services}"),
         Approach::SharedGet => format!("{get}, and the same GET to {services}"),
         Approach::Ping => format!(
-            "{}: `OPTIONS *` to the proxy and to {services}, instead of a request to {site}",
-            site.entry
+            "{}: `OPTIONS *` to the proxy and {}to {services}, instead of a request to {site}",
+            site.entry,
+            (found.path.as_ref()).map_or_default(|path| format!("GET {path} "))
         ),
     }
 }
@@ -270,10 +307,52 @@ mod tests {
         )
     }
 
+    fn plan(keys: &str, snapshot: &Snapshot) -> PlannedSites {
+        let mut planned = PlannedSites::default();
+        describe_all(&scenario(keys), snapshot, &mut planned);
+        planned
+    }
+
+    #[test]
+    fn plan_tells_when_the_run_would_stop() {
+        let sites = |keys| format!("always: [sites: {{ outage-below: 30s, {keys} }}]");
+        let typo = sites("exclude: wki.example.com");
+        for (keys, stops) in [
+            (sites("exclude: wiki.example.com"), 0),
+            (sites("exclude: '*'"), 1),
+            (
+                format!("{typo}\nworkload: {{ chart: 'oci://example.com/a' }}"),
+                0,
+            ),
+            (typo, 1),
+        ] {
+            assert_eq!(plan(&keys, &cluster()).stops.len(), stops, "{keys}");
+        }
+    }
+
+    #[test]
+    fn route_that_gets_only_pings_is_a_gap_until_a_client_requests_it() {
+        let url = |path| {
+            format!("http: {{ url: 'http://master1{path}', headers: {{ Host: wiki.example.com }}")
+        };
+        for (client, is_gap) in [
+            ("http: { ingress: wiki".to_owned(), true),
+            ("http: { ingress: wiki, path: /cron.php".to_owned(), false),
+            (url("/"), true),
+            (url("/cron.php"), false),
+        ] {
+            let keys = format!("always: [{client}, outage-below: 30s }}]");
+            let lines = plan(&keys, &cluster()).lines;
+            let gap = "gap `site:ingress/wiki:wiki.example.com/cron.php`";
+            let has_gap = lines.iter().any(|line| line.starts_with(gap));
+            assert_eq!(has_gap, is_gap, "{keys}");
+        }
+    }
+
     #[test]
     fn plan_lists_probes_notes_and_gaps() {
-        let scenario = scenario("always: [sites: { outage-below: 30s }]");
-        insta::assert_snapshot!(describe_all(&scenario, &cluster()).join("\n"));
+        let planned = plan("always: [sites: { outage-below: 30s }]", &cluster());
+        insta::assert_snapshot!(planned.lines.join("\n"));
     }
 
     #[test]
@@ -323,7 +402,7 @@ mod tests {
         });
         let mut objects = [service, pod];
         resolve_target_ports(&mut objects);
-        let lines = describe_all(&scenario(""), &planned_request_path(&objects));
+        let lines = plan("", &planned_request_path(&objects)).lines;
         assert!(lines[0].contains(":22 greets as OpenSSH"), "{lines:?}");
         assert!(
             lines[1].starts_with("gap `site:service/git:5000`"),

@@ -3,16 +3,15 @@
 use quorate_model::problem::Problem;
 use quorate_model::snapshot::Snapshot;
 use quorate_model::{
-    BackendPort, ClientId, Destination, EntryKind, EntryPoint, HeaderMatch, Probe, Scheme, Site,
-    SiteAddress, SiteProbe, with_port,
+    ClientId, Destination, EntryKind, EntryPoint, HeaderMatch, Probe, Scheme, Site, SiteAddress,
+    SiteProbe, with_port,
 };
 use quorate_observers::probe::Backend;
 use quorate_syntax::did_you_mean;
 
-use crate::approach::precedence;
+use crate::approach::{backend_port, precedence};
 use crate::discovery;
 use crate::doubt::{Hindrance, address_fix};
-use crate::harm::may_be_action;
 
 /// Returns true if Quorate itself sends the client's requests to sites that it must look up.
 pub fn names_sites(client: &ClientId) -> bool {
@@ -68,16 +67,16 @@ pub fn select(snapshot: &Snapshot, probe: &Probe) -> Result<Site, Problem> {
     let mut suitable = Vec::from_iter(own.iter().filter(is_suitable));
     if wanted.is_http && wanted.path.is_none() && probe.journey.is_none() {
         let first = suitable.first().copied();
-        suitable.retain(|site| !may_be_action(site));
-        if let Some(action) = first.filter(|_| suitable.is_empty()) {
+        suitable.retain(|site| site.path == "/" && !site.rule.may_rewrite);
+        if let Some(first) = first.filter(|_| suitable.is_empty()) {
             return Err(Problem::new(
                 format!(
-                    "each path of {} may be an action, so Quorate does not choose one",
+                    "{} has no route that passes `/` on unchanged, and any other path could be an action",
                     wanted.entry
                 ),
                 format!(
                     "set `path` to one that is safe to request, or write `path: {:?}` if that is safe",
-                    action.path
+                    first.path
                 ),
             ));
         }
@@ -187,15 +186,7 @@ pub fn backends(snapshot: &Snapshot, site: &Site) -> Result<Vec<Backend>, Hindra
             .address
             .as_ref()
             .ok_or_else(|| Hindrance::NoClusterIp(name.clone()))?;
-        let mut ports = service
-            .ports
-            .iter()
-            .filter(|port| port.scheme != Scheme::Other);
-        let port = ports.find(|port| match site.rule.ports.get(index) {
-            Some(Some(BackendPort::Number(number))) => port.port == *number,
-            Some(Some(BackendPort::Name(name))) => port.name.as_ref() == Some(name),
-            _ => true,
-        });
+        let port = backend_port(service, site, index);
         let port = port.ok_or_else(|| Hindrance::NoPort(name.clone()))?;
         backends.push(Backend {
             service: name.clone(),
@@ -284,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn select_picks_an_action_only_if_the_probe_names_it() {
+    fn select_picks_another_path_than_the_root_only_if_the_probe_names_it() {
         let select = |paths: &[_], path: Option<&str>| {
             let object = discovery::tests::ingress("web", "a.example.com", paths);
             let mut probe = probe_of(&EntryPoint::new(EntryKind::Ingress, "web"), true);
@@ -293,8 +284,8 @@ mod tests {
             }
             select(&planned_request_path(&[object]), &probe).map(|site| site.path)
         };
-        let paths = [("/kill", "Prefix", "a"), ("/products", "Prefix", "b")];
-        assert_eq!(select(&paths, None).unwrap(), "/products");
+        let paths = [("/kill", "Prefix", "a"), ("/", "Prefix", "b")];
+        assert_eq!(select(&paths, None).unwrap(), "/");
         assert_eq!(select(&paths, Some("/kill")).unwrap(), "/kill");
         assert!(
             select(&paths[..1], None)

@@ -81,14 +81,15 @@ fn frozen_backend_fails_its_sites_although_the_proxy_answers(bench: Bench) {
     let run = run_with(
         &bench,
         &fs::read_to_string(fixture("sites/wiki.yaml")).unwrap(),
-        "always: [{ sites: { include: [password.*, redirect.*], outage-below: 5s } }]\n\
+        "always: [{ sites: { include: [password.example.com/, redirect.*], outage-below: 5s } }]\n\
          steps: [{ expect: { sites: reachable, within: 30s } }, { pause: { pods: app=wiki } },\n\
          \x20 { hold: 15s }, { restore: chosen }]",
     );
     run.assert(Verdict::Failed).assert_reason(&["ingress/"]);
     let summary = run.summary();
     assert_eq!(summary.gaps, []);
-    for id in ["ingress/password", "ingress/redirect"] {
+    // A middleware may rewrite a path, so only the one that `include` names goes through the proxy.
+    for id in ["ingress/password", "ingress/redirect / (ping)"] {
         let app = summary.apps.iter().find(|app| app.id == id).unwrap();
         let requests = &app.requests;
         assert!(

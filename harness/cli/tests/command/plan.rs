@@ -97,6 +97,29 @@ fn plan_warns_about_privileged_pods_only_in_containers() {
 }
 
 #[test]
+fn plan_fails_if_the_run_would_stop_before_its_first_step() {
+    let directory = tempfile::tempdir().unwrap();
+    let [scenario, web] = ["scenario.yaml", "web.yaml"].map(|name| directory.path().join(name));
+    let service = "{ apiVersion: v1, kind: Service, metadata: { name: web }, \
+                   spec: { type: NodePort, ports: [{ port: 80 }] } }";
+    std::fs::write(web, service).unwrap();
+    for (client, code) in [
+        ("sites: { include: service/web", 0),
+        ("sites: { include: service/wbe", 2),
+        ("http: { service: web, port: 80", 0),
+        ("http: { service: web, port: 81", 2),
+    ] {
+        let text = format!(
+            "name: a\ntopology: single\nworkload: web.yaml\nsteps: [hold: 1s]\n\
+             always: [{client}, outage-below: 30s }}]"
+        );
+        std::fs::write(&scenario, text).unwrap();
+        let plan = common::command(["plan", scenario.to_str().unwrap()]);
+        assert_eq!(plan.run().unwrap().status.code(), Some(code), "{client}");
+    }
+}
+
+#[test]
 fn plan_uses_the_provider_that_setup_prepared() {
     let cache = tempfile::tempdir().unwrap();
     let plan = || {

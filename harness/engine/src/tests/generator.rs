@@ -23,7 +23,7 @@ pub(super) const THRESHOLDS: [&str; 28] = [
     "http: { url: 'http://master1:30080/', outage-below: #s }",
     "http: { url: 'http://master1:30080/', from: worker1, error-rate-below: #% }",
     "tcp: { address: 'master1:30080', from: workers, outage-below: #s }",
-    "lookup: { name: shop.example.com, outage-below: #s }",
+    "lookup: { name: kubernetes.default.svc, from: nodes, outage-below: #s }",
     "writes: { none-lost: true }",
     "writes: { outage-below: #s }",
     "writes: { latency-p99-below: 2s, outage-below: #s, none-lost: true }",

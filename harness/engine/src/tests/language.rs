@@ -92,6 +92,33 @@ fn invalid_invariants_are_explained() {
 }
 
 #[test]
+fn host_may_not_reach_a_server_outside_a_built_cluster() {
+    for host in [
+        "shop.example.com",
+        "shop",
+        "localhost",
+        "192.0.2.7",
+        "[2001:db8::1]",
+        "3221225991",
+    ] {
+        for client in [
+            format!("http: {{ url: 'https://{host}/', method: POST"),
+            format!("tcp: {{ address: '{host}:443'"),
+            format!("lookup: {{ name: '{host}'"),
+            format!("journey: {{ name: a, run: 'true', url: 'http://{host}/'"),
+        ] {
+            for text in [
+                format!("always: [{client}, outage-below: 5s }}]\nsteps: [hold: 1s]"),
+                format!("steps: [expect: {{ {client} }}, within: 5s }}]"),
+            ] {
+                assert!(loaded(&text).is_err(), "{text}");
+                assert!(problems(&text).contains("--cluster"), "{text}");
+            }
+        }
+    }
+}
+
+#[test]
 fn valid_invariants_have_no_warnings() {
     let text = "
         always:

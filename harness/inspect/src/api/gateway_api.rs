@@ -84,6 +84,20 @@ pub(super) struct Rule {
 #[serde(rename_all = "camelCase")]
 pub(super) struct Filter {
     pub(super) external_auth: Option<ExternalAuth>,
+    url_rewrite: Option<UrlRewrite>,
+    extension_ref: Option<IgnoredAny>,
+}
+
+impl Filter {
+    /// An extension can do anything.
+    pub(super) fn may_rewrite_path(&self) -> bool {
+        self.extension_ref.is_some() || self.url_rewrite.iter().any(|it| it.path.is_some())
+    }
+}
+
+#[derive(Debug, Clone, Deserialize)]
+struct UrlRewrite {
+    path: Option<IgnoredAny>,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -122,6 +136,8 @@ pub(super) struct Reference {
     pub(super) section_name: Option<String>,
     pub(super) port: Option<u16>,
     pub(super) weight: Option<u32>,
+    #[serde(default)]
+    pub(super) filters: Vec<Filter>,
 }
 
 impl Reference {

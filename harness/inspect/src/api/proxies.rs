@@ -48,7 +48,7 @@ pub async fn read_proxies(api: &ApiServers) -> Result<BTreeSet<String>, ApiError
     Ok(proxies.map(full_name).collect())
 }
 
-fn selects(service: &Service, labels: &BTreeMap<String, String>) -> bool {
+pub(super) fn selects(service: &Service, labels: &BTreeMap<String, String>) -> bool {
     let selector = service
         .spec
         .iter()
@@ -60,7 +60,7 @@ fn selects(service: &Service, labels: &BTreeMap<String, String>) -> bool {
             .all(|(key, value)| labels.get(key) == Some(value))
 }
 
-fn is_proxy(pod: &Pod) -> bool {
+pub(super) fn is_proxy(pod: &Pod) -> bool {
     let mut containers = pod.spec.iter().flat_map(|spec| &spec.containers);
     containers.all(runs_proxy)
 }

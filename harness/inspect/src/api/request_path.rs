@@ -20,10 +20,9 @@ use serde_json::Value;
 
 use self::http_route::{Parents, of_http_route};
 use self::ingress::of_ingress;
-use super::foreign_routes;
 use super::gateway_api::HttpRoute;
 use super::servers::known;
-use super::{ApiError, ApiServers, full_name};
+use super::{ApiError, ApiServers, foreign_routes, full_name, readiness};
 
 const MYSQL_PORTS: [u16; 1] = [3306];
 const MYSQL_NAMES: [&str; 2] = ["mariadb", "mysql"];
@@ -55,12 +54,15 @@ pub fn planned_request_path(objects: &[Value]) -> Snapshot {
     for route in of_kind(objects) {
         routes.extend(of_http_route(&route, &parents));
     }
-    Snapshot {
-        services: services(&of_kind(objects), &[]),
+    let planned = of_kind(objects);
+    let mut snapshot = Snapshot {
+        services: services(&planned, &[]),
         routes,
         foreign_routes: foreign_routes::among(objects),
         ..Snapshot::default()
-    }
+    };
+    readiness::add_planned(&mut snapshot, &planned, objects);
+    snapshot
 }
 
 /// The routes of a cluster.
@@ -165,6 +167,7 @@ fn port(port: &core::ServicePort) -> Option<ServicePort> {
         scheme,
         is_database: scheme != Scheme::Http && is_database,
         is_mysql: scheme != Scheme::Http && is_known_as(port, &MYSQL_PORTS, &MYSQL_NAMES),
+        readiness_path: None,
     })
 }
 

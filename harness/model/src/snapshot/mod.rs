@@ -313,4 +313,7 @@ pub struct ServicePort {
     /// Whether that database is MySQL or MariaDB.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_mysql: bool,
+    /// The path that kubelet requests at this port of every pod, if it has been looked up.
+    #[serde(skip)]
+    pub readiness_path: Option<String>,
 }

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use futures::future::join_all;
+use quorate_inspect::read_readiness_paths;
 use quorate_model::event::EventKind;
 use quorate_model::gap::{self, Gap};
 use quorate_model::problem::Problem;
@@ -31,7 +32,13 @@ const SLOW_GREETING_TIME: Duration = Duration::from_secs(12);
 /// Starts a client for each site that works now, and records a gap for each of the others.
 pub(super) async fn start(examiner: &Examiner<'_>, deflected: &[ClientId]) -> Result<(), Problem> {
     let testbed = examiner.testbed;
-    let snapshot = await_addresses(testbed).await?;
+    let mut snapshot = await_addresses(testbed).await?;
+    if !snapshot.routes.is_empty() {
+        snapshot = retry(testbed, TIMEOUT, async || {
+            with_readiness(testbed, &snapshot).await
+        })
+        .await?;
+    }
     let discovery = discover(&snapshot, &testbed.scenario.sites);
     // A mistyped exclusion would send requests to the site that it was meant to protect.
     if let Some(problem) = discovery.unknown_name {
@@ -41,15 +48,21 @@ pub(super) async fn start(examiner: &Examiner<'_>, deflected: &[ClientId]) -> Re
     let attempts = attempts.map(async |found| (found, start_one(examiner, &snapshot, found).await));
     let mut doubts = Vec::new();
     let mut weaknesses = Vec::new();
+    let mut is_any_started = false;
     for (found, started) in join_all(attempts).await {
         match started {
-            Ok(weakness) => weaknesses.extend(weakness.map(|weakness| (found, weakness))),
+            Ok(weakness) => {
+                is_any_started = true;
+                weaknesses.extend(weakness.map(|weakness| (found, weakness)));
+                // Pings can show that a site is down, but not that it works.
+                doubts.extend(found.path.is_none().then_some((found, Doubt::NoSafePath)));
+            }
             Err(doubt) => doubts.push((found, doubt)),
         }
     }
     let mut coverage = Coverage::of(&testbed.scenario, &snapshot, &discovery, &doubts, deflected);
     coverage.notes.extend(Weakness::notes(&weaknesses));
-    if doubts.len() == discovery.sites.len() && coverage.stand_ins.is_empty() {
+    if !is_any_started && coverage.stand_ins.is_empty() {
         return Err(nothing_to_probe(&coverage));
     }
     for client in coverage.stand_ins {
@@ -86,6 +99,15 @@ async fn await_addresses(testbed: &Testbed) -> Result<Snapshot, Problem> {
         }
         sleep(RETRY_INTERVAL).await;
     }
+}
+
+async fn with_readiness(testbed: &Testbed, snapshot: &Snapshot) -> Result<Snapshot, Problem> {
+    let mut snapshot = snapshot.clone();
+    let read = read_readiness_paths(&testbed.api_servers().await, &mut snapshot).await;
+    read.map(|()| snapshot).map_err(|error| {
+        let fix = "use credentials that may list pods";
+        Problem::new(format!("cannot list the pods of the sites: {error}"), fix)
+    })
 }
 
 async fn start_one(
@@ -165,21 +187,21 @@ async fn examine(
 ) -> Result<(UsualResponse, Vec<ReachedBackend>), Doubt> {
     let response = request(examiner.apps, found).await?;
     let status = response.status;
-    let path = (found.approach != Approach::Ping).then_some(found.site.path.as_str());
+    let is_get = found.approach != Approach::Ping;
     let mut usual = UsualResponse {
         status,
         unrouted: None,
     };
-    if status >= 500 && path.is_some() {
+    if status >= 500 && is_get {
         return Err(down(format!("HTTP status {status}")));
     }
     if status < 300 && matches!(found.approach, Approach::Get | Approach::Detect) {
         return Ok((usual, Vec::new()));
     }
     let backends = examiner
-        .backends_to_ask(snapshot, &found.site, path, &response)
+        .backends_to_ask(snapshot, &found.site, found.path.as_deref(), &response)
         .await;
-    if status == 404 && path.is_some() && found.site.entry.kind != EntryKind::Service {
+    if status == 404 && is_get && found.site.entry.kind != EntryKind::Service {
         usual.unrouted = unrouted_response(examiner.apps, found, &response).await;
     }
     if usual.unrouted.as_ref() == Some(&response) {

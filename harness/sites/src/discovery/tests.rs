@@ -7,7 +7,7 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
-use super::super::harm::Fragile;
+use super::super::fragile::Fragile;
 use super::*;
 
 /// Each path is its text, its `pathType` and its Service.
@@ -112,10 +112,10 @@ fn rules_that_differ_by_method_header_or_pattern_keep_their_backends() {
         [
             "ingress/api /v[0-9]+/users (ping)",
             "ingress/api /v[0-9]+/payments (rule 2, ping)",
-            "ingress/api /files",
+            "ingress/api /files(/|$)(.*) (ping)",
             "httproute/shop",
             "httproute/shop / (rule 2)+x-tenant=#2a21",
-            "httproute/shop /orders (GET)",
+            "httproute/shop /orders (GET, ping)",
             "httproute/shop /orders (POST, rule 2, ping)",
         ]
     );
@@ -154,42 +154,140 @@ fn each_host_and_backend_gets_one_probe_on_its_most_general_route() {
     );
 }
 
+/// Returns the path that the probe of the Service `web` requests through the proxy, if any, and the
+/// path that its backends get.
+fn requested(objects: &[Value], include: &[&str]) -> (Option<String>, Option<String>) {
+    let selection = SiteSelection {
+        include: include.iter().map(|it| (*it).to_owned()).collect(),
+        ..SiteSelection::default()
+    };
+    let found = discover(&planned_request_path(objects), &selection).sites;
+    let found = found
+        .iter()
+        .find(|it| it.site.backends == ["default/web"])
+        .unwrap();
+    let SiteProbe { path, is_ping, .. } = found.wanted.clone();
+    let through_proxy = (!is_ping).then(|| path.unwrap_or_else(|| found.site.path.clone()));
+    (through_proxy, found.path.clone())
+}
+
+fn route(path: &str) -> Value {
+    ingress("web", "a.example.com", &[(path, "Prefix", "web")])
+}
+
+fn annotated(mut object: Value, key: &str, value: &str) -> Value {
+    object["metadata"]["annotations"] = json!({ key: value });
+    object
+}
+
+fn both(path: &str) -> (Option<String>, Option<String>) {
+    (Some(path.to_owned()), Some(path.to_owned()))
+}
+
 #[test]
-fn path_that_may_be_an_action_is_not_requested() {
-    for (path, kind, expected) in [
-        ("/cron.php", "Exact", Approach::Ping),
-        ("/hooks/redeploy", "Exact", Approach::Ping),
-        ("/empty-the-queue", "Exact", Approach::Ping),
-        ("/hooks/redeploy", "Prefix", Approach::Ping),
-        ("/-/reload", "ImplementationSpecific", Approach::Ping),
-        ("/mailer.php", "Prefix", Approach::Ping),
-        ("/quitquitquit", "Prefix", Approach::Ping),
-        ("/cronjob", "Prefix", Approach::Ping),
-        ("/doDelete", "Prefix", Approach::Ping),
-        ("/doRunNow", "Prefix", Approach::Ping),
-        ("/signout", "Prefix", Approach::Ping),
-        ("/sign-out", "Prefix", Approach::Ping),
-        ("/logOff", "Prefix", Approach::Ping),
-        ("/unsubscribe", "Prefix", Approach::Ping),
-        ("/drop", "Prefix", Approach::Ping),
-        ("/cgi-bin/x", "Prefix", Approach::Ping),
-        ("/%64elete", "Prefix", Approach::Ping),
-        ("/REDEPLOY", "Prefix", Approach::Ping),
-        ("/cacheflush", "Prefix", Approach::Ping),
-        ("/facebook", "Prefix", Approach::Get),
-        ("/transactions", "Prefix", Approach::Get),
-        ("/async", "Prefix", Approach::Get),
-        ("/runtime", "Prefix", Approach::Get),
-        ("/about", "Prefix", Approach::Get),
-        ("/", "Exact", Approach::Get),
-        ("/healthz", "Exact", Approach::Get),
-        ("/robots.txt", "Exact", Approach::Get),
-        ("/index.php", "Prefix", Approach::Get),
-        ("/products", "Prefix", Approach::Get),
+fn only_the_root_or_a_named_path_is_requested() {
+    assert_eq!(requested(&[route("/")], &[]), both("/"));
+    for path in ["/truncate", "/payments/charge", "/loeschen", "/healthz"] {
+        let objects = [route(path)];
+        for include in [
+            &[][..],
+            &["a.example.com"],
+            &["a.example.com/*"],
+            &["ingress/web"],
+        ] {
+            assert_eq!(requested(&objects, include), (None, None), "{include:?}");
+        }
+        let name = format!("a.example.com{path}");
+        assert_eq!(requested(&objects, &[&name]), both(path));
+    }
+}
+
+#[test]
+fn root_that_may_be_rewritten_is_not_requested() {
+    let target = "nginx.ingress.kubernetes.io/rewrite-target";
+    let filtered = |pointer: &str, filter: Value| {
+        let mut object = http_route("web", "a.example.com", &[(json!([]), "web")]);
+        object.pointer_mut(pointer).unwrap()["filters"] = json!([filter]);
+        vec![object]
+    };
+    let rewrite = json!({ "urlRewrite": { "path": { "replaceFullPath": "/purge" } } });
+    let exact = ingress("other", "a.example.com", &[("/", "Exact", "web")]);
+    for objects in [
+        vec![annotated(route("/"), target, "/purge")],
+        vec![annotated(
+            route("/"),
+            "traefik.ingress.kubernetes.io/router.middlewares",
+            "a@file",
+        )],
+        vec![route("/"), annotated(exact, target, "/purge")],
+        filtered("/spec/rules/0", rewrite.clone()),
+        filtered("/spec/rules/0/backendRefs/0", rewrite),
+        filtered("/spec/rules/0", json!({ "extensionRef": { "name": "a" } })),
     ] {
-        let objects = [ingress("web", "a.example.com", &[(path, kind, "web")])];
-        let found = approaches(&objects, &SiteSelection::default());
-        assert_eq!(found[0].1, expected, "{kind} {path}");
+        assert_eq!(requested(&objects, &[]), (None, None), "{objects:?}");
+    }
+    for objects in [
+        vec![annotated(route("/"), target, "/")],
+        vec![annotated(route("/"), "cert-manager.io/issuer", "a")],
+        filtered(
+            "/spec/rules/0",
+            json!({ "urlRewrite": { "hostname": "b" } }),
+        ),
+    ] {
+        assert_eq!(requested(&objects, &[]), both("/"), "{objects:?}");
+    }
+}
+
+#[test]
+fn readiness_path_is_requested_only_where_it_reaches_its_own_pods() {
+    let service = json!({
+        "kind": "Service",
+        "metadata": { "namespace": "default", "name": "web" },
+        "spec": { "selector": { "app": "web" }, "ports": [{ "port": 80, "targetPort": "http" }] },
+    });
+    let pods = |image: &str, path: &str, port: u16| {
+        json!({
+            "kind": "Deployment",
+            "metadata": { "namespace": "default", "name": "web" },
+            "spec": { "template": {
+                "metadata": { "labels": { "app": "web" } },
+                "spec": { "containers": [{
+                    "name": "web",
+                    "image": image,
+                    "ports": [{ "name": "http", "containerPort": 8080 }],
+                    "readinessProbe": { "httpGet": { "path": path, "port": port } },
+                }] },
+            } },
+        })
+    };
+    let ready = pods("shop", "/api/ready", 8080);
+    let only_direct = (None, Some("/api/ready".to_owned()));
+    let other = ingress(
+        "other",
+        "a.example.com",
+        &[("/api/ready", "Exact", "other")],
+    );
+    let rewritten = annotated(route("/api"), "haproxy.org/path-rewrite", "/purge");
+    for (mut objects, expected) in [
+        (vec![route("/api"), ready.clone()], both("/api/ready")),
+        (vec![route("/charge"), ready.clone()], only_direct.clone()),
+        (vec![rewritten, ready.clone()], only_direct.clone()),
+        (vec![route("/api"), other, ready.clone()], only_direct),
+        (
+            vec![route("/api"), ready, pods("shop", "/b", 8080)],
+            (None, None),
+        ),
+        (
+            vec![route("/api"), pods("shop", "/api/ready", 9090)],
+            (None, None),
+        ),
+        (
+            vec![route("/api"), pods("nginx", "/api/ready", 8080)],
+            (None, None),
+        ),
+    ] {
+        objects.push(service.clone());
+        assert_eq!(requested(&objects, &[]), expected, "{objects:?}");
     }
 }
 
@@ -283,6 +381,31 @@ fn sites_are_selected_by_object_host_path_or_port() {
 }
 
 #[test]
+fn pattern_for_objects_matches_no_path() {
+    let mut staging = ingress("web", "test.example.com", &[("/", "Prefix", "web")]);
+    staging["metadata"]["namespace"] = "staging".into();
+    let docs = ingress(
+        "docs",
+        "a.example.com",
+        &[("/staging/web", "Prefix", "docs")],
+    );
+    let objects = [staging, docs];
+    for (pattern, left) in [
+        ("*/staging/*", "docs"),
+        ("ingress/*/web", "docs"),
+        ("*/web", "docs"),
+        ("*.example.com/staging/*", "staging/web"),
+    ] {
+        let found = approaches(&objects, &excluding(pattern));
+        assert_eq!(
+            Vec::from_iter(found.iter().map(|it| &it.0)),
+            [left],
+            "{pattern}"
+        );
+    }
+}
+
+#[test]
 fn excluded_path_covers_the_routes_below_it() {
     let paths = [
         ("/export", "Prefix", "export"),
@@ -291,7 +414,7 @@ fn excluded_path_covers_the_routes_below_it() {
     ];
     let objects = [ingress("web", "a.example.com", &paths)];
     for name in ["a.example.com/export", "a.example.com/export/"] {
-        assert_approaches(&objects, &excluding(name), &[("other", Approach::Get)]);
+        assert_approaches(&objects, &excluding(name), &[("other", Approach::Ping)]);
     }
 }
 
@@ -428,7 +551,7 @@ fn every_backend_of_generated_routes_is_reached_without_an_action() {
         // The other approaches ask the backend itself, or leave a gap.
         for probed in found.iter().filter(|it| it.approach != Approach::Ping) {
             let site = &probed.site;
-            assert_ne!(site.path, "/hooks/redeploy", "seed {seed}");
+            assert_eq!(probed.path.as_deref(), Some("/"), "seed {seed}");
             let probe = probed.probe(true);
             let tenant = probe.headers.get("x-tenant").map(|it| it.value.as_str());
             let rank = |rule: &Rule| rule.rank(&site.host_header().unwrap(), &site.path, tenant);

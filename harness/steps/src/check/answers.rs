@@ -41,7 +41,7 @@ pub(super) static TCP: Key = Key {
 
 pub(super) static LOOKUP: Key = Key {
     fields: &[Field::required(
-        "lookup: shop.example.com",
+        "lookup: { name: kubernetes.default.svc, from: nodes }",
         "The latest DNS lookup of this name returned an address",
         || clients::LOOKUP.schema(),
     )],

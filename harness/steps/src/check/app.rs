@@ -1,7 +1,7 @@
 //! Decodes the client settings of an `api`, `http`, `tcp`, `lookup` or `journey` check or threshold.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 
 use http::{HeaderName, HeaderValue, Uri};
@@ -253,44 +253,68 @@ fn decode_address(
         return None;
     }
     check_virtual_ip(host, &node.place, scope, problems)?;
-    let is_service = host.ends_with(".svc") || host.contains(".svc.");
-    if is_service && fields.get("from").is_none() {
-        let problem = format!("{} resolves only inside the cluster", quoted(host));
+    let is_lookup = matches!(destination, Destination::Lookup(_));
+    let has_from = fields.get("from").is_some();
+    check_inside(host, is_lookup, has_from, &node.place, scope, problems);
+    Some(destination)
+}
+
+/// Reports a host that is not part of the cluster. On a cluster that Quorate builds, a firewall stops
+/// the requests from pods, but those from the host could reach a production server.
+fn check_inside(
+    host: &str,
+    is_lookup: bool,
+    has_from: bool,
+    place: &Place,
+    scope: &Scope,
+    problems: &mut Problems,
+) {
+    const OTHERWISE: &str = "or test an existing cluster with `--cluster`";
+    let name = quoted(host);
+    let is_machine = scope.has_machine(host) || ["one-master", VIRTUAL_IP].contains(&host);
+    if host.ends_with(".svc") || host.contains(".svc.") {
+        if !has_from {
+            problems
+                .error(place, format!("{name} resolves only inside the cluster"))
+                .fix("add `from: nodes` to send the requests from a pod on each node");
+        }
+    } else if let Ok(address) = host.parse::<Ipv4Addr>() {
+        if let Some(network) = scope.network
+            && !(network.contains(&address) || address.is_loopback() || has_from)
+        {
+            problems
+                .error(place, format!("{address} is outside the cluster's network {network}"))
+                .fix(format!(
+                    "refer to a machine by name or to a site with `ingress` or `service`, {OTHERWISE}"
+                ));
+        }
+    } else if !scope.complete || scope.is_existing_cluster {
+        // The user's DNS decides where a name leads.
+    } else if is_lookup && !has_from {
         problems
-            .error(&node.place, problem)
-            .fix("add `from: nodes` to send the requests from a pod on each node");
-    }
-    if let (Ok(address), Some(network)) = (host.parse::<Ipv4Addr>(), scope.network)
-        && !network.contains(&address)
-        && !address.is_loopback()
-        && fields.get("from").is_none()
-    {
-        let problem = format!("{address} is outside the cluster's network {network}");
-        problems.error(&node.place, problem).fix(
-            "refer to a machine by name or to a site with `ingress` or `service`, or test an \
-             existing cluster with `--cluster`",
-        );
-    }
-    let is_inside = scope.has_machine(host)
-        || host == "one-master"
-        || host == VIRTUAL_IP
-        || host.parse::<IpAddr>().is_ok()
-        || is_service;
-    if scope.complete && !scope.is_existing_cluster && !is_inside {
-        let machines = listed(scope.machines.keys().map(MachineName::as_str));
-        problems
-            .warning(
-                &node.place,
-                format!(
-                    "{} is not a machine of the cluster, so no fault can affect it",
-                    quoted(host)
-                ),
+            .error(
+                place,
+                format!("the host would look up {name} outside the test cluster"),
             )
             .fix(format!(
-                "name one of {machines}, or test an existing cluster with `--cluster`"
+                "add `from: nodes` to ask the cluster's DNS, {OTHERWISE}"
             ));
+    } else if !is_machine && !has_from {
+        let machines = listed(scope.machines.keys().map(MachineName::as_str));
+        problems
+            .error(place, format!("{name} is not in the test cluster, and could be a production server"))
+            .fix(format!(
+                "name the site with `ingress`, `httproute` or `service`, write one of {machines} as \
+                 the host, {OTHERWISE}"
+            ));
+    } else if !is_machine {
+        problems
+            .warning(
+                place,
+                format!("pods cannot resolve {name}, unless it names a Service"),
+            )
+            .fix(format!("write `NAME.NAMESPACE.svc`, {OTHERWISE}"));
     }
-    Some(destination)
 }
 
 /// Reports the host name `virtual-ip` in a cluster that has no such address.

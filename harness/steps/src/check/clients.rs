@@ -163,7 +163,7 @@ const SERVICE: Field = Field::optional(
 );
 const PATH: Field = Field::optional(
     "path: /health",
-    "Path to request from an Ingress, HTTPRoute or Service. Default: its shortest path",
+    "Path to request from an Ingress, HTTPRoute or Service. Default: `/`, or the shortest path for a journey",
     || json!({ "type": "string", "pattern": "^/" }),
 );
 const PORT: Field = Field::optional(
@@ -219,7 +219,7 @@ pub(super) static JOURNEY: ClientSyntax = {
 };
 
 const ADDRESS: Field = Field::optional(
-    "address: db.example.com:5432",
+    "address: master1:30432",
     "Host and port to connect to",
     text_schema,
 );
@@ -254,7 +254,11 @@ pub(super) static SITES: ClientSyntax = ClientSyntax {
     },
 };
 
-const NAME: Field = Field::required("name: shop.example.com", "DNS name to look up", text_schema);
+const NAME: Field = Field::required(
+    "name: kubernetes.default.svc",
+    "DNS name to look up",
+    text_schema,
+);
 pub(super) static LOOKUP: ClientSyntax = ClientSyntax {
     check: Table {
         display_name: "`lookup`",

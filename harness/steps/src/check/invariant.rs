@@ -254,17 +254,17 @@ static SUBJECT_KEYS: [Field; 9] = [
         || thresholds_schema(&CONTAINERS),
     ),
     Field::required(
-        "http: { url: \"http://shop.example.com/health\", outage-below: 10s }",
+        "http: { url: \"http://master1:30080/health\", outage-below: 10s }",
         "Thresholds for HTTP requests to an application",
         || thresholds_schema(&clients::HTTP.thresholds),
     ),
     Field::required(
-        "tcp: { address: \"db.example.com:5432\", outage-below: 10s }",
+        "tcp: { address: \"master1:30432\", outage-below: 10s }",
         "Thresholds for TCP connections to an application",
         || thresholds_schema(&clients::TCP.thresholds),
     ),
     Field::required(
-        "lookup: { name: shop.example.com, outage-below: 10s }",
+        "lookup: { name: kubernetes.default.svc, from: nodes, outage-below: 10s }",
         "Thresholds for DNS lookups of a name",
         || thresholds_schema(&clients::LOOKUP.thresholds),
     ),
@@ -304,9 +304,11 @@ pub fn examples() -> Vec<String> {
             .fields
             .iter()
             .filter(|field| key.name != "writes" && ["from", "connection"].contains(&field.name));
+        // The host does not use the cluster's DNS.
+        let on_host = (key.name != "lookup").then(String::new);
         for client in variants
             .map(|field| format!("{}, ", field.example))
-            .chain([String::new()])
+            .chain(on_host)
         {
             for (threshold, field) in thresholds(table) {
                 if key.name == "writes" && threshold.needs_application() {

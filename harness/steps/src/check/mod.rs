@@ -54,7 +54,7 @@ pub use nodes::NodesAre;
 pub use observations::MAX_UNKNOWN_DURATION;
 pub use reach::{PodsConnected, network_checks};
 pub use settled::{FailingClient, failing_clients};
-pub use site_selection::SiteSelection;
+pub use site_selection::{SiteName, SiteSelection};
 pub use statement::{Check, evaluate};
 pub use threshold::ThresholdEvaluator;
 pub use virtual_ip::VirtualIpHeld;

@@ -35,6 +35,35 @@ fn names_schema() -> Json {
     json!({ "anyOf": [text_schema(), { "type": "array", "items": text_schema() }] })
 }
 
+/// One of the names by which `include` and `exclude` know a site.
+#[derive(Debug, Clone)]
+pub enum SiteName {
+    /// `KIND/NAMESPACE/NAME`, for a Service optionally with `:PORT`.
+    Object(String),
+    /// One rule of an object, as `OBJECT:HOST/PATH`.
+    Rule(String),
+    /// A host name, optionally with a path.
+    Url(String),
+}
+
+impl SiteName {
+    /// Returns the name as a user writes it.
+    pub fn as_str(&self) -> &str {
+        let (Self::Object(name) | Self::Rule(name) | Self::Url(name)) = self;
+        name
+    }
+
+    /// A pattern for objects, such as `*/staging/*`, must not match a part of a path.
+    fn fits(&self, pattern: &str) -> bool {
+        let has_form = match self {
+            Self::Object(_) => true,
+            Self::Rule(_) => pattern.contains(':'),
+            Self::Url(_) => !pattern.starts_with("*/"),
+        };
+        has_form && matches(pattern, self.as_str())
+    }
+}
+
 /// Which sites a run probes by itself, and how often.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SiteSelection {
@@ -91,16 +120,16 @@ impl SiteSelection {
     }
 
     /// Returns whether to probe a site that has these `names`.
-    pub fn selects(&self, names: &[String]) -> bool {
-        let is_named = |pattern: &String| names.iter().any(|name| matches(pattern, name));
+    pub fn selects(&self, names: &[SiteName]) -> bool {
+        let is_named = |pattern: &String| names.iter().any(|name| name.fits(pattern));
         (self.include.is_empty() || self.include.iter().any(is_named))
             && !self.exclude.iter().any(is_named)
     }
 
     /// Returns the first pattern that matches none of `names`.
-    pub fn unmatched(&self, names: &[String]) -> Option<&String> {
+    pub fn unmatched(&self, names: &[SiteName]) -> Option<&String> {
         let mut patterns = self.include.iter().chain(&self.exclude);
-        patterns.find(|pattern| !names.iter().any(|name| matches(pattern, name)))
+        patterns.find(|pattern| !names.iter().any(|name| name.fits(pattern)))
     }
 }
 

@@ -226,7 +226,7 @@ impl Requests<kind::Sites> {
 impl Requests<kind::Lookup> {
     /// DNS lookups of a name.
     ///
-    /// YAML: `lookup: { name: shop.example.com, outage-below: 2s }`
+    /// YAML: `lookup: { name: kubernetes.default.svc, from: workers, outage-below: 2s }`
     pub fn lookup(name: impl Into<String>) -> Self {
         Self(json!({ "lookup": { "name": name.into() } }), PhantomData)
     }
@@ -495,7 +495,7 @@ mod tests {
             sample(Requests::sites().include(&["shop.example.com"])),
             sample(Requests::sites().exclude(&["service/mail"])),
             sample(Requests::sites().rate(Rate::per_second(10))),
-            sample(Requests::lookup("shop.example.com")),
+            sample(Requests::lookup("kubernetes.default.svc").from(Target::Workers)),
             sample(Requests::api().new_connections()),
             sample(Requests::api().reused_connection()),
             sample(Requests::api().from(Target::Workers)),

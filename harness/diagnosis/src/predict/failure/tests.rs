@@ -21,6 +21,7 @@ pub(super) fn service(name: &str, address: &str) -> ServiceSnapshot {
             name: None,
             is_database: false,
             is_mysql: false,
+            readiness_path: None,
             port: 80,
             node_port: Some(30080),
             scheme: Scheme::Http,

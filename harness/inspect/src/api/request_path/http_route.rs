@@ -11,7 +11,9 @@ use quorate_remote::access::decode_object;
 use serde_json::Value;
 
 use super::path::RoutePath;
-use crate::api::gateway_api::{Gateway, HttpRoute, Listener, ListenerSet, Match, Reference, Rule};
+use crate::api::gateway_api::{
+    Filter, Gateway, HttpRoute, Listener, ListenerSet, Match, Reference, Rule,
+};
 use crate::api::servers::known;
 use crate::api::{ApiServers, full_name};
 
@@ -208,6 +210,8 @@ fn of_match(route: &HttpRoute, rule: &Rule, matched: &Match, entrance: &Entrance
     if weights.iter().all(|weight| *weight == weights[0]) {
         weights.clear();
     }
+    let of_backends = backends.clone().flat_map(|it| &it.filters);
+    let mut filters = rule.filters.iter().chain(of_backends);
     let text = matched.path.value.as_deref().unwrap_or("/");
     let path = match matched.path.kind.as_deref() {
         Some("Exact") => RoutePath::exact(text),
@@ -260,6 +264,7 @@ fn of_match(route: &HttpRoute, rule: &Rule, matched: &Match, entrance: &Entrance
                 })
                 .collect(),
             has_retries: rule.retry.is_some(),
+            may_rewrite: filters.any(Filter::may_rewrite_path),
         },
     }
 }

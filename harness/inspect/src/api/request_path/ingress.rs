@@ -9,6 +9,18 @@ use quorate_model::{BackendPort, EntryKind, EntryPoint, Route, RouteRule, Scheme
 use super::path::{RoutePath, SPECIAL};
 use crate::api::full_name;
 
+/// Parts of the annotations with which controllers change a request's path, or run code that can.
+const REWRITING: [&str; 8] = [
+    "backend-path-prefix",
+    "middlewares",
+    "modifier",
+    "plugin",
+    "replace",
+    "rewrite",
+    "snippet",
+    "transforms",
+];
+
 /// Returns a route for each path of each rule, and one for the default backend.
 pub(super) fn of_ingress(ingress: &Ingress) -> Vec<Route> {
     let namespace = ingress.namespace().unwrap_or_default();
@@ -31,6 +43,7 @@ pub(super) fn of_ingress(ingress: &Ingress) -> Vec<Route> {
     let route = |host: Option<&String>, path: RoutePath, backend: &IngressBackend| {
         let services = backend.service.iter();
         let resources = backend.resource.iter();
+        let may_rewrite = may_rewrite(ingress, &path);
         Route {
             entry: EntryPoint::new(EntryKind::Ingress, &full_name(ingress)),
             addresses: addresses.clone(),
@@ -54,6 +67,7 @@ pub(super) fn of_ingress(ingress: &Ingress) -> Vec<Route> {
                 foreign_backends: Vec::from_iter(
                     resources.map(|it| format!("{} {}", it.kind, it.name)),
                 ),
+                may_rewrite,
                 ..RouteRule::default()
             },
         }
@@ -70,6 +84,13 @@ pub(super) fn of_ingress(ingress: &Ingress) -> Vec<Route> {
         routes.push(route(None, RoutePath::prefix("/"), backend));
     }
     routes
+}
+
+fn may_rewrite(ingress: &Ingress, path: &RoutePath) -> bool {
+    ingress.annotations().iter().any(|(key, value)| {
+        let stays_at_root = path.literal == "/" && ["/", "/$1"].contains(&value.as_str());
+        REWRITING.iter().any(|part| key.contains(part)) && !stays_at_root
+    })
 }
 
 /// Controllers enable patterns by annotations of their own, so only the text can reveal one.

@@ -32,6 +32,9 @@ pub struct RouteRule {
     /// Whether the rule has a setting for retries.
     #[serde(skip_serializing_if = "is_default")]
     pub has_retries: bool,
+    /// Whether the backends may get another path than the one that a client requests.
+    #[serde(skip)]
+    pub may_rewrite: bool,
 }
 
 /// How a rule matches paths.
