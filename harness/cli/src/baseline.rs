@@ -17,19 +17,13 @@ use crate::{Exit, run_lookup};
 /// Writes a baseline to `path`. If `path` is a directory, writes one file per scenario.
 /// Only `force` replaces a baseline with a smaller one.
 pub(crate) fn save(path: &Path, runs: &[String], force: bool) -> Exit {
-    if !path.is_dir() && !path.to_string_lossy().ends_with('/') {
-        save_file(path, runs, force)?;
-        return Ok(ExitCode::SUCCESS);
-    }
+    let is_directory = path.is_dir() || path.to_string_lossy().ends_with('/');
     let mut by_file: BTreeMap<PathBuf, Vec<String>> = BTreeMap::new();
     for run in runs {
-        by_file
-            .entry(file_in(path, run)?)
-            .or_default()
-            .push(run.clone());
+        let file = is_directory.then(|| file_in(path, run)).transpose()?;
+        let file = file.unwrap_or_else(|| path.to_owned());
+        by_file.entry(file).or_default().push(run.clone());
     }
-    std::fs::create_dir_all(path)
-        .map_err(|error| format!("cannot create {}: {error}", path.display()))?;
     for (file, runs) in by_file {
         save_file(&file, &runs, force)?;
     }

@@ -1,6 +1,6 @@
 //! `quorate compare`: compares runs with a baseline or with other runs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::Path;
 
@@ -21,8 +21,7 @@ use crate::{Exit, run_lookup};
 ///
 /// Against a baseline file, or a list of three or more runs, the comparison passes only if every new
 /// run passed, no metric looks worse, and both sides measure the same clients. Against one or two
-/// runs, it shows what changed, even if the runs failed. Equal faults are shown side by side, and
-/// totals over whole runs are compared only if both sides injected the same faults.
+/// runs, it shows what changed, even if the runs failed. Equal faults are shown side by side.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:
@@ -113,23 +112,14 @@ fn with_runs(args: &Args) -> Result<Comparison, Box<dyn Error>> {
     let mut comparison = evaluate::compare(&before.metrics, None, &after.metrics)?;
     comparison.excluded = after.failed;
     comparison.first_fix = after.first_fix;
-    let old_fields = before.fields;
-    let new_fields = after.fields;
-    let names: BTreeSet<&String> = old_fields.keys().chain(new_fields.keys()).collect();
-    let changed = names
-        .into_iter()
-        .filter(|name| old_fields.get(*name) != new_fields.get(*name));
-    let value =
-        |fields: &Fields, name| Some(fields.get(name).map_or("unset".to_owned(), Clone::clone));
-    let changed: Vec<Difference> = changed
-        .map(|name| Difference {
-            setting: name.clone(),
-            before: value(&old_fields, name),
-            after: value(&new_fields, name),
-        })
-        .collect();
+    let mut changed = Difference::all(&before.fields, &after.fields);
+    for Difference { before, after, .. } in &mut changed {
+        for side in [before, after] {
+            side.get_or_insert_with(|| "unset".to_owned());
+        }
+    }
     // Runs of older releases have only the hashes.
-    if !changed.is_empty() && !old_fields.is_empty() && !new_fields.is_empty() {
+    if !changed.is_empty() && !before.fields.is_empty() && !after.fields.is_empty() {
         comparison
             .differences
             .retain(|difference| !difference.setting.ends_with("workload"));

@@ -1,6 +1,6 @@
 //! The result of comparing runs with a baseline, as stored in the event log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -22,9 +22,12 @@ pub const EVICTION_SETTING: &str = "wait-for-eviction";
 
 /// The fix for a baseline that does not fit the new runs.
 pub const SAVE: &str = "save a new baseline with `--save-baseline`";
+/// The fix for a metric that the baseline cannot judge.
+pub const INSPECT: &str =
+    "look for the cause in the runs' reports, or save a new baseline with `--save-baseline`";
 
 /// A comparison of new runs of a scenario with baseline runs.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Comparison {
     /// The name of the scenario.
@@ -51,7 +54,7 @@ pub struct Comparison {
     /// were not read back.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub lost_writes: BTreeMap<String, [Option<usize>; 2]>,
-    /// Whether the sides injected different faults, so that no total over a run was compared.
+    /// Whether the sides injected different faults, so that Quorate 0.1 compared no totals.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_different_faults: bool,
     /// The fix for the worst outage of the last new run.
@@ -78,6 +81,9 @@ pub struct FaultChange {
     pub before: Option<FaultSide>,
     /// The worst case in the new runs. Null if they lack the fault or the application.
     pub after: Option<FaultSide>,
+    /// The conclusion for the metrics of this fault and application. Quorate 0.1 stored none.
+    #[serde(default)]
+    pub conclusion: Option<Conclusion>,
 }
 
 /// A fault and its impact on one side of a comparison.
@@ -93,7 +99,7 @@ pub struct FaultSide {
 }
 
 /// One side of a comparison.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Side {
     /// The baseline file that the runs were read from, if any.
@@ -119,6 +125,20 @@ pub struct Difference {
     pub before: Option<String>,
     /// The value in the new runs, if known.
     pub after: Option<String>,
+}
+
+impl Difference {
+    /// Returns the settings that differ, sorted by name.
+    pub fn all(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Vec<Self> {
+        let mut names = BTreeSet::from_iter(before.keys().chain(after.keys()));
+        names.retain(|name| before.get(*name) != after.get(*name));
+        let difference = |name: &String| Self {
+            setting: name.clone(),
+            before: before.get(name).cloned(),
+            after: after.get(name).cloned(),
+        };
+        names.into_iter().map(difference).collect()
+    }
 }
 
 /// The result for one metric.
@@ -149,11 +169,6 @@ impl MetricResult {
     fn client(&self) -> Option<&str> {
         let mut kinds = [".longest-outage", ".lost-writes", ".staleness"].into_iter();
         kinds.find_map(|kind| self.metric.strip_suffix(kind))
-    }
-
-    /// Strips the step from a metric ID such as `step-3.fault-to-not-ready`.
-    fn without_step(&self) -> Option<&str> {
-        Some(self.metric.strip_prefix("step-")?.split_once('.')?.1)
     }
 }
 
@@ -210,21 +225,23 @@ impl Spread {
     }
 }
 
-/// The conclusion of a comparison for one metric.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+/// The conclusion of a comparison for one metric. The most notable comes first.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "Evaluation")]
 pub enum Conclusion {
     /// Significantly worse, and beyond the tolerance.
     Regressed,
-    /// Significantly worse, but within the tolerance.
-    Tolerated,
-    /// Significantly better.
-    Improved,
     /// Worse beyond the tolerance, but not statistically significant.
     Unclear,
+    /// Significantly better.
+    Improved,
     /// Better by more than the tolerance, but not statistically significant.
     Promising,
+    /// Significantly worse, but within the tolerance.
+    Tolerated,
     /// Worse beyond the tolerance, but the metric is noisy, and the baseline has such runs too.
     Noise,
     /// No significant difference.
@@ -237,37 +254,36 @@ impl Comparison {
     /// Returns what the comparison failed to cover. All gaps are transient, because accepting one
     /// would also hide later regressions.
     pub fn gaps(&self) -> Vec<Gap> {
-        let scenario = &self.scenario;
-        let what = format!("the comparison of {scenario}");
         let mut gaps = self.unfit.clone();
-        if let Some(reason) = self.mismatch() {
-            gaps.push(Gap::new(
-                format!("baseline:{scenario}"),
-                &what,
-                reason,
-                SAVE,
-            ));
+        if !self.is_comparable() {
+            let reason = "the baseline has no metrics in common with these runs";
+            gaps.push(self.gap("baseline", None, reason, SAVE));
         }
         if self.is_gate() {
             if !self.excluded.is_empty() {
                 let reason = format!("these runs did not pass: {}", self.excluded.join(", "));
-                let id = format!("failed-runs:{scenario}");
-                gaps.push(Gap::new(id, &what, reason, "see their reports"));
+                gaps.push(self.gap("failed-runs", None, &reason, "see their reports"));
             }
             if self.is_undecided() {
-                gaps.extend(self.undecided_gaps(&what));
+                gaps.extend(self.undecided_gaps());
             }
-            gaps.extend(
-                self.findings
-                    .iter()
-                    .filter_map(|result| self.client_gap(result)),
-            );
+            gaps.extend(self.findings.iter().filter_map(|it| self.client_gap(it)));
+            gaps.extend(self.metric_gaps());
         }
-        gaps.extend(self.metric_gaps());
         let accepted = Accepted(self.accepted.clone());
         gaps.into_iter()
             .map(|gap| accepted.apply(gap.transient()))
             .collect()
+    }
+
+    /// Returns a gap of the whole comparison, or of one of its metrics. `kind` begins its ID.
+    pub fn gap(&self, kind: &str, metric: Option<&str>, reason: &str, fix: &str) -> Gap {
+        let scenario = &self.scenario;
+        let (name, what) = match metric {
+            Some(it) => (format!("{scenario}/{it}"), format!("{it} in {scenario}")),
+            None => (scenario.clone(), format!("the comparison of {scenario}")),
+        };
+        Gap::new(format!("{kind}:{name}"), what, reason, fix)
     }
 
     /// Records which of the comparison's gaps the user accepts.
@@ -281,47 +297,34 @@ impl Comparison {
 
     /// Returns one gap if the runs are too few for any decision, and otherwise one for each metric
     /// that is still unclear.
-    fn undecided_gaps(&self, what: &str) -> Vec<Gap> {
-        let scenario = &self.scenario;
+    fn undecided_gaps(&self) -> Vec<Gap> {
         if let Some(needed) = self.needed {
             let reason = format!("it needs at least {needed} new runs that pass");
-            let id = format!("too-few-runs:{scenario}");
-            return vec![Gap::new(id, what, reason, "compare more runs")];
+            return vec![self.gap("too-few-runs", None, &reason, "compare more runs")];
         }
-        let gap = |MetricResult { metric, .. }: &MetricResult| {
-            Gap::new(
-                format!("undecided:{scenario}/{metric}"),
-                format!("{metric} in {scenario}"),
-                format!(
-                    "worse than the tolerance allows, but {} runs cannot tell this from chance",
-                    self.after.runs.len()
-                ),
-                "look for the cause in the runs' reports, compare more runs, or save a larger baseline",
-            )
-        };
-        self.unclear().map(gap).collect()
+        let runs = self.after.runs.len();
+        let reason = format!(
+            "worse than the tolerance allows, but {runs} runs cannot tell this from chance"
+        );
+        let fix =
+            "look for the cause in the runs' reports, compare more runs, or save a larger baseline";
+        let gap = |it: &MetricResult| self.gap("undecided", Some(&it.metric), &reason, fix);
+        self.with(Conclusion::Unclear).map(gap).collect()
     }
 
     /// Returns the gap for a client that all runs of one side measure, but the other side lacks.
     fn client_gap(&self, result: &MetricResult) -> Option<Gap> {
         let client = result.client()?;
-        let [before, after] =
-            [result.before, result.after].map(|values| values.map_or(0, |spread| spread.count));
-        let (reason, fix) = if before == self.before.runs.len() && after < self.after.runs.len() {
-            (
-                "the baseline measures it, but the new runs do not",
-                format!("restore the client, or {SAVE}"),
-            )
-        } else if before == 0 && after == self.after.runs.len() {
-            (
-                "the new runs measure it, but the baseline does not",
-                SAVE.to_owned(),
-            )
-        } else {
-            return None;
+        let is_in_new_runs = self.after.always_has(result.after);
+        let reason = match result.before {
+            None if is_in_new_runs => "the new runs measure it, but the baseline does not",
+            before if !is_in_new_runs && self.before.always_has(before) => {
+                "the baseline measures it, but the new runs do not"
+            }
+            _ => return None,
         };
         let what = format!("{client} in {}", self.scenario);
-        Some(Gap::new(format!("client:{client}"), what, reason, fix))
+        Some(Gap::new(format!("client:{client}"), what, reason, INSPECT))
     }
 
     /// Returns a gap for each metric that every baseline run has and no new run has, unless the gap
@@ -330,55 +333,20 @@ impl Comparison {
     /// Some metrics exist only by chance, such as an election after a fault that hit the leader.
     /// They are very unlikely to occur in every baseline run and then in none of [`MAX_RUNS`].
     fn metric_gaps(&self) -> Vec<Gap> {
-        if !self.is_gate() || self.mismatch().is_some() {
-            return Vec::new();
-        }
-        let clients = Vec::from_iter(self.vanished().filter_map(MetricResult::client));
-        let is_explained = |result: &&MetricResult| {
-            let parts = result.metric.rsplit_once('.');
-            parts.is_some_and(|(owner, _)| clients.contains(&owner))
-        };
-        let scenario = &self.scenario;
-        let gap = |MetricResult { metric, .. }: &MetricResult| {
-            Gap::new(
-                format!("metric:{scenario}/{metric}"),
-                format!("{metric} in {scenario}"),
-                "measured in every run of the baseline, but in no new run",
-                format!("look for the cause in the runs' reports, or {SAVE}"),
-            )
-        };
-        self.vanished()
-            .filter(|result| !is_explained(result))
-            .map(gap)
-            .collect()
-    }
-
-    /// Returns the metrics that every baseline run has and no new run has.
-    fn vanished(&self) -> impl Iterator<Item = &MetricResult> {
-        let findings = self.findings.iter();
-        findings.filter(|result| result.after.is_none() && self.before.always_has(result.before))
-    }
-
-    /// Returns the reason why the baseline is not comparable with the new runs, if any.
-    fn mismatch(&self) -> Option<&'static str> {
-        let is_paired = |change: &FaultChange| change.before.is_some() && change.after.is_some();
-        let shows_faults = !self.is_gate() && self.faults.iter().any(is_paired);
-        if !shows_faults && self.findings.iter().all(|result| result.change.is_none()) {
-            return Some("the baseline has no metrics in common with these runs");
-        }
-        let new = self
-            .findings
-            .iter()
-            .filter(|result| result.before.is_none() && self.after.always_has(result.after));
-        let new: Vec<_> = new.filter_map(MetricResult::without_step).collect();
-        let has_moved = self.vanished().any(|result| {
-            result
-                .without_step()
-                .is_some_and(|name| new.contains(&name))
+        let absent = self.with(Conclusion::Absent);
+        let mut vanished = Vec::from_iter(absent.filter(|it| self.before.always_has(it.before)));
+        let clients = Vec::from_iter(vanished.iter().copied().filter_map(MetricResult::client));
+        vanished.retain(|result| {
+            let (owner, _) = result.metric.rsplit_once('.').unwrap_or_default();
+            self.is_comparable() && !clients.contains(&owner)
         });
-        // With only a few runs, chance can decide which step hits a leader.
-        (has_moved && self.needed.is_none())
-            .then_some("the scenario's steps changed after the baseline was saved")
+        let reason = "measured in every run of the baseline, but in no new run";
+        let gap = |it: &MetricResult| self.gap("metric", Some(&it.metric), reason, INSPECT);
+        vanished.into_iter().map(gap).collect()
+    }
+
+    fn is_comparable(&self) -> bool {
+        self.findings.iter().any(|result| result.change.is_some())
     }
 
     /// Whether the comparison must rule out a regression. One or two earlier runs only show what a
@@ -387,14 +355,15 @@ impl Comparison {
         self.before.file.is_some() || self.before.runs.len() >= MIN_BASELINE_RUNS
     }
 
-    fn unclear(&self) -> impl Iterator<Item = &MetricResult> {
+    /// Returns the results that have `conclusion`.
+    pub fn with(&self, conclusion: Conclusion) -> impl Iterator<Item = &MetricResult> {
         let findings = self.findings.iter();
-        findings.filter(|result| result.conclusion == Conclusion::Unclear)
+        findings.filter(move |result| result.conclusion == conclusion)
     }
 
     /// Returns true if the runs neither confirm a regression nor rule it out.
     pub fn is_undecided(&self) -> bool {
-        let is_open = self.needed.is_some() || self.unclear().next().is_some();
+        let is_open = self.needed.is_some() || self.with(Conclusion::Unclear).next().is_some();
         is_open && !self.looks_normal && !self.regressed()
     }
 
@@ -402,7 +371,13 @@ impl Comparison {
     /// baseline, no further run can make the result green.
     pub fn needs_more_runs(&self) -> bool {
         let is_open = |gap: &Gap| !self.accepted.contains_key(&gap.id);
-        let lacks_metric = self.metric_gaps().iter().any(is_open) && !self.regressed();
+        // No further run brings back the metric of a step that was moved or removed.
+        let is_edited = self
+            .differences
+            .iter()
+            .any(|it| it.setting == "scenario.sha256");
+        let lacks_metric =
+            self.metric_gaps().iter().any(is_open) && !is_edited && !self.regressed();
         (self.is_undecided() || lacks_metric)
             && self.excluded.is_empty()
             && !self.unfit.iter().any(is_open)
@@ -411,9 +386,7 @@ impl Comparison {
 
     /// Returns true if any metric regressed.
     pub fn regressed(&self) -> bool {
-        self.findings
-            .iter()
-            .any(|finding| finding.conclusion == Conclusion::Regressed)
+        self.with(Conclusion::Regressed).next().is_some()
     }
 }
 

@@ -102,18 +102,21 @@ fn old_baselines_match_their_runs() {
 #[test]
 fn error_rate_is_measured_as_the_baseline_defines_it() {
     let state = State::of("00b4f3a5");
-    let error_rates = |before: &str, exit_code| {
-        let table = state.output(&["compare", before, "last"], exit_code);
+    let error_rates = || {
+        let table = state.output(&["compare", "baseline.yaml", "last"], 2);
         let row = table
             .lines()
             .find(|line| line.contains("api.failed-requests"));
         let cells = Vec::from_iter(row.unwrap().split_whitespace());
         [cells[1], cells[3]].map(|cell| cell.parse::<f64>().unwrap())
     };
-    let [old, now] = error_rates("baseline.yaml", 2);
+    let [old, now] = error_rates();
     assert!((old - now).abs() < 0.01);
-    let [new, now] = error_rates("last", 0);
-    assert!((new - now).abs() < 0.01 && new > 1.25 * old, "{old} {new}");
+    let file = state.path("baseline.yaml");
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(file, text.replace("baseline: 1", "baseline: 2")).unwrap();
+    let [_, new] = error_rates();
+    assert!(new > 1.25 * old, "{old} {new}");
 }
 
 /// Asserts that `new` has everything that `old` has, except its format number.

@@ -2,7 +2,8 @@
 //!
 //! Users check baselines into version control and may edit the tolerances by hand.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use indexmap::IndexMap;
@@ -13,13 +14,13 @@ use quorate_model::{KubernetesVersion, source, stored};
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_saphyr::FlowSeq;
+use serde_saphyr::FlowMap;
 
-use super::faults::{self, Faults};
+use super::cells::{BaselineCell, Rows};
+use super::metric::Metrics;
 pub use super::metric::{BaselineEntry, Tolerance, WorseDirection};
-use super::{comments, metric};
+use super::{comments, format2, metric};
 use crate::report::Summary;
-use crate::report::rounds::Round;
 
 /// The file format version. Increase it if older readers would misinterpret the file, or if a
 /// metric's definition changes. Samples cannot be converted, so new runs are measured in the way
@@ -44,13 +45,19 @@ pub struct Baseline {
     /// The run IDs, in the same order as each metric's samples.
     pub runs: Vec<String>,
     /// The metrics, keyed by ID.
-    pub metrics: IndexMap<String, BaselineEntry>,
-    /// The faults that the first run injected, by role. Totals are compared only if they are equal.
+    pub metrics: Metrics,
+    /// What each fault did to each application in each run. The samples of the metrics `downtime`
+    /// and `unending` are computed from these.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub injected: Vec<String>,
-    /// The worst impact of each fault in any run, which `quorate compare` shows.
-    #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
-    pub faults: Faults,
+    #[schemars(with = "Vec<BaselineCell>")]
+    pub(crate) cells: Vec<FlowMap<BaselineCell>>,
+    /// What format 2 has instead of `cells`.
+    #[serde(default, skip_serializing)]
+    #[schemars(with = "serde_json::Map<String, serde_json::Value>")]
+    pub(super) faults: IndexMap<String, format2::Fault>,
+    /// The kinds of those faults.
+    #[serde(default, skip_serializing)]
+    pub(super) injected: Vec<String>,
 }
 
 impl Baseline {
@@ -78,42 +85,29 @@ impl Baseline {
         runs: impl IntoIterator<Item = &'a Summary>,
         format: u32,
     ) -> Result<Self, String> {
-        Self::combined(
-            runs.into_iter()
-                .filter(|run| run.verdict == Verdict::Passed)
-                .map(|run| Self::of_run(run, format)),
-        )
+        let passed = runs.into_iter().filter(|it| it.verdict == Verdict::Passed);
+        Self::combined(passed.map(|run| Self::of_run(run, format)))
     }
 
     /// Builds a baseline from a single run, regardless of its verdict.
     pub fn of_run(summary: &Summary, format: u32) -> Self {
         let mut environment = summary.settings.clone();
         environment.insert("quorate".to_owned(), summary.run.version.clone());
-        environment.extend(
-            summary
-                .provider
-                .iter()
-                .map(|provider| ("provider".to_owned(), provider.name.clone())),
-        );
-        environment.extend(
-            summary
-                .artifacts
-                .iter()
-                .map(|artifact| (artifact.name.clone(), artifact.version.clone())),
-        );
-        let scenario = summary.run.scenario.clone();
-        let runs = vec![summary.run.id.clone()];
-        let reached = summary.rounds.iter().filter(|round| round.start.is_some());
-        let mut injected = Vec::from_iter(reached.map(Round::kind));
-        injected.sort();
+        if let Some(provider) = &summary.provider {
+            environment.insert("provider".to_owned(), provider.name.clone());
+        }
+        for artifact in &summary.artifacts {
+            environment.insert(artifact.name.clone(), artifact.version.clone());
+        }
         Self {
             quorate_baseline: format,
-            scenario,
+            scenario: summary.run.scenario.clone(),
             environment,
-            runs,
+            runs: vec![summary.run.id.clone()],
             metrics: metric::of(summary, format),
-            injected,
-            faults: faults::of(&summary.rounds),
+            cells: BaselineCell::all(&summary.rounds),
+            faults: IndexMap::new(),
+            injected: Vec::new(),
         }
     }
 
@@ -131,19 +125,18 @@ impl Baseline {
         })?;
         for run in runs {
             if let Some(difference) = merged.differences(&run).first() {
-                let one = &merged.runs[0];
-                let other = &run.runs[0];
+                let (one, other) = (&merged.runs[0], &run.runs[0]);
+                let problem = format!("cannot combine runs {one} and {other}: {difference}");
                 let fix = "choose runs of the same scenario with the same settings";
-                return Err(Problem::new(
-                    format!("cannot combine runs {one} and {other}: {difference}"),
-                    fix,
-                )
-                .into());
+                return Err(Problem::new(problem, fix).into());
             }
             if !merged.runs.contains(&run.runs[0]) {
                 merged.add(&run);
             }
         }
+        let runs = merged.runs.len();
+        let of_cells = Rows::of(&merged.cells, runs).metrics(runs);
+        merged.metrics.extend(of_cells);
         merged.mark_noisy(|_| true);
         Ok(merged)
     }
@@ -153,6 +146,11 @@ impl Baseline {
         for (id, entry) in &mut self.metrics {
             entry.noisy = may_be(id) && entry.is_noisy(id);
         }
+    }
+
+    /// Whether the baseline is from Quorate 0.1, which did not add up the outages after a fault.
+    pub(super) fn is_old(&self) -> bool {
+        self.quorate_baseline < 3
     }
 
     /// Returns the Kubernetes version of the runs, and the one that they upgraded to, if any.
@@ -177,45 +175,26 @@ impl Baseline {
     pub fn add(&mut self, other: &Self) {
         let runs = self.runs.len();
         self.runs.extend_from_slice(&other.runs);
-        faults::merge(&mut self.faults, &other.faults);
+        for mut cell in other.cells.iter().cloned() {
+            cell.0.run += runs;
+            self.cells.push(cell);
+        }
         for (id, entry) in &other.metrics {
-            let new = || BaselineEntry {
-                samples: FlowSeq(vec![None; runs]),
-                ..entry.clone()
-            };
+            let new = || entry.with(vec![None; runs]);
             let samples = &mut self.metrics.entry(id.clone()).or_insert_with(new).samples.0;
             samples.extend_from_slice(&entry.samples.0);
         }
-        self.metrics
-            .values_mut()
-            .for_each(|entry| entry.samples.0.resize(self.runs.len(), None));
+        for entry in self.metrics.values_mut() {
+            entry.samples.0.resize(self.runs.len(), None);
+        }
     }
 
     /// Returns the differences between two baselines: the scenario first, then settings by name.
     pub fn differences(&self, other: &Self) -> Vec<Difference> {
-        let scenarios = ("scenario", Some(&self.scenario), Some(&other.scenario));
-        let names: BTreeSet<&String> = self
-            .environment
-            .keys()
-            .chain(other.environment.keys())
-            .collect();
-        let settings = names.into_iter().map(|name| {
-            (
-                name.as_str(),
-                self.environment.get(name),
-                other.environment.get(name),
-            )
-        });
-        let different = std::iter::once(scenarios)
-            .chain(settings)
-            .filter(|(_, before, after)| before != after);
-        different
-            .map(|(name, before, after)| Difference {
-                setting: name.to_owned(),
-                before: before.cloned(),
-                after: after.cloned(),
-            })
-            .collect()
+        let name = |side: &Self| [("scenario".to_owned(), side.scenario.clone())].into();
+        let mut differences = Difference::all(&name(self), &name(other));
+        differences.extend(Difference::all(&self.environment, &other.environment));
+        differences
     }
 
     /// Adopts the tolerances of `other`, to preserve a user's edits. A metric that these runs lack
@@ -223,15 +202,11 @@ impl Baseline {
     #[must_use]
     fn with_tolerances_of(mut self, other: &Self) -> Self {
         for (id, old) in &other.metrics {
-            if metric::is_own_timing(id) {
-                continue;
-            }
             let samples = match self.metrics.get(id) {
-                Some(entry) => entry.samples.clone(),
-                None => FlowSeq(vec![None; self.runs.len()]),
+                Some(entry) => entry.samples.0.clone(),
+                None => vec![None; self.runs.len()],
             };
-            self.metrics
-                .insert(id.clone(), BaselineEntry { samples, ..*old });
+            self.metrics.insert(id.clone(), old.with(samples));
         }
         self.mark_noisy(|_| true);
         self
@@ -239,17 +214,22 @@ impl Baseline {
 
     /// Reads a baseline file. Fails if the file is unreadable, malformed or of a newer format.
     pub fn read(path: &Path) -> Result<Self, String> {
-        Self::parse(&read_text(path)?).map_err(|error| match error {
-            ParseError::Newer(format) => {
-                let problem = stored::newer_format(format as usize, FORMAT as usize);
-                unusable(path, &problem, "upgrade Quorate on this host")
-            }
-            // Saving keeps the tolerances of an existing file, so it refuses an invalid one.
-            ParseError::Invalid(problem) => {
-                let fix = format!("correct the file, or delete it and {RECORD}");
-                unusable(path, &problem, &fix)
-            }
-        })
+        /// A newer format may have keys that this version would report as mistakes.
+        #[derive(Deserialize)]
+        #[serde(rename_all = "kebab-case")]
+        struct Numbered {
+            quorate_baseline: usize,
+        }
+        // Saving keeps the tolerances of an existing file, so it refuses an invalid one.
+        let fix = format!("correct the file, or delete it and {RECORD}");
+        let invalid = |problem: String| unusable(path, &problem, &fix);
+        let text = read_text(path)?;
+        let Numbered { quorate_baseline } = deserialize(&text).map_err(invalid)?;
+        if quorate_baseline > FORMAT as usize {
+            let problem = stored::newer_format(quorate_baseline, FORMAT as usize);
+            return Err(unusable(path, &problem, "upgrade Quorate on this host"));
+        }
+        Self::parse(&text).map_err(invalid)
     }
 
     /// Writes the baseline to `path`, keeping the tolerances and comments of a baseline that is
@@ -260,36 +240,26 @@ impl Baseline {
     /// same scenario.
     pub fn save(mut self, path: &Path) -> Result<String, String> {
         self.require_enough_runs()?;
-        let text = if path.exists() {
+        let mut old = None;
+        if path.exists() {
             let existing = Self::read(path)?;
             if existing.scenario != self.scenario {
-                let problem = format!(
-                    "{} is a baseline for scenario {}, but the runs are of {}",
-                    path.display(),
-                    existing.scenario,
-                    self.scenario
-                );
-                return Err(Problem::new(problem, "save the baseline to a different file").into());
+                let (other, own) = (&existing.scenario, &self.scenario);
+                let problem = format!("it is for scenario {other}, but the runs are of {own}");
+                return Err(unusable(path, &problem, "save to a different file"));
             }
-            let old = read_text(path)?;
             self = self.with_tolerances_of(&existing);
-            self.yaml()
-                .and_then(|new| comments::carry_over(&old, &new).map_err(|error| error.to_string()))
-        } else {
-            self.text()
-        };
-        let text = text.map_err(|problem| file_error(path, &problem))?;
+            old = Some(read_text(path)?);
+        }
+        let text = self.text(old.as_deref());
+        let text = text.map_err(|error| file_error(path, &error.to_string()))?;
         let directory = path.parent().map_or(Ok(()), std::fs::create_dir_all);
         directory
             .and_then(|()| stored::replace(path, text))
             .map_err(|error| file_error(path, &error.to_string()))?;
-        let mut message = format!(
-            "saved {}: {} metrics from {} runs of {}",
-            path.display(),
-            self.metrics.len(),
-            self.runs.len(),
-            self.scenario
-        );
+        let (metrics, runs, scenario) = (self.metrics.len(), self.runs.len(), &self.scenario);
+        let path = path.display();
+        let mut message = format!("saved {path}: {metrics} metrics from {runs} runs of {scenario}");
         let noisy = self.metrics.iter().filter(|(_, entry)| entry.noisy);
         let noisy = Vec::from_iter(noisy.map(|(id, _)| id.as_str()));
         if !noisy.is_empty() {
@@ -300,46 +270,35 @@ impl Baseline {
         Ok(message)
     }
 
-    fn yaml(&self) -> Result<String, String> {
-        serde_saphyr::to_string(self).map_err(|error| error.to_string())
+    /// Returns the file's text, with the comments of the `old` one.
+    fn text(&self, old: Option<&str>) -> Result<String, Box<dyn Error>> {
+        let yaml = serde_saphyr::to_string(self)?;
+        Ok(match old {
+            Some(old) => comments::carry_over(old, &yaml)?,
+            None => format!("{FILE_HEADER}{yaml}"),
+        })
     }
 
-    fn text(&self) -> Result<String, String> {
-        Ok(format!("{FILE_HEADER}{}", self.yaml()?))
-    }
-
-    fn parse(text: &str) -> Result<Self, ParseError> {
-        /// A newer format may have keys that this version would report as mistakes.
-        #[derive(Deserialize)]
-        #[serde(rename_all = "kebab-case")]
-        struct Numbered {
-            quorate_baseline: u32,
-        }
-        let format = deserialize::<Numbered>(text)?.quorate_baseline;
-        if format > FORMAT {
-            return Err(ParseError::Newer(format));
-        }
-        if format == 0 {
-            return Err(ParseError::Invalid("there is no format 0".to_owned()));
-        }
+    fn parse(text: &str) -> Result<Self, String> {
         let mut baseline: Self = deserialize(text)?;
-        for (id, entry) in &baseline.metrics {
-            check_entry(id, entry, baseline.runs.len()).map_err(ParseError::Invalid)?;
+        if baseline.quorate_baseline == 0 {
+            return Err("there is no format 0".to_owned());
         }
-        // Nobody was told of these files' noisy metrics, so those of applications stay guarded.
-        if format < 3 {
+        let runs = baseline.runs.len();
+        for (id, entry) in &baseline.metrics {
+            check_entry(id, entry, runs)?;
+        }
+        if baseline.cells.iter().any(|cell| cell.0.run >= runs) {
+            return Err(format!("each `run` in `cells` must be less than {runs}"));
+        }
+        if baseline.is_old() {
+            baseline.metrics.retain(|id, _| !metric::is_own_timing(id));
+            baseline.cells = format2::cells(&baseline.faults, &baseline.metrics, runs);
+            // Nobody was told of these files' noisy metrics, so those of applications stay guarded.
             baseline.mark_noisy(is_platform);
         }
         Ok(baseline)
     }
-}
-
-/// Why a text cannot be used as a baseline.
-#[derive(Debug)]
-enum ParseError {
-    /// It has this format, which a later version of Quorate defines.
-    Newer(u32),
-    Invalid(String),
 }
 
 /// Fails unless the metric has one sample per run, and only numbers that can be compared.
@@ -366,10 +325,10 @@ fn check_entry(id: &str, entry: &BaselineEntry, runs: usize) -> Result<(), Strin
     Ok(())
 }
 
-fn deserialize<T: DeserializeOwned>(text: &str) -> Result<T, ParseError> {
+fn deserialize<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     let options = serde_saphyr::options! { coerce_quoted_scalars: true };
     serde_saphyr::from_str_with_options(text, options)
-        .map_err(|error| ParseError::Invalid(error.without_snippet().to_string()))
+        .map_err(|error| error.without_snippet().to_string())
 }
 
 fn read_text(path: &Path) -> Result<String, String> {
@@ -383,11 +342,8 @@ fn file_error(path: &Path, problem: &str) -> String {
 }
 
 fn unusable(path: &Path, problem: &str, fix: &str) -> String {
-    Problem::new(
-        format!("cannot use the baseline {}: {problem}", path.display()),
-        fix,
-    )
-    .into()
+    let message = format!("cannot use the baseline {}: {problem}", path.display());
+    Problem::new(message, fix).into()
 }
 
 #[cfg(test)]
@@ -403,14 +359,14 @@ mod tests {
     fn baseline_round_trips() {
         let mut baseline = baseline();
         baseline.metrics[0].samples.0[1] = None;
-        let text = baseline.text().unwrap();
+        let text = baseline.text(None).unwrap();
         assert_eq!(Baseline::parse(&text).unwrap(), baseline);
         insta::assert_snapshot!(text);
     }
 
     #[test]
     fn numbers_may_be_quoted() {
-        let text = baseline().text().unwrap();
+        let text = baseline().text(None).unwrap();
         let quoted = text.replacen("71.25", "\"71.25\"", 1);
         assert_ne!(quoted, text);
         assert_eq!(Baseline::parse(&quoted).unwrap(), baseline());
@@ -478,7 +434,7 @@ mod tests {
     fn read_rejects_malformed_baselines() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("kill.yaml");
-        let text = baseline().text().unwrap();
+        let text = baseline().text(None).unwrap();
         for (from, to, problem) in [
             (
                 "quorate-baseline: 3",

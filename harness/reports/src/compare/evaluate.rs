@@ -1,17 +1,16 @@
 //! Compares two sets of runs metric by metric, and decides which changes are regressions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use quorate_model::comparison::{
-    Comparison, Conclusion, EVICTION_SETTING, MIN_BASELINE_RUNS, MetricResult, SAVE, Side, Spread,
+    Comparison, Conclusion, EVICTION_SETTING, INSPECT, MetricResult, SAVE, Side, Spread,
     is_platform,
 };
-use quorate_model::gap::Gap;
 use quorate_model::problem::Problem;
 
 use super::baseline::{Baseline, BaselineEntry};
-use super::faults;
-use super::metric::{LOST_WRITES_SUFFIX, is_own_timing, is_total};
+use super::cells::Rows;
+use super::metric::{LOST_WRITES_SUFFIX, Metrics, is_of_cell};
 use super::permutation::{lowest_p_value, p_values};
 
 /// The significance level: the accepted probability of reporting a change where there is none.
@@ -31,100 +30,72 @@ pub fn compare(
     after: &Baseline,
 ) -> Result<Comparison, String> {
     check_scenarios(&before.scenario, &after.scenario)?;
-    let is_gate = file.is_some() || before.runs.len() >= MIN_BASELINE_RUNS;
-    if is_gate {
-        require_same_clock(before, after.environment.contains_key(EVICTION_SETTING))?;
-    }
-    let has_different_faults = have_different_faults(before, after, is_gate);
-    let earlier = before.runs.len();
-    let new = after.runs.len();
+    let (earlier, new) = (before.runs.len(), after.runs.len());
     let mut combined = before.clone();
     combined.add(after);
-    combined
-        .metrics
-        .retain(|id, entry| !is_own_timing(id) && entry.samples.0.iter().any(Option::is_some));
-    let faults = faults::changes(&before.faults, &after.faults);
-    let lost_writes = match faults[..] {
-        [] => BTreeMap::new(),
-        _ => lost_writes(&combined, earlier),
+    let Baseline {
+        mut cells,
+        mut metrics,
+        ..
+    } = combined;
+    // Older formats have no cells for the API, or none at all. Their totals guard those clients.
+    if before.is_old() {
+        let known = HashSet::<_>::from_iter(before.cells.iter().map(|cell| &cell.0.application));
+        cells.retain(|cell| known.contains(&cell.0.application));
+    }
+    let rows = Rows::of(&cells, earlier + new);
+    metrics.retain(|id, entry| !is_of_cell(id) && entry.samples.0.iter().any(Option::is_some));
+    for (id, entry) in rows.metrics(earlier) {
+        let rule = before.metrics.get(&id).unwrap_or(&entry);
+        metrics.insert(id, rule.with(entry.samples.0.clone()));
+    }
+    let each = metrics.iter().zip(p_values(&metrics, earlier + new, new));
+    let findings = Vec::from_iter(each.map(|((id, it), p)| evaluate_metric(id, it, earlier, p)));
+
+    let side = |file, Baseline { runs, .. }: &Baseline| Side {
+        file,
+        runs: runs.clone(),
     };
-    combined
-        .metrics
-        .retain(|id, _| !(has_different_faults && is_total(id)));
-    let p_values = p_values(&combined.metrics, earlier + new, new);
-    let findings = combined
-        .metrics
-        .iter()
-        .zip(p_values)
-        .map(|((id, entry), p)| evaluate_metric(id, entry, earlier, p));
-    let findings: Vec<MetricResult> = findings.collect();
-    let looks_normal = findings.iter().all(|result| is_normal(result, earlier));
-    Ok(Comparison {
+    let mut comparison = Comparison {
         scenario: before.scenario.clone(),
-        before: Side {
-            file,
-            runs: before.runs.clone(),
-        },
-        after: Side {
-            file: None,
-            runs: after.runs.clone(),
-        },
+        before: side(file, before),
+        after: side(None, after),
         differences: before.differences(after),
         alpha: ALPHA,
         needed: runs_needed(earlier).filter(|needed| new < *needed),
+        looks_normal: findings.iter().all(|result| is_normal(result, earlier)),
         findings,
-        looks_normal,
-        faults,
-        lost_writes,
-        has_different_faults,
-        first_fix: None,
-        unfit: if is_gate {
-            unfit(before, after)
-        } else {
-            Vec::new()
-        },
-        excluded: Vec::new(),
-        accepted: BTreeMap::new(),
-    })
-}
-
-/// Whether totals over whole runs would compare different faults.
-fn have_different_faults(before: &Baseline, after: &Baseline, is_gate: bool) -> bool {
-    match (&before.injected[..], &after.injected[..]) {
-        // Baselines of earlier releases do not list their faults.
-        ([], [_, _, ..]) => {
-            let scenario = |side: &Baseline| side.environment.get("scenario.sha256").cloned();
-            scenario(before) != scenario(after)
-        }
-        ([], _) => false,
-        // A selector such as `node-of` may pick a master on one night and a worker on the next.
-        ([_], [_]) if is_gate => false,
-        (old, new) => old != new,
+        ..Comparison::default()
+    };
+    if comparison.is_gate() {
+        require_same_clock(before, after.environment.contains_key(EVICTION_SETTING))?;
+        check_fitness(&mut comparison, before, after);
     }
+    comparison.faults = rows.changes(earlier, &comparison.findings);
+    if !comparison.faults.is_empty() {
+        comparison.lost_writes = lost_writes(&metrics, earlier);
+    }
+    Ok(comparison)
 }
 
 /// Returns the most writes that each application lost in the first `earlier` runs, and in the others.
-fn lost_writes(combined: &Baseline, earlier: usize) -> BTreeMap<String, [Option<usize>; 2]> {
-    let each = combined.metrics.iter().filter_map(|(id, entry)| {
+fn lost_writes(metrics: &Metrics, earlier: usize) -> BTreeMap<String, [Option<usize>; 2]> {
+    let each = metrics.iter().filter_map(|(id, entry)| {
         let most = |samples: &[Option<f64>]| {
             let most = samples.iter().flatten().map(|lost| *lost as usize).max();
             most.filter(|most| *most > 0 || samples.iter().all(Option::is_some))
         };
         let (old, new) = entry.samples.0.split_at(earlier);
-        Some((
-            id.strip_suffix(LOST_WRITES_SUFFIX)?.to_owned(),
-            [most(old), most(new)],
-        ))
+        let application = id.strip_suffix(LOST_WRITES_SUFFIX)?;
+        Some((application.to_owned(), [most(old), most(new)]))
     });
     each.collect()
 }
 
 /// Fails unless the baseline and the new runs both skip the wait for eviction, or both do not.
 pub fn require_same_clock(baseline: &Baseline, skips_eviction: bool) -> Result<(), Problem> {
-    match (
-        baseline.environment.contains_key(EVICTION_SETTING),
-        skips_eviction,
-    ) {
+    let has_skipped = baseline.environment.contains_key(EVICTION_SETTING);
+    match (has_skipped, skips_eviction) {
         (true, false) => Err(Problem::new(
             "the baseline skipped the wait for eviction, so it cannot judge runs in real time",
             "run with `--skip-eviction`, or save a baseline without it",
@@ -147,18 +118,11 @@ pub fn check_scenarios(before: &str, after: &str) -> Result<(), String> {
     Err(Problem::new(problem, fix).into())
 }
 
-/// Returns the reasons why `before` cannot judge `after`, whatever their metrics.
-fn unfit(before: &Baseline, after: &Baseline) -> Vec<Gap> {
-    let scenario = &before.scenario;
-    let what = format!("the comparison of {scenario}");
+/// Adds a gap for whatever `before` cannot judge. A cell is then no confirmed regression.
+fn check_fitness(comparison: &mut Comparison, before: &Baseline, after: &Baseline) {
     let mut gaps = Vec::new();
     if let Err(Problem { message, fix }) = before.require_enough_runs() {
-        gaps.push(Gap::new(
-            format!("baseline:{scenario}"),
-            &what,
-            message,
-            fix,
-        ));
+        gaps.push(comparison.gap("baseline", None, &message, &fix));
     }
     let [old, new] = [before, after].map(|side| {
         let provider = side.environment.get("provider");
@@ -167,9 +131,22 @@ fn unfit(before: &Baseline, after: &Baseline) -> Vec<Gap> {
     if old != new {
         let reason = format!("the baseline ran on {old}, but the new runs on {new}");
         let fix = format!("run on {old}, or {SAVE}");
-        gaps.push(Gap::new(format!("provider:{scenario}"), &what, reason, fix));
+        gaps.push(comparison.gap("provider", None, &reason, &fix));
     }
-    gaps
+    let mut findings = std::mem::take(&mut comparison.findings);
+    for result in findings.iter_mut().filter(|it| is_of_cell(&it.metric)) {
+        let is_harm = result.after.is_some_and(|it| it.median > result.allowed);
+        let reason = if before.is_old() && result.conclusion == Conclusion::Regressed {
+            result.conclusion = Conclusion::Unclear;
+            "it looks worse, but the baseline counts only the worst outage after each fault"
+        } else if result.before.is_none() && is_harm {
+            "the new runs have an outage there, but the baseline lacks that fault or application"
+        } else {
+            continue;
+        };
+        gaps.push(comparison.gap("metric", Some(&result.metric), reason, INSPECT));
+    }
+    (comparison.findings, comparison.unfit) = (findings, gaps);
 }
 
 /// Whether a metric gives no reason for more runs.
@@ -211,9 +188,8 @@ fn evaluate_metric(id: &str, entry: &BaselineEntry, earlier: usize, p: f64) -> M
             worse > allowed
         };
         let extreme = old[0].max(median + 2.0 * allowed);
-        let has_extremes = new
-            .get(EXTREME_RUNS - usize::from(!is_platform(id)))
-            .is_some_and(|it| *it > extreme);
+        let extremes = new.iter().filter(|it| **it > extreme).count();
+        let has_extremes = extremes >= EXTREME_RUNS + usize::from(is_platform(id));
         match (is_suspect || has_extremes, p <= ALPHA) {
             (true, true) if worse > allowed => Conclusion::Regressed,
             (true, _) => Conclusion::Unclear,

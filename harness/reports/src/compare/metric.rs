@@ -4,16 +4,17 @@
 use indexmap::IndexMap;
 use quorate_model::comparison::{Spread, Unit, is_platform};
 
-use quorate_model::impact::Impact;
 use quorate_model::{event, seconds};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_saphyr::FlowSeq;
 
-use super::faults;
 use crate::report::Summary;
 use crate::report::metrics::MetricName;
-use crate::report::requests::{ClientRequests, Requests};
+use crate::report::requests::Requests;
+
+/// The metrics of a baseline, by ID.
+pub(crate) type Metrics = IndexMap<String, BaselineEntry>;
 
 /// One metric of a baseline.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -36,6 +37,12 @@ pub struct BaselineEntry {
 }
 
 impl BaselineEntry {
+    /// Returns the same metric with other samples.
+    pub(super) fn with(&self, samples: Vec<Option<f64>>) -> Self {
+        let samples = FlowSeq(samples);
+        Self { samples, ..*self }
+    }
+
     /// Whether a healthy cluster often exceeds the tolerance. The platform has many metrics, so one
     /// slow run in each would add up to many false alarms. For an application, it takes more
     /// than one in five.
@@ -94,47 +101,29 @@ impl Tolerance {
     }
 }
 
-/// The default unit, direction and tolerance of a metric.
-#[derive(Clone, Copy)]
-struct Rule {
-    unit: Unit,
-    worse: WorseDirection,
-    allow: Tolerance,
+/// Returns the default unit, direction and tolerance of a metric, without samples.
+const fn rule(unit: Unit, percent: f64, at_least: f64) -> BaselineEntry {
+    BaselineEntry {
+        unit,
+        worse: WorseDirection::Higher,
+        allow: Tolerance { percent, at_least },
+        noisy: false,
+        samples: FlowSeq(Vec::new()),
+    }
 }
 
-impl Rule {
-    const fn higher_is_worse(unit: Unit, percent: f64, at_least: f64) -> Self {
-        Self {
-            unit,
-            worse: WorseDirection::Higher,
-            allow: Tolerance { percent, at_least },
-        }
-    }
-
-    fn entry(self, value: f64) -> BaselineEntry {
-        BaselineEntry {
-            unit: self.unit,
-            worse: self.worse,
-            allow: self.allow,
-            noisy: false,
-            samples: FlowSeq(vec![Some(value)]),
-        }
-    }
-
-    fn of(name: MetricName) -> Self {
-        let seconds = |percent, at_least| Self::higher_is_worse(Unit::Seconds, percent, at_least);
-        match name {
-            // Faster detection is also a regression, because brief network problems would then make
-            // nodes NotReady.
-            MetricName::FaultToNotReady => Self {
-                worse: WorseDirection::Either,
-                ..seconds(20.0, 3.0)
-            },
-
-            MetricName::LeaseRenewal => seconds(25.0, 1.0),
-            MetricName::FaultToNewLeader | MetricName::FaultToNewHolder => seconds(50.0, 2.0),
-            _ => seconds(25.0, 3.0),
-        }
+fn rule_of(name: MetricName) -> BaselineEntry {
+    let seconds = |percent, at_least| rule(Unit::Seconds, percent, at_least);
+    match name {
+        // Faster detection is also a regression, because brief network problems would then make
+        // nodes NotReady.
+        MetricName::FaultToNotReady => BaselineEntry {
+            worse: WorseDirection::Either,
+            ..seconds(20.0, 3.0)
+        },
+        MetricName::LeaseRenewal => seconds(25.0, 1.0),
+        MetricName::FaultToNewLeader | MetricName::FaultToNewHolder => seconds(50.0, 2.0),
+        _ => seconds(25.0, 3.0),
     }
 }
 
@@ -150,71 +139,52 @@ pub(super) fn is_own_timing(id: &str) -> bool {
 }
 
 /// The suffixes of the metrics that belong to one fault and one application.
-const DOWNTIME: &str = ".downtime";
-const UNENDING: &str = ".unending";
+pub(super) const DOWNTIME: &str = ".downtime";
+pub(super) const UNENDING: &str = ".unending";
 pub(super) const LOST_WRITES_SUFFIX: &str = ".lost-writes";
 
-/// Whether the metric is a total over a whole run, or belongs to a step by its number.
-pub(super) fn is_total(id: &str) -> bool {
-    !id.ends_with(DOWNTIME) && !id.ends_with(UNENDING)
+pub(super) fn is_of_cell(id: &str) -> bool {
+    id.ends_with(DOWNTIME) || id.ends_with(UNENDING)
 }
 
-/// The tolerance covers the 10 s between two renewals of a node's Lease.
-const DOWNTIME_OF_FAULT: Rule = Rule::higher_is_worse(Unit::Seconds, 25.0, 10.0);
-const NEVER_MORE: Rule = Rule::higher_is_worse(Unit::Times, 0.0, 0.0);
-const OUTAGE: Rule = Rule::higher_is_worse(Unit::Seconds, 25.0, 1.0);
-const FAILED_REQUESTS: Rule = Rule::higher_is_worse(Unit::Percent, 25.0, 1.0);
+pub(super) const DOWNTIME_OF_FAULT: BaselineEntry = rule(Unit::Seconds, 25.0, 5.0);
+pub(super) const NEVER_MORE: BaselineEntry = rule(Unit::Times, 0.0, 0.0);
+const OUTAGE: BaselineEntry = rule(Unit::Seconds, 25.0, 1.0);
+const FAILED_REQUESTS: BaselineEntry = rule(Unit::Percent, 25.0, 1.0);
 /// The load of the host alone moves the latencies by this much.
-const MEDIAN_LATENCY: Rule = Rule::higher_is_worse(Unit::Milliseconds, 25.0, 25.0);
-const P99_LATENCY: Rule = Rule::higher_is_worse(Unit::Milliseconds, 50.0, 500.0);
-const COUNT: Rule = Rule::higher_is_worse(Unit::Times, 50.0, 2.0);
-const LOST_WRITES: Rule = Rule::higher_is_worse(Unit::Times, 25.0, 0.0);
+const MEDIAN_LATENCY: BaselineEntry = rule(Unit::Milliseconds, 25.0, 25.0);
+const P99_LATENCY: BaselineEntry = rule(Unit::Milliseconds, 50.0, 500.0);
+const COUNT: BaselineEntry = rule(Unit::Times, 50.0, 2.0);
+const LOST_WRITES: BaselineEntry = rule(Unit::Times, 25.0, 0.0);
 /// The tolerance is wide because a hanging write or watch takes several seconds to time out.
-const GAP: Rule = Rule::higher_is_worse(Unit::Seconds, 50.0, 5.0);
+const GAP: BaselineEntry = rule(Unit::Seconds, 50.0, 5.0);
 
-/// Returns the requests of all clients except the main API client.
-fn apps(summary: &Summary) -> impl Iterator<Item = &ClientRequests> {
-    let clients = summary
-        .applications
-        .iter()
-        .flat_map(|application| &application.clients);
-    summary.apps.iter().chain(clients)
-}
-
-/// Returns a run's metrics in display order, keyed by IDs such as `api.longest-outage` or
+/// Returns the metrics of a whole run in display order, keyed by IDs such as `api.longest-outage` or
 /// `step-3.fault-to-not-ready`. They are defined as in a baseline of this `format`.
-pub(crate) fn of(summary: &Summary, format: u32) -> IndexMap<String, BaselineEntry> {
+pub(crate) fn of(summary: &Summary, format: u32) -> Metrics {
     let error_rate = |requests: &Requests| match format {
         1 => requests.diluted_percent,
         _ => requests.failed_percent,
     };
-    let mut metrics = IndexMap::new();
-    let mut add = |id: &str, value: f64, rule: Rule| {
-        let entry = metrics
-            .entry(id.to_owned())
-            .or_insert_with(|| rule.entry(value));
+    let mut metrics = Metrics::new();
+    let mut add = |id: &str, value: f64, rule: BaselineEntry| {
         // If a step acts on several machines, use the slowest, because random targets differ
         // between runs.
-        let sample = &mut entry.samples.0[0];
-        *sample = sample.map(|other| other.max(value));
+        let other = metrics.get(id).and_then(|entry| entry.samples.0[0]);
+        let slowest = other.map_or(value, |other| other.max(value));
+        metrics.insert(id.to_owned(), rule.with(vec![Some(slowest)]));
     };
-    for measured in summary
-        .metrics
-        .iter()
-        .filter(|measured| !OWN_TIMINGS.contains(&measured.name))
-    {
+    for measured in &summary.metrics {
         let id = match measured.step {
+            _ if OWN_TIMINGS.contains(&measured.name) => continue,
             Some(step) => format!("step-{}.{}", step + 1, measured.name),
             None => measured.name.to_string(),
         };
-        add(&id, seconds::of(measured.duration), Rule::of(measured.name));
+        add(&id, seconds::of(measured.duration), rule_of(measured.name));
     }
     if let Some(api) = &summary.api {
-        add(
-            "api.longest-outage",
-            seconds::of(api.longest_outage),
-            OUTAGE,
-        );
+        let outage = seconds::of(api.longest_outage);
+        add("api.longest-outage", outage, OUTAGE);
         add("api.failed-requests", error_rate(api), FAILED_REQUESTS);
         if let Some(latency) = api.latency_ms {
             add("api.median-latency", latency.median, MEDIAN_LATENCY);
@@ -232,29 +202,10 @@ pub(crate) fn of(summary: &Summary, format: u32) -> IndexMap<String, BaselineEnt
         let elections = summary.observed.leader_elections;
         add("etcd.elections", elections as f64, COUNT);
     }
-    if summary.rounds.len() > 1 {
-        for (fault, round) in faults::identified(&summary.rounds) {
-            for effect in round
-                .effects
-                .iter()
-                .filter(|it| it.impact != Impact::NotTested)
-            {
-                let id = format!("{fault}: {}", effect.application);
-                let is_unending = effect.impact.abandonment().is_some();
-                add(
-                    &format!("{id}{UNENDING}"),
-                    f64::from(is_unending),
-                    NEVER_MORE,
-                );
-                if !is_unending {
-                    let lost = seconds::of(effect.impact.lost_time());
-                    add(&format!("{id}{DOWNTIME}"), lost, DOWNTIME_OF_FAULT);
-                }
-            }
-        }
-    }
     // One machine's outage without an end would hide the others in the totals.
-    for app in apps(summary).filter(|app| !app.requests.is_abandoned()) {
+    let writers = summary.applications.iter().flat_map(|it| &it.clients);
+    let apps = summary.apps.iter().chain(writers);
+    for app in apps.filter(|app| !app.requests.is_abandoned()) {
         let id = format!("{}.longest-outage", app.id);
         add(&id, seconds::of(app.requests.longest_outage), OUTAGE);
         let id = format!("{}.failed-requests", app.id);
@@ -266,10 +217,7 @@ pub(crate) fn of(summary: &Summary, format: u32) -> IndexMap<String, BaselineEnt
             add(&id, read.lost as f64, LOST_WRITES);
         }
     }
-    let measurements = summary
-        .always
-        .iter()
-        .filter_map(|always| always.result.measurement.as_ref());
+    let measurements = summary.always.iter().flat_map(|it| &it.result.measurement);
     for staleness in measurements.filter(|measured| measured.unit == event::Unit::Staleness) {
         add("reads.staleness", staleness.value, OUTAGE);
     }

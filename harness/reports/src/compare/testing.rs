@@ -41,6 +41,7 @@ pub(super) fn of_rows(ids: &[&str], rows: &[Vec<f64>], batch: usize) -> Baseline
         runs: (0..rows.len())
             .map(|run| format!("{batch}-{run}"))
             .collect(),
+        cells: Vec::new(),
         injected: Vec::new(),
         faults: Default::default(),
         metrics: ids.iter().enumerate().map(metric).collect(),

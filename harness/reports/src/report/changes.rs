@@ -1,19 +1,15 @@
 //! Words what each fault did before and after a change, in the terms of a single run's table.
 
-use std::time::Duration;
+use std::collections::HashMap;
 
 use quorate_diagnosis::predict::abbreviated;
-use quorate_model::comparison::{Comparison, FaultChange, FaultSide};
-use quorate_model::event::Abandonment;
-use quorate_model::impact::Impact;
+use quorate_model::comparison::{Comparison, Conclusion, FaultChange, FaultSide};
 use serde::Serialize;
 
 use super::page;
 use crate::matrix::{Cell, Harm};
 
 pub(crate) const COLUMNS: [&str; 5] = ["Fault", "Application", "Before", "Now", "Change"];
-/// Outages vary by this much, or by a quarter, from run to run.
-const NOISE: Duration = Duration::from_secs(3);
 
 /// The applications that one fault affected in the same way.
 #[derive(Debug, Serialize)]
@@ -89,16 +85,19 @@ fn shown(changes: &[FaultChange]) -> Vec<&FaultChange> {
     let (mut shown, one_sided): (Vec<_>, Vec<_>) = changes
         .iter()
         .partition(|it| it.before.is_some() && it.after.is_some());
-    let key = |it: &FaultChange| {
-        [&it.before, &it.after].map(|side| side.as_ref().map(|side| side.fault.clone()))
-    };
-    let severity = |it: &FaultChange| {
-        let sides = it.before.iter().chain(&it.after);
-        sides.map(|side| side.impact.severity()).max()
-    };
-    for of_fault in one_sided.chunk_by(|one, next| key(one) == key(next)) {
-        let worst = of_fault.iter().map(|it| severity(it)).max();
-        shown.extend(of_fault.iter().filter(|it| Some(severity(it)) == worst));
+    let mut worst = HashMap::new();
+    // The changes are sorted worst first.
+    for change in one_sided {
+        if let Some(side) = change.before.as_ref().or(change.after.as_ref()) {
+            let severity = side.impact.severity();
+            if severity
+                >= *worst
+                    .entry((change.before.is_some(), &side.fault))
+                    .or_insert(severity)
+            {
+                shown.push(change);
+            }
+        }
     }
     shown
 }
@@ -114,28 +113,14 @@ fn row(change: &FaultChange) -> ChangeRow {
         applications: vec![change.application.clone()],
         before: page::cell(&old),
         after: page::cell(&new),
-        change: direction(&old, &new),
-    }
-}
-
-fn direction(old: &Impact, new: &Impact) -> &'static str {
-    match (old, new) {
-        (Impact::NotTested, Impact::NotTested) => return "",
-        (_, Impact::NotTested) => return "only before",
-        (Impact::NotTested, _) => return "only now",
-        _ => {}
-    }
-    let is_longer = |one: &Impact, other: &Impact| {
-        one.lost_time() > other.lost_time() + NOISE.max(other.lost_time() / 4)
-    };
-    // An unfinished outage gives only a lower bound.
-    match (old.abandonment(), new.abandonment()) {
-        (Some(Abandonment::Endless), Some(Abandonment::Endless)) => "same",
-        (Some(Abandonment::Endless), None) => "better",
-        (None, Some(Abandonment::Endless)) => "worse",
-        (_, None) if is_longer(old, new) => "better",
-        (None, _) if is_longer(new, old) => "worse",
-        (None, None) => "same",
-        _ => "unknown",
+        change: match change.conclusion {
+            _ if after.is_none() => "only before",
+            _ if before.is_none() => "only now",
+            None => "",
+            Some(Conclusion::Regressed | Conclusion::Unclear) => "worse",
+            Some(Conclusion::Improved | Conclusion::Promising) => "better",
+            Some(Conclusion::Noise) => "within the noise",
+            Some(_) => "same",
+        },
     }
 }

@@ -217,13 +217,7 @@ fn compared_with_forge(
     change(&mut after);
     let [before, after] = [before, after].map(|run| Baseline::of_run(&run, FORMAT));
     let stored = serde_saphyr::to_string(&before).unwrap();
-    assert_eq!(
-        serde_saphyr::from_str::<Baseline>(&stored)
-            .unwrap()
-            .faults
-            .len(),
-        before.faults.len()
-    );
+    let before = serde_saphyr::from_str(&stored).unwrap();
     evaluate::compare(&before, file, &after)
 }
 
@@ -242,7 +236,6 @@ fn comparison_pairs_the_databases_worker_whatever_its_name() {
             .for_each(|it| it.impact = Impact::Unaffected);
     });
     let comparison = comparison.unwrap();
-    assert!(!comparison.has_different_faults);
     let rows = changes::rows(&comparison).into_iter();
     let mut rows = Vec::from_iter(rows.map(|row| row.cells().map(|cell| cell.text)));
     rows.retain(|[.., change]| !["same", ""].contains(&change.as_str()));
@@ -256,13 +249,13 @@ fn comparison_pairs_the_databases_worker_whatever_its_name() {
 }
 
 #[test]
-fn comparison_of_different_faults_has_no_totals() {
+fn comparison_of_different_faults_still_has_totals() {
     let comparison = compared_with_forge(None, |after| {
         after.rounds.retain(|it| it.roles != ["master"]);
     });
     let comparison = comparison.unwrap();
     let mut metrics = comparison.findings.iter().map(|it| &it.metric);
-    assert!(metrics.all(|metric| metric.starts_with("kill ")));
+    assert!(metrics.any(|metric| !metric.starts_with("kill ")));
     let one_sided = comparison.faults.iter().filter(|it| it.after.is_none());
     let mut one_sided = one_sided
         .map(|it| &it.before.as_ref().unwrap().fault)

@@ -106,14 +106,10 @@ pub fn lines(comparison: &Comparison) -> Vec<String> {
 
 /// Returns one line per regression or error, or a single line if there is none.
 pub fn verdict(comparison: &Comparison) -> Vec<String> {
-    let mut problems: Vec<_> = comparison
-        .findings
-        .iter()
-        .filter_map(describe_regression)
-        .collect();
+    let regressed = comparison.with(Conclusion::Regressed);
+    let mut lines = Vec::from_iter(regressed.filter_map(describe_regression));
     let gaps = comparison.gaps();
-    problems.extend(gap::explain(&gaps).map(|message| format!("ERROR  {message}")));
-    let mut lines = problems;
+    lines.extend(gap::explain(&gaps).map(|message| format!("ERROR  {message}")));
     if lines.is_empty() {
         let is_ruled_out = comparison.is_gate() && !comparison.is_undecided();
         let result = if is_ruled_out {
@@ -123,17 +119,10 @@ pub fn verdict(comparison: &Comparison) -> Vec<String> {
         };
         lines.push(result.to_owned());
     }
-    let is_unconfirmed = |finding: &MetricResult| {
-        matches!(
-            finding.conclusion,
-            Conclusion::Unclear | Conclusion::Promising
-        )
-    };
+    let unclear = comparison.with(Conclusion::Unclear);
+    let mut unconfirmed = unclear.chain(comparison.with(Conclusion::Promising));
     // If a gate needs more runs, its gap says how many.
-    if !comparison.is_gate()
-        && comparison.needed.is_some()
-        && comparison.findings.iter().any(is_unconfirmed)
-    {
+    if !comparison.is_gate() && comparison.needed.is_some() && unconfirmed.next().is_some() {
         lines.push(format!(
             "These runs are too few to confirm a change. That takes {RUNS_ON_EACH_SIDE} on each side."
         ));
@@ -157,12 +146,8 @@ pub(super) fn suspicion() -> String {
 }
 
 fn describe_regression(finding: &MetricResult) -> Option<String> {
-    let (before, after) = finding
-        .before
-        .zip(finding.after)
-        .filter(|_| finding.conclusion == Conclusion::Regressed)?;
-    let before = value(before.median, finding.unit);
-    let after = value(after.median, finding.unit);
+    let before = value(finding.before?.median, finding.unit);
+    let after = value(finding.after?.median, finding.unit);
     let allowed = value(finding.allowed, finding.unit);
     Some(format!(
         "REGRESSED  {}: {after}, baseline {before} (allowed change {allowed})",
@@ -171,41 +156,23 @@ fn describe_regression(finding: &MetricResult) -> Option<String> {
 }
 
 fn title(comparison: &Comparison) -> String {
-    let before = &comparison.before;
+    let (scenario, before, after) = (&comparison.scenario, &comparison.before, &comparison.after);
     if !comparison.is_gate() {
-        return format!(
-            "{}: {} before, {} after",
-            comparison.scenario,
-            before.runs.join(", "),
-            comparison.after.runs.join(", ")
-        );
+        let [old, new] = [before, after].map(|side| side.runs.join(", "));
+        return format!("{scenario}: {old} before, {new} after");
     }
-    let after = comparison.after.runs.len();
-    let file = before
-        .file
-        .as_ref()
-        .map_or_default(|file| format!(" ({file})"));
-    format!(
-        "{}: {after} new vs. {} baseline runs{file}",
-        comparison.scenario,
-        before.runs.len()
-    )
+    let [old, new] = [before, after].map(|side| side.runs.len());
+    let file = before.file.as_ref().map_or_default(|it| format!(" ({it})"));
+    format!("{scenario}: {new} new vs. {old} baseline runs{file}")
 }
 
 fn cells(comparison: &Comparison, finding: &MetricResult) -> [String; COLUMNS.len()] {
     let unit = finding.unit;
     // With too few runs, no p-value can be significant, so showing one would be misleading.
-    let p = if comparison.needed.is_none() {
-        finding.p
-    } else {
-        None
-    };
+    let p = finding.p.filter(|_| comparison.needed.is_none());
     let signed = |change: f64| {
-        format!(
-            "{}{}",
-            if change < 0.0 { "−" } else { "+" },
-            value(change.abs(), unit)
-        )
+        let sign = if change < 0.0 { "−" } else { "+" };
+        format!("{sign}{}", value(change.abs(), unit))
     };
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     [
@@ -220,23 +187,11 @@ fn cells(comparison: &Comparison, finding: &MetricResult) -> [String; COLUMNS.le
 }
 
 /// Formats the median, followed by the range if there are several values.
-fn format_spread(
-    Spread {
-        count,
-        min,
-        median,
-        max,
-    }: Spread,
-    unit: Unit,
-) -> String {
-    match count {
-        1 => value(median, unit),
-        _ => format!(
-            "{} [{}–{}]",
-            value(median, unit),
-            number(min, unit),
-            number(max, unit)
-        ),
+fn format_spread(spread: Spread, unit: Unit) -> String {
+    let [min, max] = [spread.min, spread.max].map(|it| number(it, unit));
+    match spread.count {
+        1 => value(spread.median, unit),
+        _ => format!("{} [{min}–{max}]", value(spread.median, unit)),
     }
 }
 

@@ -138,17 +138,15 @@ impl Baselines {
         {
             let summaries = runs.iter().map(|run| &run.summary);
             let matching = summaries.filter(|summary| summary.run.scenario == before.scenario);
-            if matching
-                .clone()
-                .all(|summary| summary.verdict != Verdict::Passed)
-            {
+            let (passed, excluded): (Vec<_>, Vec<_>) =
+                matching.partition(|it| it.verdict == Verdict::Passed);
+            if passed.is_empty() {
                 continue;
             }
             let file = Some(file.display().to_string());
-            let after = Baseline::of(matching.clone(), before.quorate_baseline)?;
+            let after = Baseline::of(passed, before.quorate_baseline)?;
             let mut comparison = evaluate::compare(before, file, &after)?;
-            let excluded = matching.filter(|summary| summary.verdict != Verdict::Passed);
-            comparison.excluded = excluded.map(|summary| summary.run.id.clone()).collect();
+            comparison.excluded = excluded.iter().map(|it| it.run.id.clone()).collect();
             comparison.accept(accepted);
             for run in &mut runs {
                 if comparison.after.runs.contains(&run.summary.run.id) {

@@ -20,9 +20,6 @@ fn recorded() -> Vec<Baseline> {
     let files = std::fs::read_dir(directory).unwrap();
     let mut all = Vec::from_iter(files.map(|file| Baseline::read(&file.unwrap().path()).unwrap()));
     all.sort_by(|one, other| one.scenario.cmp(&other.scenario));
-    for baseline in &mut all {
-        baseline.metrics.retain(|id, _| !is_own_timing(id));
-    }
     all
 }
 

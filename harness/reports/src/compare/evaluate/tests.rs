@@ -1,6 +1,6 @@
 //! Tests the false-positive rate and statistical power of comparisons.
 
-use quorate_model::comparison::{MAX_RUNS, RUNS_ON_EACH_SIDE, Unit};
+use quorate_model::comparison::{MAX_RUNS, MIN_BASELINE_RUNS, RUNS_ON_EACH_SIDE, Unit};
 use quorate_model::gap;
 
 use super::*;
@@ -180,7 +180,7 @@ fn conclusion_depends_on_direction_and_tolerance() {
 fn two_slow_baseline_runs_do_not_hide_that_every_new_run_is_slow() {
     let side = |values: &[f64], batch| {
         let rows = Vec::from_iter(values.iter().map(|value| vec![*value]));
-        of_rows(&["shop.downtime"], &rows, batch)
+        of_rows(&["shop.longest-outage"], &rows, batch)
     };
     let mut before = side(&[6.8, 4.5, 21.0, 6.0, 21.0], 1);
     let is_green = |before: &Baseline, after: &[f64]| {
@@ -195,7 +195,7 @@ fn two_slow_baseline_runs_do_not_hide_that_every_new_run_is_slow() {
         .clone()
         .save(&directory.path().join("b.yaml"))
         .unwrap();
-    assert!(message.contains("unguarded") && message.ends_with("shop.downtime"));
+    assert!(message.contains("unguarded") && message.ends_with("shop.longest-outage"));
     assert!(is_green(&before, &[20.5, 20.5, 7.0]));
     assert!(!is_green(&before, &[60.0, 60.0, 7.0]));
     assert!((1..=MAX_RUNS).all(|runs| !is_green(&before, &vec![20.5; runs])));
@@ -270,7 +270,7 @@ fn compare_lists_differing_settings_and_rejects_other_scenarios() {
 }
 
 #[test]
-fn mismatch_detects_moved_steps_and_disjoint_metrics() {
+fn moved_steps_and_disjoint_metrics_are_gaps() {
     let rows = vec![vec![1.0, 2.0]; 5];
     let before = of_rows(&["time-to-healthy", "step-2.fault-to-not-ready"], &rows, 1);
     for (ids, expected) in [
@@ -281,7 +281,7 @@ fn mismatch_detects_moved_steps_and_disjoint_metrics() {
         ),
         (
             ["time-to-healthy", "step-3.fault-to-not-ready"],
-            &["baseline:kill"],
+            &["metric:kill/step-2.fault-to-not-ready"],
         ),
         (["a", "b"], &["baseline:kill"]),
     ] {

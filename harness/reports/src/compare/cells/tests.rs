@@ -1,0 +1,140 @@
+use super::super::baseline::Baseline;
+use super::super::evaluate::compare;
+use super::super::tests::{Loss, compared, is_green, runs};
+use super::*;
+
+fn regressed(old: &[Loss], new: &[Loss]) -> Vec<String> {
+    let findings = compared(old, new).findings.into_iter();
+    let regressed = findings.filter(|it| it.conclusion == Conclusion::Regressed);
+    regressed.map(|it| it.metric).collect()
+}
+
+#[test]
+fn improvement_on_one_machine_does_not_hide_another() {
+    let old = [Loss::of(&["db"], &[0, 60]), Loss::of(&[], &[0, 0])];
+    let new = [Loss::of(&["db"], &[0, 0]), Loss::of(&[], &[0, 60])];
+    assert_eq!(regressed(&old, &new), ["kill worker: site1.downtime"]);
+}
+
+#[test]
+fn machines_are_pooled_if_their_workloads_moved() {
+    let old = [Loss::of(&["cache", "db"], &[0, 20]), Loss::of(&[], &[0, 0])];
+    let new = [Loss::of(&["cache"], &[0, 0]), Loss::of(&["db"], &[0, 20])];
+    let comparison = compared(&old, &new);
+    assert!(
+        comparison
+            .findings
+            .iter()
+            .all(|it| it.conclusion == Conclusion::Same)
+    );
+    assert_eq!(
+        comparison.faults[0].after.as_ref().unwrap().stateful,
+        ["db"]
+    );
+}
+
+#[test]
+fn added_worker_is_compared_with_its_role() {
+    let workers = |api: &[u64]| Vec::from_iter(api.iter().map(|it| Loss::of(&[], &[*it])));
+    let old = workers(&[20, 20]);
+    assert!(is_green(&compared(&old, &workers(&[20, 20, 20]))));
+    assert_eq!(
+        regressed(&old, &workers(&[20, 20, 50])),
+        ["kill worker: the API.downtime"]
+    );
+    assert_eq!(
+        regressed(&workers(&[60, 2]), &workers(&[60, 2, 50])).len(),
+        1
+    );
+}
+
+#[test]
+fn harm_without_a_counterpart_is_a_gap() {
+    let old = [Loss::of(&["db"], &[0]), Loss::of(&["cache"], &[0])];
+    let new = [&old[..], &[Loss::of(&[], &[50])]].concat();
+    let gaps = compared(&old, &new).gaps();
+    let ids = Vec::from_iter(gaps.iter().map(|gap| &gap.id));
+    assert_eq!(ids, ["metric:kill-master2/kill worker: the API.downtime"]);
+}
+
+#[test]
+fn accepted_outage_without_an_end_is_still_compared() {
+    let accepted = |seconds| {
+        [Loss {
+            is_accepted: true,
+            is_unending: true,
+            ..Loss::of(&["db"], &[0, seconds])
+        }]
+    };
+    assert!(is_green(&compared(&accepted(62), &accepted(64))));
+    assert_eq!(
+        regressed(&accepted(62), &accepted(400)),
+        ["kill worker with db: site1.downtime"]
+    );
+    assert_eq!(
+        regressed(&[Loss::of(&["db"], &[0, 60])], &accepted(62)),
+        ["kill worker with db: site1.unending"]
+    );
+}
+
+#[test]
+fn outage_that_now_ends_is_better_however_briefly_it_was_watched() {
+    let mut old = runs(&[Loss::of(&["db"], &[0, 60])], "old", 5);
+    for cell in old.cells.iter_mut().filter(|cell| !cell.0.is_api) {
+        let watched = Duration::from_secs(60);
+        cell.0.impacts = vec![Impact::DownUntilSomeoneActs { watched }];
+    }
+    let comparison = compare(&old, None, &runs(&[Loss::of(&["db"], &[0, 300])], "new", 3)).unwrap();
+    assert!(is_green(&comparison));
+    assert_eq!(comparison.faults[0].conclusion, Some(Conclusion::Improved));
+}
+
+#[test]
+fn saved_cells_are_compared_with_their_edited_tolerance() {
+    let losses = |seconds| [Loss::of(&["db"], &[0, seconds]), Loss::of(&[], &[0, 0])];
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("baseline.yaml");
+    let mut old = runs(&losses(20), "old", 5);
+    old.metrics["kill worker with db: site1.downtime"]
+        .allow
+        .at_least = 30.0;
+    old.clone().save(&file).unwrap();
+    assert_eq!(Baseline::read(&file).unwrap(), old);
+    for (seconds, expected) in [(49, true), (51, false)] {
+        let comparison = compare(&old, None, &runs(&losses(seconds), "new", 3)).unwrap();
+        assert_eq!(is_green(&comparison), expected);
+    }
+}
+
+#[test]
+fn format_2_guards_its_cells_but_confirms_no_regression_in_them() {
+    let file = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/src/compare/cells/format2.yaml"
+    );
+    let old = Baseline::read(file.as_ref()).unwrap();
+    for (seconds, expected) in [
+        (20, &[][..]),
+        (200, &["metric:kill-master2/kill worker: site1.downtime"]),
+    ] {
+        let stuck = Loss {
+            is_unending: true,
+            ..Loss::of(&["cache", "db"], &[9, 60])
+        };
+        let new = runs(&[stuck, Loss::of(&[], &[9, seconds])], "new", 3);
+        let comparison = compare(
+            &old,
+            None,
+            &Baseline {
+                environment: old.environment.clone(),
+                ..new
+            },
+        )
+        .unwrap();
+        assert!(!comparison.regressed());
+        let mut gaps = Vec::from_iter(comparison.gaps().into_iter().map(|gap| gap.id));
+        gaps.retain(|id| !id.starts_with("client:") && !id.starts_with("undecided:"));
+        assert_eq!(gaps, expected);
+        assert_eq!(comparison.faults.len(), 2);
+    }
+}
