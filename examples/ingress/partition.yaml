@@ -3,7 +3,7 @@ name: shop-partition
 description: The node that announces the address of the shop is cut off from the other machines, but not from clients.
 topology: ./hardened.yaml
 always:
-  - http: { ingress: shop, insecure: true, outage-below: 15s }
+  - http: { ingress: shop, path: /, insecure: true, outage-below: 15s }
 steps:
   - partition: { on: holder-of ingress/shop, from: others }
   - expect: { node: chosen, is: not-ready, within: 2m }

@@ -3,7 +3,7 @@ name: shop-power-cut
 description: The node that announces the address of the shop loses power.
 topology: ./hardened.yaml
 always:
-  - http: { ingress: shop, insecure: true, outage-below: 15s }
+  - http: { ingress: shop, path: /, insecure: true, outage-below: 15s }
 steps:
   - kill: holder-of ingress/shop
   - expect: { node: chosen, is: not-ready, within: 2m }
