@@ -1,12 +1,13 @@
-//! Detects leaks of the secrets that tests plant, all of which start with `Planted-`.
+//! Detects leaks of the secrets that tests plant, which start with `Planted-` or `plantedword`.
 
 use std::path::Path;
 
 use duct::cmd;
 
-/// The `Planted-` prefix, its three base64 alignments, and the start of a private key (plain and
-/// base64-encoded).
-const MARKERS: [&str; 6] = [
+/// The prefix of secrets that look like ordinary words, the `Planted-` prefix with its three base64
+/// alignments, and the start of a private key (plain and base64-encoded).
+const MARKERS: [&str; 7] = [
+    "plantedword",
     "Planted-",
     "UGxhbnRlZC",
     "BsYW50ZWQt",

@@ -82,6 +82,13 @@ pub(crate) async fn run(args: Args) -> Exit {
                 "choose a different path with `--output`",
             )
         })?;
+    if let Err(problems) = quorate_syntax::cluster_file::load(&args.output, &text) {
+        let problems = problems.brief();
+        return Err(format!(
+            "wrote {path}, but you must edit it before you can use it\n{problems}"
+        )
+        .into());
+    }
     let power = if found.has_power() {
         ""
     } else {

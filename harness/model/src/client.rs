@@ -15,6 +15,7 @@ use http::Uri;
 pub use journey::{Journey, JourneyScript, SecretKey};
 use serde::{Deserialize, Serialize};
 
+use crate::secret::{self, Given};
 use crate::{Cluster, EntryPoint, MachineName};
 
 /// The identity of a client. Events record this value, and `Display` gives its name in reports.
@@ -184,6 +185,16 @@ impl Probe {
             value.clone_into(&mut header.fingerprint);
         }
         self.headers.insert(name.to_owned(), header);
+    }
+
+    /// Returns the headers and the body, for masking a response that repeats them.
+    pub fn given(&self) -> Given {
+        let headers = self.headers.iter();
+        let headers =
+            headers.filter_map(|(name, it)| (!secret::is_public_header(name)).then_some(it));
+        let body = self.exchange.iter().flat_map(|exchange| &exchange.body);
+        let values = headers.chain(body).flat_map(|it| secret::fields(&it.value));
+        values.collect()
     }
 
     /// Returns true if a response with `status` is a success. Unless the scenario names a status,

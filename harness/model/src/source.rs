@@ -5,10 +5,11 @@ use std::fs::File;
 use std::io::Read;
 use std::panic::Location;
 use std::path::{Component, Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::{fmt, io, iter};
 
 use miette::{MietteError, MietteSpanContents, SourceCode, SourceSpan, SpanContents};
+use regex::Regex;
 
 use crate::secret;
 use crate::text::format_size;
@@ -73,7 +74,7 @@ impl Source {
         Self {
             path: path.to_owned(),
             directory: path.parent().unwrap_or(Path::new("")).to_owned(),
-            is_secret: has_secret_object(&text),
+            is_secret: may_hold_secrets(&text),
             text,
             line_starts,
         }
@@ -167,13 +168,16 @@ impl Source {
     }
 }
 
-/// Returns true if `text` appears to define a Kubernetes Secret. Works on invalid YAML too.
-fn has_secret_object(text: &str) -> bool {
-    let mut kinds = text.split("kind").skip(1);
-    kinds.any(|rest| {
-        rest.trim_start_matches([':', ' ', '"', '\''])
-            .starts_with("Secret")
-    })
+/// Returns true if `text` has a key under which users write credentials. It must work on invalid
+/// YAML and on Rust tests, and so also accepts a key without its colon, and a method.
+fn may_hold_secrets(text: &str) -> bool {
+    static KEY: LazyLock<Regex> = LazyLock::new(|| {
+        let keys = "headers?|body|journey|power|agent|set|extraEnvs";
+        let pattern =
+            format!(r#"(?m-u)kind[: "']*Secret|(?:^|[\s{{,."'])(?:{keys})["']? *(?:[:{{(]|$)"#);
+        Regex::new(&pattern).expect("the pattern is valid")
+    });
+    KEY.is_match(text)
 }
 
 /// Counts columns in characters; miette's own sources count them in bytes.

@@ -466,7 +466,7 @@ pub async fn direct_config(kubeconfig: Kubeconfig) -> Result<Config, KubeconfigE
 /// # Errors
 /// Fails if the credentials are invalid, or if their exec plugin fails.
 pub fn client_for(config: Config) -> Result<Client, AccessError> {
-    client(config, None)
+    client(crate::kubeconfig::with_token_from_file(config)?, None)
 }
 
 fn client(mut config: Config, headers: Option<LoginHeaders>) -> Result<Client, AccessError> {

@@ -3,12 +3,32 @@
 use std::ffi::OsStr;
 use std::path::Path;
 
+use kube::Config;
+use kube::client::AuthError;
 use kube::config::{Kubeconfig, KubeconfigError};
-use quorate_model::UserKubeconfig;
+use quorate_model::{UserKubeconfig, source};
 
 /// Reads one file.
 pub fn read(path: &Path) -> Result<Kubeconfig, KubeconfigError> {
-    Kubeconfig::read_from(path).map(normalize)
+    // kube joins the file's relative paths to this one, and Quorate's copy of the file is elsewhere.
+    let absolute = std::path::absolute(path);
+    let absolute = absolute.map_err(|error| KubeconfigError::ReadConfig(error, path.to_owned()))?;
+    Kubeconfig::read_from(absolute).map(normalize)
+}
+
+/// Returns `config` with the current token from its `tokenFile`, if it has one. kube would send the
+/// line break at the end of the file too.
+pub(crate) fn with_token_from_file(mut config: Config) -> kube::Result<Config> {
+    let user = &mut config.auth_info;
+    if let (None, Some(path)) = (&user.token, &user.token_file) {
+        let read = || match source::decode(&std::fs::read(path)?)?.trim() {
+            "" => Err(std::io::Error::other("the file is empty")),
+            token => Ok(token.into()),
+        };
+        let unreadable = |error| kube::Error::Auth(AuthError::ReadTokenFile(error, path.into()));
+        user.token = Some(read().map_err(unreadable)?);
+    }
+    Ok(config)
 }
 
 /// Reads the user's kubeconfig, and makes the selected context its current one.
@@ -58,6 +78,17 @@ fn normalize(mut kubeconfig: Kubeconfig) -> Kubeconfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn paths_in_a_file_with_a_relative_path_become_absolute() {
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        let text = "users: [{ name: a, user: { client-key: a.key } }]";
+        std::io::Write::write_all(&mut file, text.as_bytes()).unwrap();
+        let up = "../".repeat(std::env::current_dir().unwrap().components().count());
+        let relative = Path::new(&up).join(file.path().strip_prefix("/").unwrap());
+        let user = read(&relative).unwrap().auth_infos.remove(0).auth_info;
+        assert!(Path::new(&user.unwrap().client_key.unwrap()).is_absolute());
+    }
 
     #[test]
     fn list_skips_missing_files_and_empty_contexts() {

@@ -22,6 +22,8 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tower::{BoxError, Layer, ServiceExt, service_fn};
 
+use crate::kubeconfig::with_token_from_file;
+
 /// How often to ask kube for the token. It runs a plugin only in the minute before the plugin's
 /// `expirationTimestamp`, and never again if there is none.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -61,7 +63,7 @@ type Headers = Box<dyn Fn() -> BoxFuture<'static, Result<HeaderMap, BoxError>> +
 /// Runs the plugin, or reads the token file. Returns `None` for a client certificate.
 async fn log_in(config: &Config) -> kube::Result<Option<Headers>> {
     let impersonation = config.extra_headers_layer()?;
-    let config = config.clone();
+    let config = with_token_from_file(config.clone())?;
     let authorization = tokio::task::spawn_blocking(move || config.auth_layer()).await;
     let Some(authorization) = authorization.map_err(|it| kube::Error::Service(it.into()))?? else {
         return Ok(None);
@@ -90,7 +92,7 @@ async fn renew(
         let is_rejected = timeout(INTERVAL, rejected.notified()).await.is_ok();
         let is_due = is_due(&sender.borrow().headers) == Some(true);
         let renewed = async {
-            if is_rejected || is_due {
+            if is_rejected || is_due || config.auth_info.token_file.is_some() {
                 current = log_in(&config).await?.ok_or("the plugin gave no token")?;
             }
             current().await

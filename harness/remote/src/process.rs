@@ -27,6 +27,7 @@ use descendants::Descendants;
 pub use error::ProcessError;
 use group::{Group, TerminateOnDrop};
 use pipe::Pipe;
+use quorate_model::secret::Given;
 use quorate_model::timeouts::timeout_multiplier;
 pub use signals::Signals;
 use tokio::time::{sleep, timeout};
@@ -60,6 +61,7 @@ pub struct Command {
     log: Option<PathBuf>,
     on_line: Option<OnLine>,
     label: Option<String>,
+    given: Option<Given>,
     stdout: Option<PathBuf>,
     passing_errors: &'static [&'static str],
 }
@@ -208,6 +210,12 @@ impl Command {
         self
     }
 
+    /// Masks these values in the output that an error quotes.
+    pub fn hiding(mut self, given: Given) -> Self {
+        self.given = Some(given);
+        self
+    }
+
     /// Returns the name used in error messages.
     pub fn display(&self) -> String {
         if let Some(label) = &self.label {
@@ -315,7 +323,10 @@ impl Command {
             stderr: running.stderr.into_text().map_err(failed)?,
         };
         let command = self.display();
-        let tail = tail(&output);
+        let mut tail = tail(&output);
+        if let Some(given) = &self.given {
+            tail = tail.iter().map(|line| given.mask(line)).collect();
+        }
         let log = self.log.clone();
         match ended {
             ProcessEnd::Exited if status.success() => Ok(output),

@@ -103,7 +103,7 @@ impl Session {
             scenario: scenario.name.clone(),
             description: scenario.description().map(str::to_owned),
             path: scenario.path.display().to_string(),
-            text: scenario.text.clone(),
+            text: scenario.concealed_text(),
             seed: *seed,
             cluster: scenario
                 .cluster

@@ -63,7 +63,8 @@ impl Override {
 
     /// Applies the override to a parsed file. Unknown keys and invalid values are left to the
     /// decoder.
-    pub fn apply(&self, mut node: &mut Node, problems: &mut Problems) -> Option<()> {
+    pub fn apply(&self, document: &mut Node, problems: &mut Problems) -> Option<()> {
+        let mut node = &mut *document;
         let source = command_line(&self.to_string());
         let mut start = 0;
         let mut keys = self.key.split('.').peekable();
@@ -94,6 +95,7 @@ impl Override {
             place: Place::new(&source, start, source.text.len()),
             value: Value::Scalar(self.value.clone()),
         };
+        crate::yaml::learn_secrets(document);
         Some(())
     }
 }

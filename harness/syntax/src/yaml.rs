@@ -11,6 +11,7 @@ use std::sync::Arc;
 use indexmap::IndexMap;
 use quorate_model::source::{Place, Source};
 use quorate_model::text::quoted;
+pub use secrets::{conceal, learn as learn_secrets, reject_masks};
 use serde_saphyr::granit_parser;
 use serde_saphyr::granit_parser::{
     ErrorKind, Event, Parser, ScalarStyle, ScanError, Span, StrInput, Tag,
@@ -265,17 +266,15 @@ fn read(source: &Arc<Source>, dialect: Dialect, problems: &mut Problems) -> Opti
         documents.extend(reader.appended);
         documents.sort_by_key(|document| document.place.start);
     } else {
-        documents.iter().for_each(secrets::learn);
+        documents.iter().for_each(secrets::learn_objects);
+    }
+    if dialect == Dialect::Quorate {
+        documents.iter().for_each(secrets::learn_own_keys);
     }
     Some(documents)
 }
 
 fn report(source: &Arc<Source>, error: &ScanError, problems: &mut Problems) {
-    let source = &if secrets::may_hide_in(&source.text) {
-        Arc::clone(source).into_secret()
-    } else {
-        Arc::clone(source)
-    };
     let place = place(source, Span::empty(*error.marker()));
     let has_tab =
         |line: &str| line.trim_start_matches(' ').starts_with('\t') && !line.trim().is_empty();
@@ -479,10 +478,13 @@ impl Reader<'_> {
             return;
         }
         let written = tag.original();
-        let problem = format!(
-            "YAML reads {} as a tag, and drops it from the value",
+        // A password may start with `!`.
+        let word = if self.source.is_secret {
+            "the word that starts with `!`".to_owned()
+        } else {
             quoted(&written)
-        );
+        };
+        let problem = format!("YAML reads {word} as a tag, and drops it from the value");
         let diagnostic = match self.dialect {
             Dialect::Quorate => self.problems.error(place, problem),
             _ if written == "!!binary" => return,

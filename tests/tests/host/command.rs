@@ -26,6 +26,15 @@ fn validation_errors_do_not_leak_secrets() {
             "{ chart: a/b, set: { seed: Planted-set }, relaese: a }",
             "`release`",
         ),
+        (
+            "[]\nalways: [{ http: { url: 'http://master1/', headers: { A: plantedword }, rate: x } }]",
+            "scenario.yaml:4",
+        ),
+        (
+            "[]\nalways: [{ http: 'http://master1/', outage-below: 1s, body: plantedword }]",
+            "belongs inside",
+        ),
+        ("[]\nalways: [{ http: { body: plantedword ]", "invalid YAML"),
     ] {
         let text =
             format!("name: a\ntopology: single\nworkload: {workload}\nsteps: [{{ hold: 1s }}]\n");

@@ -134,7 +134,10 @@ impl Strategy for ExploreStrategy {
         let file = directory.join(schedule.name() + ".yaml");
         let scenario = self.load(&schedule, &file)?;
         std::fs::create_dir_all(directory)?;
-        std::fs::write(file, quorate_model::secret::mask(&scenario.text))?;
+        std::fs::write(
+            file,
+            quorate_model::secret::mask(&scenario.concealed_text()),
+        )?;
         let options = self.base.options.clone();
         Ok(Some((
             Task::Schedule(schedule),

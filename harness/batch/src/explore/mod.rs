@@ -32,6 +32,9 @@ const MAX_ERRORS: usize = 4;
 pub(crate) struct Exploration {
     /// The scenario without its faults.
     template: Template,
+    /// Like `template`, but with the secrets of requests. Only the process that explores has it.
+    #[serde(skip)]
+    runnable: Option<Box<Template>>,
     /// The command-line options that the runs need.
     options: Vec<String>,
     /// The `--topology` override, as a name or a path relative to the template.
@@ -65,10 +68,11 @@ impl Exploration {
         topology: Option<&Path>,
         options: Vec<String>,
     ) -> Result<Self, Problems> {
-        let template = Template::of(scenario)?;
+        let template = Template::of(scenario, &scenario.concealed_text())?;
         Ok(Self {
             topology: topology.map(|path| template.reference_to(path)),
             template,
+            runnable: Some(Template::of(scenario, &scenario.text)?.into()),
             options,
             shape: ClusterShape::of(scenario),
             excluded: Vec::new(),
@@ -96,7 +100,11 @@ impl Exploration {
 
     /// Renders a schedule as a scenario file.
     pub(crate) fn scenario(&self, schedule: &Schedule) -> String {
-        self.write(&self.template, schedule, "")
+        self.write(
+            self.runnable.as_deref().unwrap_or(&self.template),
+            schedule,
+            "",
+        )
     }
 
     /// Renders a failed schedule as a scenario file that runs without `--topology`.

@@ -19,9 +19,9 @@ pub(super) struct Template {
 }
 
 impl Template {
-    /// Builds the template of a scenario. Fails if its text is not valid YAML.
-    pub(super) fn of(scenario: &Scenario) -> Result<Self, Problems> {
-        let source = Source::new(&scenario.path, &scenario.text);
+    /// Builds the template of a scenario from its `text`. Fails if that is not valid YAML.
+    pub(super) fn of(scenario: &Scenario, text: &str) -> Result<Self, Problems> {
+        let source = Source::new(&scenario.path, text);
         let (node, _) = finish(|problems| yaml::parse(&source, problems))?;
         let mut keys = Vec::new();
         for entry in node.entries().unwrap_or_default() {

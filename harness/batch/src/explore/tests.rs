@@ -277,9 +277,11 @@ fn template_keeps_everything_before_the_first_fault() {
         "name: old\ntopology: stacked-3\nalways:\n  - node: master1\n    is: ready\nsteps:\n  - run:\n      \
          within: 1m\n      command: |\n        echo \"a: b\" # c\n        true\n  - kill: master2\n  - hold: 1h",
     );
-    let text = Template::of(&scenario)
-        .unwrap()
-        .fill("new", "Why.", &["pause: master3".to_owned()]);
+    let text = Template::of(&scenario, &scenario.text).unwrap().fill(
+        "new",
+        "Why.",
+        &["pause: master3".to_owned()],
+    );
     let filled = load(&text);
     let invariants = |scenario: &Scenario| format!("{:?}", scenario.invariants());
     assert_eq!(invariants(&filled), invariants(&scenario));

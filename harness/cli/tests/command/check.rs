@@ -233,7 +233,10 @@ fn role_allows(resource: &str) -> bool {
 fn node(name: &str) -> Value {
     json!({
         "metadata": { "name": name },
-        "status": { "conditions": [{ "type": "Ready", "status": "True" }] },
+        "status": {
+            "conditions": [{ "type": "Ready", "status": "True" }],
+            "addresses": [{ "type": "InternalIP", "address": format!("198.51.100.{}", name.as_bytes()[0]) }],
+        },
     })
 }
 
@@ -369,6 +372,28 @@ fn check_accepts_an_exec_plugin_and_fails_with_expired_credentials() {
     assert_eq!((code, &report["findings"]), (2, &json!([])));
     let mut unknowns = report["not-checked"].as_array().unwrap().iter();
     assert!(unknowns.any(|unknown| unknown["what"] == "pods"));
+}
+
+#[test]
+fn token_file_may_end_with_a_line_break() {
+    let api = FakeApi::start(Access::ReadOnly);
+    let [token, file] = ["token", "kubeconfig"].map(|name| api.directory.path().join(name));
+    fs::write(token, format!("{TOKEN}\n")).unwrap();
+    let inline = format!(r#""token":"{TOKEN}""#);
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(file, text.replace(&inline, r#""tokenFile":"token""#)).unwrap();
+    assert_eq!(api.json(&[]).1["nodes"], 2);
+}
+
+#[test]
+fn attach_fails_if_no_other_command_could_read_its_file() {
+    // A cluster file needs an HTTPS URL.
+    let api = FakeApi::start(Access::ReadOnly);
+    let attach = command(["attach", "--kubeconfig", "kubeconfig"]);
+    let output = attach.dir(api.directory.path()).run().unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(2), "{errors}");
+    assert!(errors.contains("expected an API server URL"), "{errors}");
 }
 
 #[test]

@@ -207,9 +207,9 @@ fn plan_shows_power_states_and_what_is_unobserved_without_ssh() {
     }
     assert_eq!(printed.matches("does not observe").count(), 1, "{printed}");
 
-    let (code, printed) = plan_without_ssh("planned.yaml", kill, "echo no such VM; exit 1");
+    let (code, printed) = plan_without_ssh("planned.yaml", kill, "./no-such-tool");
     assert!(
-        code == Some(2) && printed.contains("no such VM"),
+        code == Some(2) && printed.contains("no-such-tool"),
         "{printed}"
     );
 }

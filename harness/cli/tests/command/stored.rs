@@ -240,6 +240,21 @@ fn report_reads_the_file_that_it_is_given() {
 }
 
 #[test]
+fn log_that_an_editor_saved_gives_the_same_report() {
+    let state = State::of("e33b6284");
+    let log = state.list("runs")[1].join("events.jsonl");
+    let report = || state.output(&["report", text(&log), "--format", "json"], 0);
+    let clean = report();
+    let events = fs::read_to_string(&log).unwrap();
+    fs::write(
+        &log,
+        format!("\u{feff}\n{}", events.replace('\n', "\r\n\r\n")),
+    )
+    .unwrap();
+    assert_eq!(report(), clean);
+}
+
+#[test]
 fn masking_leaves_junit_well_formed() {
     let state = State::of("e33b6284");
     let log = state.list("runs")[1].join("events.jsonl");

@@ -211,7 +211,9 @@ impl Fragment {
     }
 
     pub(crate) fn node(&self) -> Node {
-        node(&self.value, &place(self.at))
+        let node = node(&self.value, &place(self.at));
+        quorate_syntax::yaml::learn_secrets(&node);
+        node
     }
 }
 

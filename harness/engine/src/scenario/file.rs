@@ -234,6 +234,7 @@ pub fn decode_scenario(
             change.apply(&mut node, problems)?;
         }
     }
+    yaml::reject_masks(&node, problems);
     let fields = SCENARIO.open(&node, problems)?;
     let name = fields.read("name", problems, |n, p| {
         name::decode_label(n, "a scenario", p)

@@ -148,6 +148,11 @@ impl Scenario {
         self.steps_from != StepSource::File
     }
 
+    /// Returns the text for reports and stored files, without the secrets of requests.
+    pub fn concealed_text(&self) -> String {
+        quorate_syntax::yaml::conceal(&self.text, self.directory())
+    }
+
     /// Returns the working directory for the scenario's commands.
     pub fn directory(&self) -> &Path {
         let directory = self.written.place.source.directory();

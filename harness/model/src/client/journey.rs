@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::qualified_name;
+use crate::{qualified_name, secret};
 
 /// The journey that a [`Probe`](super::Probe) runs instead of sending a request itself.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -32,6 +32,17 @@ pub struct JourneyScript {
     pub env: BTreeMap<String, SecretKey>,
     /// The time after which an execution is killed.
     pub timeout: Duration,
+}
+
+impl JourneyScript {
+    /// Returns the values to mask in the command's output. Its plain words are not among them,
+    /// because they are also its messages.
+    pub fn inputs(&self) -> Vec<String> {
+        let mut values = secret::arguments(&self.command, &self.directory);
+        values.retain(|value| secret::mixes_letters_and_digits(value));
+        values.extend(secret::inputs(&self.command, &self.directory));
+        values
+    }
 }
 
 /// A value in a Secret.

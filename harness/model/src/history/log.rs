@@ -22,11 +22,7 @@ pub fn read(path: &Path) -> Result<Log, String> {
 
 /// Reads only the first event of the log at `path`, which identifies the run.
 pub fn first(path: &Path) -> Result<Event, String> {
-    let mut line = Vec::new();
-    open(path)?
-        .read_until(b'\n', &mut line)
-        .map_err(unreadable(path))?;
-    Ok(parse(line.as_slice(), path)?.events.remove(0))
+    Ok(parse_up_to(1, open(path)?, path)?.events.remove(0))
 }
 
 fn open(path: &Path) -> Result<impl BufRead, String> {
@@ -40,23 +36,31 @@ fn unreadable(path: &Path) -> impl Fn(std::io::Error) -> String {
 }
 
 /// Parses a log from any reader. `path` is used only in error messages.
-pub fn parse(mut log: impl BufRead, path: &Path) -> Result<Log, String> {
+pub fn parse(log: impl BufRead, path: &Path) -> Result<Log, String> {
+    parse_up_to(usize::MAX, log, path)
+}
+
+fn parse_up_to(count: usize, mut log: impl BufRead, path: &Path) -> Result<Log, String> {
     let mut events: Vec<Event> = Vec::new();
     let mut line = Vec::new();
-    while log.read_until(b'\n', &mut line).map_err(unreadable(path))? > 0 {
-        match serde_json::from_slice(&line).and_then(validate_event) {
+    let mut number = 0;
+    while events.len() < count && log.read_until(b'\n', &mut line).map_err(unreadable(path))? > 0 {
+        number += 1;
+        // An editor may have added a byte order mark or an empty line.
+        let json = line.trim_prefix("\u{feff}".as_bytes()).trim_ascii();
+        match serde_json::from_slice(json).and_then(validate_event) {
+            Err(_) if json.is_empty() => {}
             Ok(event) => {
                 if events.is_empty() {
                     check_start(&event, path)?;
                 }
-                check_single_run(&event, &events, path)?;
+                check_single_run(&event, &events, path, number)?;
                 events.push(event);
             }
             // An unterminated last line means that the run was killed while writing it.
             Err(_) if !line.ends_with(b"\n") => break,
             Err(error) => {
                 let path = path.display();
-                let number = events.len() + 1;
                 return Err(format!("{path}:{number}: invalid event: {error}"));
             }
         }
@@ -116,14 +120,18 @@ fn validate_event(event: Event) -> Result<Event, serde_json::Error> {
 }
 
 /// Fails if `event` belongs to another run than the `earlier` ones, whose verdict it would replace.
-fn check_single_run(event: &Event, earlier: &[Event], path: &Path) -> Result<(), Problem> {
+fn check_single_run(
+    event: &Event,
+    earlier: &[Event],
+    path: &Path,
+    line: usize,
+) -> Result<(), Problem> {
     let is_end = |event: &Event| matches!(event.kind, EventKind::RunEnded { .. });
     let is_repeated = match event.kind {
         EventKind::RunStarted { .. } => !earlier.is_empty(),
         _ => is_end(event) && earlier.iter().any(is_end),
     };
     if is_repeated {
-        let line = earlier.len() + 1;
         return Err(Problem::new(
             format!(
                 "{}:{line}: the file contains more than one run",

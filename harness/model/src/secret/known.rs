@@ -31,6 +31,11 @@ pub fn remember(value: &str) {
     known().add(value);
 }
 
+/// Like [`remember`], but does not look for secrets inside `value`.
+pub(super) fn remember_whole(value: &str) {
+    known().add_spellings(value);
+}
+
 /// Exempts a name that reports need, such as a machine name, from masking as a known secret.
 pub fn make_public(name: &str) {
     let mut known = known();
@@ -47,6 +52,11 @@ pub fn learn(text: &str) {
 /// Returns the byte ranges of known secrets in `text`.
 pub(super) fn find(text: &str) -> Vec<Range<usize>> {
     let searcher = known().searcher();
+    find_with(&searcher, text)
+}
+
+/// Returns the byte ranges of the matches in `text`, even if they are percent-encoded.
+pub(super) fn find_with(searcher: &AhoCorasick, text: &str) -> Vec<Range<usize>> {
     let hits = searcher.find_overlapping_iter(text);
     let mut found = Vec::from_iter(hits.map(|hit| hit.range()));
     // Tools differ in which characters they encode, and in the case of the digits.
@@ -132,33 +142,40 @@ impl Known {
         if value.len() > MAX_LENGTH || self.spellings.contains(value) || is_ordinary(value) {
             return;
         }
-        let json = serde_json::Value::from(value).to_string();
-        self.spellings.extend([
-            value.to_owned(),
-            json[1..json.len() - 1].to_owned(),
-            value.replace(' ', "+"),
-            percent_decode_str(value).decode_utf8_lossy().into_owned(),
-        ]);
-        self.spellings
-            .extend((0..3).map(|offset| in_base64(value, offset)));
-        // The `base64` command wraps at 76 columns. The key pattern matches all but the last line.
-        let encoded = in_base64(value, 0);
-        let last_line = &encoded[encoded.len() / 76 * 76..];
-        if last_line.len() >= 8 {
-            self.spellings.insert(last_line.to_owned());
-        }
+        self.spellings.extend(spellings(value));
         self.searcher = None;
     }
 
     fn searcher(&mut self) -> AhoCorasick {
-        let searcher = self.searcher.get_or_insert_with(|| {
-            AhoCorasick::builder()
-                .kind(Some(aho_corasick::AhoCorasickKind::NoncontiguousNFA))
-                .build(self.spellings.difference(&self.public))
-                .expect("the secrets are smaller than 2 GiB")
-        });
-        searcher.clone()
+        let secrets = self.spellings.difference(&self.public);
+        (self.searcher.get_or_insert_with(|| searcher(secrets))).clone()
     }
+}
+
+/// Returns `value` and its JSON, URL and base64 encodings.
+pub(super) fn spellings(value: &str) -> Vec<String> {
+    let json = serde_json::Value::from(value).to_string();
+    let mut spellings = vec![
+        value.to_owned(),
+        json[1..json.len() - 1].to_owned(),
+        value.replace(' ', "+"),
+        percent_decode_str(value).decode_utf8_lossy().into_owned(),
+    ];
+    spellings.extend((0..3).map(|offset| in_base64(value, offset)));
+    // The `base64` command wraps at 76 columns. The key pattern matches all but the last line.
+    let encoded = in_base64(value, 0);
+    let last_line = &encoded[encoded.len() / 76 * 76..];
+    if last_line.len() >= 8 {
+        spellings.push(last_line.to_owned());
+    }
+    spellings
+}
+
+pub(super) fn searcher(spellings: impl IntoIterator<Item: AsRef<[u8]>>) -> AhoCorasick {
+    AhoCorasick::builder()
+        .kind(Some(aho_corasick::AhoCorasickKind::NoncontiguousNFA))
+        .build(spellings)
+        .expect("the secrets are smaller than 2 GiB")
 }
 
 /// Returns true for a short word, a number or an address, such as `postgres` or `512Mi`. Masking
@@ -190,6 +207,14 @@ fn looks_generated(word: &str) -> bool {
         24
     };
     word.len() >= shortest && word.contains(char::is_numeric) && !word.contains(['.', '/'])
+}
+
+/// Returns true for a word such as `k3v9x7`, unless it is a public name such as `master1`.
+pub fn mixes_letters_and_digits(word: &str) -> bool {
+    word.len() >= 6
+        && word.contains(char::is_numeric)
+        && word.contains(char::is_alphabetic)
+        && !known().public.contains(word)
 }
 
 /// Returns the base64 characters that depend only on `value` when it appears at byte `offset`.

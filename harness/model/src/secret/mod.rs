@@ -2,15 +2,21 @@
 //!
 //! [`mask`] replaces text that matches a secret pattern, and any value registered through
 //! [`remember`] or [`learn`]. Events, logs, copied files and terminal output all pass through it.
+//! [`Given`] masks more in the answer to one request or command.
 
+mod command;
+mod given;
 mod known;
 mod shapes;
 #[cfg(test)]
 mod tests;
 
+use std::ops::Range;
 use std::sync::LazyLock;
 
-pub use known::{learn, make_public, remember};
+pub use command::{arguments, inputs};
+pub use given::{Given, fields, is_public_header, remember_fields, traced_headers};
+pub use known::{learn, make_public, mixes_letters_and_digits, remember};
 use regex::{Captures, Regex};
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -33,11 +39,15 @@ pub fn mask(text: &str) -> String {
 
 /// Like [`mask`], but returns `None` if `text` has no secret.
 fn mask_if_secret(text: &str) -> Option<String> {
-    let mut secrets = shapes::find(text);
-    secrets.extend(known::find(text));
-    if secrets.is_empty() {
-        return None;
-    }
+    let secrets = find(text);
+    (!secrets.is_empty()).then(|| replace(text, secrets))
+}
+
+fn find(text: &str) -> Vec<Range<usize>> {
+    [shapes::find(text), known::find(text)].concat()
+}
+
+fn replace(text: &str, mut secrets: Vec<Range<usize>>) -> String {
     secrets.sort_by_key(|secret| secret.start);
     let mut masked = String::with_capacity(text.len());
     let mut end = 0;
@@ -52,7 +62,7 @@ fn mask_if_secret(text: &str) -> Option<String> {
             end = secret.end;
         }
     }
-    Some(masked + &text[end..])
+    masked + &text[end..]
 }
 
 /// Like [`mask`], but keeps the text valid if it is a JSON object or array.

@@ -37,6 +37,10 @@ const SHAPES: &[&str] = &[
     r#"[?&](?i:[\w-]*sig(?:nature)?|key)=([^\s&"'`]+)"#,
     r#"(?i:authorization)[\\"':= ]+\w+\\? ([\w.~+/=-]{6,})|Bearer\\? ([\w.~+/=-]{8,})"#,
     r"Authorization: ([\w.~+/=-]{12,})",
+    r#"(?i:cookie)["']?: *["']?((?:[\w.-]+=[^\s;,"'`]*(?:; ?)?)+)"#,
+    // The requests in the source of a Rust test, which its report shows.
+    r#"\.header\(\s*"(?i:host|content-type|accept)""#,
+    r##"\.(?:header\(\s*"[^"]*",|body\()\s*(?:r#"((?s:.)+?)"#|r?"((?:[^"\\]|\\.)+)")"##,
     // HAProxy, nginx, keepalived, Redis and `.netrc`.
     r"stats[ \t]+auth[ \t]+[^\s:]+:<VALUE>",
     r"(?:auth_pass|insecure-password|requirepass|masterauth|(?:user|login)[ \t]+\S+[ \t]+password)[ \t]+<VALUE>",
@@ -59,13 +63,7 @@ const OVERLAPPING: &[&str] = &[
     r"\$\{\w*<NAME>:?[-=]([^}\n]+)\}",
     r"(?m:^ *pass(?:word|phrase): +(\w[\w-]*(?: [\w-]+)+)$)",
     // Commands that take a password as a short option.
-    r"ipmitool<ARGUMENTS>-P[ \t]*<VALUE>",
-    r"(?:sshpass|mongosh|ipmipower|racadm|redfishtool|fence_\w+|(?:docker|registry) login)\b<ARGUMENTS>-p[ \t]*<VALUE>",
-    r"fence_\w+<ARGUMENTS>-[Pc][ \t]+<VALUE>",
-    r"--(?:community|hexadecimal-kg)[ \t=]+<VALUE>",
-    // vSphere's user names contain `@`, and `govc` accepts a URL without a scheme.
-    r#"(?:://|GOVC_URL=["']?)[^\s/:@"']+@[^\s/:@"']+:([^\s"']+)@"#,
-    r#"(?:govc<ARGUMENTS>-u[ \t=]+|GOVC_URL=)["']?[^\s/:"']+:([^\s/"'][^\s"']*)@"#,
+    r"(?:sshpass|mongosh|(?:docker|registry) login)\b<ARGUMENTS>-p[ \t]*<VALUE>",
     r"(?:redis|valkey)-cli<ARGUMENTS>-a[ \t]+<VALUE>",
     r#"(?:curl|etcdctl)<ARGUMENTS>(?:-\w*u|--user)[ =]?["']?[^\s:"']+:<VALUE>"#,
     r"(?:mysql|mariadb)<ARGUMENTS>-p<VALUE>",

@@ -1,3 +1,5 @@
+use std::path::Path;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
@@ -26,12 +28,7 @@ fn mask_detects_secrets_by_context() {
         "  user ada insecure-password §",
         "  auth_pass §",
         "proxy_set_header X-Api-Key §;",
-        "{ off: ipmitool -H bmc -U admin -P § chassis power off, on: ipmitool -P'§' power on }",
-        "govc vm.info -u admin@vsphere.local:§@vcenter/sdk",
-        "GOVC_URL=admin:§@vcenter",
-        "fence_apc_snmp --community § --plug 3",
-        "fence_ipmilan --hexadecimal-kg=§",
-        "fence_apc_snmp --ip pdu -P §",
+        "client.header(\"X-Shop\", \"§\").body(r#\"§\"#).header(\"Host\", \"shop\")",
         "CREATE ROLE app PASSWORD '§'; CREATE USER app IDENTIFIED BY '§';",
         "<password>§</password> 'password' => '§'",
         "machine db login app password §",
@@ -54,6 +51,7 @@ fn mask_detects_tokens_and_keys_by_format() {
     for (text, masked) in [
         ("with abcdef.0123456789abcdef", "with abcdef.(secret)"),
         ("password: correct horse\n", "password: (secret)\n"),
+        ("'Cookie': 'a=b; c=d', e", "'Cookie': '(secret)', e"),
         ("redis://a:7x/y@db", "redis://a:(secret)@db"),
         ("a eyJhbGciOiJSUzI1.eyJpc3MiOiJr.c2ln b", "a (secret) b"),
         (
@@ -80,7 +78,7 @@ fn mask_leaves_text_without_secrets_unchanged() {
         "password: { secret: db-app }",
         "existingSecret: db-app",
         "automountServiceAccountToken: false",
-        "ipmitool -P \"$IPMI_PASSWORD\" power on",
+        "sshpass -p \"$SSH_PASSWORD\" ssh bmc",
         "failed to fetch token: connection refused",
         "--tls-private-key-file=/etc/kubernetes/pki/apiserver.key",
         "oci://example.com:5000/a@sha256:1",
@@ -164,4 +162,64 @@ fn json_output_keeps_checksums_but_not_keys_that_look_like_them() {
     let expected = serde_json::json!({ "sha256": { "kubeadm": hex }, "message": MASK });
     assert_eq!(mask_output(&format!("{json:#}")), format!("{expected:#}"));
     assert_eq!(masked(&json), expected);
+}
+
+#[test]
+fn given_values_are_masked_as_words_and_only_in_their_answer() {
+    let given = Given::from_iter(fields("user=root&pin=open+sesame&page=500"));
+    let answer = "500: root may not chroot with open sesame";
+    assert_eq!(
+        given.mask(answer),
+        "500: (secret) may not chroot with (secret)"
+    );
+    assert_eq!(mask(answer), answer);
+}
+
+#[test]
+fn fields_of_a_request_are_masked_everywhere_except_for_names() {
+    remember_fields(r#"{"card": [4111111111111111], "for": "payments-gateway", "q": "socks"}"#);
+    remember_fields("theme=dark; id=w8n2c4x7");
+    remember_fields("https://shop.example.com");
+    remember_fields("next=/checkout&at=2031-05-06T18:40:00Z");
+    let names =
+        "2031-05-06T18:40:00Z payments-gateway https://shop.example.com/checkout sells dark socks";
+    assert_eq!(
+        mask(&format!("{names} to w8n2c4x7 for 4111111111111111")),
+        format!("{names} to (secret) for (secret)")
+    );
+}
+
+#[test]
+fn arguments_are_secret_whatever_the_program_and_the_option() {
+    for command in [
+        "tool -x '§' --verbose",
+        "tool --verbose -x'§'",
+        "tool --verbose --any='§'",
+        "true && tool \\\n  --verbose '§' | cat",
+        "KEY='§' tool --verbose",
+        "tool --verbose 'Header: Scheme=root@pam!id=§'",
+        "tool --verbose 'https://ada:§@host/'",
+    ] {
+        for secret in ["admin", "Tr0ub4dor!ä"] {
+            let command = command.replace('§', secret);
+            let given = Given::from_iter(arguments(&command, Path::new("/nonexistent")));
+            let masked = given.mask(&format!("tool: --verbose: {secret} is wrong"));
+            assert_eq!(masked, "tool: --verbose: (secret) is wrong", "{command}");
+        }
+    }
+    let given = Given::from_iter(arguments(r#"tool "a;b c\$""#, Path::new("/nonexistent")));
+    assert_eq!(given.mask("got a;b c$"), "got (secret)");
+}
+
+#[test]
+fn inputs_come_from_named_files_and_variables() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("pin"), "tulip\r\n").unwrap();
+    std::fs::write(directory.path().join("login"), "echo 'x7q2m8' # failed").unwrap();
+    let given = Given::from_iter(inputs("./login \"$(cat pin)\" ${PATH}", directory.path()));
+    let path = std::env::var("PATH").unwrap();
+    assert_eq!(
+        given.mask(&format!("login failed: tulip x7q2m8 {path}")),
+        "login failed: (secret) (secret) (secret)"
+    );
 }

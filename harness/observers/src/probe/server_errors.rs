@@ -3,9 +3,10 @@
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use quorate_model::ClientId;
 use quorate_model::event::{EventKind, Testimony};
 use quorate_model::record::Recorder;
-use quorate_model::{ClientId, secret};
+use quorate_model::secret::Given;
 
 use crate::lock;
 
@@ -19,6 +20,7 @@ const LINE_LENGTH: usize = 200;
 /// The server errors of one client.
 pub(super) struct ServerErrors {
     client: ClientId,
+    given: Given,
     recorder: Recorder,
     last: Mutex<Option<Instant>>,
 }
@@ -27,6 +29,10 @@ impl ServerErrors {
     pub(super) fn new(client: &ClientId, recorder: &Recorder) -> Self {
         Self {
             client: client.clone(),
+            given: match client {
+                ClientId::Probe(probe) => probe.given(),
+                _ => Given::default(),
+            },
             recorder: recorder.clone(),
             last: Mutex::default(),
         }
@@ -38,7 +44,7 @@ impl ServerErrors {
         if status < 500 || last.is_some_and(|at| at.elapsed() < INTERVAL) {
             return;
         }
-        if let Some(line) = first_line(body) {
+        if let Some(line) = first_line(body, &self.given) {
             *last = Some(Instant::now());
             self.recorder
                 .record(EventKind::Testimony(Testimony::Answer {
@@ -51,10 +57,10 @@ impl ServerErrors {
 }
 
 /// Returns the first line that has text outside HTML tags.
-fn first_line(body: &[u8]) -> Option<String> {
+fn first_line(body: &[u8], given: &Given) -> Option<String> {
     let head = String::from_utf8_lossy(&body[..body.len().min(HEAD)]);
     // Mask before truncating, because a partial secret would not be recognized.
-    let head = secret::mask(&head);
+    let head = given.mask(&head);
     let mut parts = head.split('<').map(|part| match part.split_once('>') {
         Some((_, text)) if head.trim_start().starts_with('<') => text,
         _ => part,
@@ -67,6 +73,8 @@ fn first_line(body: &[u8]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_model::{Destination, Probe};
+
     use super::*;
 
     #[test]
@@ -84,8 +92,20 @@ mod tests {
             ("\x1b[31mred", Some("[31mred")),
             ("", None),
         ] {
-            assert_eq!(first_line(body.as_bytes()).as_deref(), expected);
+            assert_eq!(
+                first_line(body.as_bytes(), &Given::default()).as_deref(),
+                expected
+            );
         }
+    }
+
+    #[test]
+    fn response_that_repeats_a_header_is_masked() {
+        let mut probe = Probe::to(Destination::Api);
+        probe.set_header("X-Pin", "tulip");
+        probe.set_header("Host", "shop");
+        let line = first_line(b"shop cannot check tulip", &probe.given());
+        assert_eq!(line.unwrap(), "shop cannot check (secret)");
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Power control for an existing cluster's machines, using the cluster file's `power` commands.
 
 use quorate_model::problem::Problem;
+use quorate_model::secret::{self, Given};
 use quorate_model::{Machine, MachineName, PowerCommands, State};
 use quorate_remote::capability::Capability;
 use quorate_remote::error::MachineError;
@@ -11,6 +12,9 @@ use tokio::sync::Semaphore;
 /// The exit code and the output with which a fence agent reports that a machine is off. The code
 /// alone also stands for invalid arguments.
 const FENCED: (i32, &str) = (2, "Status: OFF");
+
+/// What a fence agent prints for any failure to log in, whatever the cause.
+const LOGIN_FAILED: &str = "Unable to connect/login";
 
 /// Limits the `state` commands that run at once. Each may start an interpreter and log in.
 static STATE_QUERIES: Semaphore = Semaphore::const_new(16);
@@ -44,13 +48,39 @@ impl Commands {
         let commands = self.commands.as_ref().ok_or_else(missing_commands)?;
         // A CI job may delete its working directory before cleanup runs.
         let directory = Some(commands.directory.as_path()).filter(|path| path.is_dir());
+        // Distributions install fence agents in `sbin`, which is not on an ordinary user's PATH.
+        let mut path = std::env::var_os("PATH").unwrap_or("/usr/bin:/bin".into());
+        path.push(":/usr/sbin:/sbin");
         Ok(Command::new("sh")
             .args(["-c", choose(commands).ok_or_else(missing_commands)?])
+            .env("PATH", path)
             .env("ID", &self.id)
             .env("NODE", &self.node)
             .dir(directory.unwrap_or("/".as_ref()))
             // Keep the command itself out of logs, because it may contain a password.
-            .label(format!("power.{name} of {}", self.machine)))
+            .label(format!("power.{name} of {}", self.machine))
+            .hiding(self.given()))
+    }
+
+    /// Returns all that the commands pass to their tools. Any of it may be a password, and tools
+    /// repeat their arguments in errors.
+    fn given(&self) -> Given {
+        let mut values = Vec::new();
+        if let Some(all) = &self.commands {
+            for command in [&all.off, &all.on, &all.state]
+                .into_iter()
+                .chain(&all.shutdown)
+            {
+                values.extend(secret::arguments(command, &all.directory));
+                values.extend(secret::inputs(command, &all.directory));
+            }
+        }
+        let is_state = |value: &str| {
+            let mut names = STATES.iter().flat_map(|(_, names)| *names);
+            names.any(|name| value.eq_ignore_ascii_case(name))
+        };
+        values.retain(|value| !is_state(value) && *value != self.id);
+        Given::from_iter(values)
     }
 
     pub(super) fn why_unsupported(&self, capability: Capability) -> Option<Problem> {
@@ -83,9 +113,11 @@ impl Commands {
             {
                 FENCED.1.to_owned()
             }
-            Err(error) => return Err(error.into()),
+            Err(error) => return Err(explain(error)),
         };
-        let state = read_state(&proof).ok_or_else(|| {
+        let state = read_state(&proof);
+        let proof = self.given().mask(&proof);
+        let state = state.ok_or_else(|| {
             let problem = format!("the `state` command in the cluster file printed `{proof}`");
             MachineError::new(problem, "make the command print `on` or `off`")
         })?;
@@ -93,18 +125,28 @@ impl Commands {
     }
 
     pub(super) async fn on(&self) -> Result<(), MachineError> {
-        self.command("on", |it| Some(&it.on))?.output().await?;
-        Ok(())
+        let ended = self.command("on", |it| Some(&it.on))?.output().await;
+        ended.map(drop).map_err(explain)
     }
 
     pub(super) async fn off(&self) -> Result<(), MachineError> {
-        self.command("off", |it| Some(&it.off))?.output().await?;
-        Ok(())
+        let ended = self.command("off", |it| Some(&it.off))?.output().await;
+        ended.map(drop).map_err(explain)
     }
 
     pub(super) fn shutdown(&self) -> Option<Command> {
         self.command("shutdown", |it| it.shutdown.as_ref()).ok()
     }
+}
+
+fn explain(error: ProcessError) -> MachineError {
+    if !error.mentions(LOGIN_FAILED) {
+        return error.into();
+    }
+    let fix = "check the address, the user and the password. The agent says the same if it does not \
+        trust the server's certificate: add a private certificate authority to this host's trust \
+        store, and use a name that the certificate covers";
+    MachineError::new(error, fix)
 }
 
 pub(super) fn unsupported(action: &str, alternative: &str) -> Problem {

@@ -142,3 +142,18 @@ async fn client_repeats_a_request_only_if_its_token_may_have_expired() {
         assert_eq!(body.collect_bytes().await.unwrap(), "order");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn token_file_may_end_with_a_line_break_and_is_read_again() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(file.path(), "first\n").unwrap();
+    let mut login = log_in(json!({ "tokenFile": file.path() })).await.unwrap();
+    assert_eq!(token(&login.headers()), Some("first"));
+
+    for text in ["\u{feff}second\r\n", ""] {
+        fs::write(file.path(), text).unwrap();
+        login.latest.changed().await.unwrap();
+        assert_eq!(token(&login.headers()), Some("second"));
+        assert_eq!(login.renewal_error().is_some(), text.is_empty());
+    }
+}

@@ -64,6 +64,7 @@ pub(super) async fn start(
                     code,
                     entrance,
                     env: env(observers.balancer(), journey, &span).await?,
+                    inputs: journey.script.inputs(),
                     timeout: testbed.fleet.timeout(journey.script.timeout),
                     run: testbed.directory.run().to_owned(),
                 };
@@ -84,7 +85,9 @@ fn code(testbed: &Testbed, journey: &Journey) -> Result<JourneyCode> {
     }
     let script = &journey.script;
     Ok(JourneyCode::Command(Box::new(JourneyCommand {
-        command: procedure::strict_on_host(testbed, &script.command, &script.directory)?,
+        // The command may contain a request's headers, so keep it out of logs.
+        command: procedure::strict_on_host(testbed, &script.command, &script.directory)?
+            .label(format!("the journey {}", journey.name)),
         scratch: testbed.fleet.scratch().to_owned(),
         direct: quorate_remote::proxy::host_and_api(&testbed.scenario.cluster),
     })))

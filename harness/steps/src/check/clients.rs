@@ -423,12 +423,14 @@ pub(super) fn check_nesting(node: &Node, problems: &mut Problems) -> Option<()> 
         all.retain(|entry| entry.key != "is");
     }
     let all: Vec<String> = all.iter().map(flow::entry).collect();
+    let moved = format!("{}: {{ {} }}", client.key, all.join(", "));
+    let moved = quorate_syntax::yaml::conceal(&moved, first.place.source.directory());
     problems
         .error(
             &first.place,
             format!("this key belongs inside `{}`", client.key),
         )
-        .fix(format!("write `{}: {{ {} }}`", client.key, all.join(", ")));
+        .fix(format!("write `{moved}`"));
     None
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_model::{PowerCommands, secret};
+use quorate_model::PowerCommands;
 
 use crate::{Field, Node, Problems, Table, text, text_schema};
 
@@ -69,11 +69,8 @@ pub(crate) fn decode(node: &Node, problems: &mut Problems) -> Option<PowerComman
     })
 }
 
-/// Decodes a command. Its passwords are masked from now on, because tools echo their arguments.
 fn command(node: &Node, problems: &mut Problems) -> Option<String> {
     let command = text(node, problems)?;
-    // A script of the user's probably takes the options of the agent that it wraps.
-    secret::learn(&format!("fence_agent {command}"));
     // A comment or a here-document may contain a single quote.
     if !command.contains(['#', '<']) && unquoted(command).is_none() {
         problems

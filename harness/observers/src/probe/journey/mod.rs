@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 pub use command::JourneyCommand;
-use quorate_model::secret;
+use quorate_model::secret::{self, Given};
 use quorate_model::text::format_duration;
 use tokio_util::sync::CancellationToken;
 pub use visit::{JourneyClosure, Visit, VisitResult};
@@ -36,6 +36,8 @@ pub struct JourneyClient {
     pub entrance: Entrance,
     /// The values from Secrets, by name.
     pub env: BTreeMap<String, String>,
+    /// The other values that the journey is given, which its errors must not reveal.
+    pub inputs: Vec<String>,
     /// The time after which an execution is killed.
     pub timeout: Duration,
     /// The ID of the run, with which the ID of each execution begins.
@@ -130,13 +132,9 @@ impl JourneyClient {
     /// Returns the end of `output` on one line. Masks secrets first, because half of one would no
     /// longer be recognized.
     fn quote(&self, output: &str) -> String {
-        let mut output = secret::mask(output);
-        // `mask` spares short words, but these are known to be secrets here.
-        for line in self.env.values().flat_map(|value| value.lines()) {
-            if !line.trim().is_empty() {
-                output = output.replace(line.trim(), secret::MASK);
-            }
-        }
+        let traced = secret::traced_headers(output);
+        let given = Given::from_iter(self.env.values().chain(&self.inputs).chain(&traced));
+        let output = given.mask(output);
         let words = output.split(|c: char| c.is_whitespace() || c.is_control());
         let line = Vec::from_iter(words.filter(|word| !word.is_empty())).join(" ");
         match line.char_indices().nth_back(MAX_QUOTE) {

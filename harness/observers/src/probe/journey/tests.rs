@@ -45,6 +45,7 @@ fn journey(code: JourneyCode, port: u16) -> JourneyClient {
         code,
         entrance: Entrance::to_site(&Probe::to(Destination::Api), &site(port), nodes),
         env: BTreeMap::from([("PIN".to_owned(), "tulip".to_owned())]),
+        inputs: vec!["daisy".to_owned()],
         timeout: Duration::from_secs(20),
         run: "run".to_owned(),
     }
@@ -118,6 +119,11 @@ async fn failure_quotes_the_error_without_secrets() {
         (
             "echo page; echo \"wrong\n  $PIN\" >&2; exit 3",
             "exit status: 3: wrong (secret)",
+        ),
+        ("echo no daisy; false", "exit status: 1: no (secret)"),
+        (
+            r"printf '* Added a=lily\n< set-cookie: a=lily; Path=/\n> X-Key: iris\n> Host: shop'; false",
+            "exit status: 1: * Added (secret) < set-cookie: (secret) > X-Key: (secret) > Host: shop",
         ),
         ("echo rejected; false", "exit status: 1: rejected"),
         ("true", BYPASSED),

@@ -50,10 +50,10 @@ async fn power_commands_switch_the_machine_and_report_its_state() {
     commands.off().await.unwrap();
     assert_eq!(commands.state().await.unwrap().state, State::Stopped);
     assert!(commands.shutdown().is_none());
-    std::fs::write(directory.path().join("state"), "broken").unwrap();
+    std::fs::write(directory.path().join("state"), "is broken").unwrap();
     let error = commands.state().await.unwrap_err().to_string();
     assert!(
-        error.contains("`broken`") && error.contains("fix: "),
+        error.contains("`is broken`") && error.contains("fix: "),
         "{error}"
     );
 }
@@ -92,19 +92,32 @@ async fn names_reach_commands_as_data() {
 }
 
 #[tokio::test]
-async fn error_of_agent_that_echoes_its_arguments_hides_the_password() {
-    let (commands, directory) = switch("power: { agent: sh agent --password=Xq7-planted }", "m1");
-    std::fs::write(
-        directory.path().join("agent"),
-        "echo \"${1#*=} is wrong\"; exit 1",
-    )
-    .unwrap();
-    let error = commands.off().await.unwrap_err().to_string();
-    let printed = quorate_model::secret::mask(&error);
-    assert!(
-        printed.contains("is wrong") && !printed.contains("Xq7-planted"),
-        "{printed}"
-    );
+async fn tool_that_repeats_its_arguments_reveals_none() {
+    let power = "power: { agent: sh agent -x calvin, shutdown: sh agent -x calvin }";
+    let (commands, directory) = switch(power, "m1");
+    let write = |script: &str| std::fs::write(directory.path().join("agent"), script).unwrap();
+    write("echo \"$2 is wrong\"; exit 1");
+    let shutdown = commands.shutdown().unwrap().output().await;
+    for error in [
+        commands.off().await.unwrap_err().to_string(),
+        commands.state().await.unwrap_err().to_string(),
+        shutdown.unwrap_err().to_string(),
+    ] {
+        assert!(error.ends_with(" (secret) is wrong"), "{error}");
+    }
+    write("echo \"$2 says: running\"");
+    let report = format!("{:?}", commands.state().await.unwrap());
+    assert!(report.contains("(secret) says: running"), "{report}");
+}
+
+#[tokio::test]
+async fn agent_is_found_in_sbin_and_its_failed_login_is_explained() {
+    let (commands, directory) = switch("power: { agent: sh agent }", "m1");
+    let script = r#"[ "${PATH%:/usr/sbin:/sbin}" = "$PATH" ] ||
+        echo "ERROR: Unable to connect/login to fencing device"; exit 1"#;
+    std::fs::write(directory.path().join("agent"), script).unwrap();
+    let error = commands.state().await.unwrap_err().to_string();
+    assert!(error.contains("certificate authority"), "{error}");
 }
 
 #[tokio::test]
