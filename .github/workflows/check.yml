@@ -42,7 +42,9 @@ jobs:
         if: always()
         with:
           name: tests
-          path: target/nextest/*/junit.xml
+          path: |
+            target/nextest/*/junit.xml
+            target/nextest/timings
           retention-days: 30
 
   # macOS cannot build clusters, so this job covers only the commands that need none.
