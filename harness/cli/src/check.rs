@@ -180,7 +180,7 @@ async fn inspect(args: &Args) -> Result<Snapshot, Box<dyn Error>> {
             .into());
         }
         (Some(Loaded::Snapshot(snapshot)), _) => return Ok(*snapshot),
-        (Some(Loaded::Dump(dump)), _) => Ok(connect::with_dump(dump).await),
+        (Some(Loaded::Dump(dump)), _) => Ok(connect::with_dump(*dump).await),
         (None, Some(file)) => {
             let (cluster, warnings) = finish(|problems| {
                 cluster_file::decode_file(file, &mut Scope::default(), problems)

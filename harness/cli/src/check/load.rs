@@ -27,7 +27,7 @@ const MAX_YAML_BYTES: u64 = 64 << 20;
 
 pub(super) enum Loaded {
     Snapshot(Box<Snapshot>),
-    Dump(Dump),
+    Dump(Box<Dump>),
 }
 
 /// Reads a file, a directory, or standard input for `-`.
@@ -52,7 +52,7 @@ pub(super) fn load(path: &Path) -> Result<Loaded, Box<dyn Error>> {
         };
         return Err(problem(path, &cause).into());
     }
-    Ok(Loaded::Dump(dump))
+    Ok(Loaded::Dump(Box::new(dump)))
 }
 
 fn problem(file: &Path, error: &dyn Display) -> Problem {
