@@ -62,8 +62,14 @@ const OVERLAPPING: &[&str] = &[
     // Shell variable defaults, and passwords of several words.
     r"\$\{\w*<NAME>:?[-=]([^}\n]+)\}",
     r"(?m:^ *pass(?:word|phrase): +(\w[\w-]*(?: [\w-]+)+)$)",
-    // Commands that take a password as a short option.
-    r"(?:sshpass|mongosh|(?:docker|registry) login)\b<ARGUMENTS>-p[ \t]*<VALUE>",
+    // Commands that take a password as a short option. Nothing else marks one in a `run` step.
+    r"ipmitool<ARGUMENTS>-P[ \t]*<VALUE>",
+    r"(?:sshpass|mongosh|ipmipower|racadm|redfishtool|fence_\w+|(?:docker|registry) login)\b<ARGUMENTS>-p[ \t]*<VALUE>",
+    r"fence_\w+<ARGUMENTS>-[Pc][ \t]+<VALUE>",
+    r"--(?:community|hexadecimal-kg)[ \t=]+<VALUE>",
+    // vSphere's user names contain `@`, and `govc` accepts a URL without a scheme.
+    r#"(?:://|GOVC_URL=["']?)[^\s/:@"']+@[^\s/:@"']+:([^\s"']+)@"#,
+    r#"(?:govc<ARGUMENTS>-u[ \t=]+|GOVC_URL=)["']?[^\s/:"']+:([^\s/"'][^\s"']*)@"#,
     r"(?:redis|valkey)-cli<ARGUMENTS>-a[ \t]+<VALUE>",
     r#"(?:curl|etcdctl)<ARGUMENTS>(?:-\w*u|--user)[ =]?["']?[^\s:"']+:<VALUE>"#,
     r"(?:mysql|mariadb)<ARGUMENTS>-p<VALUE>",
