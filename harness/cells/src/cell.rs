@@ -135,7 +135,7 @@ impl<'a> Client<'a> {
         let is_weak = self
             .id
             .site()
-            .is_some_and(|site| site.is_discovered && (site.is_ping || !site.is_http));
+            .is_some_and(|site| site.is_discovered && !site.is_http);
         let mut evidence = if is_weak {
             Evidence::Weak
         } else {

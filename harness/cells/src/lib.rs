@@ -1,23 +1,30 @@
-//! Measures what each fault did to each application. Everything here is a pure function of a run's
+//! Measures what each fault did to each application, and decides the verdict. Everything here is a pure function of a run's
 //! history, and thresholds, reports and baselines all get their figures from it.
 //!
 //! - [`rounds`] divides a run into [`Round`]s.
 //! - [`Outages`] finds the outages of one client, and adds them up to its [`Downtime`].
 //! - [`accepted_periods`] decides which outages an `accept` entry covers.
 //! - [`Application::measure`] fills the [`Cell`] of one round and one application.
+//! - [`decide`] gives a run its verdict.
 //!
 //! This crate is internal to Quorate and has no stable API. To write tests, use `quorate`.
 
 mod accepted;
 mod cell;
 mod downtime;
+mod host;
 mod impact;
+mod result;
 mod round;
+mod unlisted;
 
 pub use accepted::{RECOVERY_TIMEOUT, accepted_periods};
 pub use cell::{Application, Cell};
 pub use downtime::{Downtime, Outages};
+pub use host::Delay;
+pub use result::{SPARED, Setback, decide};
 pub use round::{Round, periods, rounds};
+pub use unlisted::{unlisted_gaps, unlisted_nodes};
 
 #[cfg(test)]
 mod tests;

@@ -4,14 +4,17 @@ use std::assert_matches;
 use std::time::Duration;
 
 use quorate_model::Moment;
-use quorate_model::event::Event;
+use quorate_model::event::{Event, EventKind, Verdict};
 use quorate_model::history::{History, Periods};
 use quorate_model::impact::{Evidence, Impact, Interference};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::{Value as Json, json};
 
-use crate::{Application, Downtime, Outages, accepted_periods, periods, rounds};
+use crate::{
+    Application, Downtime, Outages, Setback, accepted_periods, decide, periods, rounds,
+    unlisted_nodes,
+};
 
 /// The events of a run, each with its time in seconds.
 #[derive(Clone, Default)]
@@ -66,13 +69,17 @@ impl Run {
         self.answers(|at, number| (!fails(at, number), 0.01))
     }
 
-    fn history(mut self) -> History {
+    fn history(self) -> History {
+        History::from_events(&self.events())
+    }
+
+    fn events(mut self) -> Vec<Event> {
         self.0.sort_by(|one, other| one.0.total_cmp(&other.0));
         let events = self.0.into_iter().map(|(at, mut event)| {
             (event["at"], event["wall"]) = (at.into(), wall(at).into());
             serde_json::from_value::<Event>(event).unwrap()
         });
-        History::from_events(&Vec::from_iter(events))
+        events.collect()
     }
 
     /// Returns the first application's evidence and impacts in each round.
@@ -251,6 +258,121 @@ fn skipped_time_is_added_only_if_a_replacement_ended_the_outage() {
     for down_until in [75.0, 150.0] {
         assert_matches!(impact(70.0, down_until, 1), Impact::Unclear { .. });
     }
+}
+
+fn verdict(run: Run, setback: Option<Setback>) -> Verdict {
+    match decide(&run.events(), setback) {
+        EventKind::RunEnded { verdict, .. } => verdict,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// A run with one step and one invariant, which both end after 100 s.
+fn planned(step: &str, invariant: &str) -> Run {
+    let events = [
+        (
+            0.0,
+            json!({ "kind": "step-planned", "step": 0, "title": "hold", "line": 1 }),
+        ),
+        (
+            0.0,
+            json!({ "kind": "invariant-planned", "invariant": "api", "line": 2 }),
+        ),
+        (
+            1.0,
+            json!({ "kind": "span-started", "span": 1, "phase": "scenario", "title": "hold", "step": 0 }),
+        ),
+        (
+            100.0,
+            json!({ "kind": "span-ended", "span": 1, "verdict": step, "took": 99 }),
+        ),
+        (
+            101.0,
+            json!({ "kind": "evaluated", "index": 0, "invariant": "api", "outcome": invariant }),
+        ),
+    ];
+    Run(events.into())
+}
+
+#[test]
+fn run_passes_only_if_its_log_proves_its_plan() {
+    let whole = planned("passed", "held");
+    assert_eq!(verdict(whole.clone(), None), Verdict::Passed);
+    for proof in 2..whole.0.len() {
+        let mut less = whole.clone();
+        less.0.remove(proof);
+        assert_eq!(verdict(less, None), Verdict::Error, "{proof}");
+    }
+    let gap = json!({ "kind": "gap", "id": "dns", "what": "", "reason": "", "fix": "" });
+    for run in [
+        planned("error", "held"),
+        planned("passed", "inconclusive"),
+        whole.add(5.0, gap),
+    ] {
+        assert_eq!(verdict(run, None), Verdict::Error);
+    }
+}
+
+#[test]
+fn failure_is_the_hosts_only_with_pressure_and_delay_and_without_a_wrong_answer() {
+    let blamed = |cpu: u8, latency: f64, stalled: f64, kind: &str, status: Option<u16>| {
+        let client = json!({ "probe": { "to": { "http": "shop" } } });
+        let mut run = planned("failed", "held");
+        for at in (1..100).map(f64::from) {
+            let site = json!({ "kind": "app-sample", "app": client, "ok": false, "status": status, "latency-ms": 1 });
+            run = run
+                .add(at, json!({ "kind": "pressure", "cpu": cpu, "io": 0 }))
+                .add(
+                    at,
+                    json!({ "kind": "api-sample", "ok": true, "latency-ms": latency * 1e3 }),
+                )
+                .add(at, site);
+        }
+        let run = run.add(
+            90.0,
+            json!({ "kind": "stall", "from": 90.0 - stalled, "to": 90.0 }),
+        );
+        let symptom = json!({ "kinds": [kind], "subjects": [{ "client": client }] });
+        let setback = Setback {
+            verdict: Verdict::Failed,
+            reason: String::new(),
+            symptom: serde_json::from_value(symptom).unwrap(),
+            error: None,
+        };
+        verdict(run, Some(setback)) == Verdict::Error
+    };
+    assert!(blamed(99, 0.8, 0.0, "requests-failed", None));
+    assert!(blamed(99, 0.1, 12.0, "requests-failed", Some(504)));
+    assert!(!blamed(99, 0.4, 4.0, "requests-failed", None));
+    assert!(!blamed(60, 0.8, 12.0, "requests-failed", None));
+    assert!(!blamed(99, 0.8, 12.0, "requests-failed", Some(500)));
+    assert!(!blamed(99, 0.8, 12.0, "data-lost", None));
+}
+
+#[test]
+fn node_is_unlisted_if_a_whole_rotation_would_have_reached_it() {
+    let unlisted = |rule: &str, chosen: &[&str]| {
+        let settings =
+            json!({ "machines.m1": "master", "machines.w1": "worker", "machines.w2": "worker" });
+        let mut run = Run::default().add(0.0, json!({ "kind": "settings", "settings": settings }));
+        for node in ["m1", "m2", "w1", "w2", "w3"] {
+            let roles = Vec::from_iter(node.starts_with('m').then_some("control-plane"));
+            run = run.add(1.0, json!({ "kind": "node", "node": node, "ready": "True", "reason": "", "roles": roles }));
+        }
+        for machine in chosen {
+            run = run.add(2.0, json!({ "kind": "selection", "step": 0, "rule": rule, "machines": [machine], "why": "" }));
+        }
+        Vec::from_iter(
+            unlisted_nodes(&run.events())
+                .iter()
+                .map(ToString::to_string),
+        )
+    };
+    assert_eq!(unlisted("next-machine", &["m1", "w1", "w2"]), ["m2", "w3"]);
+    assert_eq!(unlisted("next-worker", &["w1", "w2"]), ["w3"]);
+    assert_eq!(unlisted("next-master", &["m1"]), ["m2"]);
+    assert!(unlisted("next-worker", &["w1"]).is_empty());
+    assert!(unlisted("one-master", &["m1"]).is_empty());
 }
 
 /// Generates two rounds, and a client with bursts of failures and of slow requests.

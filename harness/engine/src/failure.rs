@@ -5,11 +5,12 @@ use std::any::Any;
 use std::fmt::Display;
 use std::time::Duration;
 
-use quorate_model::event::{EventKind, Verdict};
-use quorate_model::gap::{self, Gap};
+use quorate_model::event::{Event, EventKind, Verdict};
+use quorate_model::gap::{self, Accepted, Gap};
 use quorate_model::problem::Problem;
-use quorate_model::record::Span;
+use quorate_model::record::{Recorder, Span};
 use quorate_model::{ErrorKind, Mismatch, Obstacle, Symptom, SymptomKind, Unknown};
+use tokio::sync::mpsc::UnboundedReceiver;
 use tokio_util::sync::CancellationToken;
 
 /// The result of a run, or of one of its phases or steps.
@@ -148,22 +149,35 @@ pub fn require_covered(gaps: &[Gap]) -> Result<()> {
     gap::explain(gaps).map_or(Ok(()), |reason| Err(Failure::Error(ErrorKind::Gap, reason)))
 }
 
-/// Builds the final `run-ended` event from the result of a run and its gaps.
-pub fn last_event(ended: Result<()>, gaps: &[Gap]) -> EventKind {
-    match ended.and(require_covered(gaps)) {
-        Ok(()) => EventKind::RunEnded {
-            verdict: Verdict::Passed,
-            reason: "all checks passed".to_owned(),
-            symptom: None,
-            error: None,
-        },
-        Err(failure) => EventKind::RunEnded {
-            verdict: failure.verdict(),
-            reason: failure.reason(),
-            symptom: failure.symptom().cloned(),
-            error: failure.error_kind(),
-        },
+/// Records the gaps that only the whole log shows, and then the `run-ended` event. `waivers` are the
+/// scenario's own. `log` must have followed `recorder` since before the plan was recorded.
+pub fn record_end(
+    ended: Result<()>,
+    waivers: &Accepted,
+    recorder: &Recorder,
+    mut log: UnboundedReceiver<Event>,
+) {
+    let mut events = Vec::from_iter(std::iter::from_fn(|| log.try_recv().ok()));
+    for gap in quorate_cells::unlisted_gaps(&events) {
+        recorder.gap(gap);
     }
+    // Only a run that passed has met all of its gaps.
+    if ended.is_ok()
+        && events
+            .iter()
+            .any(|it| matches!(it.kind, EventKind::Measured(_)))
+        && let Some(message) = waivers.unmatched_note(&recorder.gaps())
+    {
+        recorder.record(EventKind::Caveat { message });
+    }
+    events.extend(std::iter::from_fn(|| log.try_recv().ok()));
+    let setback = ended.err().map(|failure| quorate_cells::Setback {
+        verdict: failure.verdict(),
+        reason: failure.reason(),
+        symptom: failure.symptom().cloned(),
+        error: failure.error_kind(),
+    });
+    recorder.record(quorate_cells::decide(&events, setback));
 }
 
 /// Ends `span` with the verdict of `result`, and returns `result`.

@@ -98,6 +98,8 @@ pub struct Engine<'a> {
     is_measured: Cell<bool>,
     /// Set by the first step that fails: whether that step is marked `known-failure`.
     step_failed_as_known: OnceCell<bool>,
+    /// The failure of the latest round that failed without ending the run.
+    failed_round: RefCell<Option<Failure>>,
     /// Features that on-demand probes had to skip. Each is reported once.
     skipped_features: RefCell<BTreeSet<&'static str>>,
     /// Read-locked by each `hold` step until its check first passes. See [`Self::await_holds`].
@@ -216,6 +218,7 @@ impl<'a> Engine<'a> {
             last_step_ended: Cell::default(),
             is_measured: Cell::default(),
             step_failed_as_known: OnceCell::new(),
+            failed_round: RefCell::default(),
             skipped_features: RefCell::default(),
             holds_awaiting_first_pass: RwLock::default(),
         }
@@ -242,7 +245,8 @@ impl<'a> Engine<'a> {
                 let outcome = self
                     .recording_breaches(self.run_stages(&checks, steps))
                     .await;
-                self.close_measurement_window(outcome).await
+                self.close_measurement_window(outcome.map_err(|it| self.outrank(it)))
+                    .await
             });
             let mut final_state = Box::pin(monitored).await;
             if final_state.steps_result.is_ok() {
@@ -251,6 +255,20 @@ impl<'a> Engine<'a> {
             self.decide_verdict(final_state).await
         };
         self.monitor.process_events_during(run_to_verdict).await
+    }
+
+    /// Returns the failure that the run had already proved and gone on from, if `later` is an error.
+    fn outrank(&self, later: Failure) -> Failure {
+        let violation = self.unexpected_breach();
+        let violation = violation.filter(|it| matches!(it, Failure::Invariant(_)));
+        match (later, self.failed_round.take().or(violation)) {
+            (Failure::Error(_, error), Some(earlier)) => {
+                let message = format!("the remaining steps did not run: {error}");
+                self.recorder.record(EventKind::Caveat { message });
+                earlier
+            }
+            (later, _) => later,
+        }
     }
 
     /// Runs the stages of a scenario in order, until one fails. `checks` are those in `always`.
@@ -376,6 +394,7 @@ impl<'a> Engine<'a> {
     async fn run_step(&self, index: usize, step: &Step, span: &Span) -> Result<Vec<MachineName>> {
         if step.fault().is_some() || step.upgrade().is_some() {
             self.await_start_up().await?;
+            Box::pin(self.await_healthy_start(span)).await?;
         }
         for client in step
             .check()

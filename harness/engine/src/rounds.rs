@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use quorate_cells::RECOVERY_TIMEOUT;
+use quorate_cells::{Delay, RECOVERY_TIMEOUT};
 use quorate_model::event::{EventKind, Phase};
 use quorate_model::history::{History, Request, unrecovered_failure};
 use quorate_model::record::Span;
 use quorate_model::text::format_duration;
 use quorate_model::timeouts::timeout_multiplier;
-use quorate_model::{ClientId, Moment, Subject, Symptom, SymptomKind};
+use quorate_model::{ClientId, ErrorKind, Moment, Subject, Symptom, SymptomKind};
 use quorate_steps::check::{
     Check, ClusterWorking, DeclaredInvariant, Invariant, NodesAre, ThresholdEvaluator, Traffic,
 };
@@ -24,12 +24,15 @@ use crate::{Engine, health, patience};
 /// A client that has not recovered after this long is named as the reason for the wait.
 const BLOCKER_DELAY: Duration = Duration::from_secs(5);
 
+/// How long the first fault waits for the clients.
+const HEALTHY_START_TIMEOUT: Duration = Duration::from_secs(60);
+
 impl Engine<'_> {
     /// Runs the scenario's steps in order. If rounds are independent, a failed step ends only its
     /// own round, and the last such failure is the result.
     pub async fn run_planned_steps(&self) -> Result<()> {
         let steps = self.scenario.planned_steps();
-        let mut result = Ok(());
+        let result = || self.failed_round.borrow().clone().map_or(Ok(()), Err);
         let mut has_round_failed = false;
         let mut is_round_skipped = false;
         let mut round_began = self.recorder.now();
@@ -41,7 +44,7 @@ impl Engine<'_> {
                     return if failure == Failure::Interrupted {
                         Err(failure)
                     } else {
-                        result
+                        result()
                     };
                 }
                 Box::pin(self.end_round(round_began, index)).await?;
@@ -65,12 +68,46 @@ impl Engine<'_> {
                     if self.scenario.has_independent_rounds() && step.known_failure.is_none() =>
                 {
                     has_round_failed = true;
-                    result = Err(failure);
+                    self.failed_round.replace(Some(failure));
                 }
                 other => other?,
             }
         }
-        result
+        result()
+    }
+
+    /// Before the first change to the cluster, waits until every measured client is healthy, so that
+    /// no fault gets the blame for earlier failures. Also warns about a starved host.
+    pub(super) async fn await_healthy_start(&self, span: &Span) -> Result<()> {
+        {
+            let history = self.monitor.history();
+            if history.last_cluster_change_at.is_some() {
+                return Ok(());
+            }
+            let recent = history.now - HEALTHY_START_TIMEOUT..history.now;
+            if self.scenario.cluster.disposable
+                && let Some(delay) = Delay::of(&history, &recent)
+            {
+                self.recorder.notice(format!(
+                    "the host may be overloaded: {delay} before the first fault"
+                ));
+            }
+        }
+        let mut problem = None;
+        let healthy = self.wait_until(HEALTHY_START_TIMEOUT * timeout_multiplier(), |history| {
+            problem = self.measured_clients(history).iter().find_map(|client| {
+                let requests = history.clients.requests_of(client);
+                let since_success = &requests[requests.iter().position(|it| it.ok)?..];
+                let error = unrecovered_failure(since_success)?.error_message();
+                Some(format!(
+                    "{client} failed before the first fault, and did not recover: {error}"
+                ))
+            });
+            problem.iter().for_each(|problem| span.progress(problem));
+            problem.is_none().then_some(())
+        });
+        healthy.await?;
+        problem.map_or(Ok(()), |it| Err(Failure::Error(ErrorKind::Unhealthy, it)))
     }
 
     /// Saves the evidence of a round that failed, reverts its faults, and waits for the cluster.

@@ -293,13 +293,6 @@ impl Engine<'_> {
             }
             _ => state.steps_result,
         };
-        // Only a run that passed has met all of its gaps.
-        let waivers = &self.scenario.own_accepted;
-        if verdict.is_ok()
-            && let Some(message) = waivers.unmatched_note(&self.recorder.gaps())
-        {
-            self.recorder.record(EventKind::Caveat { message });
-        }
         if has_passed_so_far {
             return end_span(&state.span, verdict);
         }

@@ -1,6 +1,7 @@
 //! Keeps faults away from the data on an existing cluster that would be deleted with its pods,
 //! unless the user named their target.
 
+use quorate_cells::SPARED;
 use quorate_model::event::Phase;
 use quorate_model::gap::{self, Gap};
 use quorate_model::{Effect, FaultAction, MachineName, SelectorRule, Service, StepTarget};
@@ -57,7 +58,7 @@ impl Engine<'_> {
         let mut gaps = Vec::new();
         for (owner, evidence) in self.backend.volatile_data(step, on).await? {
             gaps.push(Gap::new(
-                format!("spared:{owner}@{}", on.join("+")),
+                format!("{SPARED}{owner}@{}", on.join("+")),
                 format!("`{}`", fault.action.describe(&on.join(", "))),
                 format!("skipped, because it could delete the data of {owner}: {evidence}"),
                 "put the data on a persistent volume. If you can afford to lose it, name the \

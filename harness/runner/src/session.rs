@@ -5,7 +5,7 @@ use std::path::Path;
 
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
-use quorate_engine::failure::{bug, last_event, run_error};
+use quorate_engine::failure::{bug, record_end, run_error};
 use quorate_engine::record_plan;
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::{EventKind, FORMAT};
@@ -70,6 +70,7 @@ impl Session {
     }
 
     async fn run_to_end(mut self, inherited: Option<ReusableCluster>) -> Option<ReusableCluster> {
+        let log = self.recorder.follow();
         self.record_start();
         let outcome = AssertUnwindSafe(cluster::run(&mut self.context, inherited)).catch_unwind();
         let outcome = outcome
@@ -84,8 +85,12 @@ impl Session {
             ))),
             None => result.and(cleaned_up),
         };
-        self.recorder
-            .record(last_event(ended, &self.recorder.gaps()));
+        record_end(
+            ended,
+            &self.context.scenario.own_accepted,
+            &self.recorder,
+            log,
+        );
         self.context.into_next_cluster(ending)
     }
 

@@ -14,6 +14,8 @@ mod threshold;
 mod time;
 mod unwatched;
 
+use std::ops::RangeInclusive;
+
 use check::Query;
 use faults::Faults;
 pub use faults::{POWER_CUTS, WITHOUT_REVERT};
@@ -129,6 +131,30 @@ pub fn review(events: &str, clock: Clock) -> Review {
     }
     run.review_verdict(verdict, &mut review);
     review
+}
+
+/// Returns the least and the most downtime that each client of a real run can have in its worst
+/// period, without any `except` or `accept`. A client is identified as in events.
+pub fn downtimes(events: &str) -> Vec<(Json, RangeInclusive<f64>)> {
+    let log = &Log::read(events, Clock::Real);
+    let entry = &serde_json::json!({ "http": { "outage-below": "1000h" } });
+    let faults = &Faults::of(log);
+    let each = log.all_clients().filter_map(|client| {
+        let [low, high] = [true, false].map(|is_lenient| {
+            let (subject, key) = ("http", "outage-below");
+            Threshold {
+                log,
+                faults,
+                entry,
+                subject,
+                key,
+                is_lenient,
+            }
+            .downtime_of(&client)
+        });
+        Some((client.name, low?..=high?))
+    });
+    each.collect()
 }
 
 struct Run<'a> {

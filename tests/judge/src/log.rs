@@ -139,6 +139,22 @@ impl Log {
         self.requests.get(client).map_or_default(Vec::as_slice)
     }
 
+    /// Returns every client that has sent a request.
+    pub(crate) fn all_clients(&self) -> impl Iterator<Item = Client> {
+        self.requests.keys().map(|name| {
+            let places = [
+                &name["probe"]["from"],
+                &name["client"][1],
+                &name["reader"][1],
+                &name["reused-api"][0]["probe"]["from"],
+            ];
+            Client {
+                name: name.clone(),
+                machine: places.into_iter().find_map(Json::as_str).map(str::to_owned),
+            }
+        })
+    }
+
     pub(crate) fn measured(&self) -> Period {
         from_to(self.last("measured"))
     }

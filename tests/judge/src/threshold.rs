@@ -238,6 +238,12 @@ impl Threshold<'_> {
             })
     }
 
+    /// Returns the worst downtime of a client on its own.
+    pub(crate) fn downtime_of(&self, client: &Client) -> Option<f64> {
+        let traffic = self.traffic(client)?;
+        Some(self.downtime(client, &traffic, &traffic.excluded)?.0)
+    }
+
     /// Returns a client's worst downtime, and the time in which it was idle for long.
     fn downtime(
         &self,

@@ -77,7 +77,7 @@ fn node_of_retries_then_errors_without_matching_pods() {
     let primary = kill("node-of role=primary");
     assert_verdict(&primary, &[(0.0..12.0, ApiDown)], Passed, "");
     assert_verdict(
-        &primary,
+        &primary.replace("hold: 2s", "run: { command: sleep 2, within: 1m }"),
         &[(FOREVER, ApiDown)],
         ErrorKind::NoTarget,
         "connection refused",

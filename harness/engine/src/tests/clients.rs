@@ -180,7 +180,7 @@ fn writes_check_applies_to_every_client() {
         );
         text("workers", "none-lost: true", &steps)
     };
-    let down = [(1.0..35.0, AppDown)];
+    let down = [(5.1..35.0, AppDown)];
     assert_verdict(
         &expect("acknowledged"),
         &[],

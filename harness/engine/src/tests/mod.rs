@@ -14,6 +14,7 @@ mod language;
 mod outages;
 mod progress;
 mod properties;
+mod recordings;
 mod rounds;
 mod rust;
 mod second_judge;

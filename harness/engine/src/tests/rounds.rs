@@ -1,11 +1,13 @@
 //! Tests what happens between the rounds of a scenario with `repeat`.
 
-use quorate_model::SymptomKind;
 use quorate_model::event::InvariantOutcome::{Held, Violated};
 use quorate_model::event::Verdict::Passed;
+use quorate_model::{ErrorKind, SymptomKind};
 use quorate_reports::report::Summary;
 
-use super::fake_cluster::Anomaly::{ApiFlaky, AppDown, TwoPrimaries, WriteLost, WritesUnlisted};
+use super::fake_cluster::Anomaly::{
+    ApiFlaky, AppDown, FaultsFail, TwoPrimaries, WriteLost, WritesUnlisted,
+};
 use super::fake_cluster::Timeline;
 use super::{Expected, assert_verdict, play, scenario};
 
@@ -76,4 +78,39 @@ fn violation_leaves_the_other_invariants_their_final_observations() {
     let summary = assert_verdict(&text, &timeline, SymptomKind::RequestsFailed, "db");
     let outcomes = summary.always.iter().map(|always| always.result.outcome);
     assert_eq!(Vec::from_iter(outcomes), [Violated, Held, Held]);
+}
+
+#[test]
+fn later_error_does_not_erase_an_earlier_failure() {
+    let threshold = format!("{ROUNDS}\n    always: [{{ writes: {{ of: db, outage-below: 3s }} }}]");
+    assert_verdict(
+        &threshold,
+        &[(9.0..FOREVER, FaultsFail)],
+        ErrorKind::Fault,
+        "",
+    );
+    let timeline = [(2.0..8.0, AppDown), (9.0..FOREVER, FaultsFail)];
+    let summary = assert_verdict(&threshold, &timeline, SymptomKind::RequestsFailed, "db");
+    assert!(summary.caveats.iter().any(|it| it.contains("did not run")));
+
+    let step = ROUNDS.replace("hold: 10s", "hold: { writes: { of: db }, for: 10s }");
+    let timeline = [(2.0..14.0, AppDown), (9.0..FOREVER, FaultsFail)];
+    assert_verdict(&step, &timeline, SymptomKind::RequestsFailed, "step 2");
+}
+
+#[test]
+fn first_fault_waits_until_every_client_is_healthy() {
+    let text = "always: [{ api: { connection: new, outage-below: 5m } }]\n\
+                steps: [{ hold: 10s }, { kill: worker1 }, { start: worker1 }]";
+    let waited = assert_verdict(text, &[(5.0..30.0, ApiFlaky)], Passed, "");
+    let delay = waited.rounds[0].start.unwrap() - waited.window.unwrap().from;
+    assert!((30..40).contains(&delay.as_secs()), "{delay:?}");
+    let failing = [(5.0..FOREVER, ApiFlaky)];
+    let refused = assert_verdict(
+        text,
+        &failing,
+        ErrorKind::Unhealthy,
+        "before the first fault",
+    );
+    assert!(refused.faults.is_empty());
 }

@@ -186,7 +186,13 @@ pub(super) fn rounds(
         round.machines = machines;
         rounds.push(round);
     }
-    for PlannedFault { action, machine } in unreached(events, history) {
+    let unlisted = quorate_cells::unlisted_nodes(events).into_iter();
+    let unlisted = Vec::from_iter(unlisted.map(|node| PlannedFault {
+        action: rounds[0].action.clone(),
+        machine: node.clone(),
+    }));
+    for PlannedFault { action, machine } in unreached(events, history).into_iter().chain(&unlisted)
+    {
         let untested = |is_api: bool| {
             let each = applications.iter().filter(|it| it.is_api == is_api);
             Vec::from_iter(each.map(|application| RoundEffect {

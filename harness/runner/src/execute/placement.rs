@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::DeleteParams;
 use kube::{Api, Client};
 use quorate_diagnosis::RequestPath;
-use quorate_model::event::{self, EventKind, Phase, Verdict};
+use quorate_model::event::{self, Abandonment, EventKind, Phase, Verdict};
 use quorate_model::gap::Gap;
 use quorate_model::history::History;
 use quorate_model::problem::Error;
@@ -73,6 +73,10 @@ pub(super) async fn restore(
             failing[0]
         );
         recorder.record(EventKind::Caveat { message });
+        for client in still_down(&monitor.history(), failing) {
+            let why = Abandonment::Endless;
+            recorder.record(EventKind::OutageAbandoned { client, why });
+        }
         let restarts = in_place(&monitor.history(), &owner);
         replace_all(testbed, client, &restarts, &span).await;
         has_recovered = await_success(testbed, failing).await;
@@ -156,6 +160,15 @@ async fn replace(testbed: &Testbed, client: &Client, next: &Move) -> Result<(), 
         .wait_for(|history| (!ready_at_home(history).is_subset(&before)).then_some(()))
         .await;
     Ok(())
+}
+
+/// Returns the clients of applications that have had no success since the pods began to move.
+fn still_down(history: &History, clients: &[ClientId]) -> Vec<ClientId> {
+    let is_down = |client: &&ClientId| {
+        let last = history.clients.requests_of(client).last();
+        !client.is_api() && last.is_some_and(|request| !request.ok)
+    };
+    clients.iter().filter(is_down).cloned().collect()
 }
 
 /// Whether a client works again after `since`. The history omits the requests that fail while pods
