@@ -235,14 +235,14 @@ fn skipped_time_is_added_only_if_a_replacement_ended_the_outage() {
             "phase": "Running", "ready": ready, "terminating": terminating,
         })
     };
-    let impact = |surplus_leaves: f64, down_until: f64, one_in: u32| {
+    let impact_of = |run: Run, surplus_leaves: f64, down_until: f64, one_in: u32| {
         let shortened = json!({
             "kind": "tolerations-shortened", "machine": "worker1", "pods": ["old", "surplus"], "skipped": 280,
         });
         let node = json!({
             "kind": "node", "node": "worker1", "ready": "Unknown", "reason": "", "roles": [],
         });
-        let run = killed()
+        let run = run
             .add(9.0, shortened)
             .add(55.0, node)
             .add(surplus_leaves, pod("surplus", false, true))
@@ -251,6 +251,9 @@ fn skipped_time_is_added_only_if_a_replacement_ended_the_outage() {
         let fails = |at, number| (10.0..down_until).contains(&at) && number % one_in == 0;
         run.failing(fails).cells()[0].1
     };
+    let impact = |surplus, until, one_in| impact_of(killed(), surplus, until, one_in);
+    let reverted = Run::default().kill("worker1", 10.0, 80.0);
+    assert_eq!(seconds(impact_of(reverted, 70.0, 90.0, 1)), 80.0);
     assert_eq!(seconds(impact(70.0, 90.0, 1)), 80.0 + 280.0);
     assert_eq!(seconds(impact(70.0, 90.0, 2)), 40.0 + 140.0);
     assert_eq!(seconds(impact(70.0, 66.0, 1)), 56.0);

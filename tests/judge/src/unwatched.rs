@@ -4,7 +4,7 @@
 use serde_json::Value as Json;
 
 use crate::downtime::{RECOVERY, end_of, rounds};
-use crate::faults::{Fault, Faults};
+use crate::faults::{Fault, Faults, WITHOUT_REVERT};
 use crate::language::{list, text};
 use crate::log::{Client, Log, Request, at, float, position, wall_time};
 use crate::time::{FOREVER, Period, Periods};
@@ -140,13 +140,19 @@ pub(crate) fn early_evictions(log: &Log, faults: &Faults<'_>) -> Vec<Eviction> {
             .clone()
             .filter(|it| list(&shortened["pods"]).contains(&it["uid"]));
         let owners = Vec::from_iter(evicted.map(|pod| &pod["owner"]));
+        let ends = faults
+            .all
+            .iter()
+            .filter(|it| !WITHOUT_REVERT.contains(&it.verb));
+        let ends = ends.map(|it| it.time.end).filter(|end| *end > time);
+        let reverted = ends.fold(FOREVER, f64::min);
         let mut known = Vec::new();
         let mut replaced = Vec::new();
         for pod in pods.filter(|pod| owners.contains(&&pod["owner"])) {
             let is_new = at(pod) > time && pod["ready"] == true && pod["terminating"] != true;
             if (at(pod) <= time || is_new) && !known.contains(&&pod["uid"]) {
                 known.push(&pod["uid"]);
-                replaced.extend(is_new.then(|| at(pod)));
+                replaced.extend((is_new && at(pod) < reverted).then(|| at(pod)));
             }
         }
         evictions.push(Eviction {

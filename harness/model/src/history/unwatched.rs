@@ -113,7 +113,13 @@ impl History {
     /// Notices if `pod` is the first whose shortened toleration has expired, or replaces such a pod.
     pub(super) fn notice_early_eviction(&mut self, at: Moment, pod: &Pod) {
         if pod.is_live() {
-            for skip in self.skips.iter_mut().filter(|_| pod.ready) {
+            // After a revert, a pod may owe its start to the node's return.
+            let reverted = self.reverts.last().copied().unwrap_or(Moment::DISTANT_PAST);
+            for skip in self
+                .skips
+                .iter_mut()
+                .filter(|it| pod.ready && it.at > reverted)
+            {
                 if skip.owners.contains(&pod.owner) && skip.known_pods.insert(pod.uid.clone()) {
                     skip.replaced.push(at);
                 }
