@@ -28,37 +28,6 @@ pub struct Coverage {
     pub notes: Vec<String>,
 }
 
-/// What the probe of a site cannot prove.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Weakness {
-    /// The backend's usual 404 is the same as the ingress controller's own.
-    SameNotFound,
-    /// The probe only opens TCP connections.
-    OnlyConnects,
-}
-
-impl Weakness {
-    /// Returns one note for each kind.
-    pub fn notes(sites: &[(&Discovered, Self)]) -> Vec<String> {
-        let kinds = [
-            (
-                Self::SameNotFound,
-                "these routes answer with the same 404 as their ingress controller, which may have rejected them",
-            ),
-            (
-                Self::OnlyConnects,
-                "these ports were tested only by TCP connections, which a frozen server still accepts",
-            ),
-        ];
-        let note = |(kind, text)| {
-            let of_kind = sites.iter().filter(|(_, weakness)| *weakness == kind);
-            let names = Vec::from_iter(of_kind.map(|(it, _)| it.gap_id.trim_prefix("site:")));
-            (!names.is_empty()).then(|| format!("{text}: {}", names.join(", ")))
-        };
-        kinds.into_iter().filter_map(note).collect()
-    }
-}
-
 impl Coverage {
     /// `deflected` are the clients whose usual status turned out not to be a 2xx.
     pub fn of(
@@ -95,6 +64,17 @@ impl Coverage {
             coverage.add(clients, doubt.gap(&found.gap_id, &found.site));
         }
         coverage
+    }
+
+    /// Notes the routes whose backend's usual 404 is the same as the ingress controller's own.
+    pub fn note_same_not_found(&mut self, routes: &[&Discovered]) {
+        let names = Vec::from_iter(routes.iter().map(|it| it.gap_id.trim_prefix("site:")));
+        if !names.is_empty() {
+            self.notes.push(format!(
+                "these routes answer with the same 404 as their ingress controller, which may have rejected them: {}",
+                names.join(", ")
+            ));
+        }
     }
 
     fn add(&mut self, stand_ins: Vec<ClientId>, gap: Gap) {
@@ -142,6 +122,7 @@ fn of_site(scenario: &Scenario, snapshot: &Snapshot, site: &Site, doubt: &Doubt)
         if let Some(wanted) = client.site()
             && let Some(Ok(named)) = client.probe().map(|probe| select(snapshot, &probe))
             && (wanted.is_http || !needs_http)
+            && (wanted.is_http || client.journey().is_some() || *doubt != Doubt::OnlyConnects)
             && (target(&named) == target(site)
                 || client.journey().is_some() && share_url(&named, site))
         {

@@ -22,6 +22,8 @@ pub enum Doubt {
     Hidden(Hindrance),
     /// No path is known to be safe, so the site gets only pings.
     NoSafePath,
+    /// The port does not speak HTTP, so the site gets only TCP connections.
+    OnlyConnects,
     /// Even a connection would do harm.
     Fragile(Fragile),
 }
@@ -100,6 +102,16 @@ impl Doubt {
                     "give its pods a `readinessProbe` with `httpGet` on the route's port. Or add \
                      `{}` under `always`, with a path that is safe to request",
                     http_entry(site, None)
+                ),
+            ),
+            Self::OnlyConnects => (
+                "it gets only TCP connections, which a frozen server still accepts".to_owned(),
+                format!(
+                    "add a database client with `address: {}` and `from: nodes` under `clients`, \
+                     add a `journey` that uses `{}`, or {}",
+                    cluster_address(site),
+                    destination(site),
+                    exclusion(id)
                 ),
             ),
             Self::Fragile(Fragile::MySql) => (

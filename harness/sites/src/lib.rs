@@ -12,7 +12,7 @@ mod planned;
 mod selection;
 
 pub use approach::Approach;
-pub use coverage::{Coverage, Weakness, nothing_to_probe};
+pub use coverage::{Coverage, nothing_to_probe};
 pub use discovery::{Discovered, Discovery, discover, gap_id};
 pub use doubt::{Doubt, Hindrance};
 pub use fragile::Fragile;

@@ -158,12 +158,16 @@ fn describe_all(scenario: &Scenario, snapshot: &Snapshot, planned: &mut PlannedS
         match known_doubt(snapshot, found, is_final) {
             Some(doubt) => doubts.push((found, doubt)),
             None if service_port(snapshot, &found.site).is_some_and(is_ssh) => lines.push(format!(
-                "{}: no probe and a gap if {} greets as OpenSSH, and TCP connects otherwise",
+                "{}: no probe and a gap if {} greets as OpenSSH, and TCP connects with a gap otherwise",
                 found.site.entry,
                 found.site.url()
             )),
             None => {
                 lines.push(describe_probe(found));
+                if found.approach == Approach::Connect {
+                    doubts.push((found, Doubt::OnlyConnects));
+                    continue;
+                }
                 doubts.extend(found.path.is_none().then_some((found, Doubt::NoSafePath)));
             }
         }
@@ -221,7 +225,9 @@ fn describe_probe(found: &Discovered) -> String {
     let get = describe(&requested, "GET") + &with;
     match found.approach {
         Approach::Connect | Approach::Avoid(_) => describe(&site, CONNECT),
-        Approach::Detect => format!("{get}, or TCP connects if that gets no HTTP response"),
+        Approach::Detect => {
+            format!("{get}, or TCP connects and a gap if that gets no HTTP response")
+        }
         Approach::Get if site.backends.is_empty() || site.entry.kind == EntryKind::Service => get,
         Approach::Get => format!("{get}, for {services}"),
         Approach::SharedGet => format!("{get}, and the same GET to {services}"),
@@ -245,7 +251,6 @@ mod tests {
     use quorate_engine::scenario::load_text;
     use serde_json::json;
 
-    use super::super::coverage::Weakness;
     use super::super::discovery::tests::{ingress, node_ports};
     use super::*;
 
@@ -424,15 +429,21 @@ mod tests {
     }
 
     #[test]
-    fn each_weakness_gets_one_note() {
-        let sites = discover(&cluster(), &scenario("").sites).sites;
-        let ports = Vec::from_iter(sites[2..].iter().map(|it| (it, Weakness::OnlyConnects)));
-        let notes = Weakness::notes(&ports);
-        assert_eq!(notes.len(), 1);
-        assert!(
-            notes[0].ends_with("accepts: service/db:3306, service/db:25"),
-            "{notes:?}"
-        );
+    fn only_a_real_client_proves_a_port_that_gets_only_connections() {
+        let has_gap = |always: &str| {
+            let (snapshot, scenario) = (cluster(), scenario(always));
+            let discovery = discover(&snapshot, &scenario.sites);
+            let doubts = [(discovery.sites.last().unwrap(), Doubt::OnlyConnects)];
+            let gaps = Coverage::of(&scenario, &snapshot, &discovery, &doubts, &[]).gaps;
+            gaps.iter().any(|gap| gap.id == "site:service/db:25")
+        };
+        assert!(has_gap(""));
+        assert!(has_gap(
+            "always: [tcp: { service: db, port: 25, outage-below: 30s }]"
+        ));
+        assert!(!has_gap(
+            "always: [journey: { name: mail, run: ./mail, service: db, port: 25, outage-below: 30s }]"
+        ));
     }
 
     #[test]

@@ -11,9 +11,7 @@ use quorate_model::problem::Problem;
 use quorate_model::snapshot::Snapshot;
 use quorate_model::{ClientId, Destination, EntryKind, SiteAddress};
 use quorate_observers::probe::{AppClients, ReachedBackend, Response, UsualResponse};
-use quorate_sites::{
-    Approach, Coverage, Discovered, Doubt, Fragile, Weakness, discover, nothing_to_probe,
-};
+use quorate_sites::{Approach, Coverage, Discovered, Doubt, Fragile, discover, nothing_to_probe};
 use tokio::time::{Instant, sleep};
 
 use super::proof::Examiner;
@@ -28,6 +26,15 @@ const DEFAULT_PAGES: [&str; 3] = ["404 page not found", "default backend - 404",
 const GREETING_TIME: Duration = Duration::from_secs(1);
 /// How long MySQL may need, because it first looks up the client's address in DNS.
 const SLOW_GREETING_TIME: Duration = Duration::from_secs(12);
+
+/// What a site that works gives its probe.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Answer {
+    Connection,
+    Response,
+    /// A 404 that is the same as the ingress controller's own.
+    SameNotFound,
+}
 
 /// Starts a client for each site that works now, and records a gap for each of the others.
 pub(super) async fn start(examiner: &Examiner<'_>, deflected: &[ClientId]) -> Result<(), Problem> {
@@ -47,21 +54,25 @@ pub(super) async fn start(examiner: &Examiner<'_>, deflected: &[ClientId]) -> Re
     let attempts = discovery.sites.iter();
     let attempts = attempts.map(async |found| (found, start_one(examiner, &snapshot, found).await));
     let mut doubts = Vec::new();
-    let mut weaknesses = Vec::new();
+    let mut same_not_found = Vec::new();
     let mut is_any_started = false;
     for (found, started) in join_all(attempts).await {
         match started {
-            Ok(weakness) => {
+            Ok(answer) => {
                 is_any_started = true;
-                weaknesses.extend(weakness.map(|weakness| (found, weakness)));
-                // Pings can show that a site is down, but not that it works.
-                doubts.extend(found.path.is_none().then_some((found, Doubt::NoSafePath)));
+                same_not_found.extend((answer == Answer::SameNotFound).then_some(found));
+                // Connections and pings can show that a site is down, but not that it works.
+                if answer == Answer::Connection {
+                    doubts.push((found, Doubt::OnlyConnects));
+                } else if found.path.is_none() {
+                    doubts.push((found, Doubt::NoSafePath));
+                }
             }
             Err(doubt) => doubts.push((found, doubt)),
         }
     }
     let mut coverage = Coverage::of(&testbed.scenario, &snapshot, &discovery, &doubts, deflected);
-    coverage.notes.extend(Weakness::notes(&weaknesses));
+    coverage.note_same_not_found(&same_not_found);
     if !is_any_started && coverage.stand_ins.is_empty() {
         return Err(nothing_to_probe(&coverage));
     }
@@ -114,7 +125,7 @@ async fn start_one(
     examiner: &Examiner<'_>,
     snapshot: &Snapshot,
     found: &Discovered,
-) -> Result<Option<Weakness>, Doubt> {
+) -> Result<Answer, Doubt> {
     if let Approach::Avoid(server) = found.approach {
         return Err(Doubt::Fragile(server));
     }
@@ -124,13 +135,13 @@ async fn start_one(
     let is_http = speaks_http(examiner, found).await?;
     let mut usual = None;
     let mut backends = Vec::new();
-    let mut weakness = Some(Weakness::OnlyConnects);
+    let mut answer = Answer::Connection;
     if is_http {
         let examine = async || examine(examiner, snapshot, found).await;
         let (mut response, reached) = retry(examiner.testbed, TIMEOUT, examine).await?;
         let is_their_page = |page: &mut Response| reached.iter().any(|it| it.usual == *page);
         let shared_page = response.unrouted.take_if(is_their_page);
-        weakness = shared_page.map(|_| Weakness::SameNotFound);
+        answer = shared_page.map_or(Answer::Response, |_| Answer::SameNotFound);
         usual = Some(response);
         backends = reached;
     }
@@ -139,7 +150,7 @@ async fn start_one(
         .apps
         .start_site(&found.probe(is_http), &site, usual, backends);
     started.map_err(down)?;
-    Ok(weakness)
+    Ok(answer)
 }
 
 fn down(error: impl Display) -> Doubt {
