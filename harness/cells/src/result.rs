@@ -107,7 +107,14 @@ fn unproved(events: &[Event]) -> Option<Setback> {
             _ => {}
         }
     }
-    if gaps.iter().any(|gap| gap.id.starts_with(SPARED)) {
+    // An open gap explains itself. An accepted one must not let a run without any fault pass.
+    let is_spared = gaps.iter().any(|gap| gap.id.starts_with(SPARED));
+    let has_fault = events.iter().any(|it| matches!(it.kind, EventKind::Fault { .. }));
+    if is_spared && !has_fault && !gaps.iter().any(Gap::is_open) {
+        let reason = "every fault was skipped, so nothing was tested".to_owned();
+        return Some(Setback::error(ErrorKind::Unobserved, reason));
+    }
+    if is_spared {
         steps.retain(|step, _| step_of_span.values().any(|started| started == step));
     }
     let mut open = steps.into_values().chain(invariants.into_iter().flatten());
@@ -147,7 +154,7 @@ fn is_wrong_answer(kind: &SymptomKind) -> bool {
     kind.is_about_data() || matches!(kind, CertificateExpiring | EvictionRefused | NotDisrupted)
 }
 
-/// Whether `event` shows a violation that no delay explains: a count of wrong things, or an outage
+/// Whether `event` shows a violation that no delay explains: a count of wrong things, a stale read, or an outage
 /// that cannot end by itself.
 fn is_beyond_load(event: &Event) -> bool {
     let EventKind::Evaluated { result, .. } = &event.kind else {
@@ -156,7 +163,8 @@ fn is_beyond_load(event: &Event) -> bool {
     let mut measured = result.measurement.iter();
     result.outcome == InvariantOutcome::Violated
         && measured.any(|it| {
-            it.unit == Unit::Count || it.unwatched.abandoned == Some(Abandonment::Endless)
+            matches!(it.unit, Unit::Count | Unit::Staleness)
+                || it.unwatched.abandoned == Some(Abandonment::Endless)
         })
 }
 
