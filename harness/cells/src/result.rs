@@ -109,7 +109,9 @@ fn unproved(events: &[Event]) -> Option<Setback> {
     }
     // An open gap explains itself. An accepted one must not let a run without any fault pass.
     let is_spared = gaps.iter().any(|gap| gap.id.starts_with(SPARED));
-    let has_fault = events.iter().any(|it| matches!(it.kind, EventKind::Fault { .. }));
+    let has_fault = events
+        .iter()
+        .any(|it| matches!(it.kind, EventKind::Fault { .. }));
     if is_spared && !has_fault && !gaps.iter().any(Gap::is_open) {
         let reason = "every fault was skipped, so nothing was tested".to_owned();
         return Some(Setback::error(ErrorKind::Unobserved, reason));

@@ -218,7 +218,7 @@ impl fmt::Display for Outline<'_> {
         if let Some(recipe) = Recipe::of(&scenario.cluster) {
             self.write_recipe(f, recipe)?;
         }
-        if let Some(note) = unobserved::note(scenario) {
+        for note in unobserved::notes(scenario) {
             writeln!(f, "note: {note}")?;
         }
         let load = scenario.load.to_string();

@@ -245,3 +245,16 @@ fn suite_skips_what_needs_ssh() {
     assert_eq!((code, errors.lines().count()), (Some(2), 2), "{printed}");
     assert!(errors.contains("run `kill-each-node`"), "{printed}");
 }
+
+#[test]
+fn round_for_each_machine_says_that_no_balancer_is_listed() {
+    for (each, has_note) in [("machine", true), ("master", false)] {
+        let scenario = format!(
+            "name: planned\ntopology: stacked-3\nrepeat: per-{each}\n\
+             steps: [partition: {{ on: next-{each}, from: others }}, restore: chosen]"
+        );
+        let (code, printed) = plan_with("planned.yaml", "kubeadm", &scenario);
+        let is_noted = printed.contains("lists no load balancer");
+        assert_eq!((code, is_noted), (Some(0), has_note), "{printed}");
+    }
+}

@@ -51,7 +51,9 @@ fn round_that_could_delete_data_is_skipped_and_leaves_a_gap() {
 fn accepted_skip_passes_only_if_another_fault_was_injected() {
     let accept = "accept: [{ id: 'spared:*', reason: known }]";
     let steps = "steps: [kill: next-worker, start: chosen]";
-    let (_, each) = hit(&on_existing_cluster(&format!("{accept}\nrepeat: per-worker\n{steps}")));
+    let (_, each) = hit(&on_existing_cluster(&format!(
+        "{accept}\nrepeat: per-worker\n{steps}"
+    )));
     Expected::from(Verdict::Passed).assert(&each, "");
     let (_, only) = hit(&on_existing_cluster(&format!("{accept}\n{steps}")));
     Expected::from(Verdict::Error).assert(&only, "nothing was tested");

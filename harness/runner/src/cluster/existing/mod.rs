@@ -209,7 +209,7 @@ async fn connect(testbed: &Testbed, attachment: &Attachment, lock: &Lock) -> Res
                 "all requests go to {name}, because `api` in the cluster file is its address"
             ));
         }
-        if let Some(message) = unobserved::note(&testbed.scenario) {
+        for message in unobserved::notes(&testbed.scenario) {
             testbed.recorder.record(EventKind::Caveat { message });
         }
         let Testbed { fleet, access, .. } = testbed;
